@@ -19,7 +19,8 @@ use crate::registry::CompiledFilter;
 
 /// The listener's filters that `filterOrder` names, each with its position in `order`.
 pub(crate) fn filters(listener: &Listener, order: &FilterOrder) -> Vec<(usize, CompiledFilter)> {
-    let compile = |filter| {
+    let mut filters = Vec::new();
+    for filter in listener.moved_filters() {
         let options = Arc::clone(&listener.client);
         let compiled = match filter {
             ImpliedFilter::HealthCheck => CompiledFilter::HealthCheck(Box::new(HealthCheckFilter(options))),
@@ -27,17 +28,15 @@ pub(crate) fn filters(listener: &Listener, order: &FilterOrder) -> Vec<(usize, C
                 CompiledFilter::LateHeaders(Box::new(LateHeadersFilter(options)))
             }
             ImpliedFilter::GrpcWeb => CompiledFilter::GrpcWeb(Box::new(GrpcWebFilter)),
-            // Authorization and the router do the lookups, and only Envoy has the other two.
+            // Authorization and the router do the GeoIP and DNS lookups themselves, and only Envoy has the other two.
             ImpliedFilter::GeoIp
             | ImpliedFilter::DynamicForwardProxy
             | ImpliedFilter::GrpcStats
-            | ImpliedFilter::AlternateProtocolsCache => {
-                return None;
-            }
+            | ImpliedFilter::AlternateProtocolsCache => continue,
         };
-        Some((order.implied_position(filter), compiled))
-    };
-    listener.moved_filters().filter_map(compile).collect()
+        filters.push((order.implied_position(filter), compiled));
+    }
+    filters
 }
 
 /// Whether a request is for the listener's health check path.
@@ -49,7 +48,7 @@ pub fn is_health_check(options: &ClientOptions, head: &RequestHead) -> bool {
         .is_some_and(|path| head.path() == path.as_bytes() && head.query().is_none())
 }
 
-/// The result of a health check.
+/// The response to a health check: 200, or 503 while the proxy drains.
 #[must_use]
 pub fn health_check_reply(is_draining: bool) -> LocalReply {
     LocalReply::new(if is_draining { 503 } else { 200 }, Reason::HealthCheck)
@@ -82,7 +81,7 @@ impl HttpFilter for HealthCheckFilter {
     }
 }
 
-/// It is also its own state for a request.
+/// Applies a listener's late response headers. The filter is also its own state for a request.
 #[derive(Clone, Debug)]
 pub(crate) struct LateHeadersFilter(Arc<ClientOptions>);
 

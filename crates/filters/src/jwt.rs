@@ -36,7 +36,7 @@ use crate::request_values::set_trusted_header;
 #[derive(Debug)]
 pub(crate) struct JwtFilter {
     config: Arc<JwtAuthentication>,
-    /// In the order of the configuration.
+    /// The providers, in the order of the configuration.
     providers: Box<[CompiledProvider]>,
     /// The namespace that the time of verification counts against.
     namespace: Arc<str>,
@@ -63,34 +63,40 @@ impl HttpFilter for JwtFilter {
         host: &mut impl Host,
         _: &mut HeaderEdits,
     ) -> Result<Next<Infallible>, Stop> {
-        // Before the route was recomputed, another policy's provider of the same name may have stored claims.
+        // Only this filter may supply claims. The client may have sent the claim headers, and before the route was
+        // recomputed, another policy's provider of the same name may have stored claims.
         host.metadata().remove(JWT_METADATA_NAMESPACE);
         for name in self.config.claim_headers() {
             set_trusted_header(host.request(), name, None);
         }
         host.trusted_headers().note(self.config.claim_headers());
+
+        // A cached token is checked within the quick limit. Any other waits for the namespace's turn.
         let authenticate = |request: &RequestHead| self.authenticate(request);
         let mut outcome = match CpuLimit::Quick.run(|| authenticate(host.request())) {
             Some(outcome) => outcome,
             None => run_limited(host, &self.namespace, authenticate).await?,
         };
+
+        // The issuer may have rotated its keys, so try once more after they have been fetched.
         if let Err(errors) = &outcome
             && errors.iter().any(TokenError::lacks_key)
             && Box::pin(self.await_keys(host, errors)).await?
         {
             outcome = run_limited(host, &self.namespace, authenticate).await?;
         }
+
         if let Ok((_, token)) = &outcome {
             host.hold_memory(token.claims_bytes)?;
         }
-        let outcome = outcome
-            .map_err(TokenError::most_specific)
-            .and_then(|(provider, token)| publish(host, provider, &token));
-        match (outcome, self.config.requirement) {
-            (Ok(()), _)
-            | (Err(_), JwtRequirement::FailOpen)
-            | (Err(TokenError::Missing), JwtRequirement::Optional) => {}
-            (Err(error), _) => return Err(error.reply(host.request()).into()),
+        let result = match outcome {
+            Ok((provider, token)) => publish(host, provider, &token),
+            Err(errors) => Err(TokenError::most_specific(errors)),
+        };
+        if let Err(error) = result
+            && !self.tolerates(error)
+        {
+            return Err(error.reply(host.request()).into());
         }
         if self.config.recomputes_route() {
             host.recompute_route();
@@ -100,6 +106,16 @@ impl HttpFilter for JwtFilter {
 }
 
 impl JwtFilter {
+    /// Whether the policy lets a request pass despite this error.
+    fn tolerates(&self, error: TokenError) -> bool {
+        match self.config.requirement {
+            JwtRequirement::FailOpen => true,
+            JwtRequirement::Optional => error == TokenError::Missing,
+            _ => false,
+        }
+    }
+
+    /// Tries the providers in order, until one accepts the request.
     fn authenticate(&self, request: &RequestHead) -> Outcome<'_> {
         let now = unix_time();
         let mut errors = Vec::new();
@@ -117,7 +133,9 @@ impl JwtFilter {
         let lacking = self.providers.iter().zip(errors).filter(|(_, error)| error.lacks_key());
         let remotes = lacking.filter_map(|(provider, _)| provider.remote_keys());
         let pending: Vec<_> = remotes.filter(|remote| remote.request_fetch()).collect();
-        let (timer, deadline) = (host.timer(), Instant::now() + JWKS_WAIT);
+
+        let timer = host.timer();
+        let deadline = Instant::now() + JWKS_WAIT;
         for remote in &pending {
             let fetched_or_expired = async {
                 tokio::select! {
@@ -147,8 +165,9 @@ fn publish(host: &mut impl Host, provider: &JwtProvider, token: &AcceptedToken) 
 #[doc(hidden)]
 pub fn fuzz_token(input: &[u8]) {
     if let Ok(token::Token { claims, .. }) = token::Token::parse(input) {
-        let _ =
-            (claims.validity().check(0), claims.audiences().count(), claims.header_value("a.b".split('.')));
+        let _ = claims.validity().check(0);
+        let _ = claims.audiences().count();
+        let _ = claims.header_value("a.b".split('.'));
         let _ = AcceptedToken::new("", &[], claims).estimated_bytes();
     }
 }

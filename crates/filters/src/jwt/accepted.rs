@@ -16,15 +16,15 @@ const ALLOCATION_OVERHEAD: usize = 16;
 const OBJECT_NODE_BYTES: usize = 640;
 /// The members that such a node has room for.
 const OBJECT_NODE_MEMBERS: usize = 11;
-/// The fewest that it has once nodes have been split.
+/// The fewest members that such a node has once nodes have been split.
 const SPLIT_NODE_MEMBERS: usize = 5;
 
 /// A token with a valid signature, issuer and audience.
 pub(super) struct AcceptedToken {
     pub(super) validity: Validity,
-    /// The value for each of the provider's claim headers.
+    /// The value for each of the provider's claim headers, or `None` if the token lacks that claim.
     pub(super) headers: Result<Box<[Option<HeaderValue>]>, TokenError>,
-    /// Its claims, for dynamic metadata.
+    /// The token's claims, for dynamic metadata.
     pub(super) claims: Rc<MetadataEntry>,
     /// The memory of those claims, in bytes. It can be a hundred times as large as their text.
     pub(super) claims_bytes: usize,
@@ -32,14 +32,8 @@ pub(super) struct AcceptedToken {
 
 impl AcceptedToken {
     pub(super) fn new(provider: &str, claim_headers: &[ClaimHeader], claims: Claims) -> AcceptedToken {
-        let mut bytes = 0;
-        let header = |copied: &ClaimHeader| {
-            let value = claims.header_value(copied.keys())?;
-            bytes += value.as_ref().map_or(0, |value| value.as_bytes().len());
-            (bytes <= MAX_CLAIM_HEADER_BYTES).then_some(value).ok_or(TokenError::InvalidClaimHeader)
-        };
         let validity = claims.validity();
-        let headers = claim_headers.iter().map(header).collect();
+        let headers = header_values(&claims, claim_headers);
         let value = claims.into_metadata();
         AcceptedToken {
             validity,
@@ -53,29 +47,49 @@ impl AcceptedToken {
         self.claims.value.get("iss")?.as_str()
     }
 
-    /// The memory that it takes.
+    /// An estimate of the memory that the token takes, in bytes.
     pub(super) fn estimated_bytes(&self) -> usize {
-        let header = |value: &Option<HeaderValue>| {
+        let header_bytes = |value: &Option<HeaderValue>| {
             size_of_val(value)
                 + value.as_ref().map_or(0, |value| value.as_bytes().len() + ALLOCATION_OVERHEAD)
         };
-        let headers: usize = self.headers.iter().flatten().map(header).sum();
+        let headers: usize = self.headers.as_deref().unwrap_or_default().iter().map(header_bytes).sum();
         let fixed = size_of::<AcceptedToken>() + size_of::<MetadataEntry>() + 3 * ALLOCATION_OVERHEAD;
         fixed + headers + self.claims.key.len() + self.claims_bytes
     }
 }
 
-/// The parser limits the depth.
+/// The values of the claims that are copied to headers. Fails if one is not a valid header value, or all together are too
+/// large.
+fn header_values(
+    claims: &Claims,
+    claim_headers: &[ClaimHeader],
+) -> Result<Box<[Option<HeaderValue>]>, TokenError> {
+    let mut values = Vec::with_capacity(claim_headers.len());
+    let mut total_bytes = 0;
+    for copied in claim_headers {
+        let value = claims.header_value(copied.keys())?;
+        total_bytes += value.as_ref().map_or(0, |value| value.as_bytes().len());
+        if total_bytes > MAX_CLAIM_HEADER_BYTES {
+            return Err(TokenError::InvalidClaimHeader);
+        }
+        values.push(value);
+    }
+    Ok(values.into())
+}
+
+/// An estimate of the heap memory of a JSON value, in bytes. The parser limits the depth of the recursion.
 fn heap_bytes(value: &Value) -> usize {
-    let text = |text: &String| text.capacity() + ALLOCATION_OVERHEAD;
+    let string_bytes = |text: &String| text.capacity() + ALLOCATION_OVERHEAD;
     match value {
         Value::Null | Value::Bool(_) | Value::Number(_) => 0,
-        Value::String(string) => text(string),
+        Value::String(string) => string_bytes(string),
         Value::Array(items) => {
             items.capacity() * size_of::<Value>() + items.iter().map(heap_bytes).sum::<usize>()
         }
         Value::Object(members) => {
-            let contents: usize = members.iter().map(|(name, value)| text(name) + heap_bytes(value)).sum();
+            let contents: usize =
+                members.iter().map(|(name, value)| string_bytes(name) + heap_bytes(value)).sum();
             let is_split = members.len() > OBJECT_NODE_MEMBERS;
             let per_node = if is_split { SPLIT_NODE_MEMBERS } else { OBJECT_NODE_MEMBERS };
             members.len().div_ceil(per_node) * OBJECT_NODE_BYTES + contents

@@ -32,7 +32,7 @@ thread_local! {
 pub(super) struct CacheScope {
     /// The [`unique_id`] of the provider's settings.
     pub(super) settings: u64,
-    /// The [`unique_id`] of its key set.
+    /// The [`unique_id`] of the provider's key set.
     pub(super) keys: u64,
 }
 
@@ -42,7 +42,7 @@ pub(super) fn unique_id() -> u64 {
     NEXT.fetch_add(1, Ordering::Relaxed)
 }
 
-/// This token, if the worker has accepted it in a scope for which `applies` is true.
+/// The token with this text, if the worker has accepted it in a scope for which `applies` is true.
 pub(super) fn find(text: &[u8], applies: impl Fn(CacheScope) -> bool) -> Option<Rc<AcceptedToken>> {
     CACHE.with_borrow(|cache| cache.find(text, applies))
 }
@@ -73,15 +73,15 @@ struct CacheEntry {
     text: Box<[u8]>,
     scope: CacheScope,
     token: Rc<AcceptedToken>,
-    /// An estimate of its memory.
+    /// An estimate of the entry's memory.
     bytes: usize,
-    /// In seconds since the epoch.
+    /// When the entry was inserted, in seconds since the epoch.
     inserted: u64,
 }
 
 impl TokenCache {
     fn find(&self, text: &[u8], applies: impl Fn(CacheScope) -> bool) -> Option<Rc<AcceptedToken>> {
-        // In constant time, because the entry may be another client's credential.
+        // The texts are compared in constant time, because the entry may be another client's credential.
         let matches =
             |entry: &CacheEntry| applies(entry.scope) && verify_slices_are_equal(&entry.text, text).is_ok();
         self.entries.find(self.hasher.hash_one(text), matches).map(|entry| Rc::clone(&entry.token))
@@ -93,10 +93,11 @@ impl TokenCache {
         if bytes > MAX_CACHED_TOKEN_BYTES {
             return;
         }
-        // Not the least recently used: that would miss every time if too many tokens came in turn.
+        // Evict at random. Evicting the least recently used would miss every time if too many tokens came in turn.
         while self.bytes + bytes > TOKEN_CACHE_BYTES {
             self.evict_random();
         }
+
         self.bytes += bytes;
         let entry = CacheEntry { text: text.into(), scope, token, bytes, inserted: now };
         let hash = |entry: &CacheEntry| self.hasher.hash_one(&*entry.text);
@@ -108,10 +109,12 @@ impl TokenCache {
         self.samples += 1;
         let bucket = self.hasher.hash_one(self.samples) as usize % self.entries.num_buckets().max(1);
         if let Ok(entry) = self.entries.get_bucket_entry(bucket) {
-            self.bytes -= entry.remove().0.bytes;
+            let (evicted, _) = entry.remove();
+            self.bytes -= evicted.bytes;
         }
     }
 
+    /// Removes expired and old entries, at most once in `EXPIRY_INTERVAL`.
     fn remove_expired(&mut self, now: u64) {
         // The system clock can go back.
         if now.abs_diff(self.last_expiry) < EXPIRY_INTERVAL {

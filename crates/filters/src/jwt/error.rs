@@ -30,11 +30,12 @@ pub(super) enum TokenError {
 
 /// Counts steps against the [`CpuLimit`].
 pub(super) fn charge(steps: usize) -> Result<(), TokenError> {
-    CpuLimit::charge(steps).then_some(()).ok_or(TokenError::CpuLimit)
+    if CpuLimit::charge(steps) { Ok(()) } else { Err(TokenError::CpuLimit) }
 }
 
 impl TokenError {
-    /// The error to report of several providers' errors. Those of providers that the token is not meant for come last.
+    /// Chooses which of several providers' errors to report. An error of a provider that the token is not meant for is
+    /// chosen only if there is no better one.
     pub(super) fn most_specific(errors: Vec<TokenError>) -> TokenError {
         let rank = |error: &TokenError| match error {
             TokenError::Missing => 0,
@@ -49,7 +50,7 @@ impl TokenError {
         matches!(self, TokenError::KeysUnavailable | TokenError::NoMatchingKey)
     }
 
-    /// The response, with the challenge of RFC 6750 §3.
+    /// The response to a request with this error, with the challenge of RFC 6750 §3.
     pub(super) fn reply(self, request: &RequestHead) -> LocalReply {
         let (status, reason) = match self {
             TokenError::Missing => (401, Reason::JwtMissing),
@@ -57,6 +58,7 @@ impl TokenError {
             TokenError::WrongAudience => (403, Reason::JwtInvalid),
             _ => (401, Reason::JwtInvalid),
         };
+
         let mut challenge = realm_challenge("Bearer", &request_url(request));
         if self != TokenError::Missing {
             challenge.extend_from_slice(br#", error="invalid_token""#);

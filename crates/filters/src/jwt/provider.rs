@@ -18,7 +18,7 @@ use crate::context::CompileContext;
 use crate::request_values::{cookie, query_parameter, strip_scheme};
 use crate::state::{SharedState, StateKey};
 
-/// The steps of looking for a header among the most that a request has by default.
+/// The CPU steps that are charged for looking up a header, in a request with as many headers as the default limit allows.
 const LOOKUP_STEPS: usize = 100;
 
 /// A provider, ready for use. Its methods take the configuration that it was compiled from.
@@ -40,7 +40,7 @@ struct ClaimSettings {
 }
 
 impl StateKey for ClaimSettings {
-    /// Their [`unique_id`](cache::unique_id).
+    /// The [`unique_id`](cache::unique_id) of these settings.
     type State = u64;
 }
 
@@ -52,7 +52,7 @@ enum ProviderKeys {
 }
 
 impl CompiledProvider {
-    /// `namespace` is that of its policy.
+    /// Compiles a provider. `namespace` is that of its policy.
     pub(super) fn new(
         config: &JwtProvider,
         namespace: &Arc<str>,
@@ -83,7 +83,7 @@ impl CompiledProvider {
         }
     }
 
-    /// The request's first token. All its tokens must be valid, because the backend may read any of them.
+    /// Checks the request's tokens, and returns the first. All of them must be valid, because the backend may read any.
     pub(super) fn authenticate(
         &self,
         config: &JwtProvider,
@@ -93,23 +93,30 @@ impl CompiledProvider {
         let mut first = None;
         for location in &config.locations {
             if let Some(text) = extract(location, request)? {
-                first.get_or_insert(self.accept(config, &text, now)?);
+                let token = self.accept(config, &text, now)?;
+                first.get_or_insert(token);
             }
         }
         first.ok_or(TokenError::Missing)
     }
 
+    /// Checks one token, with the help of the worker's cache. `now` is in seconds since the epoch.
     fn accept(&self, config: &JwtProvider, text: &[u8], now: u64) -> Result<Rc<AcceptedToken>, TokenError> {
         let settings = **self.settings_id;
         let current = CacheScope { settings, keys: self.keys.id() };
         if let Some(token) = cache::find(text, |scope| scope == current) {
-            return token.validity.check(now).map(|()| token);
+            token.validity.check(now)?;
+            return Ok(token);
         }
-        // So that the token of a later provider is not parsed by each one before it.
+
+        // If another provider has cached the token, its issuer can rule this provider out. So the token of a later
+        // provider is not parsed by each one before it.
         if let Some(token) = cache::find(text, |_| true) {
             check_issuer(config, token.issuer())?;
         }
-        // Never within the quick limit, so that a token is not parsed once before its turn and again in it.
+
+        // This charge always exceeds the quick limit, so that a token is not parsed once before the namespace's turn and
+        // again in it.
         charge(CpuLimit::QUICK_STEPS + 2 * text.len())?;
         let token = Token::parse(text)?;
         check_claims(config, &token.claims, now)?;
@@ -145,18 +152,21 @@ impl ProviderKeys {
         }
     }
 
-    /// Returns the id of the key set that verified the token. A fetch may have replaced it meanwhile.
+    /// Verifies a token's signature, and returns the id of the key set that was used. A fetch may replace the key set at
+    /// any time, so that need not be the one that `id` has given.
     fn verify(&self, token: &Token<'_>) -> Result<u64, TokenError> {
         let verify = |verifier: &Verifier| verifier.verify(token).map(|()| verifier.id);
         match self {
             ProviderKeys::Local(verifier) => verify(verifier),
             ProviderKeys::Remote(fetch) => {
-                verify(&*fetch.keys().verifier().ok_or(TokenError::KeysUnavailable)?)
+                let verifier = fetch.keys().verifier().ok_or(TokenError::KeysUnavailable)?;
+                verify(&verifier)
             }
         }
     }
 }
 
+/// The token at one location of a request, if there is one. The search counts against the CPU limit.
 fn extract<'r>(
     location: &TokenLocation,
     request: &'r RequestHead,
@@ -167,6 +177,7 @@ fn extract<'r>(
         TokenLocation::Cookie(_) => request.fields.get_all(b"cookie").map(<[u8]>::len).sum(),
     };
     charge(LOOKUP_STEPS + searched_bytes / 2)?;
+
     Ok(match location {
         TokenLocation::Header { name, prefix } => header_token(request, name, prefix)?.map(Cow::Borrowed),
         TokenLocation::QueryParameter(name) => query_parameter(request, name).map(Cow::Owned),
@@ -180,31 +191,50 @@ fn header_token<'r>(
     name: &HeaderName,
     prefix: &str,
 ) -> Result<Option<&'r [u8]>, TokenError> {
-    let (mut token, mut lines) = (None, 0);
+    let mut token = None;
+    let mut line_count = 0;
     for value in request.fields.get_all(name.as_str().as_bytes()) {
         charge(value.len() / 2)?;
-        let in_any_case = || strip_scheme(value, prefix).filter(|_| name.is_bearer_scheme(prefix));
-        (token, lines) = (token.or_else(in_any_case).or_else(|| after(value, prefix.as_bytes())), lines + 1);
+        line_count += 1;
+        if token.is_none() {
+            token = token_in_value(value, name, prefix);
+        }
     }
-    match token {
-        Some(_) if lines > 1 => Err(TokenError::NotThreeParts),
-        token => Ok(token.map(<[u8]>::trim_ascii)),
+
+    if token.is_some() && line_count > 1 {
+        return Err(TokenError::NotThreeParts);
     }
+    Ok(token.map(<[u8]>::trim_ascii))
 }
 
-/// What follows the prefix, which need not be at the start, as in Envoy.
+/// What follows the prefix in a header's value. If the prefix is the Bearer scheme, it may be in any case.
+fn token_in_value<'v>(value: &'v [u8], name: &HeaderName, prefix: &str) -> Option<&'v [u8]> {
+    if let Some(token) = strip_scheme(value, prefix)
+        && name.is_bearer_scheme(prefix)
+    {
+        return Some(token);
+    }
+    after(value, prefix.as_bytes())
+}
+
+/// What follows the first occurrence of the prefix, which need not be at the start, as in Envoy.
 fn after<'v>(value: &'v [u8], prefix: &[u8]) -> Option<&'v [u8]> {
     (0..=value.len()).find_map(|start| value.get(start..)?.strip_prefix(prefix))
 }
 
+/// Checks the issuer, if the provider names one.
 fn check_issuer(provider: &JwtProvider, issuer: Option<&str>) -> Result<(), TokenError> {
-    let is_known = provider.issuer.is_none() || provider.issuer.as_deref() == issuer;
-    is_known.then_some(()).ok_or(TokenError::UnknownIssuer)
+    if provider.issuer.is_some() && provider.issuer.as_deref() != issuer {
+        return Err(TokenError::UnknownIssuer);
+    }
+    Ok(())
 }
 
+/// Checks the issuer, the times and the audience, in Envoy's order.
 fn check_claims(provider: &JwtProvider, claims: &Claims, now: u64) -> Result<(), TokenError> {
     check_issuer(provider, claims.issuer())?;
     claims.validity().check(now)?;
+
     let is_allowed =
         |audience: &str| provider.audiences.iter().any(|allowed| normalized(allowed) == normalized(audience));
     if !provider.audiences.is_empty() && !claims.audiences().any(is_allowed) {
@@ -213,7 +243,7 @@ fn check_claims(provider: &JwtProvider, claims: &Claims, now: u64) -> Result<(),
     Ok(())
 }
 
-/// Envoy compares audiences without an HTTP scheme and a trailing slash.
+/// An audience as Envoy compares it: without an HTTP scheme and a trailing slash.
 fn normalized(audience: &str) -> &str {
     let bare = audience.strip_prefix("https://").or(audience.strip_prefix("http://")).unwrap_or(audience);
     bare.strip_suffix('/').unwrap_or(bare)

@@ -33,7 +33,7 @@ impl StateKey for FetchKey {
     type State = JwksFetch;
 }
 
-/// What fetched keys belong to. It lacks the schedule, so that editing that during an outage keeps the keys.
+/// The key under which fetched keys are kept. It lacks the schedule, so that editing that during an outage keeps the keys.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub(super) struct JwksAddress {
     cluster: ClusterKey,
@@ -50,6 +50,7 @@ pub(super) struct RemoteKeys {
     state: watch::Sender<KeysState>,
     /// The id of the verifier in `state`, or 0. Requests with a cached token read only this, and take no lock.
     verifier_id: AtomicU64,
+    /// Notified to have the next fetch start early.
     wanted: Notify,
     cache: SharedCache,
 }
@@ -79,6 +80,7 @@ pub(super) fn shared_fetch(
         interval: remote.cache_duration,
         failure_interval: remote.failed_refetch_duration,
     };
+
     let cache = SignatureCache::shared(registry);
     let keys = registry.get_or_insert(JwksAddress { cluster, authority, target }, || RemoteKeys {
         state: watch::Sender::new(KeysState { verifier: None, is_awaited: true, requested_at: None }),
@@ -86,20 +88,27 @@ pub(super) fn shared_fetch(
         wanted: Notify::new(),
         cache,
     });
+
     let key = FetchKey { remote: remote.clone(), namespace: Arc::clone(namespace) };
     Ok(registry.get_or_insert(key, || JwksFetch { settings, keys }))
 }
 
+/// The request that fetches a key set.
 fn request(remote: &RemoteJwks) -> Result<RequestHead, HeadError> {
-    let (authority, path) = (Some(remote.authority.as_bytes()), Some(remote.target.as_bytes()));
+    let pseudo = PseudoFields {
+        method: b"GET",
+        scheme: Some(b"http"),
+        authority: Some(remote.authority.as_bytes()),
+        path: Some(remote.target.as_bytes()),
+    };
     let mut head = RequestHead::new();
-    head.start_multiplexed(
-        Version::Http11,
-        PseudoFields { method: b"GET", scheme: Some(b"http"), authority, path },
-    )?;
-    // Some providers' firewalls reject requests without one.
+    head.start_multiplexed(Version::Http11, pseudo)?;
+    // Some providers' firewalls reject requests without a User-Agent.
     head.fields.push(b"user-agent", b"portcullis");
-    head.finish_multiplexed(HeadLimits { block: usize::MAX, fields: usize::MAX }, true)?;
+
+    let no_limits = HeadLimits { block: usize::MAX, fields: usize::MAX };
+    let is_bodiless = true;
+    head.finish_multiplexed(no_limits, is_bodiless)?;
     Ok(head)
 }
 
@@ -110,7 +119,7 @@ impl JwksFetch {
 }
 
 impl RemoteKeys {
-    /// `None` until a fetch has succeeded.
+    /// The verifier with the keys of the last good fetch. `None` until a fetch has succeeded.
     pub(super) fn verifier(&self) -> Option<Arc<Verifier>> {
         self.state.borrow().verifier.clone()
     }
@@ -126,10 +135,11 @@ impl RemoteKeys {
         self.state.send_if_modified(|state| {
             let is_due = state.requested_at.is_none_or(|at| at.elapsed() >= RemoteJwks::UNKNOWN_KEY_INTERVAL);
             if is_due && state.verifier.is_some() {
-                (state.is_awaited, state.requested_at) = (true, Some(Instant::now()));
+                state.is_awaited = true;
+                state.requested_at = Some(Instant::now());
                 self.wanted.notify_one();
             }
-            false // waiting requests care only about the end of the fetch
+            false // wakes nobody: waiting requests care only about the end of the fetch
         });
         self.state.borrow().is_awaited
     }
@@ -157,7 +167,7 @@ impl BackgroundFetch for SharedState<FetchKey> {
         let keys = KeySet::parse(body).map_err(|error| error.to_string())?;
         self.keys.state.send_modify(|state| {
             state.is_awaited = false;
-            // Cached tokens outlast a fetch that changes nothing.
+            // The verifier is replaced only if the keys have changed, so that cached tokens stay valid otherwise.
             if state.verifier.as_ref().is_none_or(|current| current.keys != keys) {
                 let verifier = Verifier::new(keys, Arc::clone(&self.keys.cache));
                 self.keys.verifier_id.store(verifier.id, Ordering::Release);

@@ -17,7 +17,7 @@ pub(super) struct Token<'t> {
     pub(super) key_id: Option<String>,
     /// The header and payload as they were sent.
     pub(super) signed: &'t str,
-    /// In base64url, without padding.
+    /// The signature in base64url, without padding.
     pub(super) signature: &'t str,
     pub(super) claims: Claims,
 }
@@ -33,6 +33,7 @@ pub(super) struct Validity {
 }
 
 impl<'t> Token<'t> {
+    /// Splits a token into its three parts, and decodes the header and the payload.
     pub(super) fn parse(text: &'t [u8]) -> Result<Token<'t>, TokenError> {
         let text = str::from_utf8(text).map_err(|_| TokenError::NotThreeParts)?;
         let (signed, signature) = text.rsplit_once('.').ok_or(TokenError::NotThreeParts)?;
@@ -40,36 +41,48 @@ impl<'t> Token<'t> {
         if payload.contains('.') || [header, payload, signature].contains(&"") {
             return Err(TokenError::NotThreeParts);
         }
+
+        let mut header = json_object(header).ok_or(TokenError::InvalidHeader)?;
         // `crit` lists extensions that a recipient must understand (RFC 7515 §4.1.11), and none is implemented.
-        let header = object(header).filter(|header| !header.contains_key("crit"));
-        let mut header = header.ok_or(TokenError::InvalidHeader)?;
+        if header.contains_key("crit") {
+            return Err(TokenError::InvalidHeader);
+        }
         let algorithm = header.get("alg").and_then(|name| SignatureAlgorithm::deserialize(name).ok());
         let algorithm = algorithm.ok_or(TokenError::UnsupportedAlgorithm)?;
         let key_id = match header.remove("kid") {
             None => None,
-            Some(Value::String(id)) => Some(id).filter(|id| !id.is_empty()),
+            Some(Value::String(id)) if id.is_empty() => None,
+            Some(Value::String(id)) => Some(id),
             Some(_) => return Err(TokenError::InvalidHeader),
         };
-        let claims = object(payload).and_then(Claims::new).ok_or(TokenError::InvalidPayload)?;
+
+        let claims = json_object(payload).and_then(Claims::new).ok_or(TokenError::InvalidPayload)?;
         Ok(Token { algorithm, key_id, signed, signature: signature.trim_end_matches('='), claims })
     }
 }
 
-/// Decodes a part. Some issuers pad theirs, and Envoy accepts that.
-fn object(part: &str) -> Option<Map<String, Value>> {
-    serde_json::from_slice(&URL_SAFE_NO_PAD.decode(part.trim_end_matches('=')).ok()?).ok()
+/// Decodes the header or the payload. Some issuers pad their base64, and Envoy accepts that.
+fn json_object(part: &str) -> Option<Map<String, Value>> {
+    let json = URL_SAFE_NO_PAD.decode(part.trim_end_matches('=')).ok()?;
+    serde_json::from_slice(&json).ok()
+}
+
+/// Whether a claim has the type that RFC 7519 §4.1 registers for its name. Other claims may have any type.
+fn has_registered_type(name: &str, value: &Value) -> bool {
+    match (name, value) {
+        ("iss" | "sub" | "jti", _) => value.is_string(),
+        ("exp" | "nbf" | "iat", _) => value.as_f64().is_some_and(|seconds| seconds >= 0.0),
+        ("aud", Value::Array(audiences)) => audiences.iter().all(Value::is_string),
+        ("aud", _) => value.is_string(),
+        _ => true,
+    }
 }
 
 impl Claims {
+    /// The claims of a payload. `None` if a registered claim has the wrong type.
     fn new(payload: Map<String, Value>) -> Option<Claims> {
-        let has_right_type = |(name, value): (&String, &Value)| match (name.as_str(), value) {
-            ("iss" | "sub" | "jti", _) => value.is_string(),
-            ("exp" | "nbf" | "iat", _) => value.as_f64().is_some_and(|seconds| seconds >= 0.0),
-            ("aud", Value::Array(audiences)) => audiences.iter().all(Value::is_string),
-            ("aud", _) => value.is_string(),
-            _ => true,
-        };
-        payload.iter().all(has_right_type).then_some(Claims(payload))
+        let is_valid = payload.iter().all(|(name, value)| has_registered_type(name, value));
+        if is_valid { Some(Claims(payload)) } else { None }
     }
 
     pub(super) fn issuer(&self) -> Option<&str> {
@@ -79,7 +92,7 @@ impl Claims {
     pub(super) fn audiences(&self) -> impl Iterator<Item = &str> {
         let audiences = match self.0.get("aud") {
             Some(Value::Array(several)) => &several[..],
-            Some(one) => std::slice::from_ref(one),
+            Some(single) => std::slice::from_ref(single),
             None => &[],
         };
         audiences.iter().filter_map(Value::as_str)
@@ -95,8 +108,12 @@ impl Claims {
         &self,
         mut keys: impl Iterator<Item = &'k str>,
     ) -> Result<Option<HeaderValue>, TokenError> {
-        let outermost = keys.next().and_then(|key| self.0.get(key));
-        let text = match keys.fold(outermost, |value, key| value?.get(key)) {
+        let mut claim = keys.next().and_then(|key| self.0.get(key));
+        for key in keys {
+            claim = claim.and_then(|object| object.get(key));
+        }
+
+        let text = match claim {
             None | Some(Value::Null) => return Ok(None),
             Some(Value::String(text)) if text.is_empty() => return Ok(None),
             Some(Value::String(text)) => text.clone(),
@@ -121,7 +138,7 @@ impl Claims {
 }
 
 impl Validity {
-    /// `now` is in seconds since the epoch.
+    /// Checks that the token is valid at `now`, in seconds since the epoch, allowing for clock skew.
     pub(super) fn check(self, now: u64) -> Result<(), TokenError> {
         if self.not_before.is_some_and(|time| time - now as f64 > CLOCK_SKEW_SECONDS) {
             return Err(TokenError::NotYetValid);
@@ -133,8 +150,10 @@ impl Validity {
     }
 }
 
+/// A number as Envoy writes it in a header: without decimals if it is whole, and otherwise with six.
 fn number_text(number: &Number) -> String {
-    match number.as_f64().filter(|_| number.is_f64()) {
+    let float = if number.is_f64() { number.as_f64() } else { None };
+    match float {
         Some(float) if float.fract() == 0.0 => format!("{float:.0}"),
         Some(float) => format!("{float:.6}"),
         None => number.to_string(),

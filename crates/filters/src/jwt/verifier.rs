@@ -22,7 +22,7 @@ type Digest = [u8; digest::SHA256_OUTPUT_LEN];
 
 /// A key set, ready for use.
 pub(super) struct Verifier {
-    /// Its [`unique_id`].
+    /// The verifier's [`unique_id`].
     pub(super) id: u64,
     pub(super) keys: KeySet,
     /// Part of every cache entry, so that a token is verified again when the key set changes.
@@ -46,16 +46,21 @@ impl Verifier {
         Verifier { id: unique_id(), keys, keys_digest, cache }
     }
 
+    /// The verifier of a local key set, which all providers with these keys share.
     pub(super) fn shared(keys: &KeySet, registry: &StateRegistry) -> SharedVerifier {
         let cache = SignatureCache::shared(registry);
         registry.get_or_insert(VerifierKey(keys.clone()), || Verifier::new(keys.clone(), cache))
     }
 
+    /// Checks that one of the keys that match the token's algorithm and key ID has signed it.
     pub(super) fn verify(&self, token: &Token<'_>) -> Result<(), TokenError> {
-        let matching =
-            self.keys.keys().iter().filter(|key| key.matches(token.algorithm, token.key_id.as_deref()));
-        let mut matching = matching.peekable();
-        matching.peek().ok_or(TokenError::NoMatchingKey)?;
+        let keys = self.keys.keys().iter();
+        let mut matching =
+            keys.filter(|key| key.matches(token.algorithm, token.key_id.as_deref())).peekable();
+        if matching.peek().is_none() {
+            return Err(TokenError::NoMatchingKey);
+        }
+
         let entry = self.cache_entry(token);
         if self.cache.contains(&entry) {
             return Ok(());
@@ -70,6 +75,7 @@ impl Verifier {
         Err(TokenError::WrongSignature)
     }
 
+    /// What the signature cache keeps for a token: a digest of the token and of this key set.
     fn cache_entry(&self, token: &Token<'_>) -> Digest {
         let mut context = digest::Context::new(&digest::SHA256);
         for part in [self.keys_digest.as_ref(), token.signed.as_bytes(), b".", token.signature.as_bytes()] {
@@ -81,7 +87,7 @@ impl Verifier {
     }
 }
 
-/// `None` if the signature or key is malformed.
+/// Whether a key has signed a token. `None` if the signature or key is malformed.
 fn is_signed_by(token: &Token<'_>, key: &KeyMaterial) -> Option<bool> {
     let message = token.signed.as_bytes();
     let algorithm = match token.algorithm {
@@ -101,11 +107,11 @@ fn is_signed_by(token: &Token<'_>, key: &KeyMaterial) -> Option<bool> {
         SignatureAlgorithm::Es512 => {
             let KeyMaterial::Ecdsa { point, .. } = key else { return None };
             let signature = URL_SAFE_NO_PAD.decode(token.signature).ok()?;
-            return Some(
-                UnparsedPublicKey::new(&ECDSA_P521_SHA512_FIXED, point).verify(message, &signature).is_ok(),
-            );
+            let public_key = UnparsedPublicKey::new(&ECDSA_P521_SHA512_FIXED, point);
+            return Some(public_key.verify(message, &signature).is_ok());
         }
     };
+
     let key = match key {
         KeyMaterial::Rsa { modulus, exponent } => DecodingKey::from_rsa_raw_components(modulus, exponent),
         KeyMaterial::Ecdsa { point, .. } => DecodingKey::from_ec_der(point),
@@ -146,6 +152,7 @@ impl SignatureCache {
         }
     }
 
+    /// The one slot in which a digest can be, chosen by its first bytes.
     fn slot(&self, entry: &Digest) -> Option<&Mutex<Digest>> {
         self.0.get(usize::from_le_bytes(*entry.first_chunk()?) % SIGNATURE_CACHE_ENTRIES)
     }
