@@ -111,7 +111,7 @@ impl JwtFilter {
         match self.config.requirement {
             JwtRequirement::FailOpen => true,
             JwtRequirement::Optional => error == TokenError::Missing,
-            _ => false,
+            JwtRequirement::Required => false,
         }
     }
 

@@ -2,11 +2,11 @@
 
 use std::time::Duration;
 
-/// The token buckets that a local rate limit rule keeps for `Distinct` values, about 100 bytes each. It is the number that
-/// Envoy Gateway configures. Beyond it, the fullest bucket is dropped.
+/// The token buckets that a local rate limit rule keeps for `Distinct` values, about 100 bytes each. It is the number
+/// that Envoy Gateway configures. Beyond it, the fullest bucket is dropped.
 pub(crate) const MAX_DISTINCT_BUCKETS: usize = 10_000;
 
-/// The `Distinct` buckets of a namespace's rules together. Beyond it, a rule grows only up to an equal part of this.
+/// The `Distinct` buckets of all rules of a namespace. Beyond this number, a rule grows only up to an equal part of it.
 pub const NAMESPACE_BUCKETS: usize = 500_000;
 
 /// The longest path or host that a regular expression rewrite may produce, in bytes. Backends accept no longer request line.
@@ -90,14 +90,14 @@ pub(crate) const MAX_COOKIE_PARTS: usize = 6;
 /// The longest realm of a Basic or Bearer challenge, in bytes before escaping. The realm is the request's URL.
 pub(crate) const MAX_REALM_BYTES: usize = 512;
 
-/// The verified signatures of JSON Web Tokens that a proxy remembers, 40 bytes each. They are allocated when a rule first
-/// needs them.
+/// The verified signatures of JSON Web Tokens that a proxy remembers, 40 bytes each. They are allocated when a rule
+/// first needs them.
 pub(crate) const SIGNATURE_CACHE_ENTRIES: usize = 1 << 15;
 
 /// The memory of the accepted JSON Web Tokens that a worker keeps with their claims, in bytes. A typical one takes 2 KB.
 pub(crate) const TOKEN_CACHE_BYTES: usize = 8 << 20;
 
-/// The memory that one of those tokens may take, in bytes. A larger one is parsed for every request.
+/// The memory that one cached JSON Web Token may take, in bytes. A larger token is parsed for every request.
 pub(crate) const MAX_CACHED_TOKEN_BYTES: usize = 64 << 10;
 
 /// The bytes of all the claims of a token that are copied to headers. A provider may list a claim any number of times.
@@ -112,24 +112,27 @@ pub(crate) const JWKS_WAIT: Duration = Duration::from_secs(3);
 /// The verifications of slow password hashes that a proxy runs at once. Each keeps a core busy for up to about a second.
 pub(crate) const MAX_HASHING_THREADS: usize = 2;
 
-/// The requests that may wait for one, for each htpasswd file; further ones get 503. It is more than a browser sends at once.
+/// The requests that may wait for the verification of a slow password hash, for each htpasswd file. Further ones get
+/// 503. It is more than a browser sends at once.
 pub(crate) const MAX_HASHING_QUEUE: usize = 256;
 
-/// The longest password that MD5-crypt and SHA-crypt verify, in bytes. Their time grows with it. `htpasswd` has the same limit.
+/// The longest password that MD5-crypt and SHA-crypt verify, in bytes, because their time grows with its length.
+/// `htpasswd` has the same limit.
 pub(crate) const MAX_CRYPT_PASSWORD_BYTES: usize = 256;
 
-/// The unfinished logins whose cookies a browser keeps for one policy, beside one for requests that are no navigation. Each
-/// has two cookies, and Chromium evicts beyond 180 for all hosts of a domain.
+/// The unfinished OIDC logins whose cookies a browser keeps for one policy. Requests that are not navigations share one
+/// more. Each login has two cookies, and Chromium evicts cookies beyond 180 for all hosts of a domain.
 pub(crate) const LOGIN_SLOTS: u8 = 16;
 
 /// How long requests with a refresh token that has been replaced get the same new tokens, in seconds. It counts from the
 /// first response that has their cookies.
 pub(crate) const REFRESH_REUSE_SECONDS: u64 = 10;
 
-/// The same while no response has had them, as during a long poll. It counts from the refresh.
+/// Replaces `REFRESH_REUSE_SECONDS` while no response has had the cookies of the new tokens, as during a long poll. It
+/// counts from the refresh.
 pub(crate) const UNSENT_REFRESH_REUSE_SECONDS: u64 = 3600;
 
-/// The refreshes of a namespace that are kept for that. Each has up to three tokens.
+/// The token refreshes of a namespace whose results are kept for reuse. Each has up to three tokens.
 pub(crate) const MAX_RECENT_REFRESHES: usize = 256;
 
 /// The longest value of a variable in a snippet, in bytes. nginx accepts a request line or a header of half that.

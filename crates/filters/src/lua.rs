@@ -32,7 +32,7 @@ use interpreters::{ScriptBudget, ScriptCall, SharedScript};
 pub(crate) struct LuaFilter {
     script: SharedScript,
     route_name: Arc<str>,
-    /// The route's, which the time of its calls counts against.
+    /// The route's namespace, which the CPU time of the script's calls counts against.
     namespace: Arc<str>,
 }
 
@@ -42,16 +42,21 @@ pub(crate) struct ResponseScript {
     info: Rc<StreamInfo>,
     cpu: CpuShare,
     budget: ScriptBudget,
+    /// Collects the response body if the script asks for it.
     buffer: BodyBuffer,
+    /// The call of `envoy_on_response` that is in progress.
     current: Option<ResponseCall>,
-    /// For a reply that ended the request early. That is sent as it is if the script cannot be loaded.
+    /// Whether the response is sent unchanged if the script cannot be loaded. This is the case for a local reply that
+    /// ended the request early.
     is_optional: bool,
 }
 
+/// A call of `envoy_on_response`.
 struct ResponseCall {
     running: ScriptCall,
-    /// Whether it is for a local reply.
+    /// Whether the response is a local reply.
     is_local: bool,
+    /// Whether the script is waiting for the whole body.
     needs_body: bool,
 }
 
@@ -74,35 +79,42 @@ impl HttpFilter for LuaFilter {
         host: &mut impl Host,
         _: &mut HeaderEdits,
     ) -> Result<Next<Self::State>, Stop> {
-        let (mut cpu, budget) = self.shares(host);
+        let (mut cpu, budget) = self.budgets(host);
         let loaded = cpu.run_slices(host, || self.script.idle_interpreter(&budget)).await?;
         let info = self.stream_info(host);
+
         if loaded.handles(Phase::Request) {
             let headers = message::request_headers(host.request(), info.is_tls);
             let call = self.script.call(&loaded, Phase::Request, stream(headers, &info))?;
             self.run_on_request(call, &mut cpu, host).await?;
         }
-        Ok(match loaded.handles(Phase::Response) {
-            true => Next::ContinueWith(self.response_script(info, (cpu, budget), host)),
-            false => Next::Continue,
-        })
+
+        if loaded.handles(Phase::Response) {
+            Ok(Next::ContinueWith(self.response_script(info, cpu, budget, host)))
+        } else {
+            Ok(Next::Continue)
+        }
     }
 
     fn on_local_reply(&self, host: &mut impl Host, _: bool) -> Option<Self::State> {
-        let mut state = self.response_script(self.stream_info(host), self.shares(host), host);
+        let info = self.stream_info(host);
+        let (cpu, budget) = self.budgets(host);
+        let mut state = self.response_script(info, cpu, budget, host);
         state.is_optional = true;
         Some(state)
     }
 }
 
 impl LuaFilter {
-    fn shares(&self, host: &impl Host) -> (CpuShare, ScriptBudget) {
+    /// The CPU time of the route's namespace, and the limits of the script's interpreter.
+    fn budgets(&self, host: &impl Host) -> (CpuShare, ScriptBudget) {
         let budgets = host.budgets();
         let memory = budgets.scripts.share(self.script.namespace());
         let account = host.script_account(self.script.namespace());
         (budgets.cpu.share(&self.namespace), ScriptBudget { memory, account, time: budgets.script_time })
     }
 
+    /// Runs a call of `envoy_on_request` to its end, and applies its changes to the request.
     async fn run_on_request(
         &self,
         mut running: ScriptCall,
@@ -119,11 +131,14 @@ impl LuaFilter {
             running.call.set_body(message::body(body));
             progress = cpu.run_slices(host, || self.script.resume(&mut running)).await?;
         }
+
         if let Progress::Responded(reply) = progress {
             return Err(message::local_reply(reply).into());
         }
+
         let Some(Stream { headers, body, .. }) = running.call.take_stream() else { return Ok(()) };
         message::change_request(host.request(), &headers).map_err(|error| self.script.fail(&error))?;
+
         let had_body = host.request().framing() != Framing::None;
         match body.filter(|body| had_body || body.is_replaced) {
             Some(body) => host.set_body(message::last_chunk(body)),
@@ -132,7 +147,8 @@ impl LuaFilter {
     }
 
     fn stream_info(&self, host: &mut impl Host) -> Rc<StreamInfo> {
-        let (protocol, metadata) = (host.request().version().as_str(), Box::new(host.metadata()));
+        let protocol = host.request().version().as_str();
+        let metadata = Box::new(host.metadata());
         let connection = host.connection();
         Rc::new(StreamInfo {
             protocol,
@@ -149,11 +165,19 @@ impl LuaFilter {
     fn response_script(
         &self,
         info: Rc<StreamInfo>,
-        (cpu, budget): (CpuShare, ScriptBudget),
+        cpu: CpuShare,
+        budget: ScriptBudget,
         host: &impl Host,
     ) -> Box<ResponseScript> {
-        let (script, buffer) = (self.script.clone(), BodyBuffer::new(host));
-        Box::new(ResponseScript { script, info, cpu, budget, buffer, current: None, is_optional: false })
+        Box::new(ResponseScript {
+            script: self.script.clone(),
+            info,
+            cpu,
+            budget,
+            buffer: BodyBuffer::new(host),
+            current: None,
+            is_optional: false,
+        })
     }
 }
 
@@ -164,9 +188,11 @@ impl ResponseHooks for Box<ResponseScript> {
         response: &mut Response<'_>,
     ) -> Poll<Result<(), Stop>> {
         let ResponseScript { script, info, cpu, budget, buffer, current, is_optional } = &mut **self;
+
         // If the backend fails during a call, the hook is called again with the error response.
         let is_local = response.context.is_local;
         current.take_if(|call| call.is_local != is_local);
+
         let call = if let Some(call) = current {
             call
         } else {
@@ -180,6 +206,7 @@ impl ResponseHooks for Box<ResponseScript> {
             let running = script.call(&loaded, Phase::Response, stream(headers, info))?;
             current.insert(ResponseCall { running, is_local, needs_body: false })
         };
+
         loop {
             if call.needs_body {
                 let body = ready!(buffer.poll_fill(cx, response))?;
@@ -189,7 +216,9 @@ impl ResponseHooks for Box<ResponseScript> {
                 call.running.call.set_body(message::body(body));
                 call.needs_body = false;
             }
-            if ready!(cpu.poll_slices(cx, || script.resume(&mut call.running)))? != Progress::NeedsBody {
+
+            let progress = ready!(cpu.poll_slices(cx, || script.resume(&mut call.running)))?;
+            if progress != Progress::NeedsBody {
                 return Poll::Ready(self.finish(response));
             }
             call.needs_body = true;
@@ -198,9 +227,11 @@ impl ResponseHooks for Box<ResponseScript> {
 }
 
 impl ResponseScript {
+    /// Applies the changes of the call that has ended to the response.
     fn finish(&mut self, response: &mut Response<'_>) -> Result<(), Stop> {
         let stream = self.current.take().and_then(|mut call| call.running.call.take_stream());
         let Some(Stream { headers, body, .. }) = stream else { return Ok(()) };
+
         if let Some(body) = body {
             if body.is_replaced {
                 self.buffer.reserve(body.data.len())?;
@@ -211,6 +242,7 @@ impl ResponseScript {
     }
 }
 
+/// The message that a script is called with. The body is added when the script asks for it.
 fn stream(headers: HeaderMap, info: &Rc<StreamInfo>) -> Stream {
     Stream { headers, body: None, info: Rc::clone(info) }
 }

@@ -36,7 +36,7 @@ pub(crate) enum DeferredEntry {
 }
 
 impl DeferredEntry {
-    /// Its namespace and key.
+    /// The entry's namespace and key.
     fn path(&self) -> (&str, &str) {
         match self {
             DeferredEntry::Shared(entry) => (entry.namespace, &entry.key),
@@ -53,6 +53,7 @@ impl DeferredEntry {
 }
 
 impl MetadataStore {
+    /// Copies the deferred entries to `namespaces`, oldest first.
     fn apply_deferred(&self) {
         for entry in self.deferred.take() {
             let (namespace, key) = entry.path();

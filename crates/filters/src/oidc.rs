@@ -1,8 +1,9 @@
 //! Login with OpenID Connect: the authorization code flow with PKCE (OpenID Connect Core 1.0 §3.1, RFC 7636).
 //!
-//! The proxy stores no session. A login in progress ([`login`]) and the tokens that result from it ([`session`]) are in the
-//! browser's cookies ([`cookies`]), so any replica can serve any request. [`tokens`] talks to the provider, once for all
-//! requests that need the same [`refresh`], and [`urls`] builds the redirects.
+//! The proxy stores no session. A login in progress ([`login`]) and the tokens that result from it ([`session`]) are in
+//! the browser's cookies ([`cookies`]), so any replica can serve any request. [`tokens`] talks to the provider, once
+//! for all requests that need the same [`refresh`], and [`urls`] builds the redirects.
+//!
 //! Paths, statuses and cookie names are those of Envoy's `oauth2` filter.
 
 mod cookies;
@@ -47,12 +48,14 @@ pub(crate) struct OidcFilter {
     token_endpoint: TokenEndpoint,
     refreshes: Arc<SharedState<RefreshesKey>>,
     login_slots: Arc<SharedState<LoginSlotsKey>>,
+    /// Whether a refreshed session is usable only if it has an ID token.
     needs_id_token: bool,
+    /// The header that the backend gets the access token in, if the policy forwards it.
     access_token_header: Option<HeaderName>,
     namespace: Arc<str>,
 }
 
-/// What logins and sessions are read and written with, for one request.
+/// What is needed to read and write the cookies of logins and sessions, for one request.
 struct SessionContext<'f> {
     config: &'f OidcAuthentication,
     keys: &'f CookieKeys,
@@ -70,20 +73,21 @@ impl HttpFilter for OidcFilter {
         let secret = CookieSecret(config.cookies.key.clone());
         let service =
             context.services.add_with_retry(&config.provider.cluster, config.provider.retry.as_ref());
+        let registry = context.scope.registry;
+        let keys = registry.get_or_insert(secret.clone(), || CookieKeys::derive(&secret));
+        let refreshes = registry.get_or_insert(RefreshesKey(context.scope.namespace()), Default::default);
+        let login_slots = registry.get_or_insert(LoginSlotsKey(context.scope.namespace()), LoginSlots::new);
+        let access_token_header =
+            if config.forward_access_token { HeaderName::new("authorization") } else { None };
+
         Ok(OidcFilter {
             config: Arc::clone(config),
-            keys: context.scope.registry.get_or_insert(secret.clone(), || CookieKeys::derive(&secret)),
+            keys,
             token_endpoint: TokenEndpoint::new(service),
-            refreshes: context
-                .scope
-                .registry
-                .get_or_insert(RefreshesKey(context.scope.namespace()), Default::default),
-            login_slots: context
-                .scope
-                .registry
-                .get_or_insert(LoginSlotsKey(context.scope.namespace()), LoginSlots::new),
+            refreshes,
+            login_slots,
             needs_id_token: context.scope.rule.is_some_and(|rule| config.needs_id_token(rule)),
-            access_token_header: HeaderName::new("authorization").filter(|_| config.forward_access_token),
+            access_token_header,
             namespace: context.scope.namespace(),
         })
     }
@@ -99,7 +103,8 @@ impl HttpFilter for OidcFilter {
             self.remove_client_tokens(request);
             return Ok(Next::Continue);
         }
-        let cx = self.context(request)?;
+
+        let cx = self.session_context(request)?;
         if request.path() == self.config.logout_path.as_bytes() {
             return Err(log_out(&cx, request).into());
         }
@@ -107,6 +112,7 @@ impl HttpFilter for OidcFilter {
         if request.path() == self.config.callback_path.as_bytes() {
             return Err(Box::pin(self.finish_login(&cx, host)).await?.into());
         }
+
         let (session, rotation) = match Session::read(&cx, request) {
             Some(session) => (session, None),
             None => Box::pin(self.renew_session(&cx, host, response_edits)).await?,
@@ -118,7 +124,8 @@ impl HttpFilter for OidcFilter {
 }
 
 impl OidcFilter {
-    fn context(&self, request: &RequestHead) -> Result<SessionContext<'_>, Stop> {
+    /// Fails if the policy's keys could not be derived.
+    fn session_context(&self, request: &RequestHead) -> Result<SessionContext<'_>, Stop> {
         let host = || String::from_utf8_lossy(request.host().unwrap_or_default()).to_ascii_lowercase();
         Ok(SessionContext {
             config: &self.config,
@@ -128,15 +135,17 @@ impl OidcFilter {
         })
     }
 
-    /// Whether the request has a token for the JWT filter.
+    /// Whether the request skips the login, because it has a token for the JWT filter.
     fn passes_through(&self, request: &RequestHead) -> bool {
-        let has_bearer_token =
-            || request.fields.get(b"authorization").and_then(|it| strip_scheme(it, "Bearer ")).is_some();
+        let has_bearer_token = || {
+            request.fields.get(b"authorization").and_then(|value| strip_scheme(value, "Bearer ")).is_some()
+        };
         matches_any(&self.config.pass_through, request)
             || (self.config.passes_bearer_tokens() && has_bearer_token())
     }
 
-    /// Exchanges the request's refresh token for a new session. If that is not possible, the user has to log in.
+    /// Exchanges the request's refresh token for a new session. If that is not possible, stops the request with the
+    /// response that makes the user log in.
     async fn renew_session(
         &self,
         cx: &SessionContext<'_>,
@@ -152,6 +161,7 @@ impl OidcFilter {
                 let mut cookies = SetCookies::new(&self.config.cookies);
                 session::write(cx, &renewal.tokens, host.request(), &mut cookies)
                     .ok_or_else(internal_error)?;
+
                 let lines = cookies.into_lines();
                 for line in &lines {
                     response_edits.push(HeaderAction::Append, b"set-cookie", line.as_bytes());
@@ -163,12 +173,13 @@ impl OidcFilter {
 
         let client = host.client_address().ip();
         let slot = self.login_slots.next(host.request(), client);
-        // `denyRedirect` may have regular expressions.
+        // This counts against the namespace's CPU time, because `denyRedirect` may have regular expressions.
         let reply = run_limited(host, &self.namespace, |request| start_login(cx, request, slot)).await?;
         Err(reply.ok_or_else(internal_error)?.into())
     }
 
-    /// Responds to the callback from the provider.
+    /// Responds to the callback from the provider: exchanges its authorization code for tokens, and sends the user back
+    /// to the page that they asked for.
     async fn finish_login(&self, cx: &SessionContext<'_>, host: &mut impl Host) -> Result<LocalReply, Stop> {
         let mut cookies = SetCookies::new(&self.config.cookies);
         let request = host.request();
@@ -176,10 +187,11 @@ impl OidcFilter {
             return Ok(unauthorized(request, Reason::OidcBadCallback));
         };
         login.delete_cookies(cx, &mut cookies);
-        let code = query_parameter(request, "code").filter(|_| query_parameter(request, "error").is_none());
-        let Some(code) = code.and_then(|code| String::from_utf8(code).ok()) else {
+
+        let Some(code) = authorization_code(request) else {
             return Ok(cookies.add_to(unauthorized(request, Reason::OidcBadCallback)));
         };
+
         let redirect_uri = urls::redirect_uri(&self.config, request);
         let grant = Grant::Code { code: &code, login: &login, redirect_uri: &redirect_uri };
         let reply = match self.token_endpoint.request(cx, host, grant).await? {
@@ -204,12 +216,13 @@ impl OidcFilter {
     fn forward_tokens(&self, session: &Session, request: &mut RequestHead) {
         self.remove_client_tokens(request);
         let names = &self.config.cookies.names;
+
         cookies::add_to_request(request, &names.access_token, &session.access_token);
         if let Some(header) = &self.access_token_header {
-            request
-                .fields
-                .set(header.as_str().as_bytes(), format!("Bearer {}", session.access_token).as_bytes());
+            let credentials = format!("Bearer {}", session.access_token);
+            request.fields.set(header.as_str().as_bytes(), credentials.as_bytes());
         }
+
         let Some(id_token) = &session.id_token else { return };
         cookies::add_to_request(request, &names.id_token, id_token);
         if let Some(header) = self.config.id_token_header.as_ref().map(HeaderName::as_str) {
@@ -232,6 +245,16 @@ fn start_login(cx: &SessionContext<'_>, request: &RequestHead, slot: u8) -> Opti
     Some(cookies.add_to(redirect(&location, Reason::OidcLoginRequired)))
 }
 
+/// The authorization code of a callback. `None` if it has none in UTF-8, or if the provider reports an error.
+fn authorization_code(request: &RequestHead) -> Option<String> {
+    let code = query_parameter(request, "code")?;
+    if query_parameter(request, "error").is_some() {
+        return None;
+    }
+    String::from_utf8(code).ok()
+}
+
+/// The response that deletes the session's cookies and redirects the user.
 fn log_out(cx: &SessionContext<'_>, request: &RequestHead) -> LocalReply {
     let mut cookies = SetCookies::new(&cx.config.cookies);
     session::delete(cx, request, &mut cookies);
@@ -258,7 +281,7 @@ fn unauthorized(request: &RequestHead, reason: Reason) -> LocalReply {
     LocalReply::error(request, 401, reason, FAILURE_MESSAGE)
 }
 
-/// In seconds.
+/// The current time in seconds since the Unix epoch.
 fn unix_time() -> u64 {
     SystemTime::UNIX_EPOCH.elapsed().map_or(0, |time| time.as_secs())
 }

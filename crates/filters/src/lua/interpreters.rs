@@ -1,6 +1,7 @@
 //! The interpreters of a script: one on each worker that has used it, as in Envoy.
 //!
-//! Their memory counts against the namespace of the script's policy, because routes of several namespaces may share them.
+//! Their memory counts against the namespace of the script's policy, because routes of several namespaces may share
+//! them.
 
 use std::cell::{Cell, RefCell};
 use std::collections::HashMap;
@@ -22,10 +23,12 @@ const SUSPENDED: Stop = Stop::Error { status: 503, reason: Reason::LuaSuspended 
 const OVERFLOW: Stop = Stop::Error { status: 503, reason: Reason::LuaOverflow };
 
 type LoadResult = Result<Rc<LoadedScript>, ScriptError>;
+/// Tells whether a script is still configured.
 type Owner = Weak<SharedState<ScriptKey>>;
 
 thread_local! {
-    /// By the address of the script's state, which its `Owner` keeps from being reused.
+    /// This worker's interpreters, or the errors of loading them. The key is the address of the script's state, which
+    /// the `Owner` keeps from being reused.
     static INTERPRETERS: RefCell<HashMap<usize, (Owner, LoadResult)>> = RefCell::default();
 }
 
@@ -49,10 +52,10 @@ impl StateKey for ScriptKey {
 
 /// What an interpreter may use.
 pub(super) struct ScriptBudget {
-    /// Its namespace's.
+    /// The memory budget for the scripts of the policy's namespace.
     pub(super) memory: Rc<Budget>,
     pub(super) account: Option<Rc<dyn MemoryAccount>>,
-    /// For each call.
+    /// The time limit of each call.
     pub(super) time: Duration,
 }
 
@@ -69,7 +72,7 @@ impl ScriptBudget {
 pub(super) struct LoadedScript {
     interpreter: Rc<Interpreter>,
     memory: RefCell<Reservation>,
-    /// The function that it ran last, or `None` for the top level.
+    /// The function that the interpreter ran last, or `None` for the script's top level.
     running: Cell<Option<Phase>>,
 }
 
@@ -94,23 +97,33 @@ impl SharedScript {
         &self.0.key().0.name
     }
 
-    /// The namespace of its policy.
+    /// The namespace of the script's policy.
     pub(super) fn namespace(&self) -> &str {
         self.name().split('/').next().unwrap_or_default()
     }
 
-    /// This worker's interpreter, which is loaded within `budget` if there is none. If it is busy, it gets a time slice.
-    /// `None` if it needs more.
+    /// Returns this worker's interpreter once it can take a call. Loads it within `budget` if there is none.
+    ///
+    /// A busy interpreter gets one time slice. `None` if it still cannot take a call, so the caller has to try again.
     pub(super) fn idle_interpreter(&self, budget: &ScriptBudget) -> Result<Option<Rc<LoadedScript>>, Stop> {
         if self.0.is_active(Instant::now) {
             return Err(SUSPENDED);
         }
-        let cached = INTERPRETERS.with_borrow(|all| Some(all.get(&self.address())?.1.clone()));
-        let loaded = cached.map_or_else(|| self.load(budget), |it| it.map_err(|error| self.fail(&error)))?;
+
+        let cached =
+            INTERPRETERS.with_borrow(|all| all.get(&self.address()).map(|(_, loaded)| loaded.clone()));
+        let loaded = match cached {
+            Some(Ok(loaded)) => loaded,
+            Some(Err(error)) => return Err(self.fail(&error)),
+            None => self.load(budget)?,
+        };
+
         self.run_slice(&loaded)?;
-        Ok(Some(loaded).filter(|it| !it.interpreter.is_busy() && !it.interpreter.has_exceeded_limit()))
+        let is_idle = !loaded.interpreter.is_busy() && !loaded.interpreter.has_exceeded_limit();
+        Ok(is_idle.then_some(loaded))
     }
 
+    /// Starts an interpreter for this worker, and caches it.
     fn load(&self, budget: &ScriptBudget) -> Result<Rc<LoadedScript>, Stop> {
         free_unused_interpreters();
         if budget.reservation().affordable(MIN_SCRIPT_BYTES) < MIN_SCRIPT_BYTES {
@@ -121,10 +134,11 @@ impl SharedScript {
         Ok(loaded)
     }
 
+    /// Records that the script could not be loaded. Returns the response for the request.
     fn fail_to_load(&self, error: ScriptError) -> Stop {
         let stop = self.fail(&error);
         match error {
-            // It may succeed once the machine or the namespace is less busy. Any other failure would be repeated.
+            // Loading may succeed once the machine or the namespace is less busy. Any other failure would be repeated.
             ScriptError::Time(_) | ScriptError::Memory => self.on_violation(None),
             _ => self.cache(Err(error)),
         }
@@ -148,7 +162,8 @@ impl SharedScript {
         Ok(call)
     }
 
-    /// Runs a call for a time slice, or the call that it has to wait for. `None` if it needs more.
+    /// Gives one time slice to a call, or to the earlier call that it has to wait for. `None` if the call has neither
+    /// ended nor asked for the body yet.
     pub(super) fn resume(&self, running: &mut ScriptCall) -> Result<Option<Progress>, Stop> {
         running.submit();
         self.run_slice(&running.loaded)?;
@@ -159,12 +174,17 @@ impl SharedScript {
         Ok(progress)
     }
 
-    /// Any request may do this, because the one that the work is for may be gone.
+    /// Gives a busy interpreter one time slice. Any request may do this, because the request that the work is for may
+    /// be gone.
     fn run_slice(&self, loaded: &LoadedScript) -> Result<(), Stop> {
+        if !loaded.interpreter.is_busy() {
+            return Ok(());
+        }
+
         let run_slice = || loaded.interpreter.run_slice();
         match loaded.running.get() {
-            _ if !loaded.interpreter.is_busy() => {}
             Some(phase) => self.run(loaded, phase, run_slice)?,
+            // The script's top level is still running.
             None => {
                 loaded.within_memory(run_slice).map_err(|error| self.fail_to_load(error))?;
                 if !loaded.interpreter.is_busy() {
@@ -175,7 +195,7 @@ impl SharedScript {
         Ok(())
     }
 
-    /// Lets an interpreter work on a call.
+    /// Lets an interpreter work on a call, and counts a violation if that makes it exceed a limit.
     fn run<T>(
         &self,
         loaded: &LoadedScript,
@@ -190,7 +210,8 @@ impl SharedScript {
         outcome.map_err(|error| self.fail(&error))
     }
 
-    /// Discards the interpreter, which has exceeded a limit.
+    /// Discards the interpreter, which has exceeded a limit, and may suspend the script. `part` is the function that
+    /// ran, or `None` for the top level.
     fn on_violation(&self, part: Option<Phase>) {
         INTERPRETERS.with_borrow_mut(|all| all.remove(&self.address()));
         if let Some(duration) = self.0.on_violation(part, Instant::now()) {
@@ -203,18 +224,20 @@ impl SharedScript {
         }
     }
 
-    /// The client is not told the error, which may have parts of the script.
+    /// Logs an error and returns the response for it. The client is not told the error, which may quote the script.
     pub(super) fn fail(&self, error: &ScriptError) -> Stop {
         tracing::warn!(script = self.name(), %error, "a Lua script failed: its request gets status 500");
         Stop::Error { status: 500, reason: Reason::LuaFailed }
     }
 
+    /// The script's key in `INTERPRETERS`.
     fn address(&self) -> usize {
         Arc::as_ptr(&self.0).addr()
     }
 }
 
 impl ScriptCall {
+    /// Hands the call to the interpreter, if that can take it now.
     fn submit(&mut self) {
         if self.call.submit() {
             self.loaded.running.set(Some(self.phase));

@@ -7,6 +7,7 @@ use portcullis_model::{HeaderName, Reason};
 use crate::filter::{BodyChunk, LocalReply, Response};
 use crate::request_values::set_target;
 
+/// A request's headers as Envoy shows them to a script, with pseudo-headers.
 pub(super) fn request_headers(head: &RequestHead, is_tls: bool) -> HeaderMap {
     let target = head.path_and_query();
     let pseudo_headers: [(&[u8], &[u8]); 4] = [
@@ -19,16 +20,18 @@ pub(super) fn request_headers(head: &RequestHead, is_tls: bool) -> HeaderMap {
     pseudo_headers.into_iter().chain(lines(&head.fields)).chain(upgrade).collect()
 }
 
+/// A response's headers as Envoy shows them to a script, with `:status`.
 pub(super) fn response_headers(head: &ResponseHead) -> HeaderMap {
     let status = head.status().to_string();
     [(&b":status"[..], status.as_bytes())].into_iter().chain(lines(&head.fields)).collect()
 }
 
-/// Without Host, which a script sees as `:authority`.
+/// The names and values of all fields except Host, which a script sees as `:authority`.
 fn lines(fields: &Fields) -> impl Iterator<Item = (&[u8], &[u8])> {
     fields.iter().filter(|(.., known)| *known != Some(Known::Host)).map(|(name, value, _)| (name, value))
 }
 
+/// A whole body as a script sees it.
 pub(super) fn body(whole: BodyChunk) -> Body {
     let trailers = whole.trailers.filter(|trailers| !trailers.is_empty());
     Body {
@@ -38,12 +41,14 @@ pub(super) fn body(whole: BodyChunk) -> Body {
     }
 }
 
+/// The inverse of `body`. Drops the fields that are not allowed in trailers.
 pub(super) fn last_chunk(body: Body) -> BodyChunk {
     let trailers =
         body.trailers.map(|trailers| fields(&trailers, |name| !is_forbidden_trailer(name.as_bytes())));
     BodyChunk { trailers, ..BodyChunk::last(body.data) }
 }
 
+/// The response for a script's call of `respond`.
 pub(super) fn local_reply(Reply { status, headers, body }: Reply) -> LocalReply {
     let mut headers = fields(&headers, |name| name != "date");
     if !body.is_empty() && !headers.has(Known::ContentType) {
@@ -52,6 +57,7 @@ pub(super) fn local_reply(Reply { status, headers, body }: Reply) -> LocalReply 
     LocalReply { status, reason: Reason::LuaResponse, headers, body }
 }
 
+/// Converts the end-to-end headers whose names `is_kept` accepts.
 fn fields(headers: &HeaderMap, is_kept: impl Fn(&str) -> bool) -> Fields {
     let mut fields = Fields::new();
     for (name, value) in headers.iter().filter(|(name, _)| is_end_to_end(name) && is_kept(name)) {
@@ -60,31 +66,39 @@ fn fields(headers: &HeaderMap, is_kept: impl Fn(&str) -> bool) -> Fields {
     fields
 }
 
-/// Not a pseudo-header, nor one that the proxy writes itself.
+/// Whether a header is neither a pseudo-header nor one that the proxy writes itself.
 fn is_end_to_end(name: &str) -> bool {
     HeaderName::new(name).is_some_and(|name| !name.is_hop_by_hop_or_framing())
 }
 
+/// Applies a script's changes of end-to-end headers.
 fn change_fields(fields: &mut Fields, headers: &HeaderMap) {
     for name in headers.changed().filter(|name| is_end_to_end(name)) {
         fields.remove(name.as_bytes());
-        headers.values(name).for_each(|value| fields.push(name.as_bytes(), value));
+        for value in headers.values(name) {
+            fields.push(name.as_bytes(), value);
+        }
     }
 }
 
-/// Calls `set` with each changed pseudo-header. It returns `None` for a value that is not allowed.
+/// Calls `set` with the name and value of each changed pseudo-header. `set` returns `None` to refuse the change.
+///
+/// Fails if it does, or if the pseudo-header does not have exactly one value in UTF-8.
 fn change_pseudo_headers(
     headers: &HeaderMap,
     mut set: impl FnMut(&str, &str) -> Option<()>,
 ) -> Result<(), ScriptError> {
-    headers.changed().filter(|name| name.starts_with(':')).try_for_each(|name| {
-        let mut values = headers.values(name);
-        let value = values.next().filter(|_| values.next().is_none()).and_then(|it| str::from_utf8(it).ok());
+    for name in headers.changed().filter(|name| name.starts_with(':')) {
         let invalid = || ScriptError::Runtime(format!("invalid change of the header {name}"));
-        value.and_then(|value| set(name, value)).ok_or_else(invalid)
-    })
+        let mut values = headers.values(name);
+        let (Some(value), None) = (values.next(), values.next()) else { return Err(invalid()) };
+        let value = str::from_utf8(value).map_err(|_| invalid())?;
+        set(name, value).ok_or_else(invalid)?;
+    }
+    Ok(())
 }
 
+/// Applies a script's changes to a request. The pseudo-headers of a CONNECT request cannot be changed.
 pub(super) fn change_request(head: &mut RequestHead, headers: &HeaderMap) -> Result<(), ScriptError> {
     change_fields(&mut head.fields, headers);
     change_pseudo_headers(headers, |name, value| match name {
@@ -96,13 +110,18 @@ pub(super) fn change_request(head: &mut RequestHead, headers: &HeaderMap) -> Res
     })
 }
 
-/// HEAD and CONNECT decide how the response is framed, so the client and the backend must agree on them.
+/// `None` if the name is invalid or the change is refused. HEAD and CONNECT decide how the response is framed, so the
+/// client and the backend must agree on them.
 fn set_method(head: &mut RequestHead, name: &str) -> Option<()> {
-    HeaderName::new(name)?; // both are tokens
+    HeaderName::new(name)?; // a method is a token, like a header name
     let method = Method::from_bytes(name.as_bytes());
     let is_framed_alike =
         method != Method::Connect && (method == Method::Head) == (head.method() == Method::Head);
-    is_framed_alike.then(|| head.set_method(name.as_bytes()))
+    if !is_framed_alike {
+        return None;
+    }
+    head.set_method(name.as_bytes());
+    Some(())
 }
 
 pub(super) fn change_response(response: &mut Response<'_>, headers: &HeaderMap) -> Result<(), ScriptError> {
@@ -113,7 +132,12 @@ pub(super) fn change_response(response: &mut Response<'_>, headers: &HeaderMap) 
     })
 }
 
+/// `None` if the change is refused: a new status must be a final one, and that of a tunnel cannot change.
 fn set_status(response: &mut Response<'_>, status: u16) -> Option<()> {
-    let is_final = (200..600).contains(&status) && response.framing() != Framing::Tunnel;
-    (is_final || status == response.head.status()).then(|| response.set_status(status))
+    let is_allowed = (200..600).contains(&status) && response.framing() != Framing::Tunnel;
+    if !is_allowed && status != response.head.status() {
+        return None;
+    }
+    response.set_status(status);
+    Some(())
 }

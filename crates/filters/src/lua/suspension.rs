@@ -9,17 +9,20 @@ use portcullis_lua::Phase;
 use crate::limits::{MAX_SCRIPT_SUSPENSION, SCRIPT_SUSPENSION, SCRIPT_VIOLATIONS};
 use crate::state::lock;
 
-/// The violations of one script, on all workers. Its parts are counted separately, or a request function that succeeds
-/// would hide a response function that never does. A part is a function, or `None` for the top level.
+/// Counts the violations of one script on all workers. A violation is a run that exceeds a limit.
+///
+/// The script's parts are counted separately, or a request function that succeeds would hide a response function that
+/// never does. A part is a function, or `None` for the top level.
 #[derive(Default)]
 pub(super) struct Suspension {
     /// For each part, the runs in a row that exceeded a limit.
     violations: [AtomicU32; 3],
+    /// The end of the latest suspension.
     until: Mutex<Option<Instant>>,
 }
 
 impl Suspension {
-    /// Takes no lock and does not call `now` for a script that is within its limits.
+    /// Whether the script is suspended. Takes no lock and does not call `now` for a script that is within its limits.
     pub(super) fn is_active(&self, now: impl FnOnce() -> Instant) -> bool {
         self.violations.iter().any(|count| count.load(Ordering::Relaxed) >= SCRIPT_VIOLATIONS)
             && lock(&self.until).is_some_and(|until| now() < until)
@@ -32,13 +35,15 @@ impl Suspension {
         }
     }
 
-    /// Returns the length of the suspension that it starts, if any.
+    /// Counts a violation. Returns the length of the suspension that this starts, if any.
     pub(super) fn on_violation(&self, part: Option<Phase>, now: Instant) -> Option<Duration> {
         if self.is_active(|| now) {
             return None; // another worker was faster
         }
+
         let count = self.count(part).fetch_add(1, Ordering::Relaxed) + 1;
-        let factor = 2u32.saturating_pow(count.checked_sub(SCRIPT_VIOLATIONS)?);
+        let doublings = count.checked_sub(SCRIPT_VIOLATIONS)?;
+        let factor = 2u32.saturating_pow(doublings);
         let length = SCRIPT_SUSPENSION.saturating_mul(factor).min(MAX_SCRIPT_SUSPENSION);
         *lock(&self.until) = Some(now + length);
         Some(length)

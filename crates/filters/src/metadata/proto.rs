@@ -20,7 +20,8 @@ fn to_protobuf(value: &Value) -> protobuf::Value {
     protobuf::Value { kind: Some(kind) }
 }
 
-/// Whole numbers become integers. The decoder has limited the depth.
+/// Converts a protobuf value. Whole numbers become integers. The recursion is bounded, because the protobuf decoder has
+/// limited the depth.
 pub(crate) fn to_json(value: protobuf::Value) -> Value {
     match value.kind {
         None | Some(Kind::NullValue(_)) => Value::Null,

@@ -1,7 +1,7 @@
 //! Reads and writes the filter's cookies.
 //!
-//! A value that is too long for one cookie is split over `NAME`, `NAME.1`, `NAME.2` and so on. A part of the full length
-//! is always followed by another, so the parts of an earlier, longer value are never read.
+//! A value that is too long for one cookie is split over `NAME`, `NAME.1`, `NAME.2` and so on. A part of the full
+//! length is always followed by another, so the parts of an earlier, longer value are never read.
 
 use portcullis_http1::{Known, RequestHead};
 use portcullis_model::{OidcCookieNames, OidcCookies, SameSite};
@@ -29,12 +29,18 @@ fn part_name(name: &str, index: usize) -> String {
 
 /// Removes the filter's cookies from a request, including those with the number of a part or the slot of a login.
 pub(crate) fn remove_all(names: &OidcCookieNames, request: &mut RequestHead) {
-    let is_variant = |name: &[u8], base: &str| match name.strip_prefix(base.as_bytes()) {
+    retain_cookies(request, |name| {
+        !names.all().into_iter().any(|base| is_variant_of(name.trim_ascii(), base))
+    });
+}
+
+/// Whether a cookie's name is `base`, alone or followed by a dot and hexadecimal digits.
+fn is_variant_of(name: &[u8], base: &str) -> bool {
+    match name.strip_prefix(base.as_bytes()) {
         Some([]) => true,
         Some([b'.', suffix @ ..]) => suffix.iter().all(u8::is_ascii_hexdigit),
         _ => false,
-    };
-    retain_cookies(request, |name| !names.all().into_iter().any(|base| is_variant(name.trim_ascii(), base)));
+    }
 }
 
 /// Adds a cookie to a request, which then has one Cookie header.
@@ -73,8 +79,10 @@ impl<'c> SetCookies<'c> {
         self.set(name, "deleted", path, 0);
     }
 
-    /// Sets a cookie for all paths in as many parts as it needs, and deletes the request's further parts. The value is ASCII.
+    /// Sets a cookie for all paths, in as many parts as it needs. Deletes any further parts that the request has. The
+    /// value must be ASCII.
     pub(super) fn set_split(&mut self, request: &RequestHead, name: &str, value: &str, max_age: u64) {
+        // The last part is shorter than the full length, and may be empty.
         let parts = value.len() / COOKIE_PART_BYTES + 1;
         for index in 0..parts {
             let start = index * COOKIE_PART_BYTES;
@@ -90,6 +98,7 @@ impl<'c> SetCookies<'c> {
         self.delete_parts(request, name, 1);
     }
 
+    /// Deletes the parts that the request has, from the index `first` on.
     fn delete_parts(&mut self, request: &RequestHead, name: &str, first: usize) {
         let names = (first..MAX_COOKIE_PARTS).map(|index| part_name(name, index));
         for name in names.filter(|name| cookie(request, name).is_some()) {

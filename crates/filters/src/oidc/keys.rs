@@ -22,7 +22,8 @@ pub(super) struct CookieKeys {
 }
 
 impl CookieKeys {
-    /// The purposes have the version of the cookies' format, so that no release misreads the cookies of another.
+    /// Derives the keys from a policy's secret. The label of each key has the version of the cookies' format, so that
+    /// no release misreads the cookies of another.
     pub(super) fn derive(secret: &CookieSecret) -> Option<CookieKeys> {
         let secret = secret.0.expose().as_bytes();
         let signing = derive_key(secret, "portcullis oidc signatures v1");
@@ -40,7 +41,7 @@ impl SessionContext<'_> {
         Some(BASE64_URL_SAFE_NO_PAD.encode(sealed))
     }
 
-    /// The inverse of [`Self::seal`].
+    /// The inverse of [`Self::seal`]. `None` unless the value was sealed with this key, name and domain.
     pub(super) fn open(&self, name: &str, sealed: &[u8]) -> Option<String> {
         let sealed = BASE64_URL_SAFE_NO_PAD.decode(sealed).ok()?;
         String::from_utf8(self.keys.sealing.open(&self.qualified(name), &sealed)?).ok()
@@ -59,7 +60,7 @@ impl SessionContext<'_> {
         (expires.parse::<u64>().ok()? > self.now).then(|| value.to_owned())
     }
 
-    /// The signature of a list of values.
+    /// The signature of a list of values, which is valid for this domain only.
     pub(super) fn sign(&self, values: [&str; 3]) -> String {
         let mut context = hmac::Context::with_key(&self.keys.signing);
         for value in [&*self.domain].into_iter().chain(values) {
@@ -75,6 +76,7 @@ impl SessionContext<'_> {
         constant_time::verify_slices_are_equal(self.sign(values).as_bytes(), signature).is_ok()
     }
 
+    /// The associated data of a sealed value, which binds it to its name and the domain.
     fn qualified(&self, name: &str) -> String {
         format!("{name} {}", self.domain)
     }
