@@ -156,7 +156,7 @@ impl OidcFilter {
             && let Some(mut renewal) =
                 self.refreshes.refresh(cx, host, &self.token_endpoint, &refresh_token).await?
         {
-            renewal.tokens = refresh_token.complete(cx, host.request(), renewal.tokens);
+            renewal.tokens = refresh_token.with_kept_id_token(cx, host.request(), renewal.tokens);
             if renewal.tokens.id.is_some() || !self.needs_id_token {
                 let mut cookies = SetCookies::new(&self.config.cookies);
                 session::write(cx, &renewal.tokens, host.request(), &mut cookies)

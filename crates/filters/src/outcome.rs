@@ -10,19 +10,19 @@ use crate::host::Host;
 /// How a request left a filter.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum Verdict {
-    /// It continued.
+    /// The request continued.
     #[default]
     Passed,
-    /// It continued unchecked, because the filter's service failed.
+    /// The request continued unchecked, because the filter's service failed.
     FailedOpen,
-    /// It continued only because the filter is in shadow mode.
+    /// The request continued only because the filter is in shadow mode.
     ShadowDenied,
-    /// The filter responded to it, or made it fail.
+    /// The filter responded to the request, or made it fail.
     Ended,
 }
 
 impl Verdict {
-    /// Its stable name.
+    /// The verdict's stable name.
     #[must_use]
     pub const fn as_str(self) -> &'static str {
         match self {
@@ -33,7 +33,7 @@ impl Verdict {
         }
     }
 
-    /// Reports this for the running filter, in place of [`Verdict::Passed`].
+    /// Reports this verdict for the running filter, in place of [`Verdict::Passed`].
     pub(crate) fn report(self, host: &mut impl Host) {
         if let Some(outcomes) = host.outcomes() {
             outcomes.reported = self;
@@ -41,8 +41,8 @@ impl Verdict {
     }
 }
 
-/// The filters that a request has passed unchecked, because their services failed. It is kept whether or not the request is
-/// tapped. Clones share it, since a processor may fail long after its request hooks have returned.
+/// The filters that a request has passed unchecked, because their services failed. The set is kept whether or not the
+/// request is tapped. Clones share it, since a processor may fail long after its request hooks have returned.
 #[derive(Clone, Debug, Default)]
 pub struct SkippedFilters(Rc<Cell<FilterKinds>>);
 
@@ -51,7 +51,7 @@ impl SkippedFilters {
         self.0.set(self.0.get().with(kind));
     }
 
-    /// Those so far.
+    /// The kinds of the filters that have been skipped so far.
     #[must_use]
     pub fn kinds(&self) -> FilterKinds {
         self.0.get()
@@ -69,9 +69,9 @@ pub(crate) fn fail_open(host: &mut impl Host, kind: FilterKind) {
 pub struct FilterOutcome {
     /// The filter.
     pub kind: FilterKind,
-    /// What it decided.
+    /// What the filter decided.
     pub verdict: Verdict,
-    /// The policy that configured it. `None` for a filter of the route or the listener itself.
+    /// The policy that configured the filter. `None` for a filter of the route or the listener itself.
     pub policy: Option<Origin>,
 }
 
@@ -84,7 +84,7 @@ pub struct FilterOutcomes {
 }
 
 impl FilterOutcomes {
-    /// Adds the filter whose request hooks have just returned. `config` is `None` for a listener's.
+    /// Adds the filter whose request hooks have just returned. `config` is `None` for a listener's filter.
     #[cold]
     pub(crate) fn push(&mut self, kind: FilterKind, config: Option<(&Rule, &Filter)>, has_ended: bool) {
         let reported = std::mem::take(&mut self.reported);
@@ -101,27 +101,35 @@ impl FilterOutcomes {
     pub fn at_end(&self, reason: Reason) -> Vec<FilterOutcome> {
         let mut outcomes = self.finished.clone();
         if reason == Reason::ClientClosed {
-            outcomes.pop_if(|last| last.verdict == Verdict::Ended); // it was interrupted, and decided nothing
+            // The last filter was interrupted, and decided nothing.
+            outcomes.pop_if(|last| last.verdict == Verdict::Ended);
         }
-        // These can also end a request from their body and response hooks, which only the reason tells.
-        let late = match reason {
-            Reason::LuaResponse | Reason::LuaFailed | Reason::LuaOverflow | Reason::LuaSuspended => {
-                FilterKind::Lua
-            }
-            Reason::ExtProcResponse | Reason::ExtProcFailed | Reason::ExtProcTimeout => FilterKind::ExtProc,
-            Reason::PickerResponse | Reason::PickerFailed | Reason::PickerTimeout => {
-                FilterKind::EndpointPicker
-            }
-            _ => return outcomes,
-        };
-        if outcomes.last().is_some_and(|last| last.verdict != Verdict::Ended) {
-            let passed = outcomes.iter().rfind(|outcome| outcome.kind == late).cloned();
-            outcomes.extend(passed.map(|passed| FilterOutcome { verdict: Verdict::Ended, ..passed }));
+
+        // If no request hook has ended the request, a filter that it had passed may have done so later.
+        if let Some(kind) = late_ending_filter(reason)
+            && outcomes.last().is_some_and(|last| last.verdict != Verdict::Ended)
+            && let Some(passed) = outcomes.iter().rfind(|outcome| outcome.kind == kind).cloned()
+        {
+            outcomes.push(FilterOutcome { verdict: Verdict::Ended, ..passed });
         }
         outcomes
     }
 }
 
+/// The filter that gives this reason, if it can also end a request from its body and response hooks. Those hooks record
+/// no outcome, so only the reason tells.
+fn late_ending_filter(reason: Reason) -> Option<FilterKind> {
+    match reason {
+        Reason::LuaResponse | Reason::LuaFailed | Reason::LuaOverflow | Reason::LuaSuspended => {
+            Some(FilterKind::Lua)
+        }
+        Reason::ExtProcResponse | Reason::ExtProcFailed | Reason::ExtProcTimeout => Some(FilterKind::ExtProc),
+        Reason::PickerResponse | Reason::PickerFailed | Reason::PickerTimeout => {
+            Some(FilterKind::EndpointPicker)
+        }
+        _ => None,
+    }
+}
 /// The most specific of the rule's policies that sets a field of this filter.
 fn policy_of<'r>(rule: &'r Rule, filter: &Filter) -> Option<&'r Origin> {
     let prefix = filter.policy_field()?;

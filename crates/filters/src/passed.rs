@@ -16,10 +16,12 @@ use crate::request_values::set_trusted_header;
 pub struct TrustedHeaders(Option<Vec<HeaderName>>);
 
 impl TrustedHeaders {
+    /// Starts collecting for one filter.
     pub(crate) fn start(&mut self) {
         self.0 = Some(Vec::new());
     }
 
+    /// Adds names, if they are being collected.
     pub(crate) fn note<'n>(&mut self, names: impl IntoIterator<Item = &'n HeaderName>) {
         if let Some(noted) = &mut self.0 {
             for name in names {
@@ -30,6 +32,7 @@ impl TrustedHeaders {
         }
     }
 
+    /// Stops collecting, and returns the names.
     pub(crate) fn finish(&mut self) -> Vec<HeaderName> {
         self.0.take().unwrap_or_default()
     }
@@ -45,7 +48,7 @@ pub(crate) struct RuleFilter {
 impl RuleFilter {
     /// `None` unless `filter` is borrowed from `rule`.
     pub(crate) fn new(rule: &Arc<Rule>, filter: &Filter) -> Option<RuleFilter> {
-        let index = rule.filters.iter().position(|own| std::ptr::eq(own, filter))?;
+        let index = rule.filters.iter().position(|candidate| std::ptr::eq(candidate, filter))?;
         Some(RuleFilter { rule: Arc::clone(rule), index })
     }
 
@@ -61,7 +64,7 @@ impl RuleFilter {
 /// A filter that a request has passed.
 pub(crate) struct PassedFilter {
     filter: RuleFilter,
-    /// Its [`TrustedHeaders`], each with the values that it left.
+    /// The filter's [`TrustedHeaders`], each with the values that the filter left in the request.
     headers: Vec<(HeaderName, Vec<Vec<u8>>)>,
 }
 
@@ -78,8 +81,11 @@ impl PassedFilter {
         self.filter.config() == other.config()
     }
 
+    /// Gives the filter's trusted headers the values that it left.
     pub(crate) fn restore_headers(&self, request: &mut RequestHead) {
-        self.headers.iter().for_each(|(name, _)| set_trusted_header(request, name, None));
+        for (name, _) in &self.headers {
+            set_trusted_header(request, name, None);
+        }
         for (name, values) in &self.headers {
             for value in values {
                 request.fields.push(name.as_str().as_bytes(), value);

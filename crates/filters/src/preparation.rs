@@ -19,15 +19,15 @@ pub use client_options::normalize_path;
 pub use rule_client::RuleClientDetection;
 pub use rule_forwarding::{apply_forwarded_host, apply_forwarding};
 
-/// The connection that a request arrives on, and the record of what is found out about it.
+/// The connection that a request arrives on. It also records what preparation finds out about the request.
 pub trait RequestSource {
     /// The source in the connection's PROXY header, or else its peer.
     fn peer(&self) -> IpAddr;
 
-    /// That address as an entry of `X-Forwarded-For`, if it is known.
+    /// The peer's address as an entry of `X-Forwarded-For`, if it is known.
     fn peer_text(&self) -> Option<&str>;
 
-    /// Whether it is among the process's trusted proxies.
+    /// Whether the peer is among the process's trusted proxies.
     fn is_trusted(&self) -> bool;
 
     /// Whether the connection has TLS.
@@ -45,7 +45,8 @@ pub trait RequestSource {
     /// Whether the client has presented a certificate that was verified.
     fn has_verified_certificate(&self) -> bool;
 
-    /// Gives `write` that certificate's element of `x-forwarded-client-cert`. `None` stands for the default details.
+    /// Calls `write` with the client certificate's element of `x-forwarded-client-cert`. `None` stands for the default
+    /// details.
     fn describe_certificate(&self, details: Option<&[CertificateDetail]>, write: impl FnOnce(&[u8]));
 
     /// Expands command operators. Those without a value give `absent`.
@@ -85,7 +86,8 @@ pub enum PreparationError {
     ClientUnknown,
 }
 
-/// Applies a listener's options, and sets the forwarding headers. `received` is left with those that the request came with.
+/// Applies a listener's options, and sets the forwarding headers. Saves the forwarding headers that the request came
+/// with in `received`.
 ///
 /// # Errors
 /// If the listener rejects the request. Its head is prepared all the same, so that it can be logged.
@@ -101,10 +103,11 @@ pub fn prepare(
         forwarding_headers::set(source, None, head);
         return Ok(());
     };
+
     let validity = client_options::check_head(options, head);
     client_options::apply_early_headers(source, &options.headers.early_request, head);
 
-    // Both read the forwarding headers as received, so they precede their replacement.
+    // These two steps read the forwarding headers as received, so they come before those are replaced.
     rule_forwarding::save(head, received);
     let detection = client_options::detect_client(source, &options.client_ip.source, head);
 

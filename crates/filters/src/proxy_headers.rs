@@ -20,8 +20,9 @@ const INITIAL_BYTES: usize = 128;
 #[derive(Debug)]
 pub(crate) struct ProxyHeadersFilter {
     headers: Arc<ProxyHeaders>,
+    /// Whether any value needs more than the request's head and the client's address.
     needs_state: bool,
-    /// Set if all values are simple.
+    /// The headers in a form that is set without allocating. `None` unless all of them have such a form.
     simple: Option<Box<[SimpleHeader]>>,
 }
 
@@ -50,16 +51,25 @@ impl HttpFilter for ProxyHeadersFilter {
     }
 
     fn try_on_request_head(&self, request: &mut RequestHead, client: IpAddr) -> bool {
-        if self.simple.as_ref().and_then(|headers| try_apply_simple(headers, request, client)).is_some() {
+        if let Some(headers) = &self.simple
+            && try_apply_simple(headers, request, client).is_some()
+        {
             return true;
         }
-        let expanded = (!self.needs_state)
-            .then(|| ExpandedHeaders::new(&self.headers, request, &Variables::stateless(client)));
-        expanded.and_then(Result::ok).map(|headers| headers.apply(request)).is_some()
+        if self.needs_state {
+            return false;
+        }
+
+        let Ok(expanded) = ExpandedHeaders::new(&self.headers, request, &Variables::stateless(client)) else {
+            return false;
+        };
+        expanded.apply(request);
+        true
     }
 }
 
-/// A header like the default ones of an Ingress. It is set without an allocation.
+/// A header whose value is a constant or one common variable, like the default headers of an Ingress. It is set without
+/// an allocation.
 #[derive(Debug)]
 struct SimpleHeader {
     name: Box<[u8]>,
@@ -79,6 +89,7 @@ enum SimpleValue {
 const MAX_SIMPLE_BYTES: usize = 128;
 
 impl SimpleHeader {
+    /// `None` if the value is not simple.
     fn new(name: &str, template: &Template) -> Option<SimpleHeader> {
         let value = match &template.0[..] {
             [] => SimpleValue::Constant(Box::default()),
@@ -98,13 +109,18 @@ impl SimpleHeader {
     }
 }
 
-/// Has the result of [`ExpandedHeaders`], or returns `None` and changes nothing.
+/// Sets the headers just as [`ExpandedHeaders`] would. Returns `None` and changes nothing if the request's authority is
+/// too long, or its scheme is unusual.
 fn try_apply_simple(headers: &[SimpleHeader], request: &mut RequestHead, client: IpAddr) -> Option<()> {
-    let (mut ip, mut authority) = ([0; MAX_IP_BYTES], [0; MAX_SIMPLE_BYTES]);
-    let written = request.authority().unwrap_or_default();
-    let authority = authority.get_mut(..written.len())?;
-    authority.copy_from_slice(written);
-    let (ip, scheme) = (ip_text(client.to_canonical(), &mut ip), usual_scheme(request)?);
+    // The authority is copied, because it borrows from the request, which is about to change.
+    let mut authority_buffer = [0; MAX_SIMPLE_BYTES];
+    let received_authority = request.authority().unwrap_or_default();
+    let authority = authority_buffer.get_mut(..received_authority.len())?;
+    authority.copy_from_slice(received_authority);
+
+    let mut ip_buffer = [0; MAX_IP_BYTES];
+    let ip = ip_text(client.to_canonical(), &mut ip_buffer);
+    let scheme = usual_scheme(request)?;
     request.fields.remove_all_with_aliases(&headers.iter().map(|header| &*header.name));
     for header in headers {
         let value = match &header.value {
@@ -120,7 +136,7 @@ fn try_apply_simple(headers: &[SimpleHeader], request: &mut RequestHead, client:
     Some(())
 }
 
-/// `None` unless `X-Forwarded-Proto` is one line with `http` or `https`.
+/// The scheme in `X-Forwarded-Proto`. `None` unless that is one line with `http` or `https`.
 fn usual_scheme(request: &RequestHead) -> Option<&'static [u8]> {
     let mut values = request.fields.known_values(Known::XForwardedProto);
     match (values.next()?, values.next()) {
@@ -130,10 +146,11 @@ fn usual_scheme(request: &RequestHead) -> Option<&'static [u8]> {
     }
 }
 
-/// [`ProxyHeaders`] for one request. All are expanded before any is set, so that none reads another's result.
+/// The values of [`ProxyHeaders`] for one request. All are expanded before any is set, so that none reads another's
+/// result.
 pub(crate) struct ExpandedHeaders<'h> {
     headers: &'h ProxyHeaders,
-    /// Each follows its length, which takes four bytes.
+    /// The values, in the order of `headers`. Each follows its length, which takes four bytes.
     values: Vec<u8>,
 }
 
@@ -146,6 +163,8 @@ impl<'h> ExpandedHeaders<'h> {
         let mut values = Vec::with_capacity(INITIAL_BYTES);
         for (_, template) in &headers.0 {
             let start = values.len();
+
+            // The length is filled in once the value has been expanded.
             values.extend_from_slice(&[0; 4]);
             variables.append(&mut values, template, request)?;
             if let Some((length, value)) = values.get_mut(start..).and_then(<[u8]>::split_first_chunk_mut) {
@@ -155,7 +174,8 @@ impl<'h> ExpandedHeaders<'h> {
         Ok(ExpandedHeaders { headers, values })
     }
 
-    /// Also removes the client's headers whose names differ only in `_` and `-`, since the backend trusts these.
+    /// Sets the headers, or removes those whose value is empty. Also removes the client's headers whose names differ
+    /// only in `_` and `-`, since the backend trusts these names.
     pub(crate) fn apply(&self, request: &mut RequestHead) {
         let names = self.headers.0.iter().map(|(name, _)| name.as_str().as_bytes());
         request.fields.remove_all_with_aliases(&names);
@@ -167,10 +187,10 @@ impl<'h> ExpandedHeaders<'h> {
     fn values(&self) -> impl Iterator<Item = &[u8]> {
         let mut rest = self.values.as_slice();
         std::iter::from_fn(move || {
-            let (length, value) = rest.split_first_chunk()?;
-            let value = value.split_at_checked(u32::from_ne_bytes(*length) as usize)?;
-            rest = value.1;
-            Some(value.0.trim_ascii())
+            let (length, after_length) = rest.split_first_chunk()?;
+            let (value, after_value) = after_length.split_at_checked(u32::from_ne_bytes(*length) as usize)?;
+            rest = after_value;
+            Some(value.trim_ascii())
         })
     }
 }

@@ -32,13 +32,16 @@ struct Quota {
 }
 
 impl Quota {
-    /// Source: draft-polli-ratelimit-headers-03, with Envoy's `x-` prefix. `policies` is appended to the limit.
+    /// Adds the `x-ratelimit-*` headers to the response. `policies` is appended to the limit.
+    ///
+    /// Source: draft-polli-ratelimit-headers-03, with Envoy's `x-` prefix.
     fn add_headers(self, policies: &str, response_edits: &mut HeaderEdits) {
         let mut number = itoa::Buffer::new();
         let mut set = |name: &str, value: &str| response_edits.push(Set, name.as_bytes(), value.as_bytes());
-        match policies {
-            "" => set("x-ratelimit-limit", number.format(self.limit)),
-            _ => set("x-ratelimit-limit", &format!("{}{policies}", self.limit)),
+        if policies.is_empty() {
+            set("x-ratelimit-limit", number.format(self.limit));
+        } else {
+            set("x-ratelimit-limit", &format!("{}{policies}", self.limit));
         }
         set("x-ratelimit-remaining", number.format(self.remaining));
         set("x-ratelimit-reset", number.format(self.reset));
@@ -50,7 +53,7 @@ fn sends_headers(rule: Option<&RateLimitRule>, listener: &Listener) -> bool {
     rule.and_then(|rule| rule.response_headers).unwrap_or(!listener.client.headers.omit_rate_limit_headers)
 }
 
-/// `reset` is the time until a request would pass, in seconds.
+/// The 429 response. `reset` is the time until a request would pass, in seconds, or `None` for no Retry-After.
 fn too_many_requests(request: &RequestHead, message: &'static str, reset: Option<u64>) -> LocalReply {
     let mut reply = LocalReply::error(request, 429, Reason::RateLimited, message);
     if let Some(seconds) = reset {

@@ -1,11 +1,12 @@
 //! A login in progress: what the proxy has to remember between the redirect to the provider and the callback.
 //!
-//! The `state` parameter has the login's slot, its expiry and the URL to return to. Two cookies that are named after the slot
-//! have the nonce, which is the signature of the state, and the code verifier. All three are encrypted. So a callback is valid
-//! only in the browser that started the login (RFC 6749 §10.12), and nobody can change where it leads.
+//! The `state` parameter has the login's slot, its expiry and the URL to return to. Two cookies that are named after
+//! the slot have the nonce, which is the signature of the state, and the code verifier. All three are encrypted. So a
+//! callback is valid only in the browser that started the login (RFC 6749 §10.12), and nobody can change its target.
 //!
-//! Logins in several tabs take different slots, and do not disturb each other. A later login overwrites the cookies of its
-//! slot, so unfinished ones cannot fill the browser's cookie jar.
+//! A slot is one of a fixed number of suffixes for the names of those cookies. Logins in several tabs take different
+//! slots, and do not disturb each other. A later login overwrites the cookies of its slot, so unfinished ones cannot
+//! fill the browser's cookie jar.
 
 use std::hash::{BuildHasher, RandomState};
 use std::net::IpAddr;
@@ -24,10 +25,10 @@ use crate::request_values::{cookie, query_parameter};
 use crate::state::StateKey;
 
 const STATE: &str = "state";
-/// Stands in the nonce's signature where a session's has the expiry, so that neither is valid as the other.
+/// The first signed value of a nonce. A session's signature has its expiry there, so neither is valid as the other.
 const NONCE: &str = "nonce";
 
-/// The slot of requests that are no navigation. A page that polls must not overwrite the login in another tab.
+/// The slot of requests that are not navigations. A page that polls must not overwrite the login in another tab.
 const BACKGROUND_SLOT: u8 = LOGIN_SLOTS;
 /// Releases up to 0.4.0 have a random ID of this many digits in place of a slot, and a random nonce.
 const RANDOM_ID_DIGITS: usize = 16;
@@ -42,10 +43,11 @@ impl StateKey for LoginSlotsKey {
     type State = LoginSlots;
 }
 
-/// Gives each client's logins the slots in turn. A browser sends a login's cookies only to the callback, so a request does not
-/// show which slots are taken.
+/// Assigns slots to each client's logins in turn. A browser sends a login's cookies only to the callback, so a request
+/// does not show which slots are taken.
 pub(super) struct LoginSlots {
     hasher: RandomState,
+    /// The next slot of each group of clients. The hash of a client's address selects its group.
     counters: [AtomicU8; COUNTERS],
 }
 
@@ -66,14 +68,16 @@ impl LoginSlots {
     }
 }
 
-/// Source: Fetch Metadata Request Headers §2.2. Chromium opens a WebSocket without `Sec-Fetch-Mode`.
+/// Whether a request may be the browser's navigation to a page. Chromium opens a WebSocket without `Sec-Fetch-Mode`.
+///
+/// Source: Fetch Metadata Request Headers §2.2.
 fn may_be_navigation(request: &RequestHead) -> bool {
     let is_websocket = request.fields.get(b"sec-websocket-version").is_some();
     !is_websocket && request.fields.get(b"sec-fetch-mode").is_none_or(|mode| mode == b"navigate")
 }
 
 pub(super) struct Login {
-    /// Hexadecimal digits, which end the names of its cookies.
+    /// The suffix of the names of the login's cookies, in hexadecimal digits.
     slot: String,
     /// The `state` parameter.
     pub(super) state: String,
@@ -91,7 +95,7 @@ impl Login {
         let slot = format!("{slot:x}");
         let return_url = urls::requested(request);
 
-        // The callback needs both cookies.
+        // The state expires with the first of the two cookies, because the callback needs both.
         let [nonce_ttl, verifier_ttl] = cookie_lifetimes(cx.config);
         let state = cx.seal_for(nonce_ttl.min(verifier_ttl), STATE, &format!("{slot} {return_url}"))?;
 
@@ -100,13 +104,13 @@ impl Login {
         Some(Login { slot, state, return_url, nonce, code_verifier })
     }
 
-    /// Sets its cookies. `None` if the system has no random numbers.
+    /// Sets the login's cookies. `None` if the system has no random numbers.
     pub(super) fn write(&self, cx: &SessionContext<'_>, cookies: &mut SetCookies<'_>) -> Option<()> {
         let path = &cx.config.callback_path;
         let [nonce_ttl, verifier_ttl] = cookie_lifetimes(cx.config);
-        let [nonce, verifier] = cookie_names(cx, &self.slot);
-        cookies.set(&nonce, &cx.seal(&nonce, &self.nonce)?, path, nonce_ttl);
-        cookies.set(&verifier, &cx.seal(&verifier, &self.code_verifier)?, path, verifier_ttl);
+        let [nonce_name, verifier_name] = cookie_names(cx, &self.slot);
+        cookies.set(&nonce_name, &cx.seal(&nonce_name, &self.nonce)?, path, nonce_ttl);
+        cookies.set(&verifier_name, &cx.seal(&verifier_name, &self.code_verifier)?, path, verifier_ttl);
         Some(())
     }
 
@@ -115,21 +119,17 @@ impl Login {
         let state = String::from_utf8(query_parameter(request, STATE)?).ok()?;
         let opened = cx.open_unexpired(STATE, state.as_bytes())?;
         let (slot, return_url) = opened.split_once(' ')?;
-        let [nonce, code_verifier] =
-            cookie_names(cx, slot).map(|name| cx.open(&name, cookie(request, &name)?));
-        let nonce = nonce?;
 
-        // All browsers have the same slots, so the names of the cookies do not tie them to this state.
-        if slot.len() != RANDOM_ID_DIGITS && !cx.verify([NONCE, &state, ""], nonce.as_bytes()) {
+        let [nonce_name, verifier_name] = cookie_names(cx, slot);
+        let nonce = cx.open(&nonce_name, cookie(request, &nonce_name)?)?;
+        let code_verifier = cx.open(&verifier_name, cookie(request, &verifier_name)?)?;
+
+        // All browsers have the same slots, so the names of the cookies do not tie them to this state. A random ID does.
+        let has_random_id = slot.len() == RANDOM_ID_DIGITS;
+        if !has_random_id && !cx.verify([NONCE, &state, ""], nonce.as_bytes()) {
             return None;
         }
-        Some(Login {
-            slot: slot.to_owned(),
-            state,
-            return_url: return_url.to_owned(),
-            nonce,
-            code_verifier: code_verifier?,
-        })
+        Some(Login { slot: slot.to_owned(), state, return_url: return_url.to_owned(), nonce, code_verifier })
     }
 
     pub(super) fn delete_cookies(&self, cx: &SessionContext<'_>, cookies: &mut SetCookies<'_>) {
@@ -150,7 +150,7 @@ fn cookie_names(cx: &SessionContext<'_>, slot: &str) -> [String; 2] {
     [&names.nonce, &names.code_verifier].map(|name| format!("{name}.{slot}"))
 }
 
-/// The lifetimes of the same two cookies, in seconds.
+/// The lifetimes of the cookies with the nonce and the code verifier, in seconds.
 fn cookie_lifetimes(config: &OidcAuthentication) -> [u64; 2] {
     [config.login_ttl, config.code_verifier_ttl.unwrap_or(config.login_ttl)].map(|ttl| ttl.as_secs())
 }

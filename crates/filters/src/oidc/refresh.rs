@@ -1,10 +1,11 @@
 //! Lets the requests of one session share a refresh.
 //!
-//! A page sends many requests with the same expired session, and many providers accept a refresh token only once. Some then
-//! revoke the whole session (RFC 9700 §4.14.2).
+//! A page sends many requests with the same expired session, and many providers accept a refresh token only once. Some
+//! then revoke the whole session (RFC 9700 §4.14.2). A refresh in which the provider replaces the token is a rotation.
 //!
-//! The browser learns the new refresh token only from a response, which a long poll holds back. So a rotation is shared until
-//! its cookies have been sent. By then the new token may have been rotated too, and the late response must not bring it back.
+//! The browser learns the new refresh token only from a response, which a long poll holds back. So a rotation is shared
+//! until its cookies have been sent. By then the new token may have been rotated too, and the late response must not
+//! bring it back.
 
 use std::collections::VecDeque;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
@@ -34,7 +35,7 @@ impl StateKey for RefreshesKey {
 #[derive(Default)]
 pub(super) struct Refreshes {
     by_cookie: StateRegistry,
-    /// Keeps those that rotated their token, for the requests that leave the browser before the new cookies reach it.
+    /// Keeps rotations alive in `by_cookie`, for the requests that leave the browser before the new cookies reach it.
     rotations: Mutex<VecDeque<SharedRefresh>>,
 }
 
@@ -43,7 +44,7 @@ pub(super) struct Refreshes {
 pub(super) struct CookieDigest(Box<[u8]>);
 
 impl CookieDigest {
-    pub(super) fn of(sealed: &[u8]) -> CookieDigest {
+    pub(super) fn new(sealed: &[u8]) -> CookieDigest {
         CookieDigest(digest(&SHA256, sealed).as_ref().into())
     }
 }
@@ -57,7 +58,7 @@ type SharedRefresh = Arc<SharedState<CookieDigest>>;
 /// The exchange of one refresh token.
 #[derive(Default)]
 pub(super) struct Refresh {
-    /// Locked during the token request. `None` if that failed.
+    /// The provider's tokens, or `None` if the token request failed. Locked during that request.
     tokens: tokio::sync::Mutex<Option<Tokens>>,
     /// Until when other requests use `tokens`, in seconds since the Unix epoch. 0 before the first token request.
     shared_until: AtomicU64,
@@ -79,7 +80,10 @@ pub(super) struct Renewal {
 }
 
 impl Refreshes {
-    /// The tokens for a refresh token. `None` if the provider issues none; an error if the client is gone.
+    /// Exchanges a refresh token for new tokens, or reuses the result of another request's exchange. If the shared
+    /// tokens of a rotation have expired, goes on with the refresh token that came with them.
+    ///
+    /// `None` if the provider issues no tokens. Fails if the client is gone.
     pub(super) async fn refresh(
         &self,
         cx: &SessionContext<'_>,
@@ -92,14 +96,14 @@ impl Refreshes {
         let mut replacement: Option<NewRefreshToken> = None;
         loop {
             let (cookie, value) = match &replacement {
-                Some(new) => (CookieDigest::of(new.sealed.as_bytes()), &new.token.value),
+                Some(new) => (CookieDigest::new(new.sealed.as_bytes()), &new.token.value),
                 None => (token.cookie.clone(), &token.value),
             };
             let refresh = self.by_cookie.get_or_insert(cookie, Refresh::default);
             let mut shared = host.wait_for(refresh.tokens.lock()).await?;
 
-            let is_requested = !refresh.is_shared(cx.now);
-            if is_requested {
+            let asks_provider = !refresh.is_shared(cx.now);
+            if asks_provider {
                 *shared = endpoint.request(cx, host, Grant::Refresh(value)).await?.ok();
                 self.share(&refresh, shared.as_ref(), value);
             }
@@ -110,7 +114,7 @@ impl Refreshes {
             if is_rotated {
                 rotations.push(refresh);
             }
-            if is_requested || !is_rotated || cx.now < tokens.expires() {
+            if asks_provider || !is_rotated || cx.now < tokens.expires() {
                 tokens.refresh = tokens.refresh.or(replacement);
                 return Ok(Some(Renewal { tokens, rotations }));
             }
@@ -118,7 +122,8 @@ impl Refreshes {
         }
     }
 
-    /// Shares the response to a token request with the refresh token `used`.
+    /// Starts sharing the result of a token request. `used` is the refresh token that was sent, and `tokens` is `None`
+    /// if the request failed.
     fn share(&self, refresh: &SharedRefresh, tokens: Option<&Tokens>, used: &str) {
         let new_token = tokens.and_then(|tokens| tokens.refresh.as_ref());
         let is_rotated = new_token.is_some_and(|new| new.token.value != used);
@@ -134,7 +139,7 @@ impl Refreshes {
         }
     }
 
-    /// Keeps a rotation for as long as it is shared, or until later ones need its place.
+    /// Keeps a rotation alive for as long as it is shared, or until later ones need its place.
     fn keep(&self, refresh: &SharedRefresh) {
         let now = unix_time();
         let mut rotations = lock(&self.rotations);
@@ -151,9 +156,9 @@ pub(crate) struct UnsentRotation {
     refreshes: Arc<SharedState<RefreshesKey>>,
     /// The rotations that the cookies complete.
     rotations: Vec<SharedRefresh>,
-    /// The exchange of the refresh token that the cookies have.
+    /// The exchange of the new refresh token, which is in the cookies.
     next: SharedRefresh,
-    /// The values of their Set-Cookie headers.
+    /// The values of the cookies' Set-Cookie headers.
     lines: Vec<String>,
 }
 
@@ -167,7 +172,7 @@ impl UnsentRotation {
         if renewal.rotations.is_empty() {
             return None;
         }
-        let cookie = CookieDigest::of(renewal.tokens.refresh.as_ref()?.sealed.as_bytes());
+        let cookie = CookieDigest::new(renewal.tokens.refresh.as_ref()?.sealed.as_bytes());
         Some(UnsentRotation {
             refreshes: Arc::clone(refreshes),
             rotations: renewal.rotations.clone(),
@@ -176,12 +181,13 @@ impl UnsentRotation {
         })
     }
 
+    /// Removes the rotation's Set-Cookie headers from a response, and keeps all others.
     fn remove_cookies(&self, response: &mut Response<'_>) {
         let fields = &mut response.head.fields;
-        let is_own = |value: &[u8]| self.lines.iter().any(|line| line.as_bytes() == value);
+        let is_from_rotation = |value: &[u8]| self.lines.iter().any(|line| line.as_bytes() == value);
         let others: Vec<Vec<u8>> = fields
             .known_values(Known::SetCookie)
-            .filter(|value| !is_own(value))
+            .filter(|value| !is_from_rotation(value))
             .map(<[u8]>::to_vec)
             .collect();
 
@@ -192,7 +198,7 @@ impl UnsentRotation {
     }
 }
 
-/// It is `None` once the cookies have been sent, so that a WebSocket or a stream does not keep the tokens.
+/// The state becomes `None` with the response's head, so that a WebSocket or a stream does not keep the tokens.
 impl ResponseHooks for Option<Box<UnsentRotation>> {
     fn poll_response_head(
         &mut self,
@@ -201,10 +207,12 @@ impl ResponseHooks for Option<Box<UnsentRotation>> {
     ) -> Poll<Result<(), Stop>> {
         let Some(unsent) = self.take() else { return Poll::Ready(Ok(())) };
         if unsent.next.is_rotated.load(Ordering::Relaxed) {
+            // The cookies are out of date, and would replace newer ones.
             unsent.remove_cookies(response);
             return Poll::Ready(Ok(()));
         }
 
+        // The browser is about to get the cookies, so only requests that it has already sent need the old token.
         let shared_until = unix_time() + REFRESH_REUSE_SECONDS;
         for rotation in &unsent.rotations {
             rotation.shared_until.fetch_min(shared_until, Ordering::Relaxed);

@@ -1,7 +1,7 @@
 //! A session: a cookie for each token, one for the expiry, and one with the signature that ties them together.
 //!
-//! The refresh token is not part of the signature, because it outlives the other cookies. It is always encrypted. A second
-//! signature ties the ID token to it, so that a refresh can keep an ID token that the provider does not replace.
+//! The refresh token is not part of the signature, because it outlives the other cookies. It is always encrypted. A
+//! second signature ties the ID token to it, so that a refresh can keep an ID token that the provider does not replace.
 
 use portcullis_http1::RequestHead;
 
@@ -32,6 +32,7 @@ impl Session {
         if expires.parse::<u64>().ok()? <= cx.now {
             return None;
         }
+
         let access_token = read_token(cx, request, &names.access_token)?;
         let id_token = id_token(cx, request);
         let signed = [expires, &access_token, id_token.as_deref().unwrap_or_default()];
@@ -53,15 +54,17 @@ pub(super) struct RefreshToken {
 impl RefreshToken {
     /// The request's refresh token, if it has not expired and the policy refreshes sessions.
     pub(super) fn read(cx: &SessionContext<'_>, request: &RequestHead) -> Option<RefreshToken> {
+        // Without a lifetime for refresh tokens, the policy does not refresh sessions.
         cx.config.refresh_token_ttl?;
         let name = &cx.config.cookies.names.refresh_token;
         let sealed = read_split(request, name)?;
         let value = cx.open_unexpired(name, &sealed)?;
-        Some(RefreshToken { value, cookie: CookieDigest::of(&sealed) })
+        Some(RefreshToken { value, cookie: CookieDigest::new(&sealed) })
     }
 
-    /// Adds the request's ID token to a refresh that has none (OpenID Connect Core 1.0 §12.2), if it is still valid.
-    pub(super) fn complete(
+    /// Adds the request's ID token to the result of a refresh that has none (OpenID Connect Core 1.0 §12.2). The ID
+    /// token must be unexpired, and signed together with this refresh token. The session then ends no later than it.
+    pub(super) fn with_kept_id_token(
         &self,
         cx: &SessionContext<'_>,
         request: &RequestHead,
@@ -80,14 +83,16 @@ impl RefreshToken {
     }
 }
 
-/// Stands in the second signature where the first has the expiry, so that neither is valid as the other.
+/// The first value of the second signature. The first signature has the expiry there, so neither is valid as the other.
 const REFRESH: &str = "refresh";
 
-/// It is named like a part of the first signature's cookie, and so is removed and deleted with that.
+/// The name of the cookie with the second signature. It looks like a part of the first signature's cookie, and so is
+/// removed and deleted with that.
 fn second_signature_name(cx: &SessionContext<'_>) -> String {
     format!("{}.1", cx.config.cookies.names.hmac)
 }
 
+/// Reads the cookie of an access token or an ID token, and decrypts it if the policy encrypts tokens.
 fn read_token(cx: &SessionContext<'_>, request: &RequestHead, name: &str) -> Option<String> {
     let value = read_split(request, name)?;
     if cx.config.cookies.encrypt_tokens { cx.open(name, &value) } else { String::from_utf8(value).ok() }
@@ -106,25 +111,20 @@ pub(super) fn write(
     let signature = cx.sign([&expires, &tokens.access.value, id_token]);
     cookies.set(&names.hmac, &signature, "/", tokens.access.lifetime);
     cookies.set(&names.expires, &expires, "/", tokens.access.lifetime);
-    for (name, token) in [(&names.access_token, Some(&tokens.access)), (&names.id_token, tokens.id.as_ref())]
-    {
-        match token {
-            Some(token) if cx.config.cookies.encrypt_tokens => {
-                cookies.set_split(request, name, &cx.seal(name, &token.value)?, token.lifetime);
-            }
-            Some(token) => cookies.set_split(request, name, &token.value, token.lifetime),
-            None => cookies.delete_split(request, name),
-        }
+
+    write_token(cx, request, &names.access_token, &tokens.access, cookies)?;
+    match &tokens.id {
+        Some(id) => write_token(cx, request, &names.id_token, id, cookies)?,
+        None => cookies.delete_split(request, &names.id_token),
     }
+
     let refresh_token =
         tokens.refresh.as_ref().map(|new| &new.token.value).or(tokens.refreshed_with.as_ref());
-    if let Some((refresh_token, id)) = refresh_token.zip(tokens.id.as_ref()) {
-        cookies.set(
-            &second_signature_name(cx),
-            &cx.sign([REFRESH, refresh_token, &id.value]),
-            "/",
-            id.lifetime,
-        );
+    if let Some(refresh_token) = refresh_token
+        && let Some(id) = &tokens.id
+    {
+        let second_signature = cx.sign([REFRESH, refresh_token, &id.value]);
+        cookies.set(&second_signature_name(cx), &second_signature, "/", id.lifetime);
     }
     let name = &names.refresh_token;
     match &tokens.refresh {
@@ -136,6 +136,21 @@ pub(super) fn write(
     Some(())
 }
 
+/// Sets the cookie of an access token or an ID token. `None` if the system has no random numbers.
+fn write_token(
+    cx: &SessionContext<'_>,
+    request: &RequestHead,
+    name: &str,
+    token: &Token,
+    cookies: &mut SetCookies<'_>,
+) -> Option<()> {
+    if cx.config.cookies.encrypt_tokens {
+        cookies.set_split(request, name, &cx.seal(name, &token.value)?, token.lifetime);
+    } else {
+        cookies.set_split(request, name, &token.value, token.lifetime);
+    }
+    Some(())
+}
 /// Deletes the cookies of the request's session.
 pub(super) fn delete(cx: &SessionContext<'_>, request: &RequestHead, cookies: &mut SetCookies<'_>) {
     let names = &cx.config.cookies.names;

@@ -22,7 +22,8 @@ const CLOCK_SKEW: u64 = 60;
 #[derive(Debug)]
 pub(super) struct TokenEndpoint {
     service: ServiceId,
-    /// The second and the status of the last failure that was logged. Any client can cause one.
+    /// The second and the status of the last failure that was logged. Any client can cause failures, so repetitions
+    /// within a second are not logged.
     last_logged: Mutex<(u64, u16)>,
 }
 
@@ -39,9 +40,9 @@ pub(super) struct Tokens {
     pub(super) access: Token,
     pub(super) id: Option<Token>,
     pub(super) refresh: Option<NewRefreshToken>,
-    /// The refresh token that was exchanged for them. `None` after a login.
+    /// The refresh token that was exchanged for these tokens. `None` after a login.
     pub(super) refreshed_with: Option<String>,
-    /// In seconds since the Unix epoch.
+    /// When the tokens were requested, in seconds since the Unix epoch.
     pub(super) issued: u64,
 }
 
@@ -57,7 +58,8 @@ pub(super) struct Token {
 #[derive(Clone)]
 pub(super) struct NewRefreshToken {
     pub(super) token: Token,
-    /// The value of its cookie. It is encrypted once, since its next refresh is shared by that value.
+    /// The value of the token's cookie. It is encrypted only once, because requests share the token's next refresh by
+    /// that value.
     pub(super) sealed: String,
 }
 
@@ -66,46 +68,59 @@ impl TokenEndpoint {
         TokenEndpoint { service, last_logged: Mutex::default() }
     }
 
-    /// The tokens, or why there are none. The outer error is that the client is gone.
+    /// Exchanges a grant for tokens. The inner error tells why there are none, and the outer that the client is gone.
     pub(super) async fn request(
         &self,
         cx: &SessionContext<'_>,
         host: &mut impl Host,
         grant: Grant<'_>,
     ) -> Result<Result<Tokens, Reason>, Stop> {
-        let (body, failure_reason) = (grant.form(cx.config), Reason::OidcProviderFailed);
+        let body = grant.form(cx.config);
+        let failure_reason = Reason::OidcProviderFailed;
         let Some(head) = request_head(cx.config, body.len()) else { return Ok(Err(failure_reason)) };
         let timeout = Some(cx.config.provider.timeout);
-        match host
-            .send(Subrequest { service: self.service, head, body: body.into(), timeout, failure_reason })
-            .await
-        {
-            Ok(response) => Ok(match response.head.status() {
-                200 => Tokens::parse(cx, &response.body, grant).ok_or(Reason::OidcInvalidToken),
-                _ => Err(failure_reason),
-            }
-            .inspect_err(|reason| self.log_failure(cx, &response, *reason))),
-            Err(Stop::ClientFailed) => Err(Stop::ClientFailed),
-            Err(_) => Ok(Err(failure_reason)),
+
+        let sent =
+            host.send(Subrequest { service: self.service, head, body: body.into(), timeout, failure_reason });
+        let response = match sent.await {
+            Ok(response) => response,
+            Err(Stop::ClientFailed) => return Err(Stop::ClientFailed),
+            Err(_) => return Ok(Err(failure_reason)),
+        };
+
+        let tokens = match response.head.status() {
+            200 => Tokens::parse(cx, &response.body, grant).ok_or(Reason::OidcInvalidToken),
+            _ => Err(failure_reason),
+        };
+        if let Err(reason) = tokens {
+            self.log_failure(cx, &response, reason);
         }
+        Ok(tokens)
     }
 
     /// Logs only the error's code (RFC 6749 §5.2), because some providers quote the request in its description.
     fn log_failure(&self, cx: &SessionContext<'_>, response: &Subresponse, reason: Reason) {
         let status = response.head.status();
-        if std::mem::replace(&mut *lock(&self.last_logged), (cx.now, status)) == (cx.now, status) {
+        let previous = std::mem::replace(&mut *lock(&self.last_logged), (cx.now, status));
+        if previous == (cx.now, status) {
             return;
         }
+
         let body: Value = serde_json::from_slice(&response.body).unwrap_or_default();
-        let is_code =
-            |text: &&str| text.len() <= 64 && text.bytes().all(|it| it.is_ascii_alphabetic() || it == b'_');
-        let error = body.get("error").and_then(Value::as_str).filter(is_code).unwrap_or("-");
-        let (policy, reason) = (&cx.config.policy, reason.as_str());
+        let error =
+            body.get("error").and_then(Value::as_str).filter(|text| is_error_code(text)).unwrap_or("-");
+        let policy = &cx.config.policy;
+        let reason = reason.as_str();
         tracing::warn!(%policy, status, %error, reason, "an OIDC token request failed");
     }
 }
 
+/// Whether a text looks like an error code such as `invalid_grant`, and so is safe to log.
+fn is_error_code(text: &str) -> bool {
+    text.len() <= 64 && text.bytes().all(|byte| byte.is_ascii_alphabetic() || byte == b'_')
+}
 impl Grant<'_> {
+    /// The body of the token request.
     fn form(self, config: &OidcAuthentication) -> String {
         let mut form = form_urlencoded::Serializer::new(String::new());
         match self {
@@ -126,16 +141,20 @@ impl Grant<'_> {
     }
 }
 
+/// The head of a token request, with the client's credentials. `None` if the endpoint's URL is invalid.
 fn request_head(config: &OidcAuthentication, body_length: usize) -> Option<RequestHead> {
     let (scheme, rest) = config.provider.token_endpoint.split_once("://")?;
     let (authority, path) = rest.split_at_checked(rest.find('/')?)?;
     let [scheme, authority, path] = [scheme, authority, path].map(|part| Some(part.as_bytes()));
+
     let mut head = RequestHead::new();
     head.start_multiplexed(Version::Http11, PseudoFields { method: b"POST", scheme, authority, path })
         .ok()?;
-    // Not percent-encoded first, although RFC 6749 §2.3.1 says so: Envoy does not, and one Secret must work on both engines.
+    // The credentials are not percent-encoded first, although RFC 6749 §2.3.1 says so. Envoy does not encode them, and
+    // one Secret must work on both engines.
     let credentials = [config.client_id.as_bytes(), b":", config.client_secret.expose().as_bytes()].concat();
     head.fields.push(b"authorization", format!("Basic {}", BASE64_STANDARD.encode(credentials)).as_bytes());
+
     head.fields.push_known(Known::UserAgent, b"portcullis");
     head.fields.push(b"accept", b"application/json");
     head.fields.push_known(Known::ContentType, b"application/x-www-form-urlencoded");
@@ -145,8 +164,8 @@ fn request_head(config: &OidcAuthentication, body_length: usize) -> Option<Reque
 }
 
 impl Tokens {
-    /// When their session ends, in seconds since the Unix epoch. The `Max-Age` of the ID token's cookie is not enough for
-    /// that: it starts when the response arrives, which may be long after the refresh.
+    /// When the session of these tokens ends, in seconds since the Unix epoch. The `Max-Age` of the ID token's cookie
+    /// is not enough to end it: that starts when the response arrives, which may be long after the refresh.
     pub(super) fn expires(&self) -> u64 {
         let id_lifetime = self.id.as_ref().map_or(u64::MAX, |token| token.lifetime);
         self.issued.saturating_add(self.access.lifetime.min(id_lifetime))
@@ -156,9 +175,11 @@ impl Tokens {
     fn parse(cx: &SessionContext<'_>, body: &[u8], grant: Grant<'_>) -> Option<Tokens> {
         let response: Value = serde_json::from_slice(body).ok()?;
         let text = |name: &str| response.get(name).and_then(Value::as_str).filter(|text| !text.is_empty());
-        let lifetime = seconds(&response, "expires_in").filter(|seconds| *seconds > 0);
-        let lifetime = lifetime.or(cx.config.default_token_ttl.map(|ttl| ttl.as_secs()))?;
+
+        let expires_in = seconds(&response, "expires_in").filter(|seconds| *seconds > 0);
+        let lifetime = expires_in.or(cx.config.default_token_ttl.map(|ttl| ttl.as_secs()))?;
         let access = Token::new(text("access_token")?, lifetime)?;
+
         let refreshed_with = if let Grant::Refresh(token) = grant { Some(token.to_owned()) } else { None };
         let id = match text("id_token") {
             Some(token) => Some(id_token(cx, token, grant)?),
@@ -166,25 +187,31 @@ impl Tokens {
             None if refreshed_with.is_some() || cx.config.provider.issuer.is_none() => None,
             None => return None,
         };
-        let refresh = match text("refresh_token").zip(cx.config.refresh_token_ttl) {
-            Some((token, default)) => {
-                let expires = claims(token).and_then(|claims| seconds(&claims, "exp")).filter(|exp| *exp > 0);
-                let token =
-                    Token::new(token, expires.map_or(default.as_secs(), |exp| exp.saturating_sub(cx.now)))?;
-                let sealed =
-                    cx.seal_for(token.lifetime, &cx.config.cookies.names.refresh_token, &token.value)?;
-                Some(NewRefreshToken { token, sealed })
-            }
-            None => None,
+
+        let refresh = match (text("refresh_token"), cx.config.refresh_token_ttl) {
+            (Some(token), Some(default_ttl)) => Some(NewRefreshToken::new(cx, token, default_ttl.as_secs())?),
+            _ => None,
         };
         Some(Tokens { access, id, refresh, refreshed_with, issued: cx.now })
     }
 }
 
+impl NewRefreshToken {
+    /// A token lasts for `default_lifetime` seconds, unless it is a JWT with an expiry. `None` if it is unacceptable, or
+    /// if the system has no random numbers.
+    fn new(cx: &SessionContext<'_>, value: &str, default_lifetime: u64) -> Option<NewRefreshToken> {
+        let expires = claims(value).and_then(|claims| seconds(&claims, "exp")).filter(|exp| *exp > 0);
+        let lifetime = expires.map_or(default_lifetime, |exp| exp.saturating_sub(cx.now));
+        let token = Token::new(value, lifetime)?;
+        let sealed = cx.seal_for(token.lifetime, &cx.config.cookies.names.refresh_token, &token.value)?;
+        Some(NewRefreshToken { token, sealed })
+    }
+}
 impl Token {
     /// A JWT with the rest of its lifetime. `None` if it has expired by `now`, in seconds since the Unix epoch.
     pub(super) fn unexpired(value: &str, now: u64) -> Option<Token> {
-        Token::new(value, seconds(&claims(value)?, "exp").filter(|exp| *exp > now)? - now)
+        let expires = seconds(&claims(value)?, "exp").filter(|exp| *exp > now)?;
+        Token::new(value, expires - now)
     }
 
     /// `None` if the value is too long, or could end a cookie or a header.
@@ -196,11 +223,12 @@ impl Token {
 
 /// An ID token, if it is for this client and this login.
 ///
-/// Source: OpenID Connect Core 1.0 §3.1.3.7 and §12.2. The signature needs no check, because the token comes straight from
-/// the token endpoint.
+/// Source: OpenID Connect Core 1.0 §3.1.3.7 and §12.2. The signature needs no check, because the token comes straight
+/// from the token endpoint.
 fn id_token(cx: &SessionContext<'_>, token: &str, grant: Grant<'_>) -> Option<Token> {
     let claims = claims(token)?;
     let text = |name: &str| claims.get(name).and_then(Value::as_str);
+
     let client_id = &*cx.config.client_id;
     let has_issuer = cx.config.provider.issuer.as_deref().is_none_or(|issuer| text("iss") == Some(issuer));
     let has_audience = match claims.get("aud")? {
@@ -213,15 +241,19 @@ fn id_token(cx: &SessionContext<'_>, token: &str, grant: Grant<'_>) -> Option<To
         }
         Grant::Refresh(_) => true,
     };
+    if !(has_issuer && has_audience && has_nonce) {
+        return None;
+    }
     let expires = seconds(&claims, "exp").filter(|exp| exp.saturating_add(CLOCK_SKEW) > cx.now)?;
     // The browser has to keep the cookie at least until it is back with the first request.
     let lifetime = expires.saturating_sub(cx.now).max(CLOCK_SKEW);
-    Token::new(token, lifetime).filter(|_| has_issuer && has_audience && has_nonce)
+    Token::new(token, lifetime)
 }
 
 /// The unverified claims of a token, if it is a JWT.
 fn claims(token: &str) -> Option<Value> {
-    serde_json::from_slice(&BASE64_URL_SAFE_NO_PAD.decode(token.split('.').nth(1)?).ok()?).ok()
+    let payload = BASE64_URL_SAFE_NO_PAD.decode(token.split('.').nth(1)?).ok()?;
+    serde_json::from_slice(&payload).ok()
 }
 
 /// A field with whole seconds. Some providers send a fraction, or a string.

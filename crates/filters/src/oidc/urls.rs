@@ -14,7 +14,8 @@ fn origin(request: &RequestHead) -> String {
     format!("{}://{}", scheme(request), String::from_utf8_lossy(request.authority().unwrap_or_default()))
 }
 
-/// A trusted proxy may have set the header, possibly to anything that its own client sent.
+/// The scheme that the client used, from `X-Forwarded-Proto`. A trusted proxy may have set that header to anything that
+/// its own client sent, so every value but `http` counts as `https`.
 fn scheme(request: &RequestHead) -> &'static str {
     let is_plaintext = |scheme: &[u8]| scheme.eq_ignore_ascii_case(b"http");
     if request.fields.known_value(Known::XForwardedProto).is_some_and(is_plaintext) {
@@ -36,6 +37,7 @@ fn expand(url: &FormatString, request: &RequestHead) -> String {
         ":scheme" => Some(scheme(request).as_bytes()),
         _ => request.fields.get(name.as_bytes()),
     };
+
     let mut uri = String::new();
     for part in url.parts() {
         match part {
@@ -59,8 +61,9 @@ pub(super) fn authorization(
     login: &Login,
     state: &str,
 ) -> String {
-    let (uri, scope, challenge) =
-        (redirect_uri(config, request), config.scopes.join(" "), login.code_challenge());
+    let uri = redirect_uri(config, request);
+    let scope = config.scopes.join(" ");
+    let challenge = login.code_challenge();
     let mut parameters = vec![
         ("client_id", &*config.client_id),
         ("code_challenge", &challenge),
@@ -88,7 +91,11 @@ pub(super) fn after_logout(
         Some(PostLogoutRedirect::Url(url)) => Some(expand(url, request)),
         Some(PostLogoutRedirect::Disabled) => None,
     };
-    let mut parameters = Vec::from_iter(id_token.map(|token| ("id_token_hint", token)));
+
+    let mut parameters = Vec::new();
+    if let Some(token) = id_token {
+        parameters.push(("id_token_hint", token));
+    }
     parameters.push(("client_id", &config.client_id));
     if let Some(url) = &return_url {
         parameters.push(("post_logout_redirect_uri", url));
@@ -96,7 +103,7 @@ pub(super) fn after_logout(
     with_parameters(endpoint, &parameters)
 }
 
-/// Adds parameters to a URL. They replace those of the same names that it has.
+/// Adds parameters to a URL. They replace any parameters of the same names in the URL.
 fn with_parameters(url: &str, parameters: &[(&str, &str)]) -> String {
     let (base, query) = url.split_once('?').unwrap_or((url, ""));
     let is_replaced = |name: &str| parameters.iter().any(|(other, _)| *other == name);

@@ -24,17 +24,20 @@ pub(super) fn check_head(options: &ClientOptions, head: &mut RequestHead) -> Res
     if had_underscores && headers.underscores == UnderscoreAction::RejectRequest {
         return Err(PreparationError::Underscore);
     }
+
     if let Some(host) = &http1.default_host
         && head.version() == Version::Http10
         && head.authority().is_none()
     {
         head.set_authority(host.as_str().as_bytes()).map_err(|_| PreparationError::InvalidHost)?;
     }
+
     if headers.strip_trailing_host_dot
         && let Some(authority) = without_trailing_dot(head)
     {
         head.set_authority(&authority).map_err(|_| PreparationError::InvalidHost)?;
     }
+
     if !http1.ignored_upgrades.is_empty() {
         head.remove_upgrades(|protocol| {
             http1.ignored_upgrades.iter().any(|ignored| ignored.matches(protocol))
@@ -46,7 +49,9 @@ pub(super) fn check_head(options: &ClientOptions, head: &mut RequestHead) -> Res
 /// The authority without its host's trailing dot, if that has one.
 fn without_trailing_dot(head: &RequestHead) -> Option<Vec<u8>> {
     let host = head.host()?;
-    Some([host.strip_suffix(b".")?, head.authority()?.get(host.len()..)?].concat())
+    let bare_host = host.strip_suffix(b".")?;
+    let port_suffix = head.authority()?.get(host.len()..)?;
+    Some([bare_host, port_suffix].concat())
 }
 
 /// Expands command operators for a head that is being changed.
@@ -78,8 +83,8 @@ pub(super) fn apply_early_headers(
     ExpandedMutations::new(mutations, &HeadFormatter { source, head }, None).apply(&mut head.fields);
 }
 
-/// Restores the forwarding headers that `earlyRequestHeaders` sets to a constant. Their replacement cannot tell
-/// them from a client's own.
+/// Restores the forwarding headers that `earlyRequestHeaders` sets to a constant. `forwarding_headers::set` may have
+/// replaced them, because it cannot tell them from the ones that a client sent.
 #[inline(never)]
 pub(super) fn restore_forwarding_headers(mutations: &HeaderMutations, request: &mut RequestHead) {
     if mutations.set.is_empty() && mutations.ordered.is_empty() {
@@ -92,7 +97,9 @@ pub(super) fn restore_forwarding_headers(mutations: &HeaderMutations, request: &
     }
 }
 
-/// Reports the client's address, if the request's headers name one. Otherwise it stays the peer's.
+/// Reports the client's address, if the request's headers name one. Otherwise the client is the peer.
+///
+/// Fails if the headers name none, and the listener requires that.
 pub(super) fn detect_client(
     source: &mut impl RequestSource,
     detection: &ClientIpSource,
@@ -106,6 +113,8 @@ pub(super) fn detect_client(
         (None, ClientIpSource::Header { fail_closed: true, .. }) => {
             return Err(PreparationError::ClientUnknown);
         }
+
+        // A trusted proxy has named a client, but its address cannot be read.
         (None, _) if detection.has_entry(source.peer(), &value) => source.set_client(None),
         (None, _) => {}
     }
@@ -131,6 +140,7 @@ pub fn normalize_path(
     if options == PathOptions::default() || head.form() == TargetForm::Authority {
         return Ok(None);
     }
+
     let path = std::str::from_utf8(head.path()).map_err(|_| PreparationError::InvalidPath)?;
     match options.normalize(path).map_err(|_| PreparationError::InvalidPath)? {
         NormalizedPath::Forward(Cow::Borrowed(_)) => {}
@@ -138,16 +148,24 @@ pub fn normalize_path(
         NormalizedPath::Redirect(path)
             if !head.fields.known_value(Known::ContentType).is_some_and(is_grpc) =>
         {
-            let mut location = path.into_bytes();
-            if let Some(query) = head.query() {
-                location.push(b'?');
-                location.extend_from_slice(query);
-            }
-            let mut reply = LocalReply::new(307, Reason::Redirect);
-            reply.headers.push(b"location", &location);
-            return Ok(Some(Box::new(reply)));
+            return Ok(Some(Box::new(redirect_to_path(path, head))));
         }
+        // A gRPC request is rejected in place of the redirect.
         NormalizedPath::Redirect(_) | NormalizedPath::Reject => return Err(PreparationError::EscapedSlash),
     }
     Ok(None)
+}
+
+/// A redirect to another path with the request's query.
+#[inline]
+fn redirect_to_path(path: String, head: &RequestHead) -> LocalReply {
+    let mut location = path.into_bytes();
+    if let Some(query) = head.query() {
+        location.push(b'?');
+        location.extend_from_slice(query);
+    }
+
+    let mut reply = LocalReply::new(307, Reason::Redirect);
+    reply.headers.push(b"location", &location);
+    reply
 }

@@ -28,7 +28,7 @@ const MANAGED_HEADERS: KnownSet = KnownSet::of(&[
 pub(super) fn set(source: &mut impl RequestSource, options: Option<&ClientOptions>, head: &mut RequestHead) {
     head.strip_hop_by_hop();
     if source.keeps_forwarding_headers() {
-        return keep(source, head);
+        return keep_as_received(source, head);
     }
 
     head.fields.remove_aliases(MANAGED_HEADERS);
@@ -42,18 +42,20 @@ pub(super) fn set(source: &mut impl RequestSource, options: Option<&ClientOption
 
     forward_client(source, options, head);
     forward_certificate(source, options.and_then(|options| options.headers.xfcc.as_ref()), head);
-    if !(is_trusted && head.fields.has(Known::XForwardedHost)) {
+    let keeps_forwarded_host = is_trusted && head.fields.has(Known::XForwardedHost);
+    if !keeps_forwarded_host {
         head.fields.remove_known(Known::XForwardedHost);
         head.push_authority_as(Known::XForwardedHost);
     }
     if head.authority().is_none() {
         head.fields.set(b"Host", DEFAULT_HOST);
     }
-    request_id(source, options.and_then(|options| options.headers.request_id), head);
+    set_request_id(source, options.and_then(|options| options.headers.request_id), head);
 }
 
+/// Leaves the forwarding headers unchanged. Only supplies a missing Host, and records the request's ID.
 #[inline(never)]
-fn keep(source: &mut impl RequestSource, head: &mut RequestHead) {
+fn keep_as_received(source: &mut impl RequestSource, head: &mut RequestHead) {
     if head.authority().is_none() {
         head.fields.set(b"Host", DEFAULT_HOST);
     }
@@ -65,19 +67,21 @@ fn keep(source: &mut impl RequestSource, head: &mut RequestHead) {
 /// Sets `X-Forwarded-For` and `X-Forwarded-Proto`.
 fn forward_client(source: &impl RequestSource, options: Option<&ClientOptions>, head: &mut RequestHead) {
     let detection = options.map(|options| &options.client_ip);
-    let is_proxy =
+    let is_trusted_proxy =
         source.is_trusted() || detection.is_some_and(|detection| detection.source.trusts(source.peer()));
-    let entry = source.peer_text().filter(|_| !detection.is_some_and(|detection| detection.skip_xff_append));
-    if !is_proxy {
+    let skips_append = detection.is_some_and(|detection| detection.skip_xff_append);
+    let entry = if skips_append { None } else { source.peer_text() };
+    if !is_trusted_proxy {
         replace(head, Known::XForwardedFor, entry.unwrap_or_default().as_bytes());
     } else if let Some(entry) = entry {
         append(head, Known::XForwardedFor, entry.as_bytes());
     }
 
     let scheme = options.map(|options| options.scheme).unwrap_or_default();
+    let trusts_proto = is_trusted_proxy || scheme.trusts_any_peer;
     if scheme.uses_proxy_port && source.destination_port() == SchemeDetection::HTTPS_PORT {
         replace(head, Known::XForwardedProto, b"https");
-    } else if !((is_proxy || scheme.trusts_any_peer) && head.fields.has(Known::XForwardedProto)) {
+    } else if !trusts_proto || !head.fields.has(Known::XForwardedProto) {
         let by_port = options.and_then(|options| scheme_by_port(source, options));
         replace(head, Known::XForwardedProto, by_port.unwrap_or(source.scheme().as_str()).as_bytes());
     }
@@ -85,7 +89,8 @@ fn forward_client(source: &impl RequestSource, options: Option<&ClientOptions>, 
 
 /// The scheme that the destination port in the client's PROXY header stands for.
 fn scheme_by_port(source: &impl RequestSource, options: &ClientOptions) -> Option<&'static str> {
-    options.scheme_ports.as_ref()?.scheme_of(source.destination_port()).filter(|_| source.has_proxy_header())
+    let scheme = options.scheme_ports.as_ref()?.scheme_of(source.destination_port())?;
+    source.has_proxy_header().then_some(scheme)
 }
 
 /// Sets `x-forwarded-client-cert`. By default a trusted proxy's is kept, and a verified certificate is appended.
@@ -100,15 +105,15 @@ fn forward_certificate(source: &impl RequestSource, options: Option<&XfccOptions
         head.fields.remove_known(Known::XForwardedClientCert);
     }
 
-    if is_verified
-        && options
-            .is_none_or(|options| matches!(options.mode, XfccMode::AppendForward | XfccMode::SanitizeSet))
-    {
+    let appends =
+        |options: &XfccOptions| matches!(options.mode, XfccMode::AppendForward | XfccMode::SanitizeSet);
+    if is_verified && options.is_none_or(appends) {
         let details = options.map(|options| &options.details[..]);
         source.describe_certificate(details, |element| append(head, Known::XForwardedClientCert, element));
     }
 }
 
+/// Replaces all values of a header. An empty value only removes them.
 #[inline(always)] // so that the name is a constant
 fn replace(head: &mut RequestHead, known: Known, value: &[u8]) {
     head.fields.remove_known(known);
@@ -128,15 +133,16 @@ fn append(head: &mut RequestHead, known: Known, element: &[u8]) {
     replace(head, known, &list);
 }
 
-fn request_id(source: &mut impl RequestSource, mode: Option<RequestIdMode>, head: &mut RequestHead) {
+/// Keeps the request's `x-request-id` or generates one. By default, only that of a trusted proxy is kept.
+fn set_request_id(source: &mut impl RequestSource, mode: Option<RequestIdMode>, head: &mut RequestHead) {
     let (keeps, generates) = match mode {
         None => (source.is_trusted(), true),
         Some(RequestIdMode::PreserveOrGenerate) => (true, true),
         Some(RequestIdMode::Generate) => (false, true),
         Some(RequestIdMode::Preserve | RequestIdMode::Disable) => (true, false),
     };
-    if let Some(given) = head.fields.known_value(Known::XRequestId).filter(|_| keeps) {
-        source.keep_request_id(given);
+    if keeps && let Some(received_id) = head.fields.known_value(Known::XRequestId) {
+        source.keep_request_id(received_id);
     } else if generates {
         source.generate_request_id(|id| replace(head, Known::XRequestId, id));
     }

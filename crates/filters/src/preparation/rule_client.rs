@@ -1,4 +1,4 @@
-//! The client's address, for a rule that has its own header for that.
+//! Finds the client's address for a rule that names its own header with that address.
 
 use std::net::IpAddr;
 
@@ -23,7 +23,8 @@ impl RuleClientDetection {
         Some(RuleClientDetection { detection: header.detection(), header: header.name.clone() })
     }
 
-    /// The client that the header names, or else the peer. `None` if a trusted proxy has named one whose address cannot be read.
+    /// The client that the header names, or else the peer. `None` if a trusted proxy has named a client whose address
+    /// cannot be read.
     #[must_use]
     pub fn client(&self, peer: IpAddr, head: &RequestHead) -> Option<IpAddr> {
         let value = joined_values(head, self.header.as_str());

@@ -6,10 +6,11 @@ use portcullis_routing::Scheme;
 
 use super::RequestSource;
 
+/// The headers whose received values a rule may need.
 const SAVED: KnownSet =
     KnownSet::of(&[Known::XForwardedFor, Known::XForwardedHost, Known::XForwardedPort, Known::XRequestId]);
 
-/// The headers that tell the backend what was received, each with its source.
+/// The headers that tell the backend what was received, each with the received header whose values it gets.
 const ORIGINALS: [(&[u8], Known); 2] = [
     (b"x-original-forwarded-for", Known::XForwardedFor),
     (b"x-original-forwarded-host", Known::XForwardedHost),
@@ -29,18 +30,19 @@ pub(super) fn save(head: &RequestHead, received: &mut Fields) {
     }
 }
 
-/// Gives the backend the forwarded Host, if the rule asks for that. It follows the filters, which decide by the routed one.
+/// Gives the backend the forwarded Host, if the rule asks for that. This runs after the filters, which must decide by
+/// the Host that the request was routed by.
 #[inline]
 pub fn apply_forwarded_host(rule: &Rule, received: &Fields, head: &mut RequestHead) {
     if rule.forwarding().is_some_and(|forwarding| forwarding.host == ForwardedHost::ReplacesHost)
         && let Some(host) = first_host(received)
     {
-        // An invalid one leaves the Host as it is.
+        // An invalid forwarded host leaves the Host as it is.
         _ = head.set_authority(host);
     }
 }
 
-/// Applies a rule's forwarding, except for the Host. It precedes the rule's filters.
+/// Applies a rule's forwarding, except for the Host. This runs before the rule's filters.
 pub fn apply_forwarding(
     source: &mut impl RequestSource,
     options: Option<&ClientOptions>,
@@ -48,21 +50,25 @@ pub fn apply_forwarding(
     received: &Fields,
     fields: &mut Fields,
 ) {
+    // The client's request ID is kept, unless the listener has a setting for request IDs.
     if let Some(id) = received.known_value(Known::XRequestId)
         && options.is_none_or(|options| options.headers.request_id.is_none())
     {
         fields.set(Known::XRequestId.name().as_bytes(), id);
         source.keep_request_id(id);
     }
+
     if !forwarding.keeps_underscores {
         fields.remove_underscored();
     }
+
     fields.remove_all_with_aliases(&ORIGINALS.iter().map(|(name, _)| *name));
     for (name, original) in ORIGINALS {
         for value in received.known_values(original) {
             fields.push(name, value);
         }
     }
+
     if forwarding.host != ForwardedHost::Ignored
         && let Some(host) = first_host(received)
     {
@@ -73,6 +79,7 @@ pub fn apply_forwarding(
     }
 }
 
+/// Sets `X-Forwarded-Port`.
 fn set_port(forwarding: Forwarding, source: &impl RequestSource, received: &Fields, fields: &mut Fields) {
     let name = Known::XForwardedPort.name().as_bytes();
     if forwarding.keeps_port

@@ -14,14 +14,14 @@ use super::Quota;
 use crate::limits::{MAX_DISTINCT_BUCKETS, NAMESPACE_BUCKETS};
 use crate::state::{SharedState, StateKey, lock};
 
-/// Enough for 584 years.
+/// A duration, or a time since the `epoch` of the buckets, in nanoseconds. It is enough for 584 years.
 type Nanos = u64;
 
 /// The buckets of one rule: one for each combination of `Distinct` values, or a single one.
 pub(crate) struct TokenBuckets {
     requests: u32,
-    /// The time that one token takes to refill. Without any tokens, it is the unit.
-    token: Nanos,
+    /// The time that one token takes to refill. If the rule allows no requests, it is the rule's unit.
+    token_time: Nanos,
     epoch: Instant,
     /// When the single bucket will be full.
     full_at: AtomicU64,
@@ -58,7 +58,7 @@ impl TokenBuckets {
     ) -> TokenBuckets {
         TokenBuckets {
             requests,
-            token: nanos(unit).div_ceil(requests.max(1).into()).max(1),
+            token_time: nanos(unit).div_ceil(requests.max(1).into()).max(1),
             epoch: now,
             full_at: AtomicU64::new(0),
             hasher: RandomState::new(),
@@ -73,6 +73,8 @@ impl TokenBuckets {
     /// Takes a token from the single bucket, if it has one.
     pub(super) fn take(&self, now: Instant) -> Quota {
         let now = nanos(now.saturating_duration_since(self.epoch));
+
+        // Either way, this is the state before the update.
         let (Ok(full_at) | Err(full_at)) =
             self.full_at.fetch_update(Relaxed, Relaxed, |full_at| self.after_taking(full_at, now));
         self.quota(full_at, now)
@@ -80,7 +82,8 @@ impl TokenBuckets {
 
     /// Takes a token from the bucket of these values, if it has one.
     pub(super) fn take_distinct(&self, values: &impl Hash, now: Instant) -> Quota {
-        let (key, now) = (self.hasher.hash_one(values), nanos(now.saturating_duration_since(self.epoch)));
+        let key = self.hasher.hash_one(values);
+        let now = nanos(now.saturating_duration_since(self.epoch));
         let mut used = lock(&self.used);
         let full_at = used.full_at.get(&key).copied().unwrap_or(0);
         if let Some(later) = self.after_taking(full_at, now) {
@@ -92,12 +95,12 @@ impl TokenBuckets {
 
     /// The tokens in a bucket, measured in the time that they take to refill.
     fn level(&self, full_at: Nanos, now: Nanos) -> Nanos {
-        (Nanos::from(self.requests) * self.token).saturating_sub(full_at.saturating_sub(now))
+        (Nanos::from(self.requests) * self.token_time).saturating_sub(full_at.saturating_sub(now))
     }
 
     /// When a bucket will be full once a token is taken from it. `None` if it has none.
     fn after_taking(&self, full_at: Nanos, now: Nanos) -> Option<Nanos> {
-        (self.level(full_at, now) >= self.token).then(|| full_at.max(now) + self.token)
+        (self.level(full_at, now) >= self.token_time).then(|| full_at.max(now) + self.token_time)
     }
 
     /// The outcome for a request that found a bucket in this state.
@@ -106,9 +109,9 @@ impl TokenBuckets {
         let level = self.level(after.unwrap_or(full_at), now);
         Quota {
             limit: self.requests,
-            remaining: u32::try_from(level / self.token).unwrap_or(u32::MAX),
+            remaining: u32::try_from(level / self.token_time).unwrap_or(u32::MAX),
             // Rounded down, as Envoy Gateway's tests expect. Envoy 1.40 rounds up.
-            reset: Duration::from_nanos(self.token.saturating_sub(level)).as_secs(),
+            reset: Duration::from_nanos(self.token_time.saturating_sub(level)).as_secs(),
             is_exceeded: after.is_none(),
         }
     }
@@ -119,6 +122,7 @@ fn nanos(duration: Duration) -> Nanos {
 }
 
 impl UsedBuckets {
+    /// Records when a bucket will be full. A new bucket may evict others.
     fn update(&mut self, key: u64, full_at: Nanos, now: Nanos) {
         if let Some(previous) = self.full_at.insert(key, full_at) {
             self.by_fullness.remove(&(previous, key));
@@ -130,13 +134,15 @@ impl UsedBuckets {
     }
 
     /// Drops the fullest buckets, if they are full or there are too many. A flood of new values thus cannot reset the
-    /// bucket of a client that is being limited. Two at a time let the table shrink without holding the lock for long.
+    /// bucket of a client that is being limited. Dropping up to two for each new one lets the table shrink without
+    /// holding the lock for long.
     fn evict(&mut self, now: Nanos) {
         for _ in 0..2 {
             let Some(&(full_at, key)) = self.by_fullness.first() else { return };
             if full_at > now && self.full_at.len() <= self.limit() {
                 return;
             }
+
             self.by_fullness.pop_first();
             self.full_at.remove(&key);
             self.namespace_count.fetch_sub(1, Relaxed);
@@ -144,7 +150,8 @@ impl UsedBuckets {
         }
     }
 
-    /// The buckets that the rule may have. It is always allowed its equal part, because idle rules free none.
+    /// The number of buckets that the rule may have. Once the namespace has too many, this is an equal part of its
+    /// budget. The rule is always allowed that part, because idle rules free no buckets.
     fn limit(&self) -> usize {
         let is_exhausted = self.namespace_count.load(Relaxed) > NAMESPACE_BUCKETS;
         let rules = if is_exhausted { Arc::strong_count(&self.namespace_count) } else { 1 };

@@ -20,6 +20,7 @@ use crate::variables::Variables;
 #[derive(Debug)]
 pub(crate) struct ClientRateLimitFilter {
     config: Arc<ClientRateLimit>,
+    /// What requests are counted by. `None` for the client's address.
     key: Option<LimitKey>,
     buckets: Arc<SharedState<BucketKey>>,
 }
@@ -41,13 +42,14 @@ impl HttpFilter for ClientRateLimitFilter {
     type State = Infallible;
 
     fn compile(config: &Self::Config, context: &mut CompileContext<'_>) -> Result<Self, CompileError> {
-        let (registry, tokens) = (context.scope.registry, config.burst.saturating_add(1));
+        let registry = context.scope.registry;
+        let tokens = config.burst.saturating_add(1);
         let refill = config.unit.duration().saturating_mul(tokens) / config.requests.max(1);
-        let count = registry
-            .get_or_insert(BucketCountKey(charged_namespace(config, context.scope)), Default::default);
-        let key = BucketKey { owner: config.owner.clone(), tokens, refill };
+        let count_key = BucketCountKey(charged_namespace(config, context.scope));
+        let count = registry.get_or_insert(count_key, Default::default);
+        let bucket_key = BucketKey { owner: config.owner.clone(), tokens, refill };
         let buckets =
-            registry.get_or_insert(key, || TokenBuckets::new(tokens, refill, Instant::now(), count));
+            registry.get_or_insert(bucket_key, || TokenBuckets::new(tokens, refill, Instant::now(), count));
 
         let key = context.extras.limit_key(config).cloned();
         Ok(ClientRateLimitFilter { config: Arc::clone(config), key, buckets })
@@ -69,6 +71,7 @@ impl HttpFilter for ClientRateLimitFilter {
                 self.buckets.take_distinct(&value, Instant::now())
             }
         };
+
         if quota.is_exceeded {
             return Err(rejection(host, self.config.status));
         }
@@ -76,7 +79,8 @@ impl HttpFilter for ClientRateLimitFilter {
     }
 }
 
-/// The namespace whose budget the buckets use. A zone serves all namespaces, so no single one pays for it.
+/// The namespace whose budget the buckets use. A limit that the route does not own is a zone, which serves all
+/// namespaces, so the Gateway's namespace pays for it.
 fn charged_namespace(limit: &ClientRateLimit, scope: ChainScope<'_>) -> Arc<str> {
     if scope.rule_id().is_some_and(|id| id.route == limit.owner) {
         scope.namespace()
@@ -85,6 +89,7 @@ fn charged_namespace(limit: &ClientRateLimit, scope: ChainScope<'_>) -> Arc<str>
     }
 }
 
+/// Evaluates the key for a request. A request with an empty value is not limited.
 async fn key_value(key: &LimitKey, host: &mut impl Host) -> Result<Vec<u8>, Stop> {
     if key.directives.is_empty() && !Variables::need_state(&key.value) {
         return Variables::stateless(host.client_address().ip()).expand(&key.value, host.request());
@@ -94,7 +99,7 @@ async fn key_value(key: &LimitKey, host: &mut impl Host) -> Result<Vec<u8>, Stop
     evaluation.variables.expand(&key.value, host.request())
 }
 
-/// The address that a request counts against, unless it is exempt. An unknown client never is.
+/// The address that a request counts against. `None` if the client is exempt, which an unknown client never is.
 pub(super) fn limited_client(host: &impl Host, exempt: &ClientNetworks) -> Option<IpAddr> {
     let client = host.client_address().ip().to_canonical();
     (!exempt.contains(client) || host.is_client_unknown()).then_some(client)

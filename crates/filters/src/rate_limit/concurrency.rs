@@ -51,6 +51,8 @@ impl HttpFilter for ConcurrencyLimitFilter {
     ) -> Result<Next<CountedRequest>, Stop> {
         let Some(client) = limited_client(host, &self.config.exempt) else { return Ok(Next::Continue) };
         let count = *lock(&self.counts).entry(client).and_modify(|count| *count += 1).or_insert(1);
+
+        // A rejected request drops this at once, which undoes its count.
         let counted = CountedRequest { counts: Arc::clone(&self.counts), client };
         if count > self.config.requests {
             return Err(rejection(host, self.config.status));
@@ -63,9 +65,10 @@ impl ResponseHooks for CountedRequest {}
 
 impl Drop for CountedRequest {
     fn drop(&mut self) {
-        if let Entry::Occupied(count) = lock(&self.counts).entry(self.client).and_modify(|count| *count -= 1)
-            && *count.get() == 0
-        {
+        let mut counts = lock(&self.counts);
+        let Entry::Occupied(mut count) = counts.entry(self.client) else { return };
+        *count.get_mut() -= 1;
+        if *count.get() == 0 {
             count.remove();
         }
     }

@@ -53,13 +53,14 @@ pub(crate) struct GlobalRateLimitFilter {
     fail_closed: bool,
     sends_retry_after: bool,
     rules: Box<[CompiledRule]>,
+    /// The namespace that the time of selecting rules counts against. `None` if they have no regular expressions.
     metered_namespace: Option<Arc<str>>,
 }
 
 #[derive(Debug)]
 struct CompiledRule {
     selector: ClientSelector,
-    /// The keys and values of its descriptor. The values that are `None` come from the request.
+    /// The keys and values of the rule's descriptor. The values that are `None` come from the request.
     entries: Box<[(String, Option<String>)]>,
     /// The hits added to the counter when the request is checked.
     request_cost: RateLimitCost,
@@ -81,6 +82,7 @@ struct Counter<'f> {
 pub(crate) struct ResponseCost {
     charges: Vec<Charge>,
     metadata: DynamicMetadata,
+    /// Sends the call. `None` if there is nothing to charge, or it has been sent.
     send: Option<DeferredSubrequest>,
 }
 
@@ -122,20 +124,19 @@ impl HttpFilter for GlobalRateLimitFilter {
             Some(namespace) => run_limited(host, namespace, select).await?,
             None => select(host.request()),
         };
+
         let metadata = host.metadata();
-        let charges =
-            counters.iter().filter_map(|counter| Some(counter.charge(counter.rule.response_cost.as_ref()?)));
-        let charges: Vec<_> = charges.collect();
-        let send = if charges.is_empty() { None } else { Some(host.defer(self.call(Bytes::new())?)) };
-        let mut response_cost = ResponseCost { charges, metadata: metadata.clone(), send };
+        let mut response_cost = self.response_cost(host, &counters, &metadata)?;
+
+        // `request_body` leaves out unknown costs, and the counters must match the service's statuses one to one.
         counters.retain(|counter| hits(&counter.rule.request_cost, &metadata).is_some());
         let charges = counters.iter().map(|counter| counter.charge(&counter.rule.request_cost));
-        let Some(check) = request_body(charges, &metadata) else { return Ok(response_cost.into_next()) };
-        let check = self.call(check)?;
+        let Some(body) = request_body(charges, &metadata) else { return Ok(response_cost.into_next()) };
+        let check = self.call(body)?;
         let outcome = match should_rate_limit(host, check).await? {
             Some(response) => {
                 add_headers(&counters, &response.statuses, response_edits);
-                let retry_after = retry_after(&response).filter(|_| self.sends_retry_after);
+                let retry_after = if self.sends_retry_after { retry_after(&response) } else { None };
                 apply(response, retry_after, host.request(), response_edits)
             }
             None if self.fail_closed => Err(FAILED),
@@ -144,6 +145,7 @@ impl HttpFilter for GlobalRateLimitFilter {
                 Ok(())
             }
         };
+
         if let Err(stop) = outcome {
             response_cost.on_complete(None); // as in Envoy, a rejection is a response too
             return Err(stop);
@@ -160,14 +162,27 @@ impl ResponseCost {
 
 impl ResponseHooks for ResponseCost {
     fn on_complete(&mut self, _status: Option<u16>) {
-        if let Some((send, body)) = self.send.take().zip(request_body(self.charges.drain(..), &self.metadata))
-        {
+        let Some(send) = self.send.take() else { return };
+        if let Some(body) = request_body(self.charges.drain(..), &self.metadata) {
             send(body);
         }
     }
 }
 
 impl GlobalRateLimitFilter {
+    /// Prepares the call that charges the counters whose rules have a response cost.
+    fn response_cost(
+        &self,
+        host: &mut impl Host,
+        counters: &[Counter<'_>],
+        metadata: &DynamicMetadata,
+    ) -> Result<ResponseCost, Stop> {
+        let charges: Vec<_> = counters.iter().filter_map(Counter::response_charge).collect();
+        let send = if charges.is_empty() { None } else { Some(host.defer(self.call(Bytes::new())?)) };
+        Ok(ResponseCost { charges, metadata: metadata.clone(), send })
+    }
+
+    /// A call of the service with this message.
     fn call(&self, body: Bytes) -> Result<Subrequest, Stop> {
         Ok(Subrequest {
             service: self.service,
@@ -180,6 +195,10 @@ impl GlobalRateLimitFilter {
 }
 
 impl Counter<'_> {
+    /// `None` if the rule has no response cost.
+    fn response_charge(&self) -> Option<Charge> {
+        self.rule.response_cost.as_ref().map(|cost| self.charge(cost))
+    }
     fn charge(&self, cost: &RateLimitCost) -> Charge {
         Charge {
             entries: self.entries.clone(),
@@ -189,7 +208,8 @@ impl Counter<'_> {
     }
 }
 
-/// The message that adds these costs. As in Envoy, a cost that the metadata lacks is left out. `None` if all are.
+/// The message that adds these costs. As in Envoy, a cost that the metadata lacks is left out. `None` if that leaves no
+/// cost.
 fn request_body(charges: impl Iterator<Item = Charge>, metadata: &DynamicMetadata) -> Option<Bytes> {
     let descriptor = |charge: Charge| {
         Some(RateLimitDescriptor {
@@ -204,7 +224,8 @@ fn request_body(charges: impl Iterator<Item = Charge>, metadata: &DynamicMetadat
     (!request.descriptors.is_empty()).then(|| grpc::framed(&request))
 }
 
-/// `None` unless the metadata holds a number in range, which may be written as a string.
+/// The hits that a cost stands for. `None` if it comes from metadata that is not a number in range. The number may be
+/// written as a string.
 fn hits(cost: &RateLimitCost, metadata: &DynamicMetadata) -> Option<u64> {
     let value = match cost {
         RateLimitCost::Number(number) => return Some(*number),
@@ -240,14 +261,14 @@ impl CompiledRule {
         }
     }
 
-    /// `None` if it does not select the request.
+    /// The counter that a request counts against. `None` if the rule does not select the request.
     fn counter(&self, request: &RequestHead, client: IpAddr) -> Option<Counter<'_>> {
         let values = select(&self.selector, request, client)?;
         // The service rejects a call with invalid UTF-8, which would let the request pass uncounted.
-        let mut values = values.iter().map(|value| String::from_utf8_lossy(value)).map(Cow::into_owned);
-        let entries = self.entries.iter().map(|(key, value)| Entry {
+        let mut texts = values.iter().map(|value| String::from_utf8_lossy(value)).map(Cow::into_owned);
+        let entries = self.entries.iter().map(|(key, constant)| Entry {
             key: key.clone(),
-            value: value.clone().or_else(|| values.next()).unwrap_or_default(),
+            value: constant.clone().or_else(|| texts.next()).unwrap_or_default(),
         });
         Some(Counter { rule: self, entries: entries.collect() })
     }
@@ -284,12 +305,14 @@ fn apply(
         let action = if replaces { HeaderAction::Set } else { HeaderAction::Append };
         response_edits.push(action, name.as_str().as_bytes(), value.as_bytes());
     }
+
     if response.overall_code() != Code::OverLimit {
         for (name, value) in response.request_headers_to_add.iter().filter_map(valid_header) {
             request.fields.push(name.as_str().as_bytes(), value.as_bytes());
         }
         return Ok(());
     }
+
     let mut reply = too_many_requests(request, "", retry_after);
     if grpc::content_type(request).is_none() {
         reply.body = response.raw_body.into();
@@ -297,23 +320,28 @@ fn apply(
     Err(reply.into())
 }
 
-/// `None` if it is malformed, or only the proxy may set it.
+/// A header that the service asks for. `None` if it is malformed, or only the proxy may set it.
 fn valid_header(header: &ServiceHeader) -> Option<(HeaderName, HeaderValue)> {
-    HeaderName::new(&header.key).filter(is_mutable).zip(HeaderValue::new(header.value.as_bytes()))
+    let name = HeaderName::new(&header.key).filter(is_mutable)?;
+    Some((name, HeaderValue::new(header.value.as_bytes())?))
 }
 
 fn seconds_until_reset(status: &DescriptorStatus) -> u64 {
     status.duration_until_reset.as_ref().map_or(0, |time| u64::try_from(time.seconds).unwrap_or(0))
 }
 
-/// Reports the counter with the least remaining, followed by the limit and window of each: `3, 3;w=3600, 100;w=86400`.
+/// Adds the `x-ratelimit-*` headers for the counter with the least remaining, if its rule sends them. Its limit is
+/// followed by the limit and window of each counter whose rule sends them: `3, 3;w=3600, 100;w=86400`.
 fn add_headers(counters: &[Counter<'_>], statuses: &[DescriptorStatus], response_edits: &mut HeaderEdits) {
     let limited = counters
         .iter()
         .zip(statuses)
         .filter_map(|(counter, status)| Some((counter.rule, status, status.current_limit.as_ref()?)));
     let nearest = limited.clone().min_by_key(|(_, status, _)| status.limit_remaining);
-    let Some((_, status, limit)) = nearest.filter(|(rule, ..)| rule.sends_headers) else { return };
+    let Some((rule, status, limit)) = nearest else { return };
+    if !rule.sends_headers {
+        return;
+    }
     let policies = limited.filter(|(rule, ..)| rule.sends_headers).filter_map(|(_, _, limit)| {
         Some(format!(", {};w={}", limit.requests_per_unit, window(limit.unit())?.as_secs()))
     });

@@ -34,6 +34,7 @@ pub(crate) struct LocalRateLimitFilter {
     /// Whether requests that no rule limits get the headers too.
     sends_headers: bool,
     sends_retry_after: bool,
+    /// The namespace that the time of selecting rules counts against. `None` if they have no regular expressions.
     metered_namespace: Option<Arc<str>>,
 }
 
@@ -62,9 +63,9 @@ impl StateKey for BucketKey {
 
 /// The outcome for a request.
 struct Decision {
-    /// The seconds until the next token, rounded up, if the request is rejected.
+    /// The seconds until the next token, rounded up. `None` if the request is not rejected.
     retry_after: Option<u64>,
-    /// A limit in shadow mode was exceeded.
+    /// Whether a limit in shadow mode was exceeded.
     is_shadow_denied: bool,
     /// The quota to put in the response headers.
     reported: Option<Quota>,
@@ -79,6 +80,7 @@ impl HttpFilter for LocalRateLimitFilter {
             config.rules.iter().partition(|rule| rule.selector.is_empty());
         // By rate, as a fixed-point number with 64 fractional bits.
         selective.sort_by_key(|rule| (u128::from(rule.requests) << 64) / rule.unit.duration().as_millis());
+
         let compile = |rule: &&RateLimitRule| CompiledLimit::new(rule, context.scope);
         Ok(LocalRateLimitFilter {
             selective: selective.iter().map(compile).collect(),
@@ -103,16 +105,18 @@ impl HttpFilter for LocalRateLimitFilter {
             Some(namespace) => run_limited(host, namespace, count).await?,
             None => count(host.request()),
         };
+
         if let Some(quota) = decision.reported {
             quota.add_headers("", response_edits);
         }
         if decision.is_shadow_denied {
             Verdict::ShadowDenied.report(host);
         }
+
         if decision.retry_after.is_none() {
             return Ok(Next::Continue);
         }
-        let retry_after = decision.retry_after.filter(|_| self.sends_retry_after);
+        let retry_after = if self.sends_retry_after { decision.retry_after } else { None };
         Err(too_many_requests(host.request(), "local_rate_limited", retry_after).into())
     }
 }
@@ -121,47 +125,53 @@ impl LocalRateLimitFilter {
     /// Takes a token from each rule that selects the request, until one rejects it. That rule is reported, or else the
     /// one with the lowest rate.
     fn count(&self, request: &RequestHead, client: IpAddr, now: Instant) -> Decision {
-        let mut first = None;
+        let mut lowest_rate: Option<Decision> = None;
         for limit in &self.selective {
             let Some(values) = select(&limit.selector, request, client) else { continue };
             let decision = limit.count(&values, now);
             if decision.retry_after.is_some() {
                 return decision;
             }
-            let is_shadow_denied = decision.is_shadow_denied;
-            first.get_or_insert(decision).is_shadow_denied |= is_shadow_denied;
+            match &mut lowest_rate {
+                Some(earlier) => earlier.is_shadow_denied |= decision.is_shadow_denied,
+                None => lowest_rate = Some(decision),
+            }
         }
-        first
-            .or_else(|| self.default.as_ref().map(|limit| limit.count(&DistinctValues::new(), now)))
-            .unwrap_or(Decision {
+
+        match (lowest_rate, &self.default) {
+            (Some(decision), _) => decision,
+            (None, Some(default)) => default.count(&DistinctValues::new(), now),
+            (None, None) => Decision {
                 retry_after: None,
                 is_shadow_denied: false,
                 reported: self.sends_headers.then_some(UNLIMITED),
-            })
+            },
+        }
     }
 }
 
 impl CompiledLimit {
     fn new(rule: &RateLimitRule, scope: ChainScope<'_>) -> CompiledLimit {
-        let (requests, unit) = (rule.requests, rule.unit.duration());
+        let requests = rule.requests;
+        let unit = rule.unit.duration();
         let key =
             BucketKey { chain: scope.key(), policy: rule.policy.clone(), index: rule.index, requests, unit };
         let count = scope.registry.get_or_insert(BucketCountKey(scope.namespace()), Default::default);
+        let buckets =
+            scope.registry.get_or_insert(key, || TokenBuckets::new(requests, unit, Instant::now(), count));
+
         CompiledLimit {
             selector: rule.selector.clone(),
             shadow_mode: rule.shadow_mode,
             sends_headers: sends_headers(Some(rule), scope.listener),
-            buckets: scope
-                .registry
-                .get_or_insert(key, || TokenBuckets::new(requests, unit, Instant::now(), count)),
+            buckets,
         }
     }
 
+    /// Takes a token from the bucket of a request's `Distinct` values.
     fn count(&self, values: &DistinctValues<'_>, now: Instant) -> Decision {
-        let quota = match values.is_empty() {
-            true => self.buckets.take(now),
-            false => self.buckets.take_distinct(values, now),
-        };
+        let quota =
+            if values.is_empty() { self.buckets.take(now) } else { self.buckets.take_distinct(values, now) };
         Decision {
             retry_after: (quota.is_exceeded && !self.shadow_mode).then_some(quota.reset.saturating_add(1)),
             is_shadow_denied: quota.is_exceeded && self.shadow_mode,

@@ -15,24 +15,23 @@ use crate::context::ChainScope;
 /// The values of a selector's `Distinct` conditions: headers, then query parameters, then the client's address.
 pub(super) type DistinctValues<'r> = Vec<Cow<'r, [u8]>>;
 
-/// `None` if the selector does not select the request.
+/// The values that a request is counted under. `None` if the selector does not select the request.
 pub(super) fn select<'r>(
     selector: &ClientSelector,
     request: &'r RequestHead,
     client: IpAddr,
 ) -> Option<DistinctValues<'r>> {
-    let text = |bytes| str::from_utf8(bytes).unwrap_or_default();
     let client = client.to_canonical();
-    let is_selected = (selector.methods.is_empty()
-        || selector
-            .methods
-            .iter()
-            .any(|expected| holds(expected, |name| name.as_bytes() == request.method_name())))
-        && selector.path.iter().all(|expected| holds(expected, |path| path.matches(text(request.path()))))
+    let is_selected = method_holds(selector, request)
+        && selector
+            .path
+            .as_ref()
+            .is_none_or(|expected| holds(expected, |path| path.matches(as_text(request.path()))))
         && selector.source.is_none_or(|source| source.network.contains(&client) != source.invert);
     if !is_selected {
         return None;
     }
+
     let mut distinct = DistinctValues::new();
     for (name, expected) in &selector.headers {
         let mut values = request.fields.get_all(name.as_str().as_bytes()).map(Cow::Borrowed);
@@ -41,23 +40,42 @@ pub(super) fn select<'r>(
             ValueSelector::Distinct => distinct.push(values.next()?),
             ValueSelector::Match(expected) => {
                 let joined = values.reduce(|list, next| [&*list, b",", &*next].concat().into());
-                value_holds(expected, joined.as_deref()).then_some(())?;
+                if !value_holds(expected, joined.as_deref()) {
+                    return None;
+                }
             }
         }
     }
+
     for (name, expected) in &selector.query {
-        let value = query_parameter(text(request.query().unwrap_or_default()), name);
+        let value = query_parameter(as_text(request.query().unwrap_or_default()), name);
         match expected {
             ValueSelector::Distinct => distinct.push(value?.into()),
-            ValueSelector::Match(expected) => value_holds(expected, value.as_deref()).then_some(())?,
+            ValueSelector::Match(expected) => {
+                if !value_holds(expected, value.as_deref()) {
+                    return None;
+                }
+            }
         }
     }
+
     if selector.source.is_some_and(|source| source.distinct) {
         distinct.push(client.to_string().into_bytes().into());
     }
     Some(distinct)
 }
 
+/// Whether the request meets any of the selector's method conditions, or the selector has none.
+fn method_holds(selector: &ClientSelector, request: &RequestHead) -> bool {
+    let mut conditions = selector.methods.iter();
+    selector.methods.is_empty()
+        || conditions.any(|expected| holds(expected, |name| name.as_bytes() == request.method_name()))
+}
+
+/// A path or a query as text. It is empty if it is not UTF-8.
+fn as_text(bytes: &[u8]) -> &str {
+    str::from_utf8(bytes).unwrap_or_default()
+}
 /// The namespace that the time of selection counts against. `None` without regular expressions.
 pub(super) fn metered_namespace<'s>(
     mut selectors: impl Iterator<Item = &'s ClientSelector>,
@@ -75,10 +93,12 @@ fn has_regex(selector: &ClientSelector) -> bool {
         || selector.query.iter().any(|(_, value)| is_regex(value))
 }
 
+/// Tests a condition, and inverts the result if the condition says so.
 fn holds<T>(expected: &Invertible<T>, test: impl FnOnce(&T) -> bool) -> bool {
     test(&expected.condition) != expected.invert
 }
 
+/// An absent value matches nothing, so it meets only an inverted condition.
 fn value_holds(expected: &Invertible<ValueMatch>, value: Option<&[u8]>) -> bool {
     holds(expected, |condition| value.is_some_and(|value| condition.matches(value)))
 }
