@@ -12,15 +12,18 @@ use crate::context::CompileContext;
 use crate::filter::{BodyChunk, HttpFilter, Next, Response, ResponseHooks, Stop};
 use crate::host::Host;
 
-/// Generates `CompiledFilter`, `FilterState` and their dispatch. Takes `Variant(Implementation)` for each variant
-/// of [`Filter`] that runs before the router's step, then for each filter that a listener's options enable. The lists
-/// follow the macro.
+/// Generates `CompiledFilter`, `FilterState` and their dispatch from two lists of `Variant(Implementation)`:
+///
+/// - `model` has each variant of [`Filter`] that runs before the router's step.
+/// - `options` has each filter that a listener's options enable.
+///
+/// The macro's only use, with both lists, follows it.
 macro_rules! register {
     (model: { $($variant:ident($filter:ty),)* } options: { $($other:ident($other_filter:ty),)* }) => {
         register!(dispatch: $($variant($filter),)* $($other($other_filter),)*);
 
         impl CompiledFilter {
-            /// Its kind in the model. `None` for those that a listener's options enable.
+            /// The filter's kind in the model. `None` for the filters that a listener's options enable.
             pub(crate) fn model_kind(&self) -> Option<FilterKind> {
                 match self {
                     $(Self::$variant(_) => Some(FilterKind::$variant),)*
@@ -28,7 +31,7 @@ macro_rules! register {
                 }
             }
 
-            /// `None` for the filters of the router's step.
+            /// Compiles a filter of the model. `None` for the filters of the router's step.
             pub(crate) fn compile(filter: &Filter, context: &mut CompileContext<'_>) -> Result<Option<Self>, CompileError> {
                 Ok(Some(match filter {
                     $(Filter::$variant(config) => Self::$variant(Box::new(<$filter>::compile(config, context)?)),)*
@@ -192,6 +195,7 @@ async fn run_request_hooks<F: HttpFilter>(
         }
         Next::BufferBody(limit) => limit,
     };
+
     let body = host.buffer_body(limit).await?;
     if let Some(state) = filter.on_request_body(host, &mut states.response_edits, body).await? {
         states.push(variant(state));

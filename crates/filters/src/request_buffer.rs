@@ -41,8 +41,8 @@ impl HttpFilter for RequestBufferFilter {
     }
 }
 
-/// Buffers a body of unknown length, for backends that read only as many bytes as Content-Length says. What does not fit
-/// into memory is spooled. A body that does not fit there either is streamed instead.
+/// Buffers a body of unknown length, for backends that read only as many bytes as Content-Length says. What does not
+/// fit into memory is spooled to disk. A body that does not fit there either is streamed instead.
 #[derive(Debug)]
 pub(crate) struct UnsizedBodyFilter;
 
@@ -72,7 +72,9 @@ impl HttpFilter for UnsizedBodyFilter {
     }
 }
 
-/// Receives the rest of a body that starts with `chunk`, which `buffer` has collected. Its last part stays in memory.
+/// Receives the rest of a body that starts with `chunk`, which `buffer` has collected. The last part stays in memory.
+///
+/// If there is no spool or it takes no more, the remainder is streamed, and the request gets no Content-Length.
 async fn spool_body(host: &mut impl Host, mut chunk: BodyChunk, mut buffer: BodyBuffer) -> Result<(), Stop> {
     let mut spool = host.spool();
     let mut length = chunk.data.len() as u64;
@@ -100,7 +102,9 @@ async fn spool_body(host: &mut impl Host, mut chunk: BodyChunk, mut buffer: Body
 
 /// Sends what was spooled and buffered of a body, and then the rest.
 struct BufferedStart {
+    /// The first part of the body. `None` once it has been sent.
     spool: Option<Box<dyn BodySpool>>,
+    /// The part that follows the spooled one. `None` once it has been sent.
     chunk: Option<BodyChunk>,
     /// Keeps the chunk in the budget until the endpoint has taken it.
     buffer: Option<BodyBuffer>,
@@ -118,9 +122,11 @@ impl BodyFilter for BufferedStart {
             return Poll::Ready(Ok(BodyChunk { data, is_last: false, trailers: None }));
         }
         self.spool = None;
+
         if let Some(chunk) = self.chunk.take() {
             return Poll::Ready(Ok(chunk));
         }
+
         drop(self.buffer.take());
         source.poll_chunk(cx)
     }

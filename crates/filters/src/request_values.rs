@@ -1,4 +1,5 @@
-//! Reads and removes the parts of a request that carry credentials and identities: cookies, query parameters and headers.
+//! Reads and removes the parts of a request that carry credentials and identities: cookies, query parameters and
+//! headers.
 
 use portcullis_http1::{Known, RequestHead};
 use portcullis_model::{HeaderName, canonical_path};
@@ -6,7 +7,8 @@ use portcullis_routing::decoded;
 
 use crate::limits::MAX_REALM_BYTES;
 
-/// What follows an authentication scheme, whose letter case does not matter (RFC 9110 §11.1). `scheme` ends in a space.
+/// The credentials that follow an authentication scheme, or `None` if the value has another scheme. `scheme` ends in a
+/// space, and its letter case does not matter (RFC 9110 §11.1).
 pub(crate) fn strip_scheme<'v>(value: &'v [u8], scheme: &str) -> Option<&'v [u8]> {
     let (start, credentials) = value.split_at_checked(scheme.len())?;
     start.eq_ignore_ascii_case(scheme.as_bytes()).then_some(credentials)
@@ -29,6 +31,7 @@ pub(crate) fn retain_cookies(request: &mut RequestHead, mut keep: impl FnMut(&[u
     if kept.len() == cookie_pairs(request).count() {
         return;
     }
+
     let joined = kept.join(&b"; "[..]);
     request.fields.remove_known(Known::Cookie);
     if !joined.is_empty() {
@@ -43,14 +46,16 @@ pub(crate) fn remove_cookie(request: &mut RequestHead, name: &str) {
     }
 }
 
+/// The `name=value` parts of all Cookie headers.
 fn cookie_pairs(request: &RequestHead) -> impl Iterator<Item = &[u8]> {
     let pairs = request.fields.known_values(Known::Cookie).flat_map(|list| list.split(|byte| *byte == b';'));
     pairs.map(<[u8]>::trim_ascii_start).filter(|pair| !pair.is_empty())
 }
 
+/// The name and the value of a cookie. `None` without `=`.
 fn split_pair(pair: &[u8]) -> Option<(&[u8], &[u8])> {
     let mut parts = pair.splitn(2, |byte| *byte == b'=');
-    parts.next().zip(parts.next())
+    Some((parts.next()?, parts.next()?))
 }
 
 /// The value of the first query parameter with this name, percent-decoded.
@@ -61,10 +66,11 @@ pub(crate) fn query_parameter(request: &RequestHead, name: &str) -> Option<Vec<u
 /// Removes all query parameters with this name, however it is escaped. The others keep their order and spelling.
 pub(crate) fn remove_query_parameter(request: &mut RequestHead, name: &str) {
     let Some(query) = query(request) else { return };
-    let kept = query.split('&').filter(|part| !parameter_name(part).eq(name.bytes()));
-    let kept = kept.collect::<Vec<_>>().join("&");
+    let kept_parts: Vec<&str> =
+        query.split('&').filter(|part| !parameter_name(part).eq(name.bytes())).collect();
+    let kept = kept_parts.join("&");
     if kept.len() < query.len() {
-        request.set_query(Some(kept.as_bytes()).filter(|kept| !kept.is_empty()));
+        request.set_query(if kept.is_empty() { None } else { Some(kept.as_bytes()) });
     }
 }
 
@@ -73,13 +79,14 @@ pub(crate) fn parameter_name(part: &str) -> impl Iterator<Item = u8> {
     decoded(part.split_once('=').map_or(part, |(name, _)| name))
 }
 
-/// No rule matches a request whose query is not UTF-8.
+/// The request's query. `None` if it has none, or if it is not UTF-8, in which case no rule matches the request.
 fn query(request: &RequestHead) -> Option<&str> {
     std::str::from_utf8(request.query()?).ok()
 }
 
-/// Sets or removes a header that the backend trusts to come from the proxy. The client's values are removed, also those whose
-/// names differ in `_` and `-`, since CGI and similar interfaces (RFC 3875 §4.1.18) map both to the same variable.
+/// Sets or removes a header that the backend trusts to come from the proxy. The client's values are removed. So are
+/// those whose names differ only in `_` and `-`, since CGI and similar interfaces (RFC 3875 §4.1.18) map both to the
+/// same variable.
 pub(crate) fn set_trusted_header(request: &mut RequestHead, name: &HeaderName, value: Option<&[u8]>) {
     let name = name.as_str().as_bytes();
     request.fields.remove_with_aliases(name);
@@ -93,6 +100,7 @@ pub(crate) fn set_target(request: &mut RequestHead, target: &str) -> Option<()> 
     if !target.starts_with('/') || !target.bytes().all(|byte| byte.is_ascii_graphic() && byte != b'#') {
         return None;
     }
+
     let (path, query) = target.split_once('?').map_or((target, None), |(path, query)| (path, Some(query)));
     request.set_path(canonical_path(path).ok()?.as_bytes());
     request.set_query(query.map(str::as_bytes));
@@ -109,7 +117,9 @@ pub(crate) fn request_url(request: &RequestHead) -> Vec<u8> {
 pub(crate) fn realm_challenge(scheme: &str, realm: &[u8]) -> Vec<u8> {
     let mut value = format!("{scheme} realm=\"").into_bytes();
     for &byte in realm.iter().take(MAX_REALM_BYTES) {
-        value.extend(matches!(byte, b'"' | b'\\').then_some(b'\\'));
+        if matches!(byte, b'"' | b'\\') {
+            value.push(b'\\');
+        }
         value.push(byte);
     }
     value.push(b'"');

@@ -50,6 +50,7 @@ pub(crate) struct ResponseOverrideFilter {
 /// The filter's state for a request.
 pub(crate) struct PendingOverride {
     rules: Arc<[CompiledOverride]>,
+    /// The CPU time that matching may use. `None` without conditions on headers.
     cpu: Option<Box<CpuShare>>,
 }
 
@@ -68,7 +69,7 @@ enum Replacement {
     Redirect(Redirect),
 }
 
-/// A redirect that the proxy follows itself, by routing a second request. The client sees only its response.
+/// A redirect that the proxy follows itself, by routing a second request. The client sees only the second response.
 #[derive(Debug)]
 pub struct InternalRedirect {
     target: Redirect,
@@ -113,25 +114,28 @@ impl ResponseHooks for PendingOverride {
         // The result of a redirect is final, so that redirects cannot loop.
         let is_eligible = !response.follows_redirect && response.framing() != Framing::Tunnel;
         let find = || self.rules.iter().find(|rule| is_eligible && rule.matches(response));
-        let found = match &mut self.cpu {
+        let matching_rule = match &mut self.cpu {
             Some(cpu) => {
                 ready!(cpu.poll_ready(cx));
                 cpu.run_limited(find).ok_or(Stop::Error { status: 500, reason: Reason::CpuLimit })?
             }
             None => find(),
         };
-        let Some(rule) = found else { return Poll::Ready(Ok(())) };
+        let Some(rule) = matching_rule else { return Poll::Ready(Ok(())) };
+
         let kept_headers = kept_headers(&response.head.fields);
-        Poll::Ready(Err(match &rule.replacement {
-            Replacement::Respond(custom) => custom
-                .reply(response.head, kept_headers, response.context.reason, response.context.formatter)
-                .into(),
+        let replacement = match &rule.replacement {
+            Replacement::Respond(custom) => {
+                let context = &response.context;
+                custom.reply(response.head, kept_headers, context.reason, context.formatter).into()
+            }
             Replacement::Redirect(target) => Stop::Redirect(Box::new(InternalRedirect {
                 target: target.clone(),
                 original_status: response.head.status(),
                 kept_headers,
             })),
-        }))
+        };
+        Poll::Ready(Err(replacement))
     }
 }
 
@@ -179,7 +183,7 @@ impl CompiledOverride {
     }
 }
 
-/// The values of a repeated header are joined by commas.
+/// Whether each header is present and matches its condition. The values of a repeated header are joined by commas.
 fn all_hold(conditions: &[(HeaderName, StringMatch)], headers: &Fields) -> bool {
     conditions.iter().all(|(name, expected)| {
         let values: Vec<&[u8]> = headers.get_all(name.as_str().as_bytes()).collect();
@@ -198,27 +202,36 @@ impl InternalRedirect {
         for name in OverrideAction::CONDITIONAL_HEADERS {
             request.fields.remove(name.as_bytes());
         }
+
         if let Some(change) = path {
             let path = rewritten(change, str::from_utf8(request.path()).unwrap_or("/"), None).into_owned();
             request.set_path(path.as_bytes());
         }
+
         let original_host = String::from_utf8_lossy(request.host().unwrap_or_default());
         let host = hostname.as_ref().map_or(&*original_host, |hostname| hostname.as_str());
         // The client's port belongs to its scheme and host.
-        let port = port.or(request.port().filter(|_| scheme.is_none() && hostname.is_none()));
+        let keeps_origin = scheme.is_none() && hostname.is_none();
+        let client_port = if keeps_origin { request.port() } else { None };
+        let port = port.or(client_port);
         let authority = port.map_or_else(|| host.to_owned(), |port| format!("{host}:{port}"));
         let _ = request.set_authority(authority.as_bytes()); // a request without a host stays without one
     }
 
-    /// Gives the second response its status, and the replaced response's headers in place of its own of the same names.
-    /// `has_failed`: the proxy itself failed the second request.
+    /// Gives the second response its status, and the kept headers of the replaced response. Those replace its own
+    /// headers of the same names, except for Set-Cookie.
+    ///
+    /// `has_failed` tells that the proxy itself failed the second request. The status is then the original one.
     pub(crate) fn finish(&self, head: &mut ResponseHead, has_failed: bool) {
         let keeps_status = self.target.status == OverrideAction::DEFAULT_REDIRECT_STATUS
             && !head.fields.has(Known::Location);
         head.set_status(if has_failed || keeps_status { self.original_status } else { self.target.status });
+
         for (name, ..) in self.kept_headers.iter().filter(|(.., known)| *known != Some(Known::SetCookie)) {
             head.fields.remove(name);
         }
-        self.kept_headers.iter().for_each(|(name, value, _)| head.fields.push(name, value));
+        for (name, value, _) in self.kept_headers.iter() {
+            head.fields.push(name, value);
+        }
     }
 }

@@ -46,7 +46,9 @@ impl RouterStep {
             Filter::Mirror(mirror) => {
                 let service = services.add(&mirror.cluster);
                 self.mirrors.push((service, mirror.share));
-                self.mirror_hosts.extend(mirror.host.clone().map(|host| (service, host)));
+                if let Some(host) = &mirror.host {
+                    self.mirror_hosts.push((service, host.clone()));
+                }
             }
             Filter::Credential(injection) => self.credentials.push(injection.clone()),
             Filter::Session(_) => {} // the proxy applies it when it selects an endpoint
@@ -55,14 +57,14 @@ impl RouterStep {
         Ok(())
     }
 
-    /// Whether it rewrites the host or the path.
+    /// Whether the step rewrites the host or the path.
     #[inline]
     #[must_use]
     pub fn rewrites_url(&self) -> bool {
         self.rewrite.hostname.is_some() || self.rewrite.path.is_some() || !self.dynamic_rewrites.is_empty()
     }
 
-    /// Whether it rewrites requests with regular expressions, and so needs a [`CpuLimit`].
+    /// Whether the step rewrites requests with regular expressions, and so needs a [`CpuLimit`].
     #[inline]
     #[must_use]
     pub fn has_substitutions(&self) -> bool {
@@ -71,9 +73,10 @@ impl RouterStep {
             .any(|rewrite| rewrite.path.is_some() || matches!(rewrite.host, Some(HostSource::Path(_))))
     }
 
-    /// Modifies a request for its backend, with the rule's step before the backend's. `prefix_len` is the length in
-    /// bytes of the matched path prefix. If both rewrite the path, the backend's wins: both refer to the path that the
-    /// rule matched.
+    /// Modifies a request for its backend. `steps` has the rule's step, then the backend's, and they apply in that
+    /// order. `prefix_len` is the length in bytes of the matched path prefix.
+    ///
+    /// If both steps rewrite the path, only the backend's does, because both refer to the path that the rule matched.
     ///
     /// # Errors
     /// When a regular expression rewrites the path to one that must not be forwarded.
@@ -89,8 +92,12 @@ impl RouterStep {
             }
             step.request.apply(&mut head.fields);
             // As in Envoy, the Host may come from a header that a modifier has set.
-            step.dynamic_rewrites.iter().for_each(|rewrite| rewrite_host(rewrite, head));
-            step.credentials.iter().for_each(|injection| credential::inject(injection, &mut head.fields));
+            for rewrite in &step.dynamic_rewrites {
+                rewrite_host(rewrite, head);
+            }
+            for injection in &step.credentials {
+                credential::inject(injection, &mut head.fields);
+            }
         }
         for step in steps.into_iter().rev().flatten() {
             if let Some(change) = &step.rewrite.path {
@@ -135,11 +142,9 @@ impl RouterStep {
         request: &RequestHead,
         mut random: R,
     ) -> impl Iterator<Item = ServiceId> + use<'_, R> {
-        let mirrors = match self.mirrors.as_slice() {
-            // A tunnel cannot be mirrored.
-            [_, ..] if request.upgrade().is_some() || request.method() == Method::Connect => &[],
-            mirrors => mirrors,
-        };
+        // A tunnel cannot be mirrored.
+        let is_tunnel = || request.upgrade().is_some() || request.method() == Method::Connect;
+        let mirrors = if !self.mirrors.is_empty() && is_tunnel() { &[] } else { self.mirrors.as_slice() };
         mirrors.iter().filter(move |(_, share)| share.samples(random())).map(|(service, _)| *service)
     }
 
@@ -161,7 +166,9 @@ impl RouterStep {
         let mut head = request.clone();
         head.fields.remove_known(Known::Expect); // the body is sent without waiting for 100 Continue
         RouterStep::on_request([Some(self), None], &mut head, prefix_len)?;
-        // Beyond the limit, the Host may have been left as it was.
-        CpuLimit::charge(0).then_some(head).ok_or(InvalidRewrite)
+
+        // Once the CPU limit is exceeded, a rewrite may have left the Host as it was.
+        let is_within_limit = CpuLimit::charge(0);
+        if is_within_limit { Ok(head) } else { Err(InvalidRewrite) }
     }
 }

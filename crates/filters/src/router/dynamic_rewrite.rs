@@ -11,7 +11,8 @@ use crate::limits::MAX_REWRITE_BYTES;
 #[error("the rewritten path is too long or has a dot segment")]
 pub struct InvalidRewrite;
 
-/// Replaces the Host. A value that is absent or no authority leaves it as it is.
+/// Replaces the Host with the value that the rewrite takes from the request. Leaves it as it is if that value is absent
+/// or not a valid authority.
 pub(super) fn rewrite_host(rewrite: &DynamicRewrite, head: &mut RequestHead) {
     let host = match &rewrite.host {
         Some(HostSource::Header(name)) => head.fields.get(name.as_str().as_bytes()).map(<[u8]>::to_vec),
@@ -23,16 +24,18 @@ pub(super) fn rewrite_host(rewrite: &DynamicRewrite, head: &mut RequestHead) {
     }
 }
 
-/// Replaces the Host, unless the value is no authority. The replaced one may be appended to `X-Forwarded-Host`, if it
-/// is not the last there already.
+/// Replaces the Host, unless the value is not a valid authority. With `append_forwarded_host`, also appends the old Host
+/// to `X-Forwarded-Host`, unless it is the last entry there already.
 pub fn replace_host(head: &mut RequestHead, host: &[u8], append_forwarded_host: bool) {
     let original = head.authority().unwrap_or_default().to_vec();
-    if head.set_authority(host).is_ok() && append_forwarded_host && !original.is_empty() {
-        let listed =
-            head.fields.known_values(Known::XForwardedHost).flat_map(|list| list.split(|byte| *byte == b','));
-        if listed.last().map(<[u8]>::trim_ascii) != Some(&original[..]) {
-            HeaderAction::Join.apply(&mut head.fields, b"x-forwarded-host", &original);
-        }
+    if head.set_authority(host).is_err() || !append_forwarded_host || original.is_empty() {
+        return;
+    }
+
+    let listed =
+        head.fields.known_values(Known::XForwardedHost).flat_map(|list| list.split(|byte| *byte == b','));
+    if listed.last().map(<[u8]>::trim_ascii) != Some(&original[..]) {
+        HeaderAction::Join.apply(&mut head.fields, b"x-forwarded-host", &original);
     }
 }
 
@@ -44,24 +47,31 @@ pub(super) fn rewrite_path(
     if !head.path().starts_with(b"/") {
         return Ok(()); // `OPTIONS *` and CONNECT have no path
     }
+
     let replaced = substitution.apply(head.path(), MAX_REWRITE_BYTES).ok_or(InvalidRewrite)?;
     let mut target = if replaced.starts_with(b"/") { Vec::new() } else { vec![b'/'] };
     percent_encode(&mut target, &replaced, |byte| !byte.is_ascii_graphic() || byte == b'#');
+
     let mut parts = target.splitn(2, |byte| *byte == b'?');
     let path = parts.next().unwrap_or_default();
     // `^/public(.*)` with `/files/\1` would turn `/public../secret` into a path outside `/files`.
     if has_dot_segment(path) {
         return Err(InvalidRewrite);
     }
+
     head.set_path(path);
     if let Some(added) = parts.next() {
-        let query = [Some(added), head.query()].into_iter().flatten().collect::<Vec<_>>().join(&b'&');
+        let query = match head.query() {
+            Some(original) => [added, b"&", original].concat(),
+            None => added.to_vec(),
+        };
         head.set_query(Some(&query));
     }
     Ok(())
 }
 
-/// Whether a backend may find `.` or `..` in a path, once it has decoded it, read `\` as a slash or dropped `;parameters`.
+/// Whether a backend may find a segment `.` or `..` in a path, once it has decoded the path, read `\` as a slash or
+/// dropped `;parameters`.
 fn has_dot_segment(path: &[u8]) -> bool {
     let decoded: Vec<u8> = portcullis_routing::decoded(&String::from_utf8_lossy(path)).collect();
     let is_dots = |segment: &[u8]| matches!(segment.split(|byte| *byte == b';').next(), Some(b"." | b".."));

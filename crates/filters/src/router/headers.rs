@@ -22,32 +22,28 @@ enum HeaderOp {
 }
 
 impl HeaderOps {
+    /// Appends the operations of a modifier: `set`, then `add`, then `remove`.
     pub(crate) fn extend(&mut self, modifier: &HeaderModifier) {
-        let values = (self.ops.len()..).zip(modifier.set.iter().chain(&modifier.add));
-        self.formats
-            .extend(values.filter_map(|(index, (_, value))| Some((index, HeaderModifier::format(value)?))));
+        let first_index = self.ops.len();
+        for (offset, (_, value)) in modifier.set.iter().chain(&modifier.add).enumerate() {
+            if let Some(format) = HeaderModifier::format(value) {
+                self.formats.push((first_index + offset, format));
+            }
+        }
+
         let set = modifier.set.iter().map(|(name, value)| HeaderOp::Set(name.clone(), value.clone()));
         let add = modifier.add.iter().map(|(name, value)| HeaderOp::Add(name.clone(), value.clone()));
         let remove = modifier.remove.iter().map(|name| HeaderOp::Remove(name.clone()));
         self.ops.extend(set.chain(add).chain(remove));
     }
 
-    /// The operations for one request. As in Envoy, one whose value turns out empty is left out.
+    /// The operations for one request, with their command operators expanded.
     pub(crate) fn expand(&self, formatter: &dyn Formatter, response: Option<&ResponseHead>) -> HeaderOps {
         let mut formats = self.formats.iter().peekable();
         let ops = self.ops.iter().enumerate().filter_map(|(index, op)| {
-            let Some((_, format)) = formats.next_if(|(at, _)| *at == index) else { return Some(op.clone()) };
-            let value = HeaderValue::new(formatter.expand(format, response, "").trim_ascii().as_bytes());
-            let is_envoy_only =
-                |part: &Part| matches!(part, Part::Operator { operator: Operator::EnvoyOnly(_), .. });
-            match (op, value.filter(|value| !value.as_bytes().is_empty())) {
-                (HeaderOp::Set(name, _), Some(value)) => Some(HeaderOp::Set(name.clone(), value)),
-                (HeaderOp::Add(name, _), Some(value)) => Some(HeaderOp::Add(name.clone(), value)),
-                // Envoy would have a value, such as a certificate's subject. The client's own must not take its place.
-                (HeaderOp::Set(name, _), None) if format.parts().iter().any(is_envoy_only) => {
-                    Some(HeaderOp::Remove(name.clone()))
-                }
-                _ => None,
+            match formats.next_if(|(op_index, _)| *op_index == index) {
+                Some((_, format)) => op.expand(format, formatter, response),
+                None => Some(op.clone()),
             }
         });
         HeaderOps { ops: ops.collect(), formats: Vec::new() }
@@ -66,6 +62,31 @@ impl HeaderOps {
             }
         }
     }
+}
+
+impl HeaderOp {
+    /// This operation with the expansion of `format` as its value. As in Envoy, it is left out if that is empty.
+    fn expand(
+        &self,
+        format: &FormatString,
+        formatter: &dyn Formatter,
+        response: Option<&ResponseHead>,
+    ) -> Option<HeaderOp> {
+        let value = HeaderValue::new(formatter.expand(format, response, "").trim_ascii().as_bytes());
+        match (self, value.filter(|value| !value.as_bytes().is_empty())) {
+            (HeaderOp::Set(name, _), Some(value)) => Some(HeaderOp::Set(name.clone(), value)),
+            (HeaderOp::Add(name, _), Some(value)) => Some(HeaderOp::Add(name.clone(), value)),
+            // Envoy would have a value, such as a certificate's subject. The client's header must not take its place.
+            (HeaderOp::Set(name, _), None) if format.parts().iter().any(is_envoy_only) => {
+                Some(HeaderOp::Remove(name.clone()))
+            }
+            _ => None,
+        }
+    }
+}
+
+fn is_envoy_only(part: &Part) -> bool {
+    matches!(part, Part::Operator { operator: Operator::EnvoyOnly(_), .. })
 }
 
 #[cfg(test)]

@@ -10,7 +10,7 @@ use super::rewrite::rewritten;
 /// A redirect with its scheme and port resolved for one listener.
 #[derive(Debug)]
 pub struct CompiledRedirect {
-    /// Its status.
+    /// The response's status.
     pub status: u16,
     scheme: Arc<str>,
     hostname: Option<Hostname>,
@@ -54,11 +54,15 @@ impl CompiledRedirect {
         if host.is_empty() {
             return None;
         }
-        let change =
-            self.path.as_ref().filter(|change| **change != PathRewrite::WithoutFinalSlash || query.is_none());
-        let path = change.map_or(path.into(), |change| rewritten(change, path, prefix_len));
+
+        let path = match &self.path {
+            Some(PathRewrite::WithoutFinalSlash) if query.is_some() => path.into(),
+            Some(change) => rewritten(change, path, prefix_len),
+            None => path.into(),
+        };
         // The target of `OPTIONS *` is the URI without a path (RFC 9112 §3.2.4).
         let path = if path == "*" { "".into() } else { path };
+
         let port = self.port.map(|port| format!(":{port}")).unwrap_or_default();
         let mut location = format!("{}://{host}{port}{path}", self.scheme).into_bytes();
         if let Some(query) = query {

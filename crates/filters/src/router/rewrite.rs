@@ -22,6 +22,7 @@ pub fn rewritten<'p>(change: &'p PathRewrite, path: &'p str, prefix_len: Option<
                 .and_then(|len| path.get(len..))
                 .filter(|rest| rest.is_empty() || rest.starts_with('/'));
             let Some(rest) = rest else { return Cow::Borrowed(path) };
+
             let replacement = replacement.as_str();
             match (replacement.strip_suffix('/').unwrap_or(replacement), rest) {
                 (_, "") => Cow::Borrowed(replacement),
