@@ -22,8 +22,11 @@ use super::{access, error_pages, gateway_owner, response_rewrites, tracing};
 use crate::base::causes::INGRESS_SETTING_UNKNOWN;
 use crate::base::finding::Finding;
 
-/// The most bytes of annotations and response headers, times the number of paths. Every rule has a copy.
+/// The limit on the bytes of an Ingress's annotations and response headers, times its number of paths. Every rule has a
+/// copy of them.
 const MAX_COPIED_BYTES: usize = 4 << 20;
+/// The default of `http-redirect-code`.
+const DEFAULT_REDIRECT_STATUS: u16 = 308;
 
 pub(super) struct IngressSettings<'a> {
     /// The filters of every path that forwards.
@@ -31,13 +34,15 @@ pub(super) struct IngressSettings<'a> {
     pub(super) compression: CompressionSettings,
     pub(super) basic_auth: Option<Filter>,
     pub(super) extras: RuleExtras,
+    /// The paths that are exempt from authentication.
     pub(super) without_auth: ExemptPaths<'a>,
     pub(super) without_https_redirect: ExemptPaths<'a>,
-    /// The directives of every path. Its action replaces forwarding.
+    /// The directives of every path. If they have an action, it replaces forwarding.
     pub(super) location: Snippet,
-    /// Its server snippet, whose locations include that of `app-root`.
+    /// The server snippet, whose locations include that of `app-root`.
     pub(super) server: Snippet,
     pub(super) protections: HostProtections,
+    /// The rules of the ConfigMap's `block-` keys.
     pub(super) blocked: Vec<AuthorizationRule>,
     /// The `limit_req` of the `http-snippet`.
     pub(super) class_limits: Vec<RequestLimit>,
@@ -54,8 +59,9 @@ pub(super) struct IngressSettings<'a> {
 
 /// When plaintext requests are redirected.
 pub(super) struct HttpsRedirect {
-    /// If their host has `spec.tls`.
+    /// Whether requests are redirected if their host has `spec.tls`.
     pub(super) with_tls: bool,
+    /// Whether requests are redirected even without `spec.tls`.
     pub(super) always: bool,
     /// Whether a load balancer may have terminated TLS, which the listener then states in `X-Forwarded-Proto`.
     pub(super) trusts_forwarded: bool,
@@ -64,38 +70,49 @@ pub(super) struct HttpsRedirect {
 }
 
 impl<'a> IngressSettings<'a> {
-    /// Whether its paths check addresses, passwords or certificates, or may respond themselves.
+    /// Whether the Ingress's paths check addresses, passwords or certificates, or may respond themselves.
     pub(super) fn has_access_control(&self) -> bool {
-        let addresses = access::address_filter(&[], &self.location, &self.server);
         let directives = Directives { location: self.location.directives.clone(), ..Directives::default() };
-        let certificate = self.protections.client_auth.iter().map(|auth| &auth.filter);
-        let mut checks = addresses.iter().chain(&self.basic_auth).chain(certificate);
-        self.location.action.is_some() || directives.may_protect() || checks.any(Filter::is_access_control)
+        if self.location.action.is_some() || directives.may_protect() {
+            return true;
+        }
+
+        let addresses = access::address_filter(&[], &self.location, &self.server);
+        let certificate = self.protections.client_auth.as_ref().map(|auth| &auth.filter);
+        let checks = [addresses.as_ref(), self.basic_auth.as_ref(), certificate];
+        checks.into_iter().flatten().any(Filter::is_access_control)
     }
 
     /// Whether `block-cidrs` or the server snippet denies requests. Both apply to the whole host, and so are no reason
     /// for one path to precede another.
     pub(super) fn has_host_denial(&self) -> bool {
         let blocked = access::address_filter(&self.blocked, &Snippet::default(), &Snippet::default());
-        let mut blocks = self.server.locations.iter().map(|(_, snippet)| snippet).chain([&self.server]);
-        blocked.is_some_and(|filter| filter.is_guard()) || blocks.any(denies_requests)
+        blocked.is_some_and(|filter| filter.is_guard())
+            || self.server.locations.iter().any(|(_, snippet)| denies_requests(snippet))
+            || denies_requests(&self.server)
     }
 
+    /// Reads the settings of the reader's Ingress. Their findings are reported in the order in which they are read here.
     pub(super) fn read(reader: &mut AnnotationReader<'a>) -> IngressSettings<'a> {
         let (protections, mut server) = HostProtections::read(reader);
         let basic_auth = access::basic_auth(reader);
         let mut extras = RuleExtras::default();
         extras.realm = access::realm(reader);
         let affinity = Affinity::read(reader);
+
         let mut location = path_snippet(reader, basic_auth.is_some());
         let edits = response_rewrites::read(reader, affinity.as_ref().map(|affinity| &affinity.name));
         location.directives.extend(edits.into_iter().map(Directive::Response));
         let Redirection { redirect, rewrite_target } = Redirection::read(reader);
         location.action = location.action.or(redirect);
-        server.locations.splice(..0, app_root(reader));
+        if let Some(snippet) = responses::app_root(reader) {
+            server.locations.insert(0, (Location::app_root(), snippet));
+        }
+
         let filters = [headers::cors(reader), access::concurrency_limit(reader), proxying::mirror(reader)];
         let proxy = ProxySettings::read(reader, &location);
-        check_whole(reader, &location.headers);
+        check_whole_ingress(reader, &location.headers);
+
         IngressSettings {
             forwarding: ForwardingSettings::read(reader, &location.headers),
             filters: filters.into_iter().flatten().collect(),
@@ -116,15 +133,21 @@ impl<'a> IngressSettings<'a> {
             tracing: tracing::of_rules(reader),
             is_regex: host_claims::is_regex(reader),
             rewrite_target,
-            https_redirect: HttpsRedirect {
-                with_tls: reader.is_on(Annotation::SslRedirect, true),
-                always: reader.is_on(Annotation::ForceSslRedirect, false),
-                trusts_forwarded: forwarding::may_be_offloaded(reader),
-                keeps_slash: reader.is_on(Annotation::PreserveTrailingSlash, false),
-                status: reader
-                    .config(ConfigKey::HttpRedirectCode)
-                    .and_then(|code| responses::redirect_status(reader, &code))
-                    .unwrap_or(308),
+            https_redirect: HttpsRedirect::read(reader),
+        }
+    }
+}
+
+impl HttpsRedirect {
+    fn read(reader: &mut AnnotationReader<'_>) -> HttpsRedirect {
+        HttpsRedirect {
+            with_tls: reader.is_on(Annotation::SslRedirect, true),
+            always: reader.is_on(Annotation::ForceSslRedirect, false),
+            trusts_forwarded: forwarding::may_be_offloaded(reader),
+            keeps_slash: reader.is_on(Annotation::PreserveTrailingSlash, false),
+            status: match reader.config(ConfigKey::HttpRedirectCode) {
+                Some(code) => responses::redirect_status(reader, &code).unwrap_or(DEFAULT_REDIRECT_STATUS),
+                None => DEFAULT_REDIRECT_STATUS,
             },
         }
     }
@@ -134,7 +157,7 @@ impl<'a> IngressSettings<'a> {
 #[derive(Default)]
 struct Redirection<'a> {
     redirect: Option<Action>,
-    /// Unless it is a fixed URL, and so a redirect.
+    /// The `rewrite-target`, unless it is a fixed URL, and so a redirect.
     rewrite_target: Option<Setting<'a>>,
 }
 
@@ -144,16 +167,27 @@ impl<'a> Redirection<'a> {
             report_redirects_without_rules(reader);
             return Redirection::default();
         }
-        let has_groups =
-            |url: &str| url.split('$').skip(1).any(|rest| rest.starts_with(|c: char| c.is_ascii_digit()));
+
         let mut rewrite_target = reader.get(Annotation::RewriteTarget);
-        let fixed_url = rewrite_target.take_if(|target| is_url(target.text) && !has_groups(target.text));
-        let to_fixed_url = fixed_url.and_then(|url| redirect_to(reader, &url, 302, url.text));
+        let mut to_fixed_url = None;
+        if let Some(target) = &rewrite_target
+            && is_url(target.text)
+            && !has_groups(target.text)
+        {
+            to_fixed_url = redirect_to(reader, target, 302, target.text);
+            rewrite_target = None;
+        }
         Redirection { redirect: responses::redirect(reader).or(to_fixed_url), rewrite_target }
     }
 }
 
-/// ingress-nginx sends the requests for unknown hosts to the default backend, whatever these say.
+/// Whether a `rewrite-target` refers to a group of the path, such as `$1`.
+fn has_groups(target: &str) -> bool {
+    target.split('$').skip(1).any(|rest| rest.starts_with(|c: char| c.is_ascii_digit()))
+}
+
+/// Warns of the redirect and rewrite annotations of an Ingress without rules. ingress-nginx sends the requests for unknown
+/// hosts to the default backend, whatever these annotations say.
 fn report_redirects_without_rules(reader: &mut AnnotationReader<'_>) {
     for annotation in [Annotation::PermanentRedirect, Annotation::TemporalRedirect, Annotation::RewriteTarget]
     {
@@ -173,35 +207,38 @@ fn denies_requests(snippet: &Snippet) -> bool {
         || snippet.action.as_ref().is_some_and(Action::denies_every_request)
 }
 
-/// The directives that ingress-nginx writes for annotations, and then those of snippets.
+/// The location of every path: the directives that ingress-nginx writes for annotations, and then those of snippets.
 fn path_snippet(reader: &mut AnnotationReader<'_>, has_basic_auth: bool) -> Snippet {
     let mut headers = HeaderSettings::read(reader);
     let addresses = access::address_rules(reader);
     if has_basic_auth {
+        // As in ingress-nginx, the backend does not get the password. An empty value removes the header.
         headers.request.0.extend(headers::fixed(&[("authorization", "")]).0);
     }
     let request_limits = access::rate_limits(reader);
     let body_limit = Some(access::body_size(reader));
-    let log_is_off =
-        reader.get(Annotation::EnableAccessLog).filter(|value| reader.flag(value) == Some(false));
-    let skips_access_log = log_is_off.is_some_and(|value| gateway_owner::may_skip_access_log(reader, &value));
-    snippets::configuration(
-        reader,
-        Snippet { headers, addresses, request_limits, body_limit, skips_access_log, ..Snippet::default() },
-    )
+
+    let mut skips_access_log = false;
+    if let Some(value) = reader.get(Annotation::EnableAccessLog)
+        && reader.flag(&value) == Some(false)
+    {
+        skips_access_log = gateway_owner::may_skip_access_log(reader, &value);
+    }
+
+    let from_annotations =
+        Snippet { headers, addresses, request_limits, body_limit, skips_access_log, ..Snippet::default() };
+    snippets::configuration(reader, from_annotations)
 }
 
-fn app_root(reader: &mut AnnotationReader<'_>) -> Option<(Location, Snippet)> {
-    Some((Location::app_root(), responses::app_root(reader)?))
-}
-
-/// Reports what is wrong with the class, or with the list of rules.
-fn check_whole(reader: &mut AnnotationReader<'_>, headers: &HeaderSettings) {
+/// Reports what is wrong with the Ingress's class, with its list of rules, or with its size.
+fn check_whole_ingress(reader: &mut AnnotationReader<'_>, headers: &HeaderSettings) {
     let ingress = reader.ingress;
     let class = reader.class;
-    // The host's settings have these two. They are read here for their diagnostics.
+
+    // These two annotations take effect through the host's settings. They are read here for their diagnostics.
     host_claims::aliases(reader);
     reader.is_on(Annotation::FromToWwwRedirect, false);
+
     let field = |name| FieldPath::of("spec").field(name);
     if class.findings.iter().any(Finding::is_error) {
         reader
@@ -211,18 +248,26 @@ fn check_whole(reader: &mut AnnotationReader<'_>, headers: &HeaderSettings) {
     if let Some(problem) = access::client_address_problem(reader) {
         reader.validator.partly_ignored(&field("ingressClassName"), problem);
     }
-    for (index, (rule, next)) in ingress.rules.iter().zip(ingress.rules.iter().skip(1)).enumerate() {
-        if rule.paths.is_empty() && !rule.host.is_empty() && next.host.is_empty() {
+
+    // A dash too many in YAML splits one rule into a host without paths, and paths without a host.
+    for (index, pair) in ingress.rules.windows(2).enumerate() {
+        if let [rule, next] = pair
+            && rule.paths.is_empty()
+            && !rule.host.is_empty()
+            && next.host.is_empty()
+        {
             let problem =
                 format_args!("its paths are not for {}: is the dash before http a mistake?", rule.host);
             reader.validator.partly_ignored(&field("rules").index(index + 1), problem);
         }
     }
-    let of_headers =
-        headers.response.iter().flat_map(|modifier| &modifier.set).map(|(_, value)| value.as_bytes().len());
-    let bytes: usize = ingress.nginx_annotations().map(|(_, value)| value.len()).chain(of_headers).sum();
-    let paths: usize = ingress.rules.iter().map(|rule| rule.paths.len().max(1)).sum();
-    if host_claims::is_too_large(ingress) || bytes.saturating_mul(paths) > MAX_COPIED_BYTES {
+
+    let set_headers = headers.response.iter().flat_map(|modifier| &modifier.set);
+    let header_bytes: usize = set_headers.map(|(_, value)| value.as_bytes().len()).sum();
+    let annotation_bytes: usize = ingress.nginx_annotations().map(|(_, value)| value.len()).sum();
+    let path_count: usize = ingress.rules.iter().map(|rule| rule.paths.len().max(1)).sum();
+    let copied_bytes = (annotation_bytes + header_bytes).saturating_mul(path_count);
+    if host_claims::is_too_large(ingress) || copied_bytes > MAX_COPIED_BYTES {
         let problem = format_args!(
             "it has more than {MAX_PATHS} paths, or too many for the size of its annotations: split it"
         );

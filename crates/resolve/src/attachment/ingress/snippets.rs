@@ -1,7 +1,11 @@
-//! The directives of snippets, as filters and rules. Any other directive is an error, since it may protect.
+//! Translates the nginx directives of snippets to filters and rules. A directive that is neither supported nor known to be
+//! harmless is an error, since it may protect.
 //!
 //! [`block`] reads one context, and [`rewrite_module`] the directives that run for each request. A block without
 //! conditions becomes filters that Envoy has too.
+//!
+//! A `Source` is a directive as it is written, and a `Directive` is one of the model. A parameter `at` is the annotation or
+//! ConfigMap key that holds the snippet, at which problems are reported.
 
 mod auth_snippet;
 mod block;
@@ -61,40 +65,46 @@ pub(super) struct Snippet {
     /// The methods of `limit_except`, and the rules for all others.
     pub(super) limit_except: Option<(Vec<Arc<str>>, Vec<AuthorizationRule>)>,
     pub(super) request_limits: Vec<RequestLimit>,
-    /// `limit_req_status`.
+    /// The value of `limit_req_status`.
     pub(super) limit_status: Option<u16>,
     /// The `real_ip_header` of a server, unless the listener reads the same.
     pub(super) client_header: Option<ClientHeader>,
-    /// What only the native engine can run.
+    /// The directives that run for each request. Most of them need the native engine.
     pub(super) directives: Vec<Directive>,
     pub(super) sub_filters: SubFilters,
     pub(super) gzip: CodingSettings,
-    /// `access_log off`.
+    /// Whether the block has `access_log off`.
     pub(super) skips_access_log: bool,
     /// An unconditional `return`, or `proxy_pass`.
     pub(super) action: Option<Action>,
-    /// In bytes. Zero is no limit.
+    /// The limit on request bodies, in bytes. Zero is no limit.
     pub(super) body_limit: Option<u64>,
+    /// The variables of `auth_request_set`, each with the header of the authentication service that gives its value.
     pub(super) auth_variables: Vec<(Arc<str>, HeaderName)>,
     pub(super) error_pages: Vec<(Vec<u16>, ErrorTarget)>,
     pub(super) intercepts_errors: Option<bool>,
+    /// The value of `proxy_ssl_name`.
     pub(super) backend_name: Option<Hostname>,
     pub(super) locations: Vec<(Location, Snippet)>,
-    /// Until the whole snippet has been read, when they join `directives`.
+    /// The locations inside a path's snippet. They join `directives` once the whole snippet has been read.
     pub(super) nested_locations: Vec<(Precedence, Directive)>,
     pub(super) named_locations: BTreeMap<String, Vec<Directive>>,
 }
 
+/// Where an `error_page` leads.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) enum ErrorTarget {
     Redirect(Directive),
+    /// A named location of the server, such as `@errors`.
     Named(String),
 }
 
 /// Adds the ConfigMap's `location-snippet` and `configuration-snippet` to what the other annotations set.
 pub(super) fn configuration(reader: &mut AnnotationReader<'_>, mut snippet: Snippet) -> Snippet {
-    let blocks = blocks(reader, Annotation::ConfigurationSnippet, ConfigKey::LocationSnippet);
-    read(reader, &blocks, Context::Path, &mut snippet);
+    let blocks = parse_snippets(reader, Annotation::ConfigurationSnippet, ConfigKey::LocationSnippet);
+    read_blocks(reader, &blocks, Context::Path, &mut snippet);
+
+    // The headers of `add-headers` come first, so that the snippets can override them.
     let edits = snippet.headers.take_response_edits();
     snippet.directives.splice(..0, edits.into_iter().map(Directive::Response));
     snippet
@@ -102,16 +112,20 @@ pub(super) fn configuration(reader: &mut AnnotationReader<'_>, mut snippet: Snip
 
 /// The `server-snippet` of the Ingress and of the ConfigMap, after what they inherit from the `http-snippet`.
 pub(super) fn server(reader: &mut AnnotationReader<'_>) -> Snippet {
-    let mut blocks = blocks(reader, Annotation::ServerSnippet, ConfigKey::ServerSnippet);
+    let mut blocks = parse_snippets(reader, Annotation::ServerSnippet, ConfigKey::ServerSnippet);
     let inherited = &reader.class.http_snippet.inherited;
-    if let Some(at) = reader.config(ConfigKey::HttpSnippet).filter(|_| !inherited.is_empty()) {
+    if let Some(at) = reader.config(ConfigKey::HttpSnippet)
+        && !inherited.is_empty()
+    {
         blocks.insert(0, (at, inherited.clone()));
     }
+
     let mut snippet = Snippet::default();
     reader.uses.is_in_server = true;
-    read(reader, &blocks, Context::Server, &mut snippet);
+    read_blocks(reader, &blocks, Context::Server, &mut snippet);
     reader.uses.is_in_server = false;
-    // Other Ingresses of the host run its directives too.
+
+    // Other Ingresses of the host run the server's directives too, so it must set the variables that it uses itself.
     define_variables(reader, &mut snippet);
     snippet
 }
@@ -122,30 +136,33 @@ pub(super) fn define_variables(reader: &mut AnnotationReader<'_>, snippet: &mut 
     snippet.directives.extend(geo_ip::take_directives(reader));
 }
 
-/// The directives of an annotation and of a key, each with its source. Also declares the variables that they set.
-fn blocks<'a>(
+/// Parses the snippets in an annotation and in a key of the ConfigMap. Returns each with its directives. Also declares the
+/// variables that they set, so that a directive may use one that is set further down.
+fn parse_snippets<'a>(
     reader: &mut AnnotationReader<'a>,
     annotation: Annotation,
     key: ConfigKey,
 ) -> Vec<(Setting<'a>, Vec<Source>)> {
     let mut blocks = Vec::new();
     if let Some(at) = reader.get(annotation)
-        && let Some(block) = parse(reader, &at, false)
+        && let Some(block) = parse(reader, &at, SnippetSource::Annotation)
     {
         blocks.push((at, block));
     }
     if let Some(at) = reader.config(key)
-        && let Some(block) = parse(reader, &at, true)
+        && let Some(block) = parse(reader, &at, SnippetSource::ConfigMap)
     {
         blocks.push((at, block));
     }
+
     for (_, block) in &blocks {
         reader.variables.extend(declared_variables(block));
     }
     blocks
 }
 
-fn read(
+/// Reads several snippets into one block. What concerns the block as a whole is reported at the first snippet.
+fn read_blocks(
     reader: &mut AnnotationReader<'_>,
     blocks: &[(Setting<'_>, Vec<Source>)],
     context: Context,
@@ -159,8 +176,19 @@ fn read(
     }
 }
 
-fn parse(reader: &mut AnnotationReader<'_>, at: &Setting<'_>, is_global: bool) -> Option<Vec<Source>> {
-    if !is_global && !reader.is_configured(ConfigKey::AllowSnippetAnnotations, false) {
+/// Where a snippet is written.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum SnippetSource {
+    /// In an annotation of the Ingress, which the class must allow.
+    Annotation,
+    /// In the class's ConfigMap.
+    ConfigMap,
+}
+
+/// Parses a snippet into directives. `None` after reporting that it is not allowed, malformed or too long.
+fn parse(reader: &mut AnnotationReader<'_>, at: &Setting<'_>, source: SnippetSource) -> Option<Vec<Source>> {
+    if source == SnippetSource::Annotation && !reader.is_configured(ConfigKey::AllowSnippetAnnotations, false)
+    {
         return reader.invalid(at, "the class's ConfigMap does not set allow-snippet-annotations");
     }
     let block = reader.valid(at, snippet::parse(at.text))?;
@@ -175,7 +203,7 @@ fn all_directives(block: &[Source]) -> Vec<&Source> {
     let mut all = Vec::new();
     let mut pending = Vec::from_iter(block);
     while let Some(directive) = pending.pop() {
-        pending.extend(directive.block.iter().flatten());
+        pending.extend(directive.block.as_deref().unwrap_or_default());
         all.push(directive);
     }
     all
@@ -195,37 +223,57 @@ pub(super) fn protects_nothing(text: &str) -> bool {
     snippet::parse(text).is_ok_and(|block| block.iter().all(is_harmless))
 }
 
+/// Whether a directive is known to protect nothing.
 fn is_harmless(directive: &Source) -> bool {
     let words = words(directive);
-    let is_in = |list: &str, name: &str| list.split(' ').any(|known| known.eq_ignore_ascii_case(name));
+    if has_protecting_word(&words) {
+        return false;
+    }
+
     match (&*words, &directive.block) {
-        _ if words.iter().any(|word| snippet::PROTECTING_DIRECTIVES.contains(word)) => false,
         (["location", ..], Some(block)) => block.iter().all(is_harmless),
         // Any other header may be one that the backend trusts, and that the client must not supply.
-        (["proxy_set_header", name, _], None) => is_in(ORDINARY_HEADERS, name),
+        (["proxy_set_header", name, _], None) => is_listed_ignoring_case(ORDINARY_HEADERS, name),
         (["add_header" | "more_set_headers" | "client_max_body_size", ..], None) => true,
-        ([name, ..], None) => is_in(TUNING, name) || is_in(HARMLESS, name),
+        ([name, ..], None) => {
+            is_listed_ignoring_case(TUNING, name) || is_listed_ignoring_case(HARMLESS, name)
+        }
         _ => false,
     }
 }
 
+/// Whether any word of a directive is the name of a protecting one. After a missing semicolon, a protection becomes
+/// arguments of the directive before it.
+fn has_protecting_word(words: &[&str]) -> bool {
+    words.iter().any(|word| snippet::PROTECTING_DIRECTIVES.contains(word))
+}
+
+/// Whether a list that spaces separate has `name`.
+fn is_listed(list: &str, name: &str) -> bool {
+    list.split(' ').any(|listed| listed == name)
+}
+
+fn is_listed_ignoring_case(list: &str, name: &str) -> bool {
+    list.split(' ').any(|listed| listed.eq_ignore_ascii_case(name))
+}
+
+/// The name and the arguments of a directive, in a form that slice patterns can match.
 pub(super) fn words(directive: &Source) -> Vec<&str> {
     directive.words.iter().map(String::as_str).collect()
 }
 
-/// Reports a directive that has no filter. `None` if that is an error.
+/// Reports a directive that is not supported. It is a note or a warning if the directive is known to be harmless. Otherwise
+/// it is an error, and the result is `None`.
 pub(super) fn report_other(
     validator: &mut Validator<'_>,
     path: &FieldPath,
     directive: &Source,
 ) -> Option<()> {
     let name = directive.words.first().map_or("", String::as_str);
-    let has_swallowed = words(directive).iter().any(|word| snippet::PROTECTING_DIRECTIVES.contains(word));
-    let is_simple = directive.block.is_none() && !has_swallowed;
-    let is_in = |list: &str| is_simple && list.split(' ').any(|known| known == name);
-    if is_in(TUNING) {
+    let is_simple = directive.block.is_none() && !has_protecting_word(&words(directive));
+    if is_simple && is_listed(TUNING, name) {
         validator.report(&INGRESS_TUNING_IGNORED, path, format_args!("the directive {name} is not needed"));
-    } else if is_in(HARMLESS) {
+    } else if is_simple && is_listed(HARMLESS, name) {
         validator.partly_ignored(path, format_args!("the directive {name} has no effect"));
     } else if is_simple && name.starts_with("proxy_cache") {
         let problem = format_args!("the directive {name} has no effect: requests are served without a cache");

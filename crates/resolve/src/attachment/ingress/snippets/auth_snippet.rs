@@ -8,20 +8,22 @@ use std::sync::Arc;
 use portcullis_api::ingress::{Annotation, ConfigKey, Ingress, snippet};
 
 use super::rewrite_module::variable_name;
-use super::{declared_variables, parse, report_other, words};
+use super::{SnippetSource, declared_variables, parse, report_other, words};
 use crate::attachment::ingress::config::NginxConfig;
 use crate::attachment::ingress::reader::{AnnotationReader, Setting};
 use crate::base::causes::INGRESS_SETTING_UNKNOWN;
 
-/// The headers that `auth-snippet` sets.
+/// The headers that the snippet `at` sets on the check request. `None` after reporting an error. `is_global` is whether it
+/// is the ConfigMap's `global-auth-snippet`.
 pub(in crate::attachment::ingress) fn auth_headers(
     reader: &mut AnnotationReader<'_>,
     at: &Setting<'_>,
     is_global: bool,
 ) -> Option<Vec<(String, String)>> {
+    let source = if is_global { SnippetSource::ConfigMap } else { SnippetSource::Annotation };
     let mut headers = Vec::new();
     let mut variables = Vec::new();
-    for directive in parse(reader, at, is_global)? {
+    for directive in parse(reader, at, source)? {
         match (&*words(&directive), &directive.block) {
             (&["proxy_set_header", name, value], None) => headers.push((name.to_owned(), value.to_owned())),
             (&["auth_request_set", name, _], None) if variable_name(name).is_some() => {
@@ -61,7 +63,7 @@ pub(in crate::attachment::ingress) fn empty_variables(
     empty
 }
 
-/// A snippet that cannot be parsed is reported where it is read.
+/// The variables that these snippets set. A snippet that cannot be parsed is skipped: it is reported where it is read.
 fn declared_in<'t>(snippets: impl IntoIterator<Item = Option<&'t str>>) -> Vec<Arc<str>> {
     let blocks = snippets.into_iter().flatten().filter_map(|text| snippet::parse(text).ok());
     blocks.flat_map(|block| declared_variables(&block)).collect()

@@ -1,4 +1,9 @@
-//! Reads the directives of one block.
+//! Reads the directives of one block of an nginx snippet.
+//!
+//! A method that reads a directive returns `None` if it cannot. It may have reported why. If it has not, the directive is
+//! reported as not supported.
+
+use std::sync::Arc;
 
 use portcullis_api::ingress::snippet::Directive as Source;
 use portcullis_model::{
@@ -32,55 +37,52 @@ pub(super) enum Context {
     LimitExcept,
 }
 
+/// Adds directives to a `Snippet`.
 pub(super) struct BlockReader<'r, 'a> {
     pub(super) reader: &'r mut AnnotationReader<'a>,
+    /// The annotation or ConfigMap key that holds the block, at which problems are reported.
     pub(super) at: &'r Setting<'r>,
     pub(super) context: Context,
     pub(super) snippet: &'r mut Snippet,
 }
 
 impl BlockReader<'_, '_> {
-    /// Goes on after an error, so that all are reported.
+    /// Reads the directives of a block. It goes on after an error, so that all errors are reported.
     pub(super) fn read(&mut self, block: &[Source]) {
         for directive in block {
-            let errors = self.reader.validator.error_count();
+            let earlier_errors = self.reader.validator.error_count();
             let result = match &directive.block {
                 Some(inner) => self.block_directive(&words(directive), inner),
                 None => self.simple_directive(&words(directive)),
             };
-            if result.is_none() && errors == self.reader.validator.error_count() {
+            if result.is_none() && self.reader.validator.error_count() == earlier_errors {
                 report_other(&mut self.reader.validator, &self.at.path, directive);
             }
         }
     }
 
-    /// Replaces directives that do not depend on conditions with what both engines have.
+    /// Completes a block once all of its directives are read. If they all have an equivalent that both engines support,
+    /// they are replaced by it. Reports what is left for the native engine alone, if the engine is another.
     pub(super) fn finish(&mut self) {
         let mut nested = std::mem::take(&mut self.snippet.nested_locations);
         nested.sort_by_key(|(precedence, _)| *precedence);
         self.snippet.directives.splice(..0, nested.into_iter().map(|(_, directive)| directive));
-        let mut headers = Vec::new();
-        let mut action = None;
-        let lowered = self.snippet.directives.iter().try_for_each(|directive| {
-            match directive {
-                Directive::Response(edit) => headers.push(fixed_header(edit)?),
-                Directive::Return(status, text) => _ = action.get_or_insert(fixed_response(*status, text)?),
-                _ => return None,
-            }
-            Some(())
-        });
-        if lowered.is_some() {
+
+        if let Some(FixedEffects { headers, action }) = fixed_effects(&self.snippet.directives) {
             self.snippet.directives.clear();
             self.snippet.headers.response.extend(headers);
-            self.snippet.action = action.or(self.snippet.action.take());
+            if action.is_some() {
+                self.snippet.action = action;
+            }
         }
-        if !self.snippet.directives.iter().all(Directive::is_basic_edit)
-            || !self.snippet.error_pages.is_empty()
-        {
+
+        let has_only_basic_edits = self.snippet.directives.iter().all(Directive::is_basic_edit);
+        if !has_only_basic_edits || !self.snippet.error_pages.is_empty() {
             self.reader.require_native_for(self.at, native_only_part(self.snippet));
         }
     }
 
+    /// Reads an inner block into a snippet of its own.
     fn nested(&mut self, context: Context, block: &[Source]) -> Snippet {
         let mut snippet = Snippet::default();
         let mut inner = BlockReader { reader: self.reader, at: self.at, context, snippet: &mut snippet };
@@ -91,17 +93,14 @@ impl BlockReader<'_, '_> {
         snippet
     }
 
+    /// Reads a directive that has a block. `words` are those before the block.
     fn block_directive(&mut self, words: &[&str], block: &[Source]) -> Option<()> {
         match (words, self.context) {
             (_, Context::LimitExcept) => return None,
             (["if", condition @ ..], _) => {
                 let block = self.nested(Context::Conditional, block).directives;
-                self.snippet.directives.push(rewrite_module::conditional(
-                    self.reader,
-                    self.at,
-                    condition,
-                    block,
-                )?);
+                let conditional = rewrite_module::conditional(self.reader, self.at, condition, block)?;
+                self.snippet.directives.push(conditional);
             }
             (["location", name], Context::Server) if name.starts_with('@') => {
                 let block = self.nested(Context::Conditional, block).directives;
@@ -109,9 +108,8 @@ impl BlockReader<'_, '_> {
             }
             (["location", arguments @ ..], Context::Server) => {
                 let inner = self.nested(Context::Location, block);
-                self.snippet
-                    .locations
-                    .push((self.reader.valid(self.at, Location::from_snippet(arguments))?, inner));
+                let location = self.reader.valid(self.at, Location::from_snippet(arguments))?;
+                self.snippet.locations.push((location, inner));
             }
             (["location", arguments @ ..], Context::Path) => {
                 let (content, status) = nested_locations::content(block)?;
@@ -123,17 +121,21 @@ impl BlockReader<'_, '_> {
             (["limit_except", methods @ ..], Context::Path | Context::Location)
                 if !methods.is_empty() && self.snippet.limit_except.is_none() =>
             {
-                let head = methods.iter().any(|method| method.eq_ignore_ascii_case("GET")).then_some(&"HEAD");
-                let methods =
-                    methods.iter().chain(head).map(|method| method.to_ascii_uppercase().into()).collect();
-                self.snippet.limit_except =
-                    Some((methods, self.nested(Context::LimitExcept, block).addresses));
+                let mut listed: Vec<Arc<str>> =
+                    methods.iter().map(|method| method.to_ascii_uppercase().into()).collect();
+                // In nginx, allowing GET also allows HEAD.
+                if methods.iter().any(|method| method.eq_ignore_ascii_case("GET")) {
+                    listed.push("HEAD".into());
+                }
+                let rules = self.nested(Context::LimitExcept, block).addresses;
+                self.snippet.limit_except = Some((listed, rules));
             }
             _ => return None,
         }
         Some(())
     }
 
+    /// Reads a directive without a block.
     fn simple_directive(&mut self, words: &[&str]) -> Option<()> {
         let reader = &mut *self.reader;
         let at = self.at;
@@ -141,27 +143,29 @@ impl BlockReader<'_, '_> {
             [name @ ("allow" | "deny"), text] if self.context != Context::Conditional => {
                 self.address(name, text)?;
             }
+
+            // `limit_except` may have nothing but `allow` and `deny`.
             _ if self.context == Context::LimitExcept => return None,
             ["return" | "rewrite" | "set", ..] => {
                 self.snippet.directives.push(rewrite_module::directive(reader, at, words)?);
             }
             ["add_header", name, value] | ["add_header", name, value, "always"] => {
-                self.header(name, value, true)?;
+                self.response_header(name, value, HeaderChange::Add)?;
             }
             ["default_type", value] if matches!(self.context, Context::Location | Context::Conditional) => {
-                self.header("content-type", value, false)?;
+                self.response_header("content-type", value, HeaderChange::Set)?;
             }
             ["default_type", _] => {
                 reader.validator.partly_ignored(&at.path, "the directive default_type has no effect");
             }
             ["proxy_hide_header", name] => {
                 let edit = ResponseEdit::Set(header_name(reader, at, name)?, Default::default());
-                // It hides only the backend's, so it precedes the headers that are added.
+                // The directive hides only the backend's header, so it precedes the headers that are added.
                 self.snippet.directives.insert(0, Directive::Response(edit));
             }
             [name @ ("more_set_headers" | "more_clear_headers"), ref lines @ ..] => {
                 for (header, value) in header_lines(name, lines)? {
-                    self.header(header, value, false)?;
+                    self.response_header(header, value, HeaderChange::Set)?;
                 }
             }
             [name @ ("more_set_input_headers" | "more_clear_input_headers"), ref lines @ ..]
@@ -173,6 +177,8 @@ impl BlockReader<'_, '_> {
                     self.snippet.directives.push(Directive::RequestHeader(header, value));
                 }
             }
+
+            // No other directive may stand in `if` or in a named location.
             _ if self.context == Context::Conditional => return None,
             ["proxy_cookie_flags", name, ref flags @ ..] => self.cookie_flags(name, flags),
             _ => self.setting(words)?,
@@ -180,6 +186,7 @@ impl BlockReader<'_, '_> {
         Some(())
     }
 
+    /// Reads `allow` or `deny`.
     fn address(&mut self, directive: &str, text: &str) -> Option<()> {
         let action =
             if directive == "allow" { AuthorizationAction::Allow } else { AuthorizationAction::Deny };
@@ -188,6 +195,7 @@ impl BlockReader<'_, '_> {
         Some(())
     }
 
+    /// Reads `proxy_cookie_flags`.
     fn cookie_flags(&mut self, name: &str, flags: &[&str]) {
         if let Some(edit) = cookie_flags::edit(name, flags) {
             self.snippet.directives.push(Directive::Response(edit));
@@ -198,7 +206,7 @@ impl BlockReader<'_, '_> {
         }
     }
 
-    /// The directives that cannot stand in `if`.
+    /// Reads one of the directives that cannot stand in `if`.
     fn setting(&mut self, words: &[&str]) -> Option<()> {
         let reader = &mut *self.reader;
         let snippet = &mut *self.snippet;
@@ -221,8 +229,9 @@ impl BlockReader<'_, '_> {
                 }
             }
             ["auth_request_set", name, value] if self.context == Context::Path => {
-                let header =
-                    header_name(reader, at, &value.strip_prefix("$upstream_http_")?.replace('_', "-"))?;
+                // Only a header of the authentication service's response can be assigned.
+                let variable_suffix = value.strip_prefix("$upstream_http_")?;
+                let header = header_name(reader, at, &variable_suffix.replace('_', "-"))?;
                 snippet.auth_variables.push((rewrite_module::variable_name(name)?, header));
             }
             ["sub_filter" | "sub_filter_once" | "sub_filter_types", ..] => {
@@ -253,7 +262,7 @@ impl BlockReader<'_, '_> {
             ["modsecurity", "on"] | ["modsecurity_rules" | "modsecurity_rules_file", _] => {
                 reader.class.waf.report_setting(&mut reader.validator, &at.path);
             }
-            // The defaults.
+            // These say what applies anyway.
             ["real_ip_recursive", "on"] | ["modsecurity" | "proxy_ssl_verify" | "proxy_redirect", "off"] => {}
             _ => return None,
         }
@@ -273,27 +282,31 @@ impl BlockReader<'_, '_> {
         Some(())
     }
 
-    fn header(&mut self, name: &str, value: &str, is_added: bool) -> Option<()> {
+    /// Adds the edit of a response header. A response has only one `Content-Type`, so that is always replaced.
+    fn response_header(&mut self, name: &str, value: &str, change: HeaderChange) -> Option<()> {
         let name = header_name(self.reader, self.at, name)?;
-        let edit =
-            if is_added && name.as_str() != "content-type" { ResponseEdit::Add } else { ResponseEdit::Set };
-        self.snippet
-            .directives
-            .push(Directive::Response(edit(name, read_template(self.reader, self.at, value.trim())?)));
+        let value = read_template(self.reader, self.at, value.trim())?;
+        let edit = if change == HeaderChange::Add && name.as_str() != "content-type" {
+            ResponseEdit::Add(name, value)
+        } else {
+            ResponseEdit::Set(name, value)
+        };
+        self.snippet.directives.push(Directive::Response(edit));
         Some(())
     }
 
+    /// Reads `error_page STATUS.. [=[NEW_STATUS]] TARGET`. The target must be a URL, or a named location after a bare `=`.
     fn error_page(&mut self, arguments: &[&str], target: &str) -> Option<()> {
         let new_status = arguments.last()?.strip_prefix('=');
         let statuses = statuses(arguments.iter().copied().filter(|word| !word.starts_with('=')))?;
+
         let target = if is_url(target) {
-            let status = new_status
-                .and_then(|text| text.parse().ok())
-                .filter(|status| Directive::REDIRECT_STATUSES.contains(status));
-            ErrorTarget::Redirect(Directive::Return(
-                status.unwrap_or(302),
-                read_template(self.reader, self.at, target)?,
-            ))
+            let status = match new_status.map(str::parse) {
+                Some(Ok(status)) if Directive::REDIRECT_STATUSES.contains(&status) => status,
+                _ => 302,
+            };
+            let url = read_template(self.reader, self.at, target)?;
+            ErrorTarget::Redirect(Directive::Return(status, url))
         } else if target.starts_with('@') && new_status == Some("") {
             ErrorTarget::Named(target.to_owned())
         } else {
@@ -303,8 +316,13 @@ impl BlockReader<'_, '_> {
         Some(())
     }
 
+    /// Reads `proxy_pass`, whose URL may have neither a path nor variables.
     fn proxy_pass(&mut self, url: &str) -> Option<()> {
-        let (_, authority) = url.split_once("://").filter(|(_, rest)| !rest.contains(['/', '$', '?']))?;
+        let (_, authority) = url.split_once("://")?;
+        if authority.contains(['/', '$', '?']) {
+            return None;
+        }
+
         let ServiceCluster { cluster, origin, port, .. } =
             ServiceCluster::of_url(&mut self.reader.validator, &self.at.path, url)?;
         let target = Target::Cluster(cluster);
@@ -318,41 +336,85 @@ impl BlockReader<'_, '_> {
             fallback_level: 0,
         };
         self.snippet.action = Some(Action::Forward(Forward { backends: vec![backend] }));
-        self.snippet.headers.host.get_or_insert(BackendHost::Fixed(HeaderValue::new(authority.as_bytes())?));
+
+        // As in nginx, the backend gets the URL's authority as its Host, unless the location sets another.
+        let url_host = BackendHost::Fixed(HeaderValue::new(authority.as_bytes())?);
+        self.snippet.headers.host.get_or_insert(url_host);
         Some(())
     }
 }
 
-/// The arguments of a directive of the headers-more module, unless it has options.
-fn header_lines<'l>(directive: &str, lines: &[&'l str]) -> Option<Vec<(&'l str, &'l str)>> {
-    let split = |line: &&'l str| {
-        let (name, value) = line.split_once(':').unwrap_or((line, ""));
-        (!name.starts_with('-'))
-            .then(|| (name.trim(), if directive.contains("clear") { "" } else { value.trim() }))
-    };
-    lines.iter().map(split).collect()
+/// Whether a directive adds a response header beside those of the same name, or replaces them.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum HeaderChange {
+    Add,
+    Set,
 }
 
+/// The effects of directives in a form that both engines support.
+struct FixedEffects {
+    headers: Vec<HeaderModifier>,
+    /// The response of the first `return`.
+    action: Option<Action>,
+}
+
+/// `None` unless every directive is a fixed response header, or a `return` with a fixed response.
+fn fixed_effects(directives: &[Directive]) -> Option<FixedEffects> {
+    let mut effects = FixedEffects { headers: Vec::new(), action: None };
+    for directive in directives {
+        match directive {
+            Directive::Response(edit) => effects.headers.push(fixed_header(edit)?),
+            Directive::Return(status, text) => {
+                let response = fixed_response(*status, text)?;
+                effects.action.get_or_insert(response);
+            }
+            _ => return None,
+        }
+    }
+    Some(effects)
+}
+
+/// The names and values in the arguments of a directive of the headers-more module. A directive that clears headers gives
+/// empty values. `None` if it has an option, such as `-s`.
+fn header_lines<'l>(directive: &str, lines: &[&'l str]) -> Option<Vec<(&'l str, &'l str)>> {
+    let clears = directive.contains("clear");
+    let mut headers = Vec::new();
+    for line in lines {
+        let (name, value) = line.split_once(':').unwrap_or((line, ""));
+        if name.starts_with('-') {
+            return None;
+        }
+        headers.push((name.trim(), if clears { "" } else { value.trim() }));
+    }
+    Some(headers)
+}
+
+/// The modifier for an edit that sets or adds a header. `None` for any other edit, and for a value with variables.
 fn fixed_header(edit: &ResponseEdit) -> Option<HeaderModifier> {
-    let (ResponseEdit::Set(name, value) | ResponseEdit::Add(name, value)) = edit else { return None };
-    let header = (name.clone(), HeaderValue::new(value.to_text()?.as_bytes())?);
+    let (ResponseEdit::Set(name, template) | ResponseEdit::Add(name, template)) = edit else { return None };
+    let value = HeaderValue::new(template.to_text()?.as_bytes())?;
+    let is_empty = template.0.is_empty();
+
+    // Adding an empty value does nothing, and setting one removes the header.
     let mut modifier = HeaderModifier::default();
-    match (edit, value.0.is_empty()) {
-        (ResponseEdit::Add(..), true) => {}
-        (ResponseEdit::Add(..), false) => modifier.add.push(header),
-        (_, true) => modifier.remove.push(header.0),
-        (_, false) => modifier.set.push(header),
+    match edit {
+        ResponseEdit::Add(..) if is_empty => {}
+        ResponseEdit::Add(..) => modifier.add.push((name.clone(), value)),
+        _ if is_empty => modifier.remove.push(name.clone()),
+        _ => modifier.set.push((name.clone(), value)),
     }
     Some(modifier)
 }
 
-/// The directive that keeps a block from Envoy, for a message.
+/// How a message names the part of a block that Envoy does not support.
 fn native_only_part(snippet: &Snippet) -> &'static str {
-    let named = snippet.directives.iter().find_map(|directive| match directive {
-        Directive::If { .. } => Some("its `if` or nested `location`"),
-        Directive::Set(..) => Some("its `set`"),
-        Directive::Rewrite { .. } => Some("its `rewrite`"),
-        _ => None,
-    });
-    named.unwrap_or(if snippet.error_pages.is_empty() { "it" } else { "its `error_page`" })
+    for directive in &snippet.directives {
+        match directive {
+            Directive::If { .. } => return "its `if` or nested `location`",
+            Directive::Set(..) => return "its `set`",
+            Directive::Rewrite { .. } => return "its `rewrite`",
+            _ => {}
+        }
+    }
+    if snippet.error_pages.is_empty() { "it" } else { "its `error_page`" }
 }

@@ -8,10 +8,14 @@ pub(super) fn edit(name: &str, flags: &[&str]) -> Option<ResponseEdit> {
         return None;
     }
     let attributes: String = flags.iter().copied().map(attribute).collect::<Option<_>>()?;
-    (!attributes.is_empty()).then(|| ResponseEdit::CookieAttributes(name.into(), attributes.into()))
+    if attributes.is_empty() {
+        return None;
+    }
+    Some(ResponseEdit::CookieAttributes(name.into(), attributes.into()))
 }
 
-/// If a cookie has it already, clients take the last (RFC 6265, section 5.3).
+/// The text that a flag appends to a cookie. If the cookie has that attribute already, clients take the last one (RFC 6265,
+/// section 5.3).
 fn attribute(flag: &str) -> Option<&'static str> {
     match flag.to_ascii_lowercase().as_str() {
         "secure" => Some("; Secure"),

@@ -8,7 +8,8 @@ use std::cmp::Reverse;
 use portcullis_api::ingress::snippet::Directive as Source;
 use portcullis_model::{Directive, Template, TemplatePart};
 
-use super::{rewrite_module, words};
+use super::rewrite_module::{self, Expression};
+use super::words;
 use crate::attachment::ingress::paths::escaped;
 use crate::attachment::ingress::reader::{AnnotationReader, Setting};
 
@@ -16,20 +17,25 @@ use crate::attachment::ingress::reader::{AnnotationReader, Setting};
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(in crate::attachment::ingress) enum Precedence {
     Exact,
+    /// `^~`, the longest first.
     PrefixBeforeExpressions(Reverse<usize>),
     Expression,
     Prefix(Reverse<usize>),
 }
 
-/// The directives of a block without `deny all`, and the status for a request that passes them. `None` if one would send
-/// the request on.
+/// The directives of a location's block without `deny all`, and the status for a request that passes them: 403 if the block
+/// has `deny all`, and else 404. `None` if a directive would send the request on.
 pub(super) fn content(block: &[Source]) -> Option<(Vec<Source>, u16)> {
+    if has_break(block) {
+        return None;
+    }
     let rest: Vec<Source> =
         block.iter().filter(|directive| words(directive) != ["deny", "all"]).cloned().collect();
-    let status = if rest.len() < block.len() { 403 } else { 404 };
-    (!has_break(block)).then_some((rest, status))
+    let denies_all = rest.len() < block.len();
+    Some((rest, if denies_all { 403 } else { 404 }))
 }
 
+/// Whether a block, or one inside it, has a `rewrite` with the flag `break`.
 fn has_break(block: &[Source]) -> bool {
     block.iter().any(|directive| {
         matches!(*words(directive), ["rewrite", .., "break"])
@@ -37,7 +43,8 @@ fn has_break(block: &[Source]) -> bool {
     })
 }
 
-/// The condition for the arguments of a `location`.
+/// The directive that runs `block` for the paths that the `arguments` of a `location` match, and its precedence. `None` if
+/// the arguments are not supported.
 pub(super) fn conditional(
     reader: &mut AnnotationReader<'_>,
     at: &Setting<'_>,
@@ -55,8 +62,9 @@ pub(super) fn conditional(
         }
         _ => return None,
     };
+
     let path = Template(vec![TemplatePart::Path]);
-    let ignores_case = arguments.first() == Some(&"~*");
-    let directive = rewrite_module::if_matches(reader, at, &path, (&pattern, ignores_case), block)?;
+    let expression = Expression { text: &pattern, ignores_case: arguments.first() == Some(&"~*") };
+    let directive = rewrite_module::if_matches(reader, at, &path, expression, block)?;
     Some((precedence, directive))
 }

@@ -1,4 +1,7 @@
-//! `if`, `set`, `rewrite` and `return`.
+//! The directives of nginx's rewrite module: `if`, `set`, `rewrite` and `return`.
+//!
+//! A parameter `at` is the snippet at which problems are reported. A function that returns `None` without having reported
+//! why leaves it to its caller to report the directive as not supported.
 
 use std::sync::Arc;
 
@@ -13,27 +16,40 @@ use crate::attachment::ingress::variables::{is_name_character, template};
 /// The starts of the variables through which a snippet could steer ingress-nginx itself.
 const RESERVED: [&str; 5] = ["pass_", "proxy_", "limit_rate", "ssl_", "upstream_"];
 
+/// A regular expression as nginx has it.
+#[derive(Clone, Copy)]
+pub(super) struct Expression<'t> {
+    pub(super) text: &'t str,
+    pub(super) ignores_case: bool,
+}
+
 /// The name in `$name`, if a snippet may set it.
 pub(super) fn variable_name(word: &str) -> Option<Arc<str>> {
     let name = word.strip_prefix('$')?.to_ascii_lowercase();
-    let is_name = name.starts_with(|c: char| !c.is_ascii_digit()) && name.chars().all(is_name_character);
-    let is_free = template(word, &[]).is_err() && !RESERVED.iter().any(|start| name.starts_with(start));
-    (is_name && is_free).then(|| name.into())
+    let is_well_formed =
+        name.starts_with(|c: char| !c.is_ascii_digit()) && name.chars().all(is_name_character);
+    let is_built_in = template(word, &[]).is_ok();
+    let is_reserved = RESERVED.iter().any(|start| name.starts_with(start));
+    if !is_well_formed || is_built_in || is_reserved {
+        return None;
+    }
+    Some(name.into())
 }
 
+/// Translates the `words` of a `set`, `return` or `rewrite`.
 pub(super) fn directive(
     reader: &mut AnnotationReader<'_>,
     at: &Setting<'_>,
     words: &[&str],
 ) -> Option<Directive> {
-    let status = |text: &str| text.parse().ok().filter(|status| (200..600).contains(status));
+    let parse_status = |text: &str| text.parse().ok().filter(|status| (200..600).contains(status));
     match *words {
         ["set", name, value] => Some(Directive::Set(variable_name(name)?, with_groups(reader, at, value)?)),
         ["return", url] if is_url(url) => Some(Directive::Return(302, with_groups(reader, at, url)?)),
-        ["return", code] => Some(Directive::Return(status(code)?, Template::default())),
+        ["return", code] => Some(Directive::Return(parse_status(code)?, Template::default())),
         ["return", code, text] => {
-            let status = status(code)?;
-            // Only a body may have line breaks.
+            let status = parse_status(code)?;
+            // A template cannot have line breaks, so a body without variables is taken as it is.
             let is_literal = !text.contains('$') && !Directive::REDIRECT_STATUSES.contains(&status);
             let text = if is_literal {
                 Template(vec![TemplatePart::Text(text.into())])
@@ -48,6 +64,7 @@ pub(super) fn directive(
     }
 }
 
+/// Translates `rewrite PATTERN TARGET FLAG`. An empty `flag` is none.
 pub(in crate::attachment::ingress) fn rewrite(
     reader: &mut AnnotationReader<'_>,
     at: &Setting<'_>,
@@ -63,12 +80,14 @@ pub(in crate::attachment::ingress) fn rewrite(
         "break" => RewriteFlag::Break,
         _ => return None,
     };
+
     let path = Template(vec![TemplatePart::Path]);
     let target = with_groups(reader, at, target)?;
-    with_pattern(reader, at, &path, (pattern, false), |pattern| Directive::Rewrite { pattern, target, flag })
+    let expression = Expression { text: pattern, ignores_case: false };
+    with_pattern(reader, at, &path, expression, |pattern| Directive::Rewrite { pattern, target, flag })
 }
 
-/// `words` are those between `if` and its block.
+/// Translates an `if`. `words` are those between `if` and its block.
 pub(super) fn conditional(
     reader: &mut AnnotationReader<'_>,
     at: &Setting<'_>,
@@ -76,8 +95,12 @@ pub(super) fn conditional(
     block: Vec<Directive>,
 ) -> Option<Directive> {
     let words = without_parentheses(words)?;
-    let (subject, comparison) = words.split_first().filter(|(subject, _)| subject.starts_with('$'))?;
+    let (subject, comparison) = words.split_first()?;
+    if !subject.starts_with('$') {
+        return None;
+    }
     let value = with_groups(reader, at, subject)?;
+
     let invert = comparison.first().is_some_and(|operator| operator.starts_with('!'));
     let with_test = |test| Directive::If { value: value.clone(), test, invert, block };
     match *comparison {
@@ -86,21 +109,24 @@ pub(super) fn conditional(
             let other = as_compared(&value, other)?;
             Some(with_test(ValueTest::Equals(with_groups(reader, at, &other)?)))
         }
-        [operator @ ("~" | "~*" | "!~" | "!~*"), text] if !(invert && text.contains("(?!")) => {
-            with_pattern(reader, at, &value, (text, operator.ends_with('*')), |pattern| {
-                with_test(ValueTest::Matches(pattern))
-            })
+        [operator @ ("~" | "~*" | "!~" | "!~*"), text] => {
+            // A negative look-ahead becomes a condition around the test, which inverting the test would not invert.
+            if invert && text.contains("(?!") {
+                return None;
+            }
+            let expression = Expression { text, ignores_case: operator.ends_with('*') };
+            with_pattern(reader, at, &value, expression, |pattern| with_test(ValueTest::Matches(pattern)))
         }
         _ => None,
     }
 }
 
-/// Runs a block if a value contains a match of an expression.
+/// The directive that runs `block` if `value` contains a match of `expression`.
 pub(super) fn if_matches(
     reader: &mut AnnotationReader<'_>,
     at: &Setting<'_>,
     value: &Template,
-    expression: (&str, bool),
+    expression: Expression<'_>,
     block: Vec<Directive>,
 ) -> Option<Directive> {
     with_pattern(reader, at, value, expression, |pattern| Directive::If {
@@ -111,22 +137,30 @@ pub(super) fn if_matches(
     })
 }
 
+/// The words of a condition without the parentheses around it, which may be words of their own or parts of the first and
+/// last. `None` if one is missing.
 fn without_parentheses<'w>(words: &[&'w str]) -> Option<Vec<&'w str>> {
     let mut words = words.to_vec();
     let last = words.pop()?.strip_suffix(')')?;
     if !last.is_empty() {
         words.push(last);
     }
-    let first = words.first()?.strip_prefix('(')?;
-    words.splice(..1, (!first.is_empty()).then_some(first));
+
+    let first_word = words.first_mut()?;
+    *first_word = first_word.strip_prefix('(')?;
+    if first_word.is_empty() {
+        words.remove(0);
+    }
     Some(words)
 }
 
-/// A text as a value would spell it: percent-encoded for `$uri`. `None` if that is not known.
+/// The form of `text` that can be compared with `value`. For `$uri` alone, that is percent-encoded. `None` if `value`
+/// has `$uri` among other parts, and `text` would need encoding.
 pub(in crate::attachment::ingress) fn as_compared(value: &Template, text: &str) -> Option<String> {
     if value.0 != [TemplatePart::Path] {
         return is_comparable(value, text).then(|| text.to_owned());
     }
+
     let spelling = |byte: u8| {
         let is_encoded = !byte.is_ascii_graphic() || b"%?#".contains(&byte);
         if is_encoded { format!("%{byte:02X}") } else { char::from(byte).to_string() }
@@ -134,47 +168,58 @@ pub(in crate::attachment::ingress) fn as_compared(value: &Template, text: &str) 
     Some(text.bytes().map(spelling).collect())
 }
 
-/// `$uri` keeps some characters encoded, so a text with them would never match.
+/// Whether `text` can match `value` as it is written. `$uri` keeps some characters encoded, so a text with them would never
+/// match it.
 pub(in crate::attachment::ingress) fn is_comparable(value: &Template, text: &str) -> bool {
     !value.0.contains(&TemplatePart::Path)
         || (text.bytes().all(|byte| byte.is_ascii_graphic()) && !text.contains(r"\s"))
 }
 
-/// The directive for a regular expression. A leading `^/(?!prefix)` becomes a condition around it.
+/// Compiles an expression that is matched against `value`, and builds a `directive` with it.
+///
+/// Our patterns have no look-ahead. So a leading `^/(?!prefix)` becomes a condition around the directive.
 fn with_pattern(
     reader: &mut AnnotationReader<'_>,
     at: &Setting<'_>,
     value: &Template,
-    (text, ignores_case): (&str, bool),
+    Expression { text, ignores_case }: Expression<'_>,
     directive: impl FnOnce(Substitution) -> Directive,
 ) -> Option<Directive> {
     if !is_comparable(value, text) {
         return reader.invalid(at, "an expression for a path must be printable ASCII, and match no spaces");
     }
+
     let mut compile = |text: &str| reader.valid(at, capturing(text, ignores_case));
-    let look_ahead =
-        ["^/(?!", r"^\/(?!"].into_iter().find_map(|start| text.strip_prefix(start)?.split_once(')'));
-    let Some((excluded, rest)) = look_ahead.filter(|(_, rest)| !rest.contains('|')) else {
+    let Some((excluded, rest)) = split_look_ahead(text) else {
         return compile(text).map(directive);
     };
-    let test = ValueTest::Matches(compile(&format!("^/(?:{excluded})"))?);
+    let excluded_pattern = compile(&format!("^/(?:{excluded})"))?;
+    let pattern = compile(&format!("^/{rest}"))?;
     Some(Directive::If {
         value: value.clone(),
-        test,
+        test: ValueTest::Matches(excluded_pattern),
         invert: true,
-        block: vec![directive(compile(&format!("^/{rest}"))?)],
+        block: vec![directive(pattern)],
     })
 }
 
-/// A text in which `$1` to `$9` are known too.
+/// Splits `^/(?!EXCLUDED)REST`. `None` for any other form, and if the rest has a `|`, because the look-ahead might then
+/// belong to only one alternative.
+fn split_look_ahead(text: &str) -> Option<(&str, &str)> {
+    let after_start = text.strip_prefix("^/(?!").or_else(|| text.strip_prefix(r"^\/(?!"))?;
+    let (excluded, rest) = after_start.split_once(')')?;
+    if rest.contains('|') { None } else { Some((excluded, rest)) }
+}
+
+/// Parses text with variables, which may include the groups `$1` to `$9`.
 pub(in crate::attachment::ingress) fn with_groups(
     reader: &mut AnnotationReader<'_>,
     at: &Setting<'_>,
     text: &str,
 ) -> Option<Template> {
-    let declared = reader.variables.len();
+    let declared_count = reader.variables.len();
     reader.variables.extend(Substitution::GROUP_NAMES.map(Arc::from));
     let result = read_template(reader, at, text);
-    reader.variables.truncate(declared);
+    reader.variables.truncate(declared_count);
     result
 }

@@ -8,10 +8,10 @@ use crate::attachment::ingress::headers::read_template;
 use crate::attachment::ingress::reader::{AnnotationReader, Setting};
 
 const MAX_REPLACEMENTS: usize = 16;
-/// As in nginx.
+/// The longest text that `sub_filter` can replace, as in nginx.
 const MAX_TEXT_BYTES: usize = 255;
 
-/// What one block sets. A location inherits each of these from its server.
+/// The `sub_filter` settings of one block. A location inherits each of them from its server.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(in crate::attachment::ingress) struct SubFilters {
     replacements: Vec<(Arc<str>, Template)>,
@@ -20,6 +20,7 @@ pub(in crate::attachment::ingress) struct SubFilters {
 }
 
 impl SubFilters {
+    /// Reads the `words` of a `sub_filter` directive in the snippet `at`. `None` if they are invalid or not supported.
     pub(super) fn read(
         &mut self,
         reader: &mut AnnotationReader<'_>,
@@ -38,9 +39,12 @@ impl SubFilters {
                     );
                     return reader.invalid(at, problem);
                 }
-                let replacement = match replacement.contains('$') {
-                    true => read_template(reader, at, replacement)?,
-                    false => Template(vec![TemplatePart::Text(replacement.into())]), // it may have line breaks
+
+                let replacement = if replacement.contains('$') {
+                    read_template(reader, at, replacement)?
+                } else {
+                    // Taken as it is, the replacement may have line breaks, which a template cannot.
+                    Template(vec![TemplatePart::Text(replacement.into())])
                 };
                 self.replacements.push((text.into(), replacement));
             }
@@ -53,10 +57,14 @@ impl SubFilters {
         Some(())
     }
 
-    /// The rewrite of a location with these settings, within a server.
+    /// The body rewrite of a location with these settings, within a server. `None` if neither has a replacement.
     pub(in crate::attachment::ingress) fn within(&self, server: &SubFilters) -> Option<BodyRewrite> {
         let replacements =
-            [&self.replacements, &server.replacements].into_iter().find(|all| !all.is_empty())?;
+            if self.replacements.is_empty() { &server.replacements } else { &self.replacements };
+        if replacements.is_empty() {
+            return None;
+        }
+
         let listed = if self.media_types.is_empty() { &server.media_types } else { &self.media_types };
         Some(BodyRewrite {
             replacements: replacements.clone(),
