@@ -26,75 +26,96 @@ use crate::references::backends::{self, UnresolvedBackend};
 pub(crate) fn read(view: &View<'_>, key: &ObjectKey, blocked: Option<&RouteBlock>) -> Option<ResolvedRoute> {
     let common = CommonRouteSpec::read(view, key)?;
     let rules = l4_rules(view.object(key)?)?;
-    let references = rules.first().map(|rule| rule.backend_refs.as_slice()).unwrap_or_default();
+    let first_rule = rules.first();
+    let references = first_rule.map(|rule| rule.backend_refs.as_slice()).unwrap_or_default();
+    let rule_name = first_rule.and_then(|rule| rule.name.as_ref());
+    let failure = blocked.and_then(|blocked| blocked.failure(rule_name));
+
     let path = FieldPath::of("spec").field("rules");
-    let failure =
-        blocked.and_then(|blocked| blocked.failure(rules.first().and_then(|rule| rule.name.as_ref())));
     let reader = Reader { view, key, common, references, failure, path: path.index(0).field("backendRefs") };
     let mut resolved_route = match RouteKind::of(key.kind)? {
         RouteKind::Tls => reader.read_tls(),
         kind => {
-            let (route, unresolved, findings) = reader.read(kind.protocol());
+            let Resolution { route, unresolved, findings } = reader.read(kind.protocol());
             ResolvedRoute::accepted(ServedRoute::L4(route), unresolved, findings)
         }
     };
-    let ignored = (1..rules.len()).map(|index| Finding::from_cause(&L4_RULE_IGNORED, path.index(index)));
-    resolved_route.findings.extend(ignored);
+
+    for index in 1..rules.len() {
+        resolved_route.findings.push(Finding::from_cause(&L4_RULE_IGNORED, path.index(index)));
+    }
     Some(resolved_route)
 }
 
+/// Resolves the first rule of an L4 route.
 struct Reader<'a> {
     view: &'a View<'a>,
     key: &'a ObjectKey,
     common: CommonRouteSpec<'a>,
     references: &'a [BackendRef],
-    /// Why no connection or datagram is forwarded.
+    /// Why the rule forwards no connection or datagram, if it is blocked.
     failure: Option<Failure>,
+    /// The path of the rule's `backendRefs`.
     path: FieldPath,
 }
 
+/// An L4 route, resolved for one protocol.
+struct Resolution {
+    route: Arc<L4Route>,
+    /// The references that do not resolve.
+    unresolved: Vec<Finding>,
+    /// All findings, including those in `unresolved`.
+    findings: Vec<Finding>,
+}
+
 impl Reader<'_> {
-    /// Resolves a TLSRoute for both modes of a listener.
+    /// Resolves a TLSRoute for both modes of a listener: one that terminates TLS, and one that passes it through.
     fn read_tls(&self) -> ResolvedRoute {
-        let (terminated, mut unresolved, findings) = self.read(RouteProtocol::Stream);
-        let (passthrough, passthrough_unresolved, passthrough_findings) =
-            self.read(RouteProtocol::Passthrough);
-        let route = ServedRoute::Tls { terminated, passthrough };
-        // A sole dynamic resolver is an error only where TLS is terminated.
-        match unresolved
-            .pop_if(|finding| finding.cause == &DYNAMIC_RESOLVER_MISUSED && self.references.len() == 1)
-        {
+        let mut terminated = self.read(RouteProtocol::Stream);
+        let passthrough = self.read(RouteProtocol::Passthrough);
+        let route = ServedRoute::Tls { terminated: terminated.route, passthrough: passthrough.route };
+
+        // A sole dynamic resolver is an error only where TLS is terminated, so that error is kept apart.
+        let has_sole_backend = self.references.len() == 1;
+        let termination_error = terminated
+            .unresolved
+            .pop_if(|finding| has_sole_backend && finding.cause == &DYNAMIC_RESOLVER_MISUSED);
+        match termination_error {
             Some(finding) => ResolvedRoute {
                 termination_error: Some(Box::new(finding)),
-                ..ResolvedRoute::accepted(route, passthrough_unresolved, passthrough_findings)
+                ..ResolvedRoute::accepted(route, passthrough.unresolved, passthrough.findings)
             },
-            None => ResolvedRoute::accepted(route, unresolved, findings),
+            None => ResolvedRoute::accepted(route, terminated.unresolved, terminated.findings),
         }
     }
 
-    /// Returns the route, the references that do not resolve, and all findings.
-    fn read(&self, route_protocol: RouteProtocol) -> (Arc<L4Route>, Vec<Finding>, Vec<Finding>) {
-        let (mut unresolved, mut findings) = (Vec::new(), Vec::new());
+    /// Resolves the route for backends that get this protocol.
+    fn read(&self, route_protocol: RouteProtocol) -> Resolution {
+        let has_several_backends = self.references.len() > 1;
+        let is_udp = route_protocol == RouteProtocol::Datagrams;
+
+        let mut unresolved = Vec::new();
+        let mut findings = Vec::new();
         let mut backends = Vec::with_capacity(self.references.len());
         for (index, reference) in self.references.iter().enumerate() {
             let (origin, mut resolved) =
                 backends::resolve_backend(self.view, self.key, reference, route_protocol);
-            if self.references.len() > 1 && resolved.as_ref().is_ok_and(|backend| backend.is_dynamic_resolver)
-            {
+            if has_several_backends && resolved.as_ref().is_ok_and(|backend| backend.is_dynamic_resolver) {
                 let message =
                     format!("{origin} is a DynamicResolver, which must be the only backend of its rule");
                 resolved = Err(UnresolvedBackend::new(&DYNAMIC_RESOLVER_MISUSED, message));
             }
-            let is_udp = route_protocol == RouteProtocol::Datagrams;
+
             let is_fallback = resolved.as_ref().is_ok_and(|backend| backend.is_fallback);
+            if is_fallback && is_udp && has_several_backends {
+                findings.push(Finding::from_cause(&BACKEND_FALLBACK_NO_EFFECT, self.path.index(index)));
+            }
+
             let target = match resolved {
-                Ok(backend) => {
-                    if is_fallback && is_udp && self.references.len() > 1 {
-                        findings
-                            .push(Finding::from_cause(&BACKEND_FALLBACK_NO_EFFECT, self.path.index(index)));
-                    }
-                    self.failure.clone().map_or(Target::Cluster(backend.cluster), Target::Fail)
-                }
+                Ok(backend) => match &self.failure {
+                    Some(failure) => Target::Fail(failure.clone()),
+                    None => Target::Cluster(backend.cluster),
+                },
                 Err(UnresolvedBackend { cause, reason, message }) => {
                     let finding = Finding::new(cause, self.path.index(index), message.clone());
                     // Only a cause with a condition reason affects ResolvedRefs.
@@ -105,22 +126,22 @@ impl Reader<'_> {
                     Target::Fail(Failure { status: 500, reason, message })
                 }
             };
-            let port = reference.port.map(PortNumber::get);
-            let filters = Vec::new();
             backends.push(WeightedBackend {
                 origin,
-                port,
+                port: reference.port.map(PortNumber::get),
                 weight: reference.weight,
                 target,
-                filters,
+                filters: Vec::new(),
                 is_fallback: is_fallback && !is_udp,
                 fallback_level: 0,
             });
         }
+
         backends::promote_sole_fallbacks(&mut backends);
         if !backends.is_empty() && backends.iter().all(|backend| backend.weight == 0) {
             findings.push(Finding::from_cause(&L4_ZERO_WEIGHT, self.path.clone()));
         }
+
         let route = L4Route {
             origin: origin(self.key),
             age: age(self.common.metadata),
@@ -130,6 +151,6 @@ impl Reader<'_> {
             effective_policy: None,
             security_policy: None,
         };
-        (Arc::new(route), unresolved, findings)
+        Resolution { route: Arc::new(route), unresolved, findings }
     }
 }

@@ -73,7 +73,7 @@ pub(super) fn read(reader: &mut AnnotationReader<'_>) -> Option<HostClientAuth> 
 /// The URL of `auth-tls-error-page`, to which a client without a valid certificate is redirected.
 fn error_page(reader: &mut AnnotationReader<'_>) -> Option<Template> {
     let value = reader.get(Annotation::AuthTlsErrorPage)?;
-    let parsed = variables::of_ingress(reader, value.text);
+    let parsed = variables::parse_for_ingress(reader, value.text);
     let url = reader.valid(&value, parsed)?;
     // The certificate is checked before any directive runs.
     if url.0.iter().any(|part| matches!(part, TemplatePart::Variable(_))) {

@@ -104,7 +104,7 @@ impl GatewayDefaults {
             client: Arc::new(client),
             min_version,
             access_logs: log.into_iter().collect(),
-            tracing: tracing::of_listeners(validator, config),
+            tracing: tracing::for_listeners(validator, config),
         }
     }
 

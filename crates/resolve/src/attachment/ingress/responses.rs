@@ -42,7 +42,7 @@ pub(super) fn app_root(reader: &mut AnnotationReader<'_>) -> Option<Snippet> {
     for group in Substitution::GROUP_NAMES {
         url = url.replace(&format!("${group}"), "");
     }
-    let url = match variables::of_ingress(reader, &url) {
+    let url = match variables::parse_for_ingress(reader, &url) {
         Ok(url) => url,
         Err(error) => return reader.ignored(&value, error),
     };

@@ -130,7 +130,7 @@ impl<'a> IngressSettings<'a> {
             hsts: headers::hsts(reader),
             affinity,
             proxy,
-            tracing: tracing::of_rules(reader),
+            tracing: tracing::for_rules(reader),
             is_regex: host_claims::is_regex(reader),
             rewrite_target,
             https_redirect: HttpsRedirect::read(reader),

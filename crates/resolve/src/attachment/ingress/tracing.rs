@@ -13,13 +13,13 @@ use crate::references::backends::ServiceCluster;
 /// The denominator for `otel-sampler-ratio`.
 const MILLION: u32 = 1_000_000;
 
-/// The tracing of listeners, if the ConfigMap names a collector. Without `enable-opentelemetry`, it samples only the Ingresses
-/// that ask for it.
-pub(super) fn of_listeners(validator: &mut Validator<'_>, config: &NginxConfig) -> Option<Tracing> {
+/// The tracing of listeners, if the ConfigMap names a collector. Without `enable-opentelemetry`, it samples only the
+/// Ingresses that ask for it.
+pub(super) fn for_listeners(validator: &mut Validator<'_>, config: &NginxConfig) -> Option<Tracing> {
     let is_enabled = config.is_on(ConfigKey::EnableOpentelemetry);
     let collector = collector(validator, config);
-    let Some((ServiceCluster { mut cluster, .. }, random_share)) = collector.zip(sampled_share(config))
-    else {
+    let random_share = sampled_share(config);
+    let (Some(ServiceCluster { mut cluster, .. }), Some(random_share)) = (collector, random_share) else {
         let problem =
             "no traces are sent: otlp-collector-host, its port or the sampler is missing or invalid";
         if config.has(ConfigKey::OtlpCollectorHost) {
@@ -29,6 +29,7 @@ pub(super) fn of_listeners(validator: &mut Validator<'_>, config: &NginxConfig) 
         }
         return None;
     };
+
     cluster.protocol = UpstreamProtocol::Http2;
     Some(Tracing {
         collector: cluster,
@@ -37,12 +38,13 @@ pub(super) fn of_listeners(validator: &mut Validator<'_>, config: &NginxConfig) 
         service_name: config.get(ConfigKey::OtelServiceName).unwrap_or("nginx").into(),
         client_share: SamplingFraction::NONE,
         random_share,
-        overall_share: share(is_enabled),
+        overall_share: all_or_none(is_enabled),
         tags: BTreeMap::new(),
         span_names: None,
     })
 }
 
+/// The cluster of the OTLP collector. `None` if the ConfigMap names none, or an invalid one.
 fn collector(validator: &Validator<'_>, config: &NginxConfig) -> Option<ServiceCluster> {
     let host = config.get(ConfigKey::OtlpCollectorHost)?;
     let port = config.get(ConfigKey::OtlpCollectorPort).unwrap_or("4317");
@@ -51,22 +53,26 @@ fn collector(validator: &Validator<'_>, config: &NginxConfig) -> Option<ServiceC
     ServiceCluster::of_url(&mut Validator::new(validator.view), &path, &format!("http://{host}:{port}"))
 }
 
-/// What the annotation `enable-opentelemetry` changes.
-pub(super) fn of_rules(reader: &mut AnnotationReader<'_>) -> Option<RuleTracing> {
+/// How the annotation `enable-opentelemetry` overrides the listener's tracing for the Ingress's rules. `None` if it is
+/// absent, or there is no collector.
+pub(super) fn for_rules(reader: &mut AnnotationReader<'_>) -> Option<RuleTracing> {
     let value = reader.get(Annotation::EnableOpentelemetry)?;
     let is_enabled = reader.flag(&value)?;
     let has_collector = reader.class.defaults.as_ref().is_some_and(|defaults| defaults.tracing.is_some());
-    if is_enabled && !has_collector {
-        return reader
-            .ignored(&value, "the class does not configure its Gateway with an otlp-collector-host");
+    if has_collector {
+        return Some(RuleTracing { overall_share: Some(all_or_none(is_enabled)), ..RuleTracing::default() });
     }
-    has_collector.then(|| RuleTracing { overall_share: Some(share(is_enabled)), ..RuleTracing::default() })
+    if is_enabled {
+        reader.ignored::<()>(&value, "the class does not configure its Gateway with an otlp-collector-host");
+    }
+    None
 }
 
-fn share(is_enabled: bool) -> SamplingFraction {
+fn all_or_none(is_enabled: bool) -> SamplingFraction {
     if is_enabled { SamplingFraction::ALL } else { SamplingFraction::NONE }
 }
 
+/// The share of requests that `otel-sampler` samples. `None` if the sampler or its ratio is invalid.
 fn sampled_share(config: &NginxConfig) -> Option<SamplingFraction> {
     match config.get(ConfigKey::OtelSampler).unwrap_or("AlwaysOn") {
         "AlwaysOn" => Some(SamplingFraction::ALL),

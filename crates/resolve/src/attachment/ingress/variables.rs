@@ -1,4 +1,5 @@
-//! Strings with nginx's variables, of which a closed list is known.
+//! Parses strings with nginx's variables, such as `$host`, into templates. Only a fixed list of variables is supported,
+//! besides those that snippets define.
 
 use std::sync::Arc;
 
@@ -38,9 +39,10 @@ pub(super) struct VariableUses {
     pub(super) maps: Vec<(Arc<str>, Vec<Directive>)>,
 }
 
-/// A string of an Ingress, with all the variables that it can use. Its errors close the Ingress.
+/// Parses a string of the setting `at`, with all the variables that the Ingress can use, and notes which ones it uses.
+/// `None` after reporting an error, which closes the Ingress.
 pub(super) fn read(reader: &mut AnnotationReader<'_>, at: &Setting<'_>, text: &str) -> Option<Template> {
-    let parsed = of_ingress(reader, text);
+    let parsed = parse_for_ingress(reader, text);
     let template = reader.valid(at, parsed)?;
     reader.uses.has_placeholders |= template.0.iter().any(|part| bindings::placeholder_name(part).is_some());
     geo_ip::note_variables(reader, at, &template)?;
@@ -48,43 +50,59 @@ pub(super) fn read(reader: &mut AnnotationReader<'_>, at: &Setting<'_>, text: &s
     Some(template)
 }
 
-/// The same, but nothing is reported, and nothing will set its variables.
-pub(super) fn of_ingress(reader: &AnnotationReader<'_>, text: &str) -> Result<Template, TemplateError> {
+/// Parses a string with all the variables that the Ingress can use. Unlike `read`, it neither reports errors nor notes the
+/// variables, so no directive will set those that need one.
+pub(super) fn parse_for_ingress(
+    reader: &AnnotationReader<'_>,
+    text: &str,
+) -> Result<Template, TemplateError> {
+    parse(text, |name| ingress_variable(reader, name))
+}
+
+/// What a variable stands for that the Ingress or its class defines. `None` if `name` is no such variable.
+fn ingress_variable(reader: &AnnotationReader<'_>, name: &str) -> Option<TemplatePart> {
+    let is_mapped = reader.class.http_snippet.map(name).is_some();
+    if is_mapped || reader.variables.iter().any(|declared| **declared == *name) {
+        return Some(TemplatePart::Variable(name.into()));
+    }
+    // A key is only compared, so the text of the address serves as well as its bytes.
+    if reader.uses.is_in_limit_key && name == "binary_remote_addr" {
+        return Some(TemplatePart::ClientIp);
+    }
+    if let Some(part) = bindings::part(reader, name) {
+        return Some(part);
+    }
+
+    let is_always_empty = reader.uses.empty.iter().any(|declared| **declared == *name);
+    is_always_empty.then(|| TemplatePart::Text(Arc::default()))
+}
+
+/// Parses a string that may have the variables of the request, and those in `declared`.
+pub(super) fn template(text: &str, declared: &[Arc<str>]) -> Result<Template, TemplateError> {
     parse(text, |name| {
-        let is_mapped = reader.class.http_snippet.map(name).is_some();
-        if is_mapped || reader.variables.iter().any(|own| **own == *name) {
-            return Some(TemplatePart::Variable(name.into()));
-        }
-        // A key is only compared, so the text of the address serves as well as its bytes.
-        if reader.uses.is_in_limit_key && name == "binary_remote_addr" {
-            return Some(TemplatePart::ClientIp);
-        }
-        if let Some(part) = bindings::part(reader, name) {
-            return Some(part);
-        }
-        let is_empty = reader.uses.empty.iter().any(|declared| **declared == *name);
-        is_empty.then(|| TemplatePart::Text(Arc::default()))
+        let variable = declared.iter().find(|variable| variable.as_ref() == name)?;
+        Some(TemplatePart::Variable(Arc::clone(variable)))
     })
 }
 
-/// A string with the variables of the request, and those in `declared`.
-pub(super) fn template(text: &str, declared: &[Arc<str>]) -> Result<Template, TemplateError> {
-    parse(text, |name| declared.iter().find(|own| ***own == *name).cloned().map(TemplatePart::Variable))
-}
-
-/// `other` gets the lower-case names that are not those of the request's variables.
-fn parse(text: &str, other: impl Fn(&str) -> Option<TemplatePart>) -> Result<Template, TemplateError> {
+/// Parses a string. A variable that is not one of the request's is looked up with `other_variable`, by its name in lower
+/// case.
+fn parse(
+    text: &str,
+    other_variable: impl Fn(&str) -> Option<TemplatePart>,
+) -> Result<Template, TemplateError> {
     if text.contains(|c: char| c.is_ascii_control() && c != '\t') {
         return Err(TemplateError::ControlCharacter);
     }
     if text.matches('$').count() > MAX_VARIABLES {
         return Err(TemplateError::TooManyVariables);
     }
+
     let mut pieces = text.split('$');
     let mut parts = vec![TemplatePart::Text(pieces.next().unwrap_or_default().into())];
     for (name, rest) in pieces.map(split_variable) {
         let lower_case = name.to_ascii_lowercase();
-        let part = variable(&lower_case).or_else(|| other(&lower_case));
+        let part = request_variable(&lower_case).or_else(|| other_variable(&lower_case));
         parts.push(part.ok_or_else(|| TemplateError::Unknown(name.to_owned()))?);
         parts.push(TemplatePart::Text(rest.into()));
     }
@@ -105,23 +123,24 @@ pub(super) fn with_numbered_groups(path: &str, target: &str) -> String {
     let mut numbered = pieces.next().unwrap_or_default().to_owned();
     for piece in pieces {
         let (name, rest) = split_variable(piece);
-        let mut groups = names.iter().zip(Substitution::GROUP_NAMES);
+        let group_index = names.iter().position(|group_name| *group_name == Some(name));
         numbered.push('$');
-        match groups.find(|(own, _)| **own == Some(name)) {
-            Some((_, number)) => numbered.extend([number, rest]),
+        match group_index.and_then(|index| Substitution::GROUP_NAMES.get(index)) {
+            Some(number) => numbered.extend([*number, rest]),
             None => numbered.push_str(piece),
         }
     }
     numbered
 }
 
-/// An entry for each capturing group of an expression.
+/// The name of each capturing group of an expression, in order. A group without a name has `None`.
 fn group_names(expression: &str) -> Vec<Option<&str>> {
     let mut names = Vec::new();
     let mut characters = expression.chars();
     while let Some(next) = characters.next() {
         let rest = characters.as_str();
         match next {
+            // Skip an escaped character, and the content of a class.
             '\\' => _ = characters.next(),
             '[' => _ = characters.find(|c| *c == ']'),
             '(' if !rest.starts_with('?') => names.push(None),
@@ -136,18 +155,24 @@ fn group_names(expression: &str) -> Vec<Option<&str>> {
     names
 }
 
-/// The name at the start of what follows a `$`, and the rest. That of a group is one digit.
+/// Splits what follows a `$` into the variable's name and the rest. The name may be in braces. That of a group is one digit.
 pub(super) fn split_variable(text: &str) -> (&str, &str) {
-    let end = if text.starts_with(|c: char| c.is_ascii_digit()) {
-        Some(1)
+    if let Some(braced) = text.strip_prefix('{')
+        && let Some(parts) = braced.split_once('}')
+    {
+        return parts;
+    }
+
+    let name_end = if text.starts_with(|c: char| c.is_ascii_digit()) {
+        1
     } else {
-        text.find(|c| !is_name_character(c))
+        text.find(|c| !is_name_character(c)).unwrap_or(text.len())
     };
-    let braced = text.strip_prefix('{').and_then(|rest| rest.split_once('}'));
-    braced.or_else(|| text.split_at_checked(end?)).unwrap_or((text, ""))
+    text.split_at_checked(name_end).unwrap_or((text, ""))
 }
 
-fn variable(name: &str) -> Option<TemplatePart> {
+/// What one of nginx's variables about the request stands for. `None` if `name` is not a supported one.
+fn request_variable(name: &str) -> Option<TemplatePart> {
     let header = |name: &str| HeaderName::new(name).map(TemplatePart::Header);
     match name {
         "host" => Some(TemplatePart::Host),
@@ -156,7 +181,7 @@ fn variable(name: &str) -> Option<TemplatePart> {
         "request_uri" => Some(TemplatePart::Target),
         "escaped_request_uri" => Some(TemplatePart::EscapedTarget),
         "remote_addr" => Some(TemplatePart::ClientIp),
-        // The proxy has set these three.
+        // The proxy has set these three headers by then, so they stand in for the variables.
         "scheme" | "pass_access_scheme" => header("x-forwarded-proto"),
         "req_id" | "request_id" => header("x-request-id"),
         "proxy_add_x_forwarded_for" => header("x-forwarded-for"),
@@ -164,7 +189,8 @@ fn variable(name: &str) -> Option<TemplatePart> {
         "args" | "query_string" => Some(TemplatePart::Query),
         "is_args" => Some(TemplatePart::QuerySeparator),
         _ if geo_ip::is_variable(name) => Some(TemplatePart::Variable(name.into())),
-        _ => match name.split_once('_').filter(|_| name.chars().all(is_name_character))? {
+        _ if !name.chars().all(is_name_character) => None,
+        _ => match name.split_once('_')? {
             ("http", name) => header(&name.replace('_', "-")),
             ("arg", name) => Some(TemplatePart::Parameter(name.into())),
             ("cookie", name) => Some(TemplatePart::Cookie(name.into())),

@@ -1,4 +1,7 @@
 //! Resolves conflicts between listeners that share addresses and a port.
+//!
+//! A *group* is a set of Gateways that share addresses or are merged. A listener's *claim* is its port, protocol and
+//! hostname.
 
 use std::sync::Arc;
 
@@ -25,7 +28,7 @@ pub(crate) struct Claimant {
 /// Why a listener lost its port or hostname.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub(crate) enum Loss {
-    /// It conflicts with a listener of the same Gateway, of a merged Gateway, or of one of their ListenerSets.
+    /// The listener conflicts with one of the same Gateway, of a merged Gateway, or of one of their ListenerSets.
     Conflict(Conflict),
     /// An older Gateway on the same address has a conflicting listener. If several do, this is the oldest.
     PortTakenByOlderGateway(GatewayIndex),
@@ -34,6 +37,29 @@ pub(crate) enum Loss {
 /// The listeners that lost, each as its claimant's index, its name and the reason.
 pub(crate) type Losses = Vec<(usize, Arc<str>, Loss)>;
 
+/// The conflicts of one listener with the accepted ones.
+#[derive(Default)]
+struct FoundConflicts {
+    /// The gravest conflict with a listener of its own Gateway, or of a merged one.
+    within_gateway: Option<Conflict>,
+    /// The oldest other Gateway that has a conflicting listener on the same address.
+    oldest_other_gateway: Option<GatewayIndex>,
+}
+
+impl FoundConflicts {
+    /// Records a conflict with a listener of `holder`, which has this `relation` to the listener's own Gateway.
+    fn add(&mut self, conflict: Conflict, holder: GatewayIndex, relation: Relation) {
+        match relation {
+            Relation::Merged => self.within_gateway = self.within_gateway.max(Some(conflict)),
+            Relation::SharedAddress => {
+                if self.oldest_other_gateway.is_none_or(|oldest| holder < oldest) {
+                    self.oldest_other_gateway = Some(holder);
+                }
+            }
+            Relation::Unrelated => {}
+        }
+    }
+}
 /// The listeners accepted so far, indexed for conflict lookup.
 pub(crate) struct AcceptedListeners<'a> {
     /// How two Gateways are related.
@@ -57,6 +83,7 @@ impl<'a> AcceptedListeners<'a> {
         }
     }
 
+    /// Records an accepted listener of a Gateway.
     fn add(&mut self, claim: &Claim, gateway: GatewayIndex) {
         self.by_host.entry(claim.hostname.clone()).or_default().push((claim.protocol, gateway));
         let gateways = self.by_protocol.entry(claim.protocol).or_default();
@@ -65,33 +92,38 @@ impl<'a> AcceptedListeners<'a> {
         }
     }
 
-    /// The conflict between a claim and the accepted listeners. Conflicts within its own Gateway take precedence.
+    /// Why a claim of `gateway` loses to the accepted listeners, if it does. A conflict within its own Gateway takes
+    /// precedence over one with an older Gateway.
     fn loss(&self, claim: &Claim, gateway: GatewayIndex) -> Option<Loss> {
-        let (mut own_conflict, mut older_gateway) = (None, None::<GatewayIndex>);
-        let mut check_against = |other: Claim, holder: GatewayIndex| {
-            if let Some(found) = conflict(claim, &other) {
-                let relation =
-                    if holder == gateway { Relation::Merged } else { (self.relation)(gateway, holder) };
-                match relation {
-                    Relation::Merged => own_conflict = own_conflict.max(Some(found)),
-                    Relation::SharedAddress => {
-                        older_gateway = Some(older_gateway.map_or(holder, |other| other.min(holder)));
-                    }
-                    Relation::Unrelated => {}
+        let mut conflicts = FoundConflicts::default();
+
+        // The listeners with the same hostname.
+        if let Some(holders) = self.by_host.get(&claim.hostname) {
+            for &(protocol, holder) in holders {
+                if let Some(conflict) = conflict(claim, &Claim { protocol, ..claim.clone() }) {
+                    conflicts.add(conflict, holder, self.relation_between(gateway, holder));
                 }
             }
-        };
-        for (protocol, holder) in self.by_host.get(&claim.hostname).into_iter().flatten() {
-            check_against(Claim { protocol: *protocol, ..claim.clone() }, *holder);
         }
-        for (protocol, holders) in &self.by_protocol {
-            let other_host =
-                Claim { port: claim.port, protocol: *protocol, hostname: self.unused_hostname.clone() };
-            for holder in holders {
-                check_against(other_host.clone(), *holder);
+
+        // The listeners whose protocol conflicts whatever their hostname is.
+        for (&protocol, holders) in &self.by_protocol {
+            let other_host = Claim { port: claim.port, protocol, hostname: self.unused_hostname.clone() };
+            let Some(conflict) = conflict(claim, &other_host) else { continue };
+            for &holder in holders {
+                conflicts.add(conflict, holder, self.relation_between(gateway, holder));
             }
         }
-        own_conflict.map(Loss::Conflict).or(older_gateway.map(Loss::PortTakenByOlderGateway))
+
+        match conflicts.within_gateway {
+            Some(conflict) => Some(Loss::Conflict(conflict)),
+            None => conflicts.oldest_other_gateway.map(Loss::PortTakenByOlderGateway),
+        }
+    }
+
+    /// How two Gateways are related. A Gateway counts as merged with itself.
+    fn relation_between(&self, one: GatewayIndex, other: GatewayIndex) -> Relation {
+        if one == other { Relation::Merged } else { (self.relation)(one, other) }
     }
 
     /// Evaluates objects in order of precedence. An earlier object's listener wins; within one object, all
@@ -102,6 +134,7 @@ impl<'a> AcceptedListeners<'a> {
     pub(crate) fn evaluate(&mut self, claimants: &[Claimant]) -> Losses {
         let mut losses = Losses::new();
         for (claimant_index, claimant) in claimants.iter().enumerate() {
+            // First against the earlier objects.
             let mut remaining: Vec<&Candidate> = Vec::new();
             for entry in &claimant.entries {
                 match self.loss(&entry.claim, claimant.gateway) {
@@ -110,11 +143,14 @@ impl<'a> AcceptedListeners<'a> {
                     None => remaining.push(entry),
                 }
             }
+
+            // Then against each other.
             for (index, entry) in remaining.iter().enumerate() {
                 let others = remaining.iter().enumerate().filter(|(other, _)| *other != index);
-                match others.filter_map(|(_, other)| conflict(&entry.claim, &other.claim)).max() {
-                    Some(found) => {
-                        losses.push((claimant_index, Arc::clone(&entry.name), Loss::Conflict(found)));
+                let conflicts = others.filter_map(|(_, other)| conflict(&entry.claim, &other.claim));
+                match conflicts.max() {
+                    Some(gravest) => {
+                        losses.push((claimant_index, Arc::clone(&entry.name), Loss::Conflict(gravest)));
                     }
                     None => self.add(&entry.claim, claimant.gateway),
                 }

@@ -31,9 +31,8 @@ use crate::base::view::View;
 /// The listeners of an object, by port.
 pub(super) fn candidates(view: &View<'_>, owner: &ObjectKey) -> BTreeMap<u16, Vec<Candidate>> {
     let mut by_port: BTreeMap<u16, Vec<Candidate>> = BTreeMap::new();
-    for candidate in
-        view.get(&DeclaredListeners { owner: owner.clone() }).iter().filter_map(DeclaredListener::candidate)
-    {
+    let listeners = view.get(&DeclaredListeners { owner: owner.clone() });
+    for candidate in listeners.iter().filter_map(DeclaredListener::candidate) {
         by_port.entry(candidate.claim.port).or_default().push(candidate);
     }
     by_port
@@ -44,15 +43,21 @@ pub(super) fn candidates(view: &View<'_>, owner: &ObjectKey) -> BTreeMap<u16, Ve
 pub(super) fn contenders(view: &View<'_>, group: &Group, port: u16, gateways: &[Claimant]) -> Vec<Claimant> {
     let port_claims = view.get(&AggregateOf(AllPortClaims { gateways: group.gateways() }));
     let Some(port_claims) = port_claims.combined.get(&port) else { return Vec::new() };
-    let claimants = port_claims.contenders(gateways).into_iter().filter_map(|port_claim| {
-        let gateway = group.members.iter().position(|member| member.gateway == port_claim.rank.gateway)?;
-        Some(Claimant {
-            owner: port_claim.rank.creation_order.key.clone(),
+
+    let contenders = port_claims.contenders(gateways);
+    let mut claimants = Vec::with_capacity(contenders.len());
+    for port_claim in contenders {
+        let PortClaim { rank, entries } = &**port_claim;
+        let Some(gateway) = group.members.iter().position(|member| member.gateway == rank.gateway) else {
+            continue;
+        };
+        claimants.push(Claimant {
+            owner: rank.creation_order.key.clone(),
             gateway,
-            entries: port_claim.entries.clone(),
-        })
-    });
-    claimants.collect()
+            entries: entries.clone(),
+        });
+    }
+    claimants
 }
 
 /// A ListenerSet's listeners on one port.
@@ -76,6 +81,7 @@ impl Query for PortClaimsOf {
         let rank = view.get(&RankOf { owner: self.set.clone() });
         let Some(rank) = rank.as_ref() else { return Vec::new() };
         let port_claim = |mut entries: Vec<Candidate>| {
+            // The claim stays in the index, and there may be thousands of sets.
             entries.shrink_to_fit();
             Arc::new(PortClaim { rank: Arc::clone(rank), entries })
         };
@@ -105,40 +111,67 @@ impl PortClaims {
             || gateways.iter().flat_map(|gateway| &gateway.entries).map(|entry| &entry.claim);
         let protocols: BTreeSet<Protocol> =
             gateway_claims().map(|claim| claim.protocol).chain(self.protocols.keys().copied()).collect();
-        let mut found: Vec<&Arc<PortClaim>> = if protocols
-            .iter()
-            .all(|one| protocols.iter().all(|other| can_share(*one, *other)))
-        {
+        let can_all_share = protocols.iter().all(|one| protocols.iter().all(|other| can_share(*one, *other)));
+
+        let mut contenders: Vec<&Arc<PortClaim>> = if can_all_share {
             let hostnames = self.contested.iter().chain(gateway_claims().map(|claim| &claim.hostname));
             hostnames.filter_map(|hostname| self.by_host.get(hostname)).flat_map(SharedMap::values).collect()
         } else {
             self.by_host.values().flat_map(SharedMap::values).collect()
         };
-        found.sort_by_key(|port_claim| &port_claim.rank);
-        found.dedup();
-        found
+        contenders.sort_by_key(|port_claim| &port_claim.rank);
+        contenders.dedup();
+        contenders
     }
 
     /// Adds one listener of a claim to the indexes, or removes it.
-    fn add_or_remove(
+    fn apply(
         &mut self,
+        change: Change,
         port_claim: &Arc<PortClaim>,
         Candidate { claim, name, .. }: &Candidate,
-        added: bool,
     ) {
-        *self.protocols.entry(claim.protocol).or_default() += if added { 1 } else { -1 };
+        *self.protocols.entry(claim.protocol).or_default() += match change {
+            Change::Add => 1,
+            Change::Remove => -1,
+        };
         self.protocols.retain(|_, count| *count > 0);
-        self.by_host.update(claim.hostname.clone(), |port_claims| {
-            let mut port_claims = port_claims.cloned().unwrap_or_default();
-            port_claims.update((Arc::clone(&port_claim.rank), Arc::clone(name)), |_| {
-                added.then(|| Arc::clone(port_claim))
+
+        // In both maps, an update that returns `None` removes the entry.
+        self.by_host.update(claim.hostname.clone(), |listeners| {
+            let mut listeners = listeners.cloned().unwrap_or_default();
+            let key = (Arc::clone(&port_claim.rank), Arc::clone(name));
+            listeners.update(key, |_| match change {
+                Change::Add => Some(Arc::clone(port_claim)),
+                Change::Remove => None,
             });
-            match port_claims.len() {
-                0 | 1 => self.contested.remove(&claim.hostname),
-                _ => self.contested.insert(claim.hostname.clone()),
-            };
-            (!port_claims.is_empty()).then_some(port_claims)
+
+            if listeners.len() > 1 {
+                self.contested.insert(claim.hostname.clone());
+            } else {
+                self.contested.remove(&claim.hostname);
+            }
+            if listeners.is_empty() { None } else { Some(listeners) }
         });
+    }
+}
+
+#[derive(Clone, Copy)]
+enum Change {
+    Add,
+    Remove,
+}
+
+/// Adds the claims of one ListenerSet to the indexes of their ports, or removes them. A port without claims is dropped.
+fn apply_claims(by_port: &mut BTreeMap<u16, PortClaims>, change: Change, port_claims: &[Arc<PortClaim>]) {
+    for port_claim in port_claims {
+        for entry in &port_claim.entries {
+            let on_port = by_port.entry(entry.claim.port).or_default();
+            on_port.apply(change, port_claim, entry);
+            if on_port.protocols.is_empty() {
+                by_port.remove(&entry.claim.port);
+            }
+        }
     }
 }
 
@@ -170,18 +203,11 @@ impl Aggregate for AllPortClaims {
         old: Option<&Vec<Arc<PortClaim>>>,
         new: Option<&Vec<Arc<PortClaim>>>,
     ) {
-        for (port_claims, added) in [(old, false), (new, true)] {
-            for (port_claim, entry) in port_claims
-                .into_iter()
-                .flatten()
-                .flat_map(|port_claim| std::iter::repeat(port_claim).zip(&port_claim.entries))
-            {
-                let on_port = combined.entry(entry.claim.port).or_default();
-                on_port.add_or_remove(port_claim, entry, added);
-                if on_port.protocols.is_empty() {
-                    combined.remove(&entry.claim.port);
-                }
-            }
+        if let Some(old) = old {
+            apply_claims(combined, Change::Remove, old);
+        }
+        if let Some(new) = new {
+            apply_claims(combined, Change::Add, new);
         }
     }
 }

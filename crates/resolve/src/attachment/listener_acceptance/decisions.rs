@@ -8,7 +8,7 @@ use std::sync::Arc;
 
 use foldhash::fast::FixedState;
 use hashbrown::HashMap;
-use portcullis_api::ObjectKey;
+use portcullis_api::{Kind, ObjectKey};
 
 use super::conflicts::{AcceptedListeners, Claimant, Loss};
 use super::contenders::{candidates, contenders};
@@ -21,16 +21,15 @@ use crate::base::view::View;
 /// Whether a listener is accepted, before any report from the engine.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub(crate) enum Decision {
-    /// It is accepted.
     Accepted,
-    /// It lost a conflict with another listener.
+    /// The listener lost a conflict with another one.
     Lost(Loss),
-    /// It keeps its port and hostname but serves nothing. Every handshake fails if its minimum TLS version cannot
-    /// be enforced or it has no usable client CA. Every request fails if a filter cannot be run.
+    /// The listener keeps its port and hostname but serves nothing. Every handshake fails if its minimum TLS version
+    /// cannot be enforced or it has no usable client CA. Every request fails if a filter cannot be run.
     FailClosed,
-    /// Its own spec is invalid.
+    /// The listener's own spec is invalid.
     Rejected,
-    /// Its ListenerSet is not attached, so it was not evaluated.
+    /// The listener was not evaluated, because its ListenerSet is not attached.
     Undecided,
 }
 
@@ -52,24 +51,25 @@ impl Query for Decisions {
 
     fn compute(&self, view: &View<'_>) -> Vec<Decision> {
         let listeners = view.get(&DeclaredListeners { owner: self.owner.clone() });
-        let (gateway, for_listener_sets) = match self.owner.kind {
-            portcullis_api::Kind::ListenerSet => {
-                match &*view.get(&SetAttachmentOf { set: self.owner.clone() }) {
-                    SetAttachment::Attached(gateway) => (gateway.clone(), true),
-                    _ => return vec![Decision::Undecided; listeners.len()],
-                }
+        let for_listener_sets = self.owner.kind == Kind::ListenerSet;
+        let gateway = if for_listener_sets {
+            match &*view.get(&SetAttachmentOf { set: self.owner.clone() }) {
+                SetAttachment::Attached(gateway) => gateway.clone(),
+                _ => return vec![Decision::Undecided; listeners.len()],
             }
-            _ => (self.owner.clone(), false),
+        } else {
+            self.owner.clone()
         };
         let Some(group_key) = view.get(&GroupOf { gateway }).key().cloned() else {
             return vec![Decision::Undecided; listeners.len()];
         };
+
         let mut decisions = Vec::with_capacity(listeners.len());
         for listener in listeners.iter() {
             let losses =
                 view.get(&Losses { group_key: group_key.clone(), port: listener.port, for_listener_sets });
-            let name = (self.owner.clone(), listener.name.shared());
-            decisions.push(match losses.get(&name) {
+            let listener_key = (self.owner.clone(), listener.name.shared());
+            decisions.push(match losses.get(&listener_key) {
                 Some(loss) => Decision::Lost(*loss),
                 None if !listener.errors.is_empty() => Decision::Rejected,
                 None if !listener.fail_closed.is_empty() => Decision::FailClosed,
@@ -108,24 +108,32 @@ impl Query for Losses {
             // stale.
             return LossesByListener::default();
         }
+
         let relation = |one: usize, other: usize| group.relation(one, other);
         let gateway_claims = view.get(&Claims { group_key: self.group_key.clone() });
         let gateway_claims = gateway_claims.get(&self.port).map(Vec::as_slice).unwrap_or_default();
         let mut accepted = AcceptedListeners::new(&relation);
-        // Needed for ListenerSets too: it records the Gateways' accepted listeners, which the sets can lose to.
+        // The Gateways are evaluated for ListenerSets too: that records their accepted listeners, which sets can lose to.
         let losses = accepted.evaluate(gateway_claims);
         if !self.for_listener_sets {
             return by_listener(gateway_claims, losses);
         }
+
         let sets = contenders(view, group, self.port, gateway_claims);
         let losses = accepted.evaluate(&sets);
         by_listener(&sets, losses)
     }
 }
 
+/// Indexes `losses`, which refer to `claimants` by position, by the listener's owner and name.
 fn by_listener(claimants: &[Claimant], losses: Vec<(usize, Arc<str>, Loss)>) -> LossesByListener {
-    let owner = |index: usize| claimants.get(index).map(|claimant| claimant.owner.clone());
-    losses.into_iter().filter_map(|(index, name, loss)| Some(((owner(index)?, name), loss))).collect()
+    let mut by_listener = LossesByListener::default();
+    for (index, name, loss) in losses {
+        if let Some(claimant) = claimants.get(index) {
+            by_listener.insert((claimant.owner.clone(), name), loss);
+        }
+    }
+    by_listener
 }
 
 /// Query: the claims of a group's Gateways, without ListenerSets, by port and in order of precedence.
@@ -139,9 +147,8 @@ impl Query for Claims {
 
     fn compute(&self, view: &View<'_>) -> Self::Value {
         let mut by_port = Self::Value::new();
-        for (gateway, member) in
-            view.get(&GroupOf { gateway: self.group_key.clone() }).members.iter().enumerate()
-        {
+        let group = view.get(&GroupOf { gateway: self.group_key.clone() });
+        for (gateway, member) in group.members.iter().enumerate() {
             for (port, entries) in candidates(view, &member.gateway) {
                 by_port.entry(port).or_default().push(Claimant {
                     owner: member.gateway.clone(),

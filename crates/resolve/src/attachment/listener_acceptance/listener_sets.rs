@@ -15,13 +15,13 @@ use crate::base::view::View;
 /// Whether a ListenerSet is attached to its Gateway.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) enum SetAttachment {
-    /// Its parent is missing, of another kind or managed by another controller. It gets no status.
+    /// The set's parent is missing, of another kind or managed by another controller. The set gets no status.
     NoParent,
-    /// The Gateway's `allowedListeners` excludes it.
+    /// The Gateway's `allowedListeners` excludes the set.
     NotAllowed(ObjectKey),
-    /// Its Gateway is not accepted.
+    /// The set's Gateway is not accepted.
     ParentNotAccepted(ObjectKey),
-    /// Its listeners are merged into this Gateway's.
+    /// The set's listeners are merged into this Gateway's.
     Attached(ObjectKey),
 }
 
@@ -40,6 +40,7 @@ impl Query for SetAttachmentOf {
         if view.get(&ManagedGateway { key: gateway.clone() }).is_none() {
             return SetAttachment::NoParent;
         }
+
         if !view.get(&AllowedSets { gateway: gateway.clone() }).admits(view, &self.set.namespace) {
             SetAttachment::NotAllowed(gateway)
         } else if *view.get(&IsServed { gateway: gateway.clone() }) {
@@ -54,7 +55,8 @@ impl Query for SetAttachmentOf {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum Tier {
     Gateway,
-    /// Otherwise an older set could close the host, by holding its port with another protocol or other settings.
+    /// A set that serves a host which the Gateway's host owners list for it. It comes before other sets, because an older
+    /// set could otherwise close the host, by holding its port with another protocol or other settings.
     SetWithListedHost,
     Set,
 }
@@ -78,22 +80,35 @@ impl Query for RankOf {
     type Value = Option<Arc<Rank>>;
 
     fn compute(&self, view: &View<'_>) -> Option<Arc<Rank>> {
-        let owner = || self.owner.clone();
         if self.owner.kind == Kind::Gateway {
-            let creation_order =
-                view.get(&ManagedGateway { key: owner() }).as_ref().as_ref()?.creation_order.clone();
-            let rank = Rank { tier: Tier::Gateway, creation_order, gateway: owner() };
-            return view.get(&IsServed { gateway: owner() }).then(|| Arc::new(rank));
+            gateway_rank(view, &self.owner).map(Arc::new)
+        } else {
+            set_rank(view, &self.owner).map(Arc::new)
         }
-        let SetAttachment::Attached(gateway) =
-            SetAttachment::clone(&view.get(&SetAttachmentOf { set: owner() }))
-        else {
-            return None;
-        };
-        let creation_order = CreationOrder::new(&self.owner, &view.listener_set(&self.owner)?.metadata);
-        let serves_listed_host = has_host_owners(view, &gateway)
-            && view.get(&DeclaredListeners { owner: owner() }).iter().any(|one| one.serves_listed_host);
-        let tier = if serves_listed_host { Tier::SetWithListedHost } else { Tier::Set };
-        Some(Arc::new(Rank { tier, creation_order, gateway }))
     }
+}
+
+/// The rank of a Gateway. `None` unless it is served.
+fn gateway_rank(view: &View<'_>, gateway: &ObjectKey) -> Option<Rank> {
+    let info = view.get(&ManagedGateway { key: gateway.clone() });
+    let creation_order = Option::as_ref(&info)?.creation_order.clone();
+    if !*view.get(&IsServed { gateway: gateway.clone() }) {
+        return None;
+    }
+    Some(Rank { tier: Tier::Gateway, creation_order, gateway: gateway.clone() })
+}
+
+/// The rank of a ListenerSet. `None` unless it is attached.
+fn set_rank(view: &View<'_>, set: &ObjectKey) -> Option<Rank> {
+    let attachment = view.get(&SetAttachmentOf { set: set.clone() });
+    let SetAttachment::Attached(gateway) = &*attachment else { return None };
+    let creation_order = CreationOrder::new(set, &view.listener_set(set)?.metadata);
+
+    let serves_listed_host = has_host_owners(view, gateway)
+        && view
+            .get(&DeclaredListeners { owner: set.clone() })
+            .iter()
+            .any(|listener| listener.serves_listed_host);
+    let tier = if serves_listed_host { Tier::SetWithListedHost } else { Tier::Set };
+    Some(Rank { tier, creation_order, gateway: gateway.clone() })
 }

@@ -44,8 +44,8 @@ pub(crate) fn conflict(one: &Claim, other: &Claim) -> Option<Conflict> {
     }
     match (one.protocol.over_tcp(), other.protocol.over_tcp()) {
         (None, _) | (_, None) => {
-            let both = one.protocol.over_udp() && other.protocol.over_udp();
-            both.then_some(Conflict::Protocol)
+            let are_both_on_udp = one.protocol.over_udp() && other.protocol.over_udp();
+            are_both_on_udp.then_some(Conflict::Protocol)
         }
         (Some(Raw), _) | (_, Some(Raw)) => Some(Conflict::Protocol),
         (Some(Http), Some(Tls)) | (Some(Tls), Some(Http)) => Some(Conflict::Protocol),
@@ -59,6 +59,7 @@ pub(crate) fn conflict(one: &Claim, other: &Claim) -> Option<Conflict> {
 
 /// Whether listeners of two protocols can share a port if their hostnames differ.
 pub(crate) fn can_share(one: Protocol, other: Protocol) -> bool {
+    // Any two different hostnames will do.
     let claim = |protocol, hostname| Claim { port: 0, protocol, hostname };
     conflict(&claim(one, HostPattern::Any), &claim(other, HostPattern::parse("a"))).is_none()
 }

@@ -38,29 +38,28 @@ pub(crate) struct DeclaredListeners {
 #[derive(Clone, Debug, PartialEq)]
 pub(crate) struct DeclaredListener {
     pub(crate) name: SectionName,
-    /// Its field path in the Gateway or ListenerSet.
+    /// The listener's field path in the Gateway or ListenerSet.
     pub(crate) path: FieldPath,
     pub(crate) port: u16,
     /// `None` for an unknown protocol.
     pub(crate) protocol: Option<Protocol>,
     pub(crate) hostname: HostPattern,
-    /// Whether it matches a host that host ownership lists for its namespace.
+    /// Whether the listener matches a host that host ownership lists for its namespace.
     pub(crate) serves_listed_host: bool,
-    /// The route kinds that it accepts.
+    /// The route kinds that the listener accepts.
     pub(crate) kinds: Vec<Kind>,
-    /// Whether it accepts Ingresses.
     pub(crate) accepts_ingresses: bool,
-    /// The namespaces that it accepts routes from.
+    /// The namespaces from which the listener accepts routes.
     pub(crate) namespaces: AllowedNamespaces,
-    /// Its TLS settings, if it terminates TLS.
+    /// The TLS settings, if the listener terminates TLS.
     pub(crate) tls: Option<Termination>,
     /// The filters that run, in this order, on every request before routing.
     pub(crate) filters: Vec<ListenerFilter>,
     /// Errors that reject the listener.
     pub(crate) errors: Vec<Finding>,
-    /// Errors that make it fail closed: it keeps its port and hostname but serves nothing.
+    /// Errors that make the listener fail closed: it keeps its port and hostname but serves nothing.
     pub(crate) fail_closed: Vec<Finding>,
-    /// Listed route kinds that it cannot accept.
+    /// Findings about listed route kinds that the listener cannot accept.
     pub(crate) invalid_kinds: Vec<Finding>,
     /// Warnings and informational findings.
     pub(crate) notes: Vec<Finding>,
@@ -70,7 +69,7 @@ pub(crate) struct DeclaredListener {
 #[derive(Clone, Debug, PartialEq)]
 pub(crate) struct Termination {
     pub(crate) certificates: Vec<SecretObjectRef>,
-    /// Set if it asks for an automatic certificate.
+    /// The ACME options, if the listener asks for an automatic certificate.
     pub(crate) acme: Option<AcmeOptions>,
     pub(crate) options: TlsOptions,
     /// See [`tls_options::Options::any_alpn`].
@@ -80,18 +79,18 @@ pub(crate) struct Termination {
 }
 
 impl DeclaredListener {
-    /// The transports that it binds.
+    /// The transports that the listener binds. An unknown protocol counts as TCP.
     pub(crate) fn transports(&self) -> &'static [Transport] {
         self.protocol.map_or(&[Transport::Tcp], Protocol::transports)
     }
 
-    /// Whether it is a valid TLS listener that does not terminate TLS.
+    /// Whether this is a valid TLS listener that does not terminate TLS.
     pub(crate) fn is_passthrough(&self) -> bool {
         let is_valid = self.errors.is_empty() && self.fail_closed.is_empty();
         self.protocol == Some(Protocol::Tls) && self.tls.is_none() && is_valid
     }
 
-    /// Its claim, if its protocol is known.
+    /// The listener as a candidate for its port. `None` if its protocol is unknown.
     pub(crate) fn candidate(&self) -> Option<Candidate> {
         let claim = Claim { port: self.port, protocol: self.protocol?, hostname: self.hostname.clone() };
         Some(Candidate { name: self.name.shared(), claim, rejected: !self.errors.is_empty() })
@@ -109,33 +108,39 @@ impl Query for DeclaredListeners {
             (None, Some(set)) => set.spec.listeners.as_slice(),
             (None, None) => &[],
         };
-        let list = FieldPath::of("spec").field("listeners");
-        let parent = parent_of(view, &self.owner);
-        let reader = Reader { view, owner: &self.owner, gateway: parent };
-        let rejected = view.rejection(&self.owner).map(|error| admission_message(&error.diagnostics));
-        let read = |(index, listener)| {
-            let mut declared = reader.read(listener, list.index(index));
+        let reader = Reader { view, owner: &self.owner, gateway: parent_of(view, &self.owner) };
+        let rejection = view.rejection(&self.owner).map(|error| admission_message(&error.diagnostics));
+
+        let list_path = FieldPath::of("spec").field("listeners");
+        let mut declared_listeners = Vec::with_capacity(listeners.len());
+        for (index, listener) in listeners.iter().enumerate() {
+            let mut declared = reader.read(listener, list_path.index(index));
             reader.check_host_owners(&mut declared);
             // A rejected ListenerSet keeps its hostnames. Otherwise a broader listener would serve them
             // unprotected.
-            declared.fail_closed.extend(
-                rejected
-                    .as_deref()
-                    .map(|why| Finding::new(&UNSUPPORTED_LISTENER_VALUE, list.index(index), why)),
-            );
-            declared
-        };
-        listeners.iter().enumerate().map(read).collect()
+            if let Some(why) = rejection.as_deref() {
+                declared.fail_closed.push(Finding::new(
+                    &UNSUPPORTED_LISTENER_VALUE,
+                    list_path.index(index),
+                    why,
+                ));
+            }
+            declared_listeners.push(declared);
+        }
+        declared_listeners
     }
 }
 
+/// Reads the listeners of one Gateway or ListenerSet.
 struct Reader<'a> {
     view: &'a View<'a>,
     owner: &'a ObjectKey,
+    /// The owner itself, or the parent of a ListenerSet. `None` if that is not a Gateway.
     gateway: Option<ObjectKey>,
 }
 
 impl Reader<'_> {
+    /// Parses and validates the listener at `path`.
     fn read(&self, listener: &Listener, path: FieldPath) -> DeclaredListener {
         let protocol = Protocol::known(listener.protocol.as_str());
         let capabilities = &self.view.engine().capabilities;
@@ -162,20 +167,25 @@ impl Reader<'_> {
             notes: Vec::new(),
             path,
         };
+
         let path = declared.path.clone();
         if let Some(error) = selector_error(&namespaces.from, namespaces.selector.as_ref()) {
             let path = path.fields("allowedRoutes.namespaces.selector");
             declared.notes.push(Finding::new(&INVALID_NAMESPACE_SELECTOR, path, error));
         }
-        if let Some(host) = listener.hostname.as_ref().filter(|host| host.is_ip_address()) {
+        if let Some(host) = &listener.hostname
+            && host.is_ip_address()
+        {
             let message = format!("the hostname {host} is an IP address and matches nothing");
             declared.notes.push(Finding::new(&HOSTNAME_IS_ADDRESS, path.field("hostname"), message));
         }
-        if let Some(tls) = listener.tls.as_ref().filter(|tls| tls.mode == TlsMode::Passthrough)
+        if let Some(tls) = &listener.tls
+            && tls.mode == TlsMode::Passthrough
             && (!tls.certificate_refs.is_empty() || !tls.options.is_empty())
         {
             declared.notes.push(Finding::from_cause(&PASSTHROUGH_IGNORES_TLS_SETTINGS, path.field("tls")));
         }
+
         match supported_protocol {
             Some(protocol) => self.read_supported(listener, protocol, &mut declared),
             None => {
@@ -189,18 +199,22 @@ impl Reader<'_> {
         declared
     }
 
+    /// Reads what depends on a protocol that the engine supports: the route kinds, TLS and filters.
     fn read_supported(&self, listener: &Listener, protocol: Protocol, declared: &mut DeclaredListener) {
         let path = declared.path.clone();
-        let kinds = path.fields("allowedRoutes.kinds");
+        let terminates_tls = listener.tls.as_ref().is_some_and(|tls| tls.mode == TlsMode::Terminate);
         (declared.kinds, declared.invalid_kinds) = kinds::supported(
             &listener.allowed_routes.kinds,
             protocol,
-            listener.tls.as_ref().is_some_and(|tls| tls.mode == TlsMode::Terminate),
+            terminates_tls,
             &self.view.engine().capabilities,
-            &kinds,
+            &path.fields("allowedRoutes.kinds"),
         );
-        let required = if listener.allowed_routes.kinds.is_empty() { Kind::HttpRoute } else { Kind::Ingress };
-        declared.accepts_ingresses = declared.kinds.contains(&required);
+        // By default, Ingresses go where HTTPRoutes do. A list of kinds has to name them.
+        let required_kind =
+            if listener.allowed_routes.kinds.is_empty() { Kind::HttpRoute } else { Kind::Ingress };
+        declared.accepts_ingresses = declared.kinds.contains(&required_kind);
+
         if matches!(protocol, Protocol::Https | Protocol::Tls | Protocol::Http3) {
             self.read_tls(listener.tls.as_ref(), protocol, declared);
         }
@@ -210,10 +224,12 @@ impl Reader<'_> {
         if matches!(protocol, Protocol::Https | Protocol::Http3) && self.lacks_client_ca(declared.port) {
             declared.fail_closed.push(Finding::from_cause(&LISTENER_NO_CLIENT_CA, path.clone()));
         }
+
         if let Some(source) = &listener.filters {
             let path = path.field("filters");
             if filters::is_supported_on(protocol) {
-                // If it were rejected, a broader listener would serve its requests without the filters.
+                // An error makes the listener fail closed. If it were rejected, a broader listener would serve its
+                // requests without the filters.
                 declared.fail_closed.extend(filters::errors(
                     &source.requests,
                     &self.view.engine().capabilities,
@@ -226,13 +242,15 @@ impl Reader<'_> {
         }
     }
 
-    /// Rejects a listener whose hostname is listed for other namespaces. One that only covers such names loses those.
+    /// Rejects a listener whose hostname is listed for other namespaces. A listener whose wildcard only covers such names
+    /// stays, with a note that it does not get them.
     fn check_host_owners(&self, declared: &mut DeclaredListener) {
         let Some(gateway) = &self.gateway else { return };
         let access = host_access(self.view, gateway, &self.owner.namespace, &declared.hostname);
         let has_hosts = declared.protocol.is_some_and(Protocol::has_hostname);
         let is_rejected = access.owner == Owner::Others;
         declared.serves_listed_host = has_hosts && !is_rejected && access.has_listed_host();
+
         let Some(message) = access.exclusion else { return };
         if is_rejected {
             declared.errors.push(Finding::new(&HOST_NOT_OWNED, declared.path.clone(), message));
@@ -252,13 +270,12 @@ impl Reader<'_> {
     fn lacks_client_ca(&self, port: u16) -> bool {
         let Some(gateway) = self.gateway.clone() else { return false };
         let required = self.view.get(&ClientValidationOf { gateway, port });
-        required.as_ref().as_ref().is_some_and(|required| required.validation.is_none())
+        Option::as_ref(&required).is_some_and(|required| required.validation.is_none())
     }
 
+    /// Reads the `tls` of a listener. `declared.tls` is set only if the listener terminates TLS and its options are valid.
     fn read_tls(&self, tls: Option<&ListenerTls>, protocol: Protocol, declared: &mut DeclaredListener) {
         let path = declared.path.field("tls");
-        let (certificates, raw) =
-            tls.map_or_else(Default::default, |tls| (tls.certificate_refs.clone(), tls.options.clone()));
         if tls.is_some_and(|tls| tls.mode == TlsMode::Passthrough) {
             if protocol == Protocol::Http3 {
                 let message = "HTTP/3 cannot be passed through";
@@ -266,39 +283,44 @@ impl Reader<'_> {
             }
             return;
         }
-        match tls_options::parse(&raw, protocol, &self.view.engine().capabilities) {
-            Ok(options) => {
-                let path = path.field("options");
-                for key in &options.other_vendor_keys {
-                    let message =
-                        format!("tls.options {key} belongs to another implementation and is ignored");
-                    declared.notes.push(Finding::new(
-                        &TLS_OPTION_OF_OTHER_CONTROLLER,
-                        path.key(key),
+
+        let options_path = path.field("options");
+        let raw_options = tls.map(|tls| tls.options.clone()).unwrap_or_default();
+        let parsed = match tls_options::parse(&raw_options, protocol, &self.view.engine().capabilities) {
+            Ok(parsed) => parsed,
+            Err(errors) => {
+                // A listener with a minimum version fails closed. If it were rejected, a broader listener would accept its
+                // connections without that minimum.
+                let has_min_version = raw_options.keys().any(|key| tls_options::is_min_version(key));
+                let findings = if has_min_version { &mut declared.fail_closed } else { &mut declared.errors };
+                for error in &errors {
+                    let message = format!("tls.options {error}");
+                    findings.push(Finding::new(
+                        &UNSUPPORTED_LISTENER_VALUE,
+                        options_path.key(&error.key),
                         message,
                     ));
                 }
-                for dropped in &options.dropped {
-                    let message = format!("ignored, because the engine does not support it: {dropped}");
-                    declared.notes.push(Finding::new(&TLS_OPTION_IGNORED, path.clone(), message));
-                }
-                let tls_options::Options { acme, options, any_alpn, .. } = options;
-                declared.tls = Some(Termination { certificates, acme, options, any_alpn, raw_options: raw });
+                return;
             }
-            Err(errors) => {
-                // Otherwise a broader listener would accept its connections without the minimum version.
-                let has_min_version = raw.keys().any(|key| tls_options::is_min_version(key));
-                let findings = if has_min_version { &mut declared.fail_closed } else { &mut declared.errors };
-                for error in &errors {
-                    let path = path.field("options").key(&error.key);
-                    findings.push(Finding::new(
-                        &UNSUPPORTED_LISTENER_VALUE,
-                        path,
-                        format!("tls.options {error}"),
-                    ));
-                }
-            }
+        };
+
+        for key in &parsed.other_vendor_keys {
+            let message = format!("tls.options {key} belongs to another implementation and is ignored");
+            declared.notes.push(Finding::new(
+                &TLS_OPTION_OF_OTHER_CONTROLLER,
+                options_path.key(key),
+                message,
+            ));
         }
+        for dropped in &parsed.dropped {
+            let message = format!("ignored, because the engine does not support it: {dropped}");
+            declared.notes.push(Finding::new(&TLS_OPTION_IGNORED, options_path.clone(), message));
+        }
+
+        let certificates = tls.map(|tls| tls.certificate_refs.clone()).unwrap_or_default();
+        let tls_options::Options { acme, options, any_alpn, .. } = parsed;
+        declared.tls = Some(Termination { certificates, acme, options, any_alpn, raw_options });
     }
 }
 
@@ -323,8 +345,10 @@ pub(crate) fn required_validation(
     owner: &ObjectKey,
     listener: &DeclaredListener,
 ) -> Option<RequiredValidation> {
-    let is_https = matches!(listener.protocol, Some(Protocol::Https | Protocol::Http3));
-    let gateway = parent_of(view, owner).filter(|_| is_https)?;
+    let gateway = parent_of(view, owner)?;
+    if !matches!(listener.protocol, Some(Protocol::Https | Protocol::Http3)) {
+        return None;
+    }
     (*view.get(&ClientValidationOf { gateway, port: listener.port })).clone()
 }
 

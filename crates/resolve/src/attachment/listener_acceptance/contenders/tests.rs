@@ -48,9 +48,9 @@ fn adding_a_claim_does_not_copy_the_other_claims() {
     let all: Vec<_> = (0..1000).map(|number| port_claim(number, vec![entry.clone()])).collect();
     let total_ref_count = || all.iter().map(Arc::strong_count).sum::<usize>();
     let mut port_claims = PortClaims::default();
-    all.iter().for_each(|port_claim| port_claims.add_or_remove(port_claim, &entry, true));
+    all.iter().for_each(|port_claim| port_claims.apply(Change::Add, port_claim, &entry));
     let (before, mut next) = (total_ref_count(), port_claims.clone());
-    next.add_or_remove(&port_claim(1000, vec![entry.clone()]), &entry, true);
+    next.apply(Change::Add, &port_claim(1000, vec![entry.clone()]), &entry);
     assert_eq!(total_ref_count(), before);
     assert_eq!((port_claims.contenders(&[]).len(), next.contenders(&[]).len()), (1000, 1001));
 }
@@ -63,8 +63,9 @@ proptest! {
         let gateway_claims = [claimant(&port_claim(9, gateway_claims))];
         let all: Vec<_> = sets.into_iter().enumerate().map(|(number, entries)| port_claim(number, entries)).collect();
         let mut port_claims = PortClaims::default();
-        for (port_claim, added) in all.iter().rev().map(|port_claim| (port_claim, true)).chain([(&all[0], false)]) {
-            port_claim.entries.iter().for_each(|entry| port_claims.add_or_remove(port_claim, entry, added));
+        let additions = all.iter().rev().map(|port_claim| (port_claim, Change::Add));
+        for (port_claim, change) in additions.chain([(&all[0], Change::Remove)]) {
+            port_claim.entries.iter().for_each(|entry| port_claims.apply(change, port_claim, entry));
         }
         let losses = |sets: Vec<&Arc<PortClaim>>| {
             let mut accepted = AcceptedListeners::new(&|_, _| Relation::Merged);
