@@ -21,7 +21,8 @@ use crate::base::engine::{NATIVE_CONTROLLER, Source};
 use crate::base::memo::Query;
 use crate::base::view::View;
 
-/// With the value `enabled` on a namespace, its pods are clients of the mesh. With `disabled` on a pod, that one is not.
+/// The label that enrols pods in the mesh. With the value `enabled` on a namespace, its pods are clients of the mesh. With
+/// `disabled` on a pod, that pod is not.
 pub const MESH_LABEL: &str = "portcullis.dev/mesh";
 
 /// The most ports that a parentRef without `port` and `sectionName` takes. Every enrolled pod has an entry for each.
@@ -64,15 +65,11 @@ pub fn mesh_fleet() -> Origin {
 /// Whether the pods of a namespace are clients of the mesh.
 #[must_use]
 pub fn is_enrolled(namespace: &Namespace) -> bool {
-    namespace
-        .metadata
-        .labels
-        .as_ref()
-        .and_then(|labels| labels.get(MESH_LABEL))
-        .is_some_and(|value| value == "enabled")
+    let Some(labels) = &namespace.metadata.labels else { return false };
+    labels.get(MESH_LABEL).is_some_and(|value| value == "enabled")
 }
 
-/// A route's namespace, if that makes it a consumer route of the Service.
+/// The route's namespace if it is a consumer route of the Service. `None` for a producer route.
 pub(crate) fn consumer_namespace(
     service: &ObjectKey,
     route_namespace: &Arc<str>,
@@ -95,11 +92,14 @@ pub(crate) fn port_of_listener(name: &str) -> Option<u16> {
 
 /// The controller that the statuses for Service parents name. `None` if the mesh is off.
 pub(crate) fn controller(view: &View<'_>) -> Option<ControllerName> {
-    view.engine().mesh?;
+    let is_mesh_on = view.engine().mesh.is_some();
+    if !is_mesh_on {
+        return None;
+    }
     ControllerName::new(view.engine().own_controller_name().unwrap_or(NATIVE_CONTROLLER)).ok()
 }
 
-/// The listeners of a Service that a route attaches to.
+/// The names of the listeners of the Service `key` to which a route attaches by `reference`, or why it cannot attach.
 pub(crate) fn listeners(
     view: &View<'_>,
     key: &ObjectKey,
@@ -113,6 +113,7 @@ pub(crate) fn listeners(
     if !has_cluster_ip(&service) {
         return Err(&MESH_PARENT_UNSUPPORTED);
     }
+
     let consumer = consumer_namespace(key, &route.namespace);
     let ports = named_ports(&service, reference).filter_map(|port| u16::try_from(port.port).ok());
     let names: Vec<Arc<str>> = ports.map(|port| listener_name(port, consumer.as_ref())).collect();
@@ -128,22 +129,25 @@ pub(crate) fn named_ports<'s>(
     service: &'s Service,
     reference: &ParentRef,
 ) -> impl Iterator<Item = &'s ServicePort> {
-    service.spec.iter().flat_map(|spec| spec.ports.iter().flatten()).filter(|port| {
-        port.protocol.as_deref().is_none_or(|protocol| protocol == "TCP")
-            && reference.port.is_none_or(|number| i32::from(number.get()) == port.port)
-            && reference.section_name.as_ref().is_none_or(|name| port.name.as_deref() == Some(name.as_str()))
+    let ports = service.spec.as_ref().and_then(|spec| spec.ports.as_deref()).unwrap_or_default();
+    ports.iter().filter(|port| {
+        let is_tcp = port.protocol.as_deref().is_none_or(|protocol| protocol == "TCP");
+        let has_number = reference.port.is_none_or(|number| i32::from(number.get()) == port.port);
+        let has_name =
+            reference.section_name.as_ref().is_none_or(|name| port.name.as_deref() == Some(name.as_str()));
+        is_tcp && has_number && has_name
     })
 }
 
-/// Whether it has one, or would get one from an API server.
+/// Whether a Service has a cluster IP, or would get one from an API server.
 fn has_cluster_ip(service: &Service) -> bool {
     service.spec.as_ref().is_some_and(|spec| {
         spec.type_.as_deref() != Some("ExternalName") && spec.cluster_ip.as_deref() != Some("None")
     })
 }
 
-/// Query: whether this namespace is enrolled, or without one, whether any is. Files need not define their namespaces, so there
-/// it is assumed.
+/// Query: whether `namespace` is enrolled in the mesh. If it is `None`, whether any namespace is. Files need not define
+/// their namespaces, so for files the result is always true.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub(crate) struct HasClients {
     pub(crate) namespace: Option<Arc<str>>,
@@ -153,12 +157,16 @@ impl Query for HasClients {
     type Value = bool;
 
     fn compute(&self, view: &View<'_>) -> bool {
-        let is_enrolled =
-            |key: &ObjectKey| view.namespace(key).is_some_and(|namespace| is_enrolled(&namespace));
+        if view.engine().source == Source::Files {
+            return true;
+        }
         match &self.namespace {
-            _ if view.engine().source == Source::Files => true,
-            Some(name) => is_enrolled(&ObjectKey::new(Kind::Namespace, "", Arc::clone(name))),
-            None => view.all(Kind::Namespace).iter().any(is_enrolled),
+            Some(name) => is_enrolled_namespace(view, &ObjectKey::new(Kind::Namespace, "", Arc::clone(name))),
+            None => view.all(Kind::Namespace).iter().any(|key| is_enrolled_namespace(view, key)),
         }
     }
+}
+
+fn is_enrolled_namespace(view: &View<'_>, key: &ObjectKey) -> bool {
+    view.namespace(key).is_some_and(|namespace| is_enrolled(&namespace))
 }

@@ -10,8 +10,8 @@ use portcullis_model::{self as model, Failure, FailureReason, FilterKind, Listen
 use super::declared::DeclaredListeners;
 use crate::attachment::restrictions::RestrictionsOf;
 use crate::base::causes::{
-    INVALID_LISTENER_FILTER_REF, LISTENER_FILTER_CANNOT_SET_HOST, LISTENER_FILTER_INVALID, REF_NOT_PERMITTED,
-    UNSUPPORTED_LISTENER_VALUE,
+    Cause, INVALID_LISTENER_FILTER_REF, LISTENER_FILTER_CANNOT_SET_HOST, LISTENER_FILTER_INVALID,
+    REF_NOT_PERMITTED, UNSUPPORTED_LISTENER_VALUE,
 };
 use crate::base::engine::Capabilities;
 use crate::base::finding::{Finding, messages};
@@ -35,36 +35,45 @@ pub(super) fn misplaced(protocol: &listener::Protocol, path: FieldPath) -> Findi
     Finding::new(&LISTENER_FILTER_INVALID, path, message)
 }
 
-/// Validates filters without reading other objects. Any order is valid.
+/// Validates the filters in the list at `path`, without reading other objects. Any order of filters is valid.
 pub(super) fn errors(filters: &[ListenerFilter], engine: &Capabilities, path: &FieldPath) -> Vec<Finding> {
-    let errors = filters.iter().enumerate().filter_map(|(index, filter)| {
-        let path = path.index(index);
-        let invalid =
-            |what: &str| Finding::new(&LISTENER_FILTER_INVALID, path.clone(), at_index(index, what));
-        match &filter.filter_type {
-            ListenerFilterType::ExternalAuth => match &filter.external_auth {
-                Some(ExternalAuth { protocol: ExternalAuthProtocol::Other(other), .. }) => {
-                    let message = at_index(index, &format!("ExternalAuth protocol {other} is not supported"));
-                    Some(Finding::new(&UNSUPPORTED_LISTENER_VALUE, path.clone(), message))
-                }
-                Some(source) => {
-                    let supported =
-                        gateway_api_filters::check_supported(engine, FilterKind::Auth, &filter.filter_type);
-                    let error = supported.and_then(|()| external_auth::options(source)).err()?;
-                    Some(invalid(&error.to_string()))
-                }
-                None => Some(invalid("ExternalAuth has no configuration")),
-            },
-            ListenerFilterType::ExtensionRef => {
-                filter.extension_ref.is_none().then(|| invalid("ExtensionRef has no configuration"))
-            }
-            ListenerFilterType::Other(other) => {
-                let message = at_index(index, &format!("filter {other} is not supported"));
-                Some(Finding::new(&UNSUPPORTED_LISTENER_VALUE, path.clone(), message))
-            }
+    let mut errors = Vec::new();
+    for (index, filter) in filters.iter().enumerate() {
+        if let Err((cause, problem)) = validate(filter, engine) {
+            errors.push(Finding::new(cause, path.index(index), at_index(index, &problem)));
         }
-    });
-    errors.collect()
+    }
+    errors
+}
+
+/// Checks one filter. The error has the cause and the message of a finding.
+fn validate(filter: &ListenerFilter, engine: &Capabilities) -> Result<(), (&'static Cause, String)> {
+    match &filter.filter_type {
+        ListenerFilterType::ExternalAuth => {
+            let Some(source) = &filter.external_auth else {
+                return Err((&LISTENER_FILTER_INVALID, "ExternalAuth has no configuration".to_owned()));
+            };
+            if let ExternalAuthProtocol::Other(other) = &source.protocol {
+                return Err((
+                    &UNSUPPORTED_LISTENER_VALUE,
+                    format!("ExternalAuth protocol {other} is not supported"),
+                ));
+            }
+
+            let invalid = |error: FilterError| (&LISTENER_FILTER_INVALID, error.to_string());
+            gateway_api_filters::check_supported(engine, FilterKind::Auth, &filter.filter_type)
+                .map_err(invalid)?;
+            external_auth::options(source).map_err(invalid)?;
+            Ok(())
+        }
+        ListenerFilterType::ExtensionRef if filter.extension_ref.is_none() => {
+            Err((&LISTENER_FILTER_INVALID, "ExtensionRef has no configuration".to_owned()))
+        }
+        ListenerFilterType::ExtensionRef => Ok(()),
+        ListenerFilterType::Other(other) => {
+            Err((&UNSUPPORTED_LISTENER_VALUE, format!("filter {other} is not supported")))
+        }
+    }
 }
 
 /// Prefixes a message with the filter's index.
@@ -72,7 +81,8 @@ fn at_index(index: usize, what: &str) -> String {
     format!("filters.requests[{index}]: {what}")
 }
 
-/// Query: resolves the filters of a listener.
+/// Query: resolves the filters of the listener that `owner` declares at `index`. If any of them cannot be run, every request
+/// fails.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub(crate) struct FiltersOf {
     pub(crate) owner: ObjectKey,
@@ -96,30 +106,37 @@ impl Query for FiltersOf {
         let Some(listener) = listeners.get(self.index).filter(|listener| !listener.filters.is_empty()) else {
             return FilterOutcome::default();
         };
+
         let path = listener.path.fields("filters.requests");
         let mut reader =
             Reader { view, owner: &self.owner, auths: Vec::new(), outcome: FilterOutcome::default() };
-        let mut failing = errors(&listener.filters, &view.engine().capabilities, &path);
+        let mut failures = errors(&listener.filters, &view.engine().capabilities, &path);
         for (index, filter) in listener.filters.iter().enumerate() {
-            failing.extend(reader.read(filter, index, &path.index(index)));
+            if let Some(finding) = reader.read(filter, index, &path.index(index)) {
+                failures.push(finding);
+            }
         }
+
         let Reader { auths, mut outcome, .. } = reader;
-        outcome.filters = match failing.is_empty() {
-            // The ExternalAuth checks to run on each request.
-            true => ListenerFilters::Ask(auths),
-            false => ListenerFilters::Fail(Failure {
+        outcome.filters = if failures.is_empty() {
+            // `Ask` holds the ExternalAuth checks to run on each request.
+            ListenerFilters::Ask(auths)
+        } else {
+            ListenerFilters::Fail(Failure {
                 status: 500,
                 reason: FailureReason::FilterUnresolved,
-                message: messages(&failing).into(),
-            }),
+                message: messages(&failures).into(),
+            })
         };
         outcome
     }
 }
 
+/// Resolves the references of one listener's filters.
 struct Reader<'a> {
     view: &'a View<'a>,
     owner: &'a ObjectKey,
+    /// The ExternalAuth filters that have been resolved.
     auths: Vec<model::ExternalAuth>,
     outcome: FilterOutcome,
 }
@@ -135,24 +152,28 @@ impl Reader<'_> {
             }
             (None, None) => return None,
         };
+
         // Only a cause with a condition reason affects ResolvedRefs.
-        let list = match finding.cause.reason.is_empty() {
-            true => &mut self.outcome.notes,
-            false => &mut self.outcome.unresolved,
-        };
-        list.push(finding.clone());
+        if finding.cause.reason.is_empty() {
+            self.outcome.notes.push(finding.clone());
+        } else {
+            self.outcome.unresolved.push(finding.clone());
+        }
         Some(finding)
     }
 
-    /// Returns why the authorization service cannot be used. The condition reason is `InvalidListenerFilterRef`,
-    /// with two exceptions: a missing ReferenceGrant gives `RefNotPermitted`, and unusable backend TLS affects no
-    /// condition.
+    /// Resolves an ExternalAuth filter into `auths`. Returns why its authorization service cannot be used, if it cannot.
+    ///
+    /// The condition reason is `InvalidListenerFilterRef`, with two exceptions: a missing ReferenceGrant gives
+    /// `RefNotPermitted`, and unusable backend TLS affects no condition.
     fn external_auth(&mut self, source: &ExternalAuth, index: usize, path: &FieldPath) -> Option<Finding> {
-        let changes_host = source.http.iter().flat_map(|http| &http.allowed_response_headers);
-        if changes_host.into_iter().any(|name| name.eq_ignore_ascii_case("host")) {
+        if let Some(http) = &source.http
+            && http.allowed_response_headers.iter().any(|name| name.eq_ignore_ascii_case("host"))
+        {
             let path = path.fields(external_auth::RESPONSE_HEADERS_PATH);
             self.outcome.notes.push(Finding::from_cause(&LISTENER_FILTER_CANNOT_SET_HOST, path));
         }
+
         match external_auth::resolve(self.view, self.owner, source) {
             Ok(auth) => {
                 self.outcome.notes.extend(external_auth::empty_list_warning(&auth, path));
@@ -161,7 +182,7 @@ impl Reader<'_> {
                 self.auths.push(auth);
                 error
             }
-            // Reported by `errors`.
+            // The function `errors` has reported these.
             Err(FilterError::Invalid(..) | FilterError::Unresolved(..)) => None,
             Err(FilterError::RequiredBackend(backend) | FilterError::OptionalBackend(backend)) => {
                 let UnresolvedBackend { cause, message, .. } = backend;

@@ -16,7 +16,7 @@ pub(crate) fn enables_http3(view: &View<'_>, owner: &ObjectKey, name: &Arc<str>)
         return false;
     }
     let policies = listener_policies(view, Kind::ClientTrafficPolicy, owner, name);
-    policies.first().is_some_and(|winner| has_http3(view, winner))
+    policies.first().is_some_and(|policy| has_http3(view, policy))
 }
 
 /// The ports of the HTTPS listeners of a Gateway or ListenerSet whose policy has `http3`, whether or not it is valid.
@@ -30,13 +30,15 @@ pub(crate) fn http3_ports(view: &View<'_>, owner: &ObjectKey) -> Vec<u16> {
     for listener in declared.iter() {
         let policies = listener_policies(view, Kind::ClientTrafficPolicy, owner, &listener.name.shared());
         let is_https = matches!(listener.protocol, Some(Protocol::Https | Protocol::Http3));
-        if is_https && policies.first().is_some_and(|winner| has_http3(view, winner)) {
+        if is_https && policies.first().is_some_and(|policy| has_http3(view, policy)) {
             ports.push(listener.port);
         }
     }
     ports
 }
 
+/// Whether a ClientTrafficPolicy sets `http3`.
 fn has_http3(view: &View<'_>, attached: &AttachedPolicy) -> bool {
-    matches!(view.object(&attached.policy), Some(Object::ClientTrafficPolicy(policy)) if policy.spec.http3.is_some())
+    let Some(Object::ClientTrafficPolicy(policy)) = view.object(&attached.policy) else { return false };
+    policy.spec.http3.is_some()
 }

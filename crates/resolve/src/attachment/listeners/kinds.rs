@@ -10,7 +10,7 @@ use crate::base::protocol::Protocol;
 use crate::base::route_kinds::RouteKind;
 
 /// The route kinds that are compatible with a protocol and supported by the engine.
-fn compatible(protocol: Protocol, engine: &Capabilities) -> Vec<Kind> {
+fn compatible_kinds(protocol: Protocol, engine: &Capabilities) -> Vec<Kind> {
     let kinds = RouteKind::for_listener(protocol).iter().map(|route| route.kind());
     kinds.filter(|kind| engine.route_kinds.contains(kind)).collect()
 }
@@ -23,20 +23,23 @@ pub(super) fn supported(
     engine: &Capabilities,
     path: &FieldPath,
 ) -> (Vec<Kind>, Vec<Finding>) {
-    let mut compatible = compatible(protocol, engine);
+    let mut compatible = compatible_kinds(protocol, engine);
     if listed.is_empty() {
         return (compatible, Vec::new());
     }
+
     // Terminated TLS carries plain TCP, so TCPRoutes may attach, but only if listed explicitly and never in
     // Passthrough mode.
     if protocol == Protocol::Tls && terminates_tls {
-        compatible.extend(self::compatible(Protocol::Tcp, engine));
+        compatible.extend(compatible_kinds(Protocol::Tcp, engine));
     }
-    // Ingress is accepted by default too, but `supportedKinds` has it only if it is listed.
-    // Passthrough has to be allowed by listing it.
-    if compatible.contains(&Kind::HttpRoute) || (protocol == Protocol::Tls && !terminates_tls) {
+    // Ingress may be listed wherever HTTPRoute may. It is accepted there by default too, but `supportedKinds` has it only
+    // if it is listed. A passthrough listener accepts Ingresses only if it lists them.
+    let is_passthrough = protocol == Protocol::Tls && !terminates_tls;
+    if compatible.contains(&Kind::HttpRoute) || is_passthrough {
         compatible.push(Kind::Ingress);
     }
+
     let mut supported = Vec::new();
     let mut findings = Vec::new();
     for (index, entry) in listed.iter().enumerate() {

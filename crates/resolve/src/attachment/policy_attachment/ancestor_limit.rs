@@ -32,9 +32,9 @@ struct AncestorsOf {
 
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 struct Ancestors {
-    /// Those that get a status entry.
+    /// The ancestors that get a status entry.
     listed: BTreeSet<Ancestor>,
-    /// Those that do not fit.
+    /// The Gateways that do not fit into the status.
     overflow: BTreeSet<ObjectKey>,
 }
 
@@ -44,23 +44,25 @@ impl Query for AncestorsOf {
     fn compute(&self, view: &View<'_>) -> Ancestors {
         let targets = all_targets(view, &self.policy);
         let all: BTreeSet<Ancestor> = targets.iter().flat_map(|target| ancestors_of(view, target)).collect();
+
         // Ancestors that are already listed keep their entries: a new one never displaces them.
         let entries = view.ancestors(&self.policy);
-        let is_listed = |ancestor: &Ancestor| {
+        let (already_listed, new): (Vec<_>, Vec<_>) = all.into_iter().partition(|ancestor| {
             let mut our_entries = entries.iter().filter(|entry| view.engine().owns(&entry.controller));
             our_entries.any(|entry| entry.ancestor.as_ref() == Some(&ancestor.object))
-        };
-        let (listed, new): (Vec<_>, Vec<_>) = all.into_iter().partition(is_listed);
-        let mut all = listed.into_iter().chain(new);
-        let listed = all.by_ref().take(capacity(view, &self.policy)).collect();
-        Ancestors { listed, overflow: all.map(|ancestor| ancestor.object).collect() }
+        });
+
+        let mut by_priority = already_listed.into_iter().chain(new);
+        let listed = by_priority.by_ref().take(capacity(view, &self.policy)).collect();
+        let overflow = by_priority.map(|ancestor| ancestor.object).collect();
+        Ancestors { listed, overflow }
     }
 }
 
 /// For each Gateway, the policies whose status it does not fit into.
 type ByGateway = BTreeMap<ObjectKey, BTreeSet<ObjectKey>>;
 
-/// Query: the overflow of all policies.
+/// Query: the Gateways that do not fit into the status of some policy, each with those policies.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 struct Overflow;
 
@@ -82,7 +84,7 @@ impl Query for Overflow {
     }
 }
 
-/// Query: the overflow of one namespace's policies, so that a change there does not revisit other namespaces.
+/// Query: the part of `Overflow` that comes from one namespace's policies. A change there thus revisits no other namespace.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 struct OverflowIn {
     namespace: Arc<str>,
@@ -116,7 +118,7 @@ impl Query for Namespaces {
     }
 }
 
-/// Query: the policies that are not in effect for a Gateway. It must not reach their targets.
+/// Query: the policies that are not in effect for a Gateway. The Gateway must not reach their targets.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub(crate) struct UnappliedPolicies {
     pub(crate) gateway: ObjectKey,

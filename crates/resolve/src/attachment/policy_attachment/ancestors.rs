@@ -34,6 +34,7 @@ pub(crate) struct Ancestor {
 }
 
 impl Ancestor {
+    /// `None` if the object cannot be written as a reference in a status.
     fn new(
         object: &ObjectKey,
         section_name: Option<SectionName>,
@@ -43,12 +44,12 @@ impl Ancestor {
         Some(Ancestor { reference, controller: controller.clone(), object: object.clone() })
     }
 
-    /// Whether it is this listener, or the whole object that the listener belongs to.
+    /// Whether this ancestor is `listener`, or the whole object that `listener` belongs to.
     pub(super) fn contains(&self, listener: &Ancestor) -> bool {
         self == listener || (self.object == listener.object && self.reference.section_name.is_none())
     }
 
-    /// Its entry in a policy's status.
+    /// The ancestor's entry in a policy's status.
     pub(crate) fn status(&self, conditions: Vec<Condition>) -> PolicyAncestorStatus {
         PolicyAncestorStatus {
             ancestor_ref: self.reference.clone(),
@@ -71,21 +72,21 @@ pub(crate) fn ancestors_of(view: &View<'_>, Target { object, section }: &Target)
         }
         Kind::GatewayClass => {
             let class = view.get(&Class { name: Arc::clone(&object.name) });
-            class.iter().filter_map(|class| Ancestor::new(object, None, &class.controller)).collect()
+            let Some(class) = class.as_ref() else { return Vec::new() };
+            Vec::from_iter(Ancestor::new(object, None, &class.controller))
         }
         kind if kind.is_route() => route_parents(view, object),
         _ => {
-            let section = section.clone().and_then(|section| SectionName::new(section).ok());
             let Some(parent) = RouteParent::new(object.clone()) else { return Vec::new() };
-            let parent = view.get(&AttachPoints { parent });
-            parent
-                .iter()
-                .filter_map(|parent| Ancestor::new(object, section.clone(), &parent.controller))
-                .collect()
+            let attach_points = view.get(&AttachPoints { parent });
+            let Some(attach_points) = attach_points.as_ref() else { return Vec::new() };
+            let section = section.clone().and_then(|section| SectionName::new(section).ok());
+            Vec::from_iter(Ancestor::new(object, section, &attach_points.controller))
         }
     }
 }
 
+/// The managed parents of a route, each with the section that its parentRef names.
 fn route_parents(view: &View<'_>, key: &ObjectKey) -> Vec<Ancestor> {
     let Some(route) = CommonRouteSpec::read(view, key) else { return Vec::new() };
     let attachments = view.get(&Attachments { route: key.clone() });
@@ -147,49 +148,78 @@ struct GatewaysUsing {
 }
 
 impl Query for GatewaysUsing {
-    type Value = BTreeSet<(ObjectKey, ControllerName)>;
+    type Value = BackendUsers;
 
-    fn compute(&self, view: &View<'_>) -> BTreeSet<(ObjectKey, ControllerName)> {
-        let mut gateways = BTreeSet::new();
-        let kinds = &view.engine().capabilities.route_kinds;
-        let is_pool = self.backend.kind == Kind::InferencePool;
-        let routes = kinds.iter().flat_map(|kind| view.referring(*kind, &self.backend));
-        for route in routes.filter(|route| !is_pool || may_use_pool(view, route, &self.backend)) {
-            for attachment in view.get(&Attachments { route }).iter().filter(|found| found.listeners.is_ok())
-            {
-                let is_usable = !attachment.parent.is_service() || self.backend.kind == Kind::Service;
-                if let Some(gateway) = attachment.parent.gateway(view).filter(|_| is_usable) {
-                    gateways.insert((gateway, attachment.controller.clone()));
-                }
-            }
+    fn compute(&self, view: &View<'_>) -> BackendUsers {
+        let mut users = BackendUsers::new();
+        self.add_route_parents(view, &mut users);
+        // Only routes can refer to a pool.
+        if self.backend.kind == Kind::InferencePool {
+            return users;
         }
-        if is_pool {
-            return gateways;
-        }
+
         for pool in view.referring(Kind::InferencePool, &self.backend) {
-            gateways.extend(view.get(&GatewaysUsing { backend: pool }).iter().cloned());
+            users.extend(view.get(&GatewaysUsing { backend: pool }).iter().cloned());
         }
-        // Listeners refer to backends only through their filters.
-        let owners = [Kind::Gateway, Kind::ListenerSet];
-        for owner in owners.into_iter().flat_map(|kind| view.referring(kind, &self.backend)) {
-            let gateway = parent_of(view, &owner).filter(|_| is_attached(view, &owner));
-            let Some(gateway) = gateway else { continue };
-            if let Some(info) = view.get(&ManagedGateway { key: gateway.clone() }).as_ref() {
-                gateways.insert((gateway, info.class.controller.clone()));
-            }
-        }
-        let kinds = [Kind::SecurityPolicy, Kind::EnvoyExtensionPolicy];
-        for policy in kinds.into_iter().flat_map(|kind| view.referring(kind, &self.backend)) {
-            for ancestor in all_targets(view, &policy).iter().flat_map(|target| ancestors_of(view, target)) {
-                gateways
-                    .extend(parent_of(view, &ancestor.object).map(|gateway| (gateway, ancestor.controller)));
-            }
-        }
-        gateways
+        self.add_listener_gateways(view, &mut users);
+        self.add_policy_gateways(view, &mut users);
+        users
     }
 }
 
-/// A route that may not use a pool must not take up the entries of its status.
+/// Gateways and parent Services, each with the controller that manages it.
+type BackendUsers = BTreeSet<(ObjectKey, ControllerName)>;
+
+impl GatewaysUsing {
+    /// Adds the parents that accept a route which refers to the backend.
+    fn add_route_parents(&self, view: &View<'_>, users: &mut BackendUsers) {
+        let kinds = &view.engine().capabilities.route_kinds;
+        for route in kinds.iter().flat_map(|kind| view.referring(*kind, &self.backend)) {
+            if self.backend.kind == Kind::InferencePool && !may_use_pool(view, &route, &self.backend) {
+                continue;
+            }
+            let attachments = view.get(&Attachments { route });
+            for attachment in attachments.iter().filter(|attachment| attachment.listeners.is_ok()) {
+                // The routes of a parent Service can use only Services.
+                let is_usable = !attachment.parent.is_service() || self.backend.kind == Kind::Service;
+                if let Some(gateway) = attachment.parent.gateway(view)
+                    && is_usable
+                {
+                    users.insert((gateway, attachment.controller.clone()));
+                }
+            }
+        }
+    }
+
+    /// Adds the Gateways whose listeners refer to the backend, which they do only through their filters.
+    fn add_listener_gateways(&self, view: &View<'_>, users: &mut BackendUsers) {
+        for kind in [Kind::Gateway, Kind::ListenerSet] {
+            for owner in view.referring(kind, &self.backend) {
+                if let Some(gateway) = parent_of(view, &owner)
+                    && is_attached(view, &owner)
+                    && let Some(info) = view.get(&ManagedGateway { key: gateway.clone() }).as_ref()
+                {
+                    users.insert((gateway, info.class.controller.clone()));
+                }
+            }
+        }
+    }
+
+    /// Adds the Gateways of the policies that refer to the backend, for example as their authorization service.
+    fn add_policy_gateways(&self, view: &View<'_>, users: &mut BackendUsers) {
+        let kinds = [Kind::SecurityPolicy, Kind::EnvoyExtensionPolicy];
+        for policy in kinds.into_iter().flat_map(|kind| view.referring(kind, &self.backend)) {
+            for ancestor in all_targets(view, &policy).iter().flat_map(|target| ancestors_of(view, target)) {
+                if let Some(gateway) = parent_of(view, &ancestor.object) {
+                    users.insert((gateway, ancestor.controller));
+                }
+            }
+        }
+    }
+}
+
+/// Whether a route's kind and the ReferenceGrants let it use a pool. A route that may not must not take up the entries of
+/// the pool's status.
 fn may_use_pool(view: &View<'_>, route: &ObjectKey, pool: &ObjectKey) -> bool {
     matches!(route.kind, Kind::HttpRoute | Kind::GrpcRoute)
         && permits(

@@ -1,4 +1,5 @@
-//! The listeners and rules that are blocked, because a policy on them is invalid or cannot be enforced.
+//! The listeners and rules that are *blocked*: they serve no traffic, because a security-relevant policy on them is invalid
+//! or cannot be enforced.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -21,9 +22,10 @@ use crate::references::policy_targets::{
 /// A security-relevant policy that cannot be enforced on an object, or on one of its listeners or rules.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) struct PolicyBlock {
-    /// Names the policy.
+    /// Why the traffic is blocked. It names the policy, unless the status that shows it must not.
     pub(crate) message: Arc<str>,
     policy: Kind,
+    /// The listener or rule that is blocked. `None` stands for all.
     section: Option<Arc<str>>,
     protection: ProtectedTraffic,
 }
@@ -34,8 +36,10 @@ impl PolicyBlock {
         PolicyBlock { message, policy: policy.kind, section, protection }
     }
 
-    /// The block of a listener by an invalid ClientTrafficPolicy. A ListenerSet's status must not name a policy that it
-    /// inherits from its Gateway.
+    /// The block of a listener by an invalid ClientTrafficPolicy.
+    ///
+    /// `is_inherited` is whether a ListenerSet has the policy from its Gateway. The set's status must not name such a
+    /// policy. `fails_handshakes` is whether TLS handshakes must fail too.
     pub(crate) fn for_invalid(policy: &ObjectKey, is_inherited: bool, fails_handshakes: bool) -> PolicyBlock {
         let name = if is_inherited { format!("the Gateway's {}", policy.kind) } else { policy.to_string() };
         PolicyBlock {
@@ -50,7 +54,7 @@ impl PolicyBlock {
         }
     }
 
-    /// The block of a listener whose port is governed by an older ListenerSet's policy, which it must not name.
+    /// The block of a listener whose port is governed by an older ListenerSet's policy. The message must not name that policy.
     pub(crate) fn for_displaced() -> PolicyBlock {
         PolicyBlock {
             message: PORT_SETTINGS_OF_OLDER_SET.rule.summary.into(),
@@ -60,7 +64,7 @@ impl PolicyBlock {
         }
     }
 
-    /// The block of an object that a policy of a namespace that is not watched may select.
+    /// The block of an object that a policy in an unwatched namespace may select.
     fn for_unwatched(Referrer { kind, namespace }: &Referrer) -> PolicyBlock {
         let message = format!(
             "a {kind} of the namespace {namespace} may select it, but this controller does not watch that namespace, so its traffic is blocked"
@@ -73,7 +77,7 @@ impl PolicyBlock {
         }
     }
 
-    /// Whether it blocks the listener or rule with this name.
+    /// Whether the block covers the listener or rule with this name.
     pub(crate) fn covers(&self, name: Option<&SectionName>) -> bool {
         self.section.is_none() || self.section.as_deref() == name.map(SectionName::as_str)
     }
@@ -89,6 +93,8 @@ impl PolicyBlock {
         Failure { status: 500, reason: FailureReason::FilterUnresolved, message: Arc::clone(&self.message) }
     }
 
+    /// Whether the listener has traffic that the policy would protect. A policy about TLS concerns only listeners that
+    /// terminate it, and a minimum version only those that do not require TLS 1.3 anyway.
     fn applies_to(&self, listener: &DeclaredListener) -> bool {
         let min_version = listener.tls.as_ref().map(|tls| tls.options.min_version);
         match self.protection {
@@ -109,27 +115,28 @@ pub(crate) fn blocks_on_listener(
 ) -> Vec<PolicyBlock> {
     let mut blocks = blocks_on(view, owner);
     blocks.retain(|block| block.covers(Some(&listener.name)));
+
     if owner.kind == Kind::ListenerSet
         && let Some(gateway) = parent_of(view, owner)
     {
-        let inherited = blocks_on(view, &gateway).into_iter().filter(|block| block.covers(None));
-        // A ListenerSet's status must not name its Gateway's objects.
-        blocks.extend(inherited.map(|block| {
+        for block in blocks_on(view, &gateway).into_iter().filter(|block| block.covers(None)) {
+            // A ListenerSet's status must not name its Gateway's objects.
             let message =
                 format!("a {} of the Gateway cannot be enforced, so its traffic is blocked", block.policy);
-            PolicyBlock { message: message.into(), ..block }
-        }));
+            blocks.push(PolicyBlock { message: message.into(), ..block });
+        }
     }
+
     blocks.retain(|block| block.applies_to(listener));
     blocks
 }
 
 /// The policies that block an object, or some of its listeners or rules.
 pub(crate) fn blocks_on(view: &View<'_>, target: &ObjectKey) -> Vec<PolicyBlock> {
-    match *view.get(&AnyProtectingKind) {
-        true => view.get(&BlocksOn { target: target.clone() }).to_vec(),
-        false => Vec::new(),
+    if !*view.get(&AnyProtectingKind) {
+        return Vec::new();
     }
+    view.get(&BlocksOn { target: target.clone() }).to_vec()
 }
 
 /// Query: whether any policy of a protecting kind may exist. Without one, routes need no query of their own.
@@ -148,6 +155,7 @@ impl Query for AnyProtectingKind {
     }
 }
 
+/// Query: see `blocks_on`. The result is sorted, and has no duplicates.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 struct BlocksOn {
     target: ObjectKey,
@@ -159,32 +167,38 @@ impl Query for BlocksOn {
     fn compute(&self, view: &View<'_>) -> Vec<PolicyBlock> {
         let target = &self.target;
         let Some(object) = view.object(target) else { return Vec::new() };
-        let block = |PolicyAttachment { policy, section, protection }| {
-            // A section that does not exist may be a typo, so the whole target is blocked.
-            let is_mistargeted = section.as_ref().is_some_and(|section| !has_section(object, section));
-            let section = section.filter(|_| !is_mistargeted);
-            if !is_mistargeted && is_enforced(view, &policy) {
-                return None;
+
+        let mut blocks = BTreeSet::new();
+        for kind in protecting_kinds() {
+            for PolicyAttachment { policy, section, protection } in attachments(view, kind, target) {
+                // A section that does not exist may be a typo, so the whole target is blocked.
+                let is_mistargeted = section.as_ref().is_some_and(|section| !has_section(object, section));
+                if !is_mistargeted && is_enforced(view, &policy) {
+                    continue;
+                }
+                // A policy without a protection blocks nothing.
+                let Some(protection) = protection else { continue };
+                let blocked_section = if is_mistargeted { None } else { section };
+                blocks.insert(PolicyBlock::new(&policy, blocked_section, protection));
             }
-            Some(PolicyBlock::new(&policy, section, protection?))
-        };
-        let attached = protecting_kinds().flat_map(|kind| attachments(view, kind, target));
-        let unwatched = unwatched_referrers(view, target).into_iter().filter(|from| {
-            protecting_kinds().any(|kind| kind == from.kind)
-                && from.kind.target_kinds().contains(&target.kind)
-        });
-        let blocks =
-            attached.filter_map(block).chain(unwatched.map(|from| PolicyBlock::for_unwatched(&from)));
-        blocks.collect::<BTreeSet<_>>().into_iter().collect()
+        }
+
+        for referrer in unwatched_referrers(view, target) {
+            let is_protecting = protecting_kinds().any(|kind| kind == referrer.kind);
+            if is_protecting && referrer.kind.target_kinds().contains(&target.kind) {
+                blocks.insert(PolicyBlock::for_unwatched(&referrer));
+            }
+        }
+        blocks.into_iter().collect()
     }
 }
 
-/// Whether the policy's own module enforces all that its author wrote. A rejected edit may be stricter than the last valid
-/// version, which stays in effect. In a ClientTrafficPolicy, only the TLS settings matter for that.
+/// Whether all that a policy's author wrote is enforced, which is so unless admission has rejected it. The last valid version
+/// then stays in effect, but the rejected edit may be stricter. In a ClientTrafficPolicy, only the TLS settings matter for
+/// that.
 fn is_enforced(view: &View<'_>, policy: &ObjectKey) -> bool {
-    view.admission_error(policy).is_none_or(|error| {
-        policy.kind == Kind::ClientTrafficPolicy && error.written.pointer("/spec/tls").is_none()
-    })
+    let Some(error) = view.admission_error(policy) else { return true };
+    policy.kind == Kind::ClientTrafficPolicy && error.written.pointer("/spec/tls").is_none()
 }
 
 /// Tells the owner of a listener or route why its traffic is blocked. The condition is written only while True.

@@ -17,53 +17,81 @@ use crate::references::policy_targets::Target;
 pub(crate) struct CoveredListener {
     pub(crate) owner: ObjectKey,
     pub(crate) name: Arc<str>,
-    /// The kind of its routes, unless they carry HTTP.
+    /// The kind of the listener's routes, unless they carry HTTP.
     pub(crate) l4_route_kind: Option<Kind>,
-    /// Its protocol, unless the policy is a route's.
+    /// The listener's protocol. `None` if the policy is on a route.
     pub(super) protocol: Option<Protocol>,
-    /// Its own policies, the most specific first.
+    /// The listener's own policies, the most specific first.
     pub(super) policies: Arc<Vec<AttachedPolicy>>,
 }
 
-/// The listeners of a route under one ancestor, or those of a Gateway or ListenerSet on which the policy wins.
+impl CoveredListener {
+    /// A listener with its policies of `policy_kind`, and without a protocol. `route_kind` is the kind of its routes.
+    fn new(
+        view: &View<'_>,
+        policy_kind: Kind,
+        owner: &ObjectKey,
+        name: Arc<str>,
+        route_kind: Option<RouteKind>,
+    ) -> CoveredListener {
+        CoveredListener {
+            policies: listener_policies(view, policy_kind, owner, &name),
+            l4_route_kind: route_kind.filter(|route| !route.protocol().is_http()).map(RouteKind::kind),
+            owner: owner.clone(),
+            name,
+            protocol: None,
+        }
+    }
+
+    /// Whether `policy` is the listener's most specific one, and so in effect on it.
+    fn has_in_effect(&self, policy: &ObjectKey) -> bool {
+        self.policies.first().is_some_and(|first| first.policy == *policy)
+    }
+}
+
+/// The listeners on which one use of the policy `key` is in effect.
+///
+/// For a policy on a route, those are the route's listeners under one ancestor. If it is merged into a listener's policy,
+/// only the listeners with that policy count. For a policy on a Gateway or ListenerSet, they are those on which it wins.
 pub(crate) fn covered_listeners(
     view: &View<'_>,
     key: &ObjectKey,
     policy_use: &PolicyUse<'_>,
 ) -> Vec<CoveredListener> {
     let PolicyUse { target, ancestor, merged_into } = *policy_use;
-    let covered = |owner: &ObjectKey, name: Arc<str>, route_kind: Option<RouteKind>| CoveredListener {
-        policies: listener_policies(view, key.kind, owner, &name),
-        l4_route_kind: route_kind.filter(|route| !route.protocol().is_http()).map(RouteKind::kind),
-        owner: owner.clone(),
-        name,
-        protocol: None,
-    };
     let mut listeners = Vec::new();
-    let winner = if target.object.kind.is_route() {
+
+    if target.object.kind.is_route() {
+        let route_kind = RouteKind::of(target.object.kind);
         let attachments = view.get(&Attachments { route: target.object.clone() });
-        let attachments = attachments.iter().filter(|attachment| attachment.parent.key() == ancestor);
-        let names = attachments.flat_map(|attachment| attachment.listeners.iter().flatten());
-        listeners
-            .extend(names.map(|name| covered(ancestor, Arc::clone(name), RouteKind::of(target.object.kind))));
-        merged_into
-    } else {
-        for owner in listener_owners(view, target) {
-            let declared = view.get(&DeclaredListeners { owner: owner.clone() });
-            for listener in declared.iter().filter(|listener| target.covers(&listener.name)) {
-                let route_kinds = listener.protocol.map(RouteKind::for_listener).unwrap_or_default();
-                let covered = covered(&owner, listener.name.shared(), route_kinds.first().copied());
+        for attachment in attachments.iter().filter(|attachment| attachment.parent.key() == ancestor) {
+            let Ok(names) = &attachment.listeners else { continue };
+            for name in names {
+                listeners.push(CoveredListener::new(view, key.kind, ancestor, Arc::clone(name), route_kind));
+            }
+        }
+        if let Some(listener_policy) = merged_into {
+            listeners.retain(|listener| listener.has_in_effect(listener_policy));
+        }
+        return listeners;
+    }
+
+    for owner in listener_owners(view, target) {
+        let declared = view.get(&DeclaredListeners { owner: owner.clone() });
+        for listener in declared.iter().filter(|listener| target.covers(&listener.name)) {
+            let route_kinds = listener.protocol.map(RouteKind::for_listener).unwrap_or_default();
+            let route_kind = route_kinds.first().copied();
+            let covered = CoveredListener::new(view, key.kind, &owner, listener.name.shared(), route_kind);
+            if covered.has_in_effect(key) {
                 listeners.push(CoveredListener { protocol: listener.protocol, ..covered });
             }
         }
-        Some(key)
-    };
-    let is_won = |listener: &CoveredListener| listener.policies.first().map(|first| &first.policy) == winner;
-    listeners.retain(|listener| winner.is_none() || is_won(listener));
+    }
     listeners
 }
 
-/// If a Gateway or ListenerSet target has only L4 listeners: `Stream`, or `Datagrams` if they are all UDP.
+/// The protocol of a Gateway or ListenerSet target that has only L4 listeners: `Datagrams` if they are all UDP, and else
+/// `Stream`. `None` if it has no listener, or one whose protocol is HTTP or unknown.
 pub(crate) fn l4_protocol(view: &View<'_>, target: &Target) -> Option<RouteProtocol> {
     let mut protocol = None;
     for owner in listener_owners(view, target) {

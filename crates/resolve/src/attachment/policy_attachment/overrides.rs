@@ -44,6 +44,9 @@ impl TargetList {
         self.count += count;
     }
 
+    fn add_routes(&mut self, routes: &RouteSet) {
+        self.add(routes.keys().map(|route| Target::new(route.clone(), None)), routes.len());
+    }
     pub(super) fn append(&mut self, other: &TargetList) {
         self.add(other.listed.iter().cloned(), other.count);
     }
@@ -68,14 +71,15 @@ pub(super) struct Overrides {
 }
 
 impl Overrides {
-    /// The policies that override `wider`. For a whole Gateway, these include those in its ListenerSets.
-    pub(super) fn of(view: &View<'_>, wider: &AttachedPolicy) -> Overrides {
+    /// The targets whose policies override `wider`. For a whole Gateway, these include those in its ListenerSets.
+    pub(super) fn find(view: &View<'_>, wider: &AttachedPolicy) -> Overrides {
         let Target { object, section } = &wider.target;
         let query = OverridesIn { wider: wider.clone(), object: object.clone() };
         if object.kind.is_route() {
             // A route has few rules, so caching the result would only cost memory.
             return query.compute(view);
         }
+
         let mut overrides = Overrides::clone(&view.get(&query));
         if object.kind == Kind::Gateway && section.is_none() {
             for set in view.attached(Kind::ListenerSet, object) {
@@ -101,21 +105,28 @@ impl Query for OverridesIn {
     fn compute(&self, view: &View<'_>) -> Overrides {
         let OverridesIn { wider, object } = self;
         let mut overrides = Overrides::default();
-        let is_attached =
-            || matches!(*view.get(&SetAttachmentOf { set: object.clone() }), SetAttachment::Attached(_));
-        if *object != wider.target.object && !is_attached() {
+        let is_listener_set_of_target = *object != wider.target.object;
+        if is_listener_set_of_target
+            && !matches!(*view.get(&SetAttachmentOf { set: object.clone() }), SetAttachment::Attached(_))
+        {
             return overrides;
         }
+
         if wider.target.section.is_none() {
-            let others =
-                policies_on(view, wider.policy.kind, object).filter(|other| other.policy != wider.policy);
-            others.for_each(|other| overrides.replacing.add([other.target], 1));
+            for other in policies_on(view, wider.policy.kind, object) {
+                if other.policy != wider.policy {
+                    overrides.replacing.add([other.target], 1);
+                }
+            }
         }
+
         if !object.kind.is_route() && ROUTE_POLICY_KINDS.contains(&wider.policy.kind) {
             let routes = view.get(&AggregateOf(OverridingRoutes { owner: object.clone() }));
-            for (merges, list) in [(false, &mut overrides.replacing), (true, &mut overrides.merging)] {
-                let Some(routes) = routes.combined.get(&(wider.clone(), merges)) else { continue };
-                list.add(routes.keys().map(|route| Target::new(route.clone(), None)), routes.len());
+            if let Some(replacing) = routes.combined.get(&Relation { wider: wider.clone(), merges: false }) {
+                overrides.replacing.add_routes(replacing);
+            }
+            if let Some(merging) = routes.combined.get(&Relation { wider: wider.clone(), merges: true }) {
+                overrides.merging.add_routes(merging);
             }
         }
         overrides
@@ -125,15 +136,25 @@ impl Query for OverridesIn {
 /// The winning policies of a kind on an object and on each of its sections.
 fn policies_on(view: &View<'_>, kind: Kind, object: &ObjectKey) -> impl Iterator<Item = AttachedPolicy> {
     let sections = view.object(object).map(sections).unwrap_or_default();
-    let targets = [None].into_iter().chain(sections.into_iter().filter(Option::is_some));
-    targets.filter_map(move |section| {
+    // `None` stands for the whole object, and also for a rule without a name, which no policy can target.
+    let named_sections = sections.into_iter().filter(Option::is_some);
+    std::iter::once(None).chain(named_sections).filter_map(move |section| {
         let target = Target::new(object.clone(), section);
-        Some(AttachedPolicy { policy: winner(view, kind, target.clone())?, target })
+        let policy = winner(view, kind, target.clone())?;
+        Some(AttachedPolicy { policy, target })
     })
 }
 
-/// A listener's policy, and whether a route's policy is merged into it or else replaces it.
-type Relation = (AttachedPolicy, bool);
+/// How a route's policy relates to a wider one.
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
+struct Relation {
+    /// The policy of one of the route's listeners.
+    wider: AttachedPolicy,
+    /// Whether the route's policy is merged into it. Otherwise the route's replaces it.
+    merges: bool,
+}
+
+type RouteSet = SharedMap<ObjectKey, ()>;
 
 /// Query: how a route's own policies relate to those of its listeners.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
@@ -144,10 +165,16 @@ struct RelationsOf {
 #[derive(Debug, PartialEq, Eq)]
 struct RouteRelations {
     route: ObjectKey,
-    /// Each with the owner of the listener.
+    /// The relations, each with the Gateway or ListenerSet that has the listener.
     relations: Vec<(ObjectKey, Relation)>,
 }
 
+impl RouteRelations {
+    /// The relations to the policies of one Gateway's or ListenerSet's listeners.
+    fn on_listeners_of(&self, owner: &ObjectKey) -> impl Iterator<Item = &Relation> {
+        self.relations.iter().filter(move |(other, _)| other == owner).map(|(_, relation)| relation)
+    }
+}
 impl Query for RelationsOf {
     type Value = RouteRelations;
 
@@ -155,26 +182,32 @@ impl Query for RelationsOf {
         // For each listener owner and listener policy: whether the route merges into that policy.
         let mut relations: BTreeMap<(ObjectKey, AttachedPolicy), bool> = BTreeMap::new();
         for kind in ROUTE_POLICY_KINDS.into_iter().filter(|kind| any_exists(view, *kind)) {
-            let own: Vec<ObjectKey> = policies_on(view, kind, &self.route).map(|own| own.policy).collect();
-            if own.is_empty() {
+            let route_policies: Vec<ObjectKey> =
+                policies_on(view, kind, &self.route).map(|attached| attached.policy).collect();
+            if route_policies.is_empty() {
                 continue;
             }
-            let merges = own.iter().any(|policy| has_merge_type(view, policy));
+            let merges = route_policies.iter().any(|policy| has_merge_type(view, policy));
+
             for attachment in view.get(&Attachments { route: self.route.clone() }).iter() {
-                for name in attachment.listeners.iter().flatten() {
-                    // The first is the policy in effect on the listener. A route can merge only into that one.
-                    let wider = listener_policies(view, kind, attachment.parent.key(), name);
-                    for (index, wider) in
-                        wider.iter().enumerate().filter(|(_, wider)| !own.contains(&wider.policy))
-                    {
+                let Ok(listener_names) = &attachment.listeners else { continue };
+                let owner = attachment.parent.key();
+                for name in listener_names {
+                    for (index, wider) in listener_policies(view, kind, owner, name).iter().enumerate() {
+                        if route_policies.contains(&wider.policy) {
+                            continue;
+                        }
+                        // The first is the policy in effect on the listener. A route can merge only into that one.
+                        let merges_here = merges && index == 0;
                         // A route that merges on any listener does not count as replacing.
-                        *relations.entry((attachment.parent.key().clone(), wider.clone())).or_default() |=
-                            merges && index == 0;
+                        *relations.entry((owner.clone(), wider.clone())).or_default() |= merges_here;
                     }
                 }
             }
         }
-        let relations = relations.into_iter().map(|((owner, wider), merges)| (owner, (wider, merges)));
+
+        let relations =
+            relations.into_iter().map(|((owner, wider), merges)| (owner, Relation { wider, merges }));
         RouteRelations { route: self.route.clone(), relations: relations.collect() }
     }
 }
@@ -187,7 +220,7 @@ struct OverridingRoutes {
 
 impl Aggregate for OverridingRoutes {
     type Part = RelationsOf;
-    type Combined = BTreeMap<Relation, SharedMap<ObjectKey, ()>>;
+    type Combined = BTreeMap<Relation, RouteSet>;
 
     fn parents(&self) -> &[ObjectKey] {
         std::slice::from_ref(&self.owner)
@@ -211,11 +244,14 @@ impl Aggregate for OverridingRoutes {
         old: Option<&RouteRelations>,
         new: Option<&RouteRelations>,
     ) {
-        for (contribution, is_present) in [(old, false), (new, true)] {
-            let Some(RouteRelations { route, relations }) = contribution else { continue };
-            for (_, relation) in relations.iter().filter(|(owner, _)| *owner == self.owner) {
-                let routes = combined.entry(relation.clone()).or_default();
-                routes.update(route.clone(), |_| is_present.then_some(()));
+        if let Some(old) = old {
+            for relation in old.on_listeners_of(&self.owner) {
+                combined.entry(relation.clone()).or_default().update(old.route.clone(), |_| None);
+            }
+        }
+        if let Some(new) = new {
+            for relation in new.on_listeners_of(&self.owner) {
+                combined.entry(relation.clone()).or_default().update(new.route.clone(), |_| Some(()));
             }
         }
         combined.retain(|_, routes| !routes.is_empty());

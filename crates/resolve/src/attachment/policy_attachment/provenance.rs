@@ -40,32 +40,20 @@ pub(crate) fn provenance(
 ) -> EffectivePolicy {
     let policies: Vec<(&ObjectKey, Value)> =
         in_effect.iter().chain(overridden).map(|policy| (policy, settings(view, policy))).collect();
-    let written: Vec<_> = policies.iter().map(|(policy, settings)| (*policy, leaves(settings))).collect();
-    let field = |(path, value): (FieldPath, &Value)| {
-        let mut setters = written.iter().filter_map(|(policy, fields)| {
-            fields.iter().find(|(other, _)| *other == path).map(|(_, value)| (*policy, *value))
-        });
-        // The most specific policy that sets the field wins. The remaining setters may be overridden.
-        let (first, own_value) = setters.next()?;
-        // A list that differs from the winner's includes the parent policy's entries, so it does not override those.
-        let replaced: Vec<_> =
-            setters.filter(|(policy, _)| own_value == value || !in_effect.contains(policy)).collect();
-        if is_default(first.kind, &path.to_string(), value)
-            && replaced.iter().all(|(_, other)| *other == value)
+    let written: Vec<WrittenPolicy<'_>> =
+        policies.iter().map(|(key, settings)| WrittenPolicy { key, fields: leaves(settings) }).collect();
+
+    let mut fields = Vec::new();
+    for (path, value) in leaves(effective) {
+        if !path.is_root()
+            && let Some(field) = effective_field(&path, value, &written, in_effect)
         {
-            return None;
+            fields.push(field);
         }
-        Some(EffectiveField {
-            overrides: replaced.iter().map(|(policy, _)| origin(policy)).collect(),
-            value: intern(&shown_value(first.kind, &path, value).to_string()),
-            path: intern(&path.to_string()),
-            origin: origin(first),
-        })
-    };
-    let leaves = leaves(effective).into_iter().filter(|(path, _)| !path.is_root());
-    let mut fields: Vec<EffectiveField> = leaves.filter_map(field).collect();
+    }
     fields.sort_by_key(|field| Arc::clone(&field.path));
     fields.shrink_to_fit();
+
     EffectivePolicy {
         policies: in_effect.iter().map(origin).collect(),
         fields,
@@ -73,37 +61,89 @@ pub(crate) fn provenance(
     }
 }
 
-/// A value without its sensitive fields, and without the defaults in the items of its lists.
-fn shown_value(kind: Kind, path: &FieldPath, value: &Value) -> Value {
-    fn shown(kind: Kind, path: &str, value: &Value) -> Value {
-        match value {
-            _ if is_sensitive(kind, path) => "(hidden)".into(),
-            Value::Array(items) => items.iter().map(|item| shown(kind, &format!("{path}[]"), item)).collect(),
-            Value::Object(fields) => {
-                let fields = fields.iter().map(|(name, value)| (name, format!("{path}.{name}"), value));
-                let written = fields.filter(|(_, path, value)| !is_default(kind, path, value));
-                written.map(|(name, path, value)| (name.clone(), shown(kind, &path, value))).collect()
-            }
-            scalar => scalar.clone(),
-        }
+/// A policy with the fields that it sets.
+struct WrittenPolicy<'a> {
+    key: &'a ObjectKey,
+    fields: Vec<(FieldPath, &'a Value)>,
+}
+
+impl<'a> WrittenPolicy<'a> {
+    fn value_at(&self, path: &FieldPath) -> Option<&'a Value> {
+        self.fields.iter().find(|(other, _)| other == path).map(|(_, value)| *value)
     }
-    shown(kind, &path.to_string(), value)
+}
+
+/// Attributes the effective `value` at `path` to the first of the `written` policies that sets the field. `None` if none
+/// does, or if the value is the default and replaces no other.
+fn effective_field(
+    path: &FieldPath,
+    value: &Value,
+    written: &[WrittenPolicy<'_>],
+    in_effect: &[ObjectKey],
+) -> Option<EffectiveField> {
+    let mut setters = written.iter().filter_map(|policy| Some((policy.key, policy.value_at(path)?)));
+    let (winner, winner_value) = setters.next()?;
+
+    // An effective value that differs from the winner's is a list with the entries of the parent policy too. The winner
+    // then overrides only the policies that are not in effect.
+    let is_merged = winner_value != value;
+    let replaced: Vec<_> = setters.filter(|(policy, _)| !is_merged || !in_effect.contains(policy)).collect();
+    if is_default(winner.kind, &path.to_string(), value) && replaced.iter().all(|(_, other)| *other == value)
+    {
+        return None;
+    }
+
+    let path = path.to_string();
+    Some(EffectiveField {
+        overrides: replaced.iter().map(|(policy, _)| origin(policy)).collect(),
+        value: intern(&shown_value(winner.kind, &path, value).to_string()),
+        path: intern(&path),
+        origin: origin(winner),
+    })
+}
+
+/// The value at `path` as it is shown: with its sensitive fields hidden, and without the defaults in the items of its lists.
+fn shown_value(kind: Kind, path: &str, value: &Value) -> Value {
+    if is_sensitive(kind, path) {
+        return "(hidden)".into();
+    }
+
+    match value {
+        Value::Array(items) => {
+            items.iter().map(|item| shown_value(kind, &format!("{path}[]"), item)).collect()
+        }
+        Value::Object(fields) => {
+            let mut shown = serde_json::Map::new();
+            for (name, field) in fields {
+                let field_path = format!("{path}.{name}");
+                if !is_default(kind, &field_path, field) {
+                    shown.insert(name.clone(), shown_value(kind, &field_path, field));
+                }
+            }
+            Value::Object(shown)
+        }
+        scalar => scalar.clone(),
+    }
 }
 
 /// Whether the CRD has this default for the field at a path below `spec`.
 fn is_default(kind: Kind, path: &str, value: &Value) -> bool {
     static DEFAULTS: LazyLock<BTreeMap<Kind, BTreeMap<String, Value>>> = LazyLock::new(|| {
-        let of_kind = |kind| {
-            let defaults = constraints(kind, "v1alpha1").into_iter().filter(|line| line.keyword == "default");
-            defaults
-                .filter_map(|line| Some((line.path.strip_prefix("spec.")?.to_owned(), line.value)))
-                .collect()
-        };
-        Kind::ALL
-            .iter()
-            .filter(|kind| kind.is_envoy_gateway_policy())
-            .map(|kind| (*kind, of_kind(*kind)))
-            .collect()
+        let kinds = Kind::ALL.iter().filter(|kind| kind.is_envoy_gateway_policy());
+        kinds.map(|kind| (*kind, spec_defaults(*kind))).collect()
     });
     DEFAULTS.get(&kind).and_then(|defaults| defaults.get(path)) == Some(value)
+}
+
+/// The defaults in the CRD of a policy kind, by their path below `spec`.
+fn spec_defaults(kind: Kind) -> BTreeMap<String, Value> {
+    let mut defaults = BTreeMap::new();
+    for constraint in constraints(kind, "v1alpha1") {
+        if constraint.keyword == "default"
+            && let Some(path) = constraint.path.strip_prefix("spec.")
+        {
+            defaults.insert(path.to_owned(), constraint.value);
+        }
+    }
+    defaults
 }

@@ -89,7 +89,7 @@ impl TargetStateOf {
         }
         let merges = key.kind.is_route() && has_merge_type(view, policy);
         Ok(TargetAttachment {
-            overrides: Overrides::of(
+            overrides: Overrides::find(
                 view,
                 &AttachedPolicy { policy: policy.clone(), target: target.clone() },
             ),
