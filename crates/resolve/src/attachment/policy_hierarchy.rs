@@ -31,25 +31,31 @@ pub(crate) struct AttachedPolicy {
 pub(crate) struct AppliedPolicy {
     /// The most specific policy. It may be invalid, or rejected by admission.
     pub(crate) policy: ObjectKey,
-    /// The policy that it is merged into.
+    /// The policy into which `policy` is merged.
     pub(crate) merged_into: Option<ObjectKey>,
     /// The other policies, the most specific first.
     pub(crate) overridden: Vec<ObjectKey>,
 }
 
 impl AppliedPolicy {
-    /// Decides among the policies of a rule ([`section_policies`]) and those of a listener ([`listener_policies`]).
-    pub(crate) fn of(
+    /// Decides among the policies of a rule ([`section_policies`]) and those of a listener ([`listener_policies`]). `None`
+    /// if there are none.
+    pub(crate) fn choose(
         view: &View<'_>,
-        of_rule: &[AttachedPolicy],
-        of_listener: &[AttachedPolicy],
+        rule_policies: &[AttachedPolicy],
+        listener_policies: &[AttachedPolicy],
     ) -> Option<AppliedPolicy> {
-        let policy = of_rule.iter().chain(of_listener).next()?.policy.clone();
-        let merges = !of_rule.is_empty() && has_merge_type(view, &policy);
-        let parent = of_listener.first().filter(|parent| merges && parent.policy != policy);
-        let merged_into = parent.map(|parent| parent.policy.clone());
+        let most_specific = rule_policies.first().or(listener_policies.first())?;
+        let policy = most_specific.policy.clone();
+
+        let merges = !rule_policies.is_empty() && has_merge_type(view, &policy);
+        let merged_into = match listener_policies.first() {
+            Some(parent) if merges && parent.policy != policy => Some(parent.policy.clone()),
+            _ => None,
+        };
+
         let mut overridden = Vec::new();
-        for AttachedPolicy { policy: other, .. } in of_rule.iter().chain(of_listener) {
+        for AttachedPolicy { policy: other, .. } in rule_policies.iter().chain(listener_policies) {
             if *other != policy && Some(other) != merged_into.as_ref() && !overridden.contains(other) {
                 overridden.push(other.clone());
             }
@@ -71,8 +77,10 @@ pub(crate) fn has_merge_type(view: &View<'_>, policy: &ObjectKey) -> bool {
 /// The objects whose listeners a policy on a Gateway or ListenerSet can reach. A Gateway's ListenerSets come last, and
 /// are read only if the iteration gets that far.
 pub(crate) fn listener_owners(view: &View<'_>, target: &Target) -> impl Iterator<Item = ObjectKey> {
-    let gateway = (target.object.kind == Kind::Gateway && target.section.is_none()).then_some(&target.object);
-    let sets = gateway.into_iter().flat_map(|gateway| view.attached(Kind::ListenerSet, gateway));
+    let is_whole_gateway = target.object.kind == Kind::Gateway && target.section.is_none();
+    let whole_gateway = is_whole_gateway.then_some(&target.object);
+    // `flat_map` defers the read, on which the calling query would otherwise always depend.
+    let sets = whole_gateway.into_iter().flat_map(|gateway| view.attached(Kind::ListenerSet, gateway));
     std::iter::once(target.object.clone()).chain(sets)
 }
 
@@ -86,6 +94,7 @@ pub(crate) fn listener_policies(
     view.get(&ListenerPolicies { kind, owner: owner.clone(), name: Arc::clone(name) })
 }
 
+/// Query: see `listener_policies`.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 struct ListenerPolicies {
     kind: Kind,
@@ -101,9 +110,14 @@ impl Query for ListenerPolicies {
         if self.owner.kind == Kind::Service {
             return Vec::new();
         }
+
         let mut policies = section_policies(view, self.kind, &self.owner, Some(&self.name));
-        let gateway = parent_of(view, &self.owner).filter(|gateway| *gateway != self.owner);
-        policies.extend(gateway.and_then(|gateway| attached(view, self.kind, Target::new(gateway, None))));
+        // A ListenerSet's listeners are also covered by the policy on its whole Gateway.
+        if let Some(gateway) = parent_of(view, &self.owner)
+            && gateway != self.owner
+        {
+            policies.extend(policy_on(view, self.kind, Target::new(gateway, None)));
+        }
         policies
     }
 }
@@ -120,12 +134,16 @@ pub(crate) fn section_policies(
     object: &ObjectKey,
     section: Option<&Arc<str>>,
 ) -> Vec<AttachedPolicy> {
-    let on_section = section.map(|section| Target::new(object.clone(), Some(Arc::clone(section))));
-    let targets = on_section.into_iter().chain([Target::new(object.clone(), None)]);
-    targets.filter_map(|target| attached(view, kind, target)).collect()
+    let mut policies = Vec::new();
+    if let Some(section) = section {
+        policies.extend(policy_on(view, kind, Target::new(object.clone(), Some(Arc::clone(section)))));
+    }
+    policies.extend(policy_on(view, kind, Target::new(object.clone(), None)));
+    policies
 }
 
-fn attached(view: &View<'_>, kind: Kind, target: Target) -> Option<AttachedPolicy> {
+/// The policy of a kind that wins on exactly this target.
+fn policy_on(view: &View<'_>, kind: Kind, target: Target) -> Option<AttachedPolicy> {
     winner(view, kind, target.clone()).map(|policy| AttachedPolicy { policy, target })
 }
 
@@ -134,6 +152,7 @@ pub(crate) fn any_exists(view: &View<'_>, kind: Kind) -> bool {
     *view.get(&AnyPolicy { kind })
 }
 
+/// Query: see `any_exists`.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 struct AnyPolicy {
     kind: Kind,

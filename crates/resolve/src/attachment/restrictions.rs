@@ -1,5 +1,5 @@
-//! The annotations by which owners restrict what is served: the protections that rules must have, and the namespaces that may
-//! name addresses. A mistake in one allows nothing.
+//! The annotations by which owners restrict what is served: the protections that rules must have, and the namespaces whose
+//! objects may name backend addresses. A mistake in such an annotation fails closed: it allows nothing.
 
 mod annotation;
 
@@ -10,7 +10,7 @@ use portcullis_api::gateway::{
     ADDRESS_NAMESPACES_ANNOTATION, Gateway, REQUIRE_ANNOTATION, REQUIRE_EXCEPT_ANNOTATION,
 };
 use portcullis_api::names::Namespace;
-use portcullis_api::{FieldPath, Kind, ObjectKey};
+use portcullis_api::{FieldPath, Kind, Object, ObjectKey};
 use portcullis_model::{ClusterKey, Exemptions, Requirement, Requirements, list_items};
 
 use crate::attachment::gateways::parent_of;
@@ -25,11 +25,11 @@ use crate::references::policy_targets::sections;
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct Restrictions {
-    /// Those of the Gateway, and then those of the ListenerSet.
+    /// The requirements of the Gateway, and then those of the ListenerSet.
     pub requirements: Vec<Arc<ParentRequirements>>,
     /// The only namespaces that may name addresses. `None` if all may.
     pub address_namespaces: Option<BTreeSet<Arc<str>>>,
-    /// The mistakes in its own annotations.
+    /// The mistakes in the annotations of the Gateway or ListenerSet itself.
     findings: Vec<Finding>,
 }
 
@@ -37,19 +37,21 @@ pub struct Restrictions {
 #[derive(Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct ParentRequirements {
-    /// Which of the two it is.
+    /// Whether a Gateway or a ListenerSet has these requirements.
     pub kind: Kind,
-    /// The sections are its own listeners. `None` if the annotation is invalid, which no route meets.
+    /// The required protections, whose sections are the object's own listeners. `None` if the annotation is invalid, which
+    /// no route meets.
     pub required: Option<Requirements>,
-    /// They apply to no other object's requirements.
+    /// What is exempt from these requirements. An exemption applies to no other object's requirements.
     pub exemptions: Exemptions,
 }
 
 impl ParentRequirements {
-    /// Those on a listener, whose owner is of this kind. A Gateway's sections are not the listeners of its ListenerSets.
+    /// The requirements on the listener `name` of an object of the kind `owner`. Requirements that name a section apply only
+    /// to the object's own listeners: a Gateway's sections are not the listeners of its ListenerSets.
     pub fn on_listener<'r>(&'r self, owner: Kind, name: &'r str) -> impl Iterator<Item = &'r Requirement> {
         let section = (owner == self.kind).then_some(name);
-        self.required.iter().flat_map(move |required| required.of_section(section))
+        self.required.as_ref().map(|required| required.of_section(section)).into_iter().flatten()
     }
 }
 
@@ -62,14 +64,18 @@ impl Restrictions {
         self.address_namespaces.as_ref().is_none_or(|listed| listed.contains(namespace))
     }
 
-    /// The error for a cluster whose addresses an object of an unlisted namespace names.
+    /// The error at `path` if the addresses of a cluster come from an object whose namespace may not name addresses.
     pub(crate) fn check_addresses(
         &self,
         view: &View<'_>,
         cluster: &ClusterKey,
         path: &FieldPath,
     ) -> Option<Finding> {
-        self.address_namespaces.as_ref()?;
+        let allows_all = self.address_namespaces.is_none();
+        if allows_all {
+            return None;
+        }
+
         let objects = objects_with_addresses(view, cluster);
         let object = objects.iter().find(|object| !self.allows_addresses(&object.namespace))?;
         let message = format!(
@@ -79,25 +85,32 @@ impl Restrictions {
         Some(Finding::new(&ADDRESS_NOT_PERMITTED, path.clone(), message))
     }
 
+    /// Adds the requirements of `parent`, with the exemptions in its annotation. `annotated` is what `requirements` gives
+    /// for it.
     fn add_requirements(
         &mut self,
         view: &View<'_>,
         parent: &ObjectKey,
-        read: Option<Result<Requirements, Finding>>,
+        annotated: Option<Result<Requirements, Finding>>,
     ) {
         let annotations = view.object(parent).and_then(|object| object.metadata().annotations.as_ref());
-        let listed = annotations.and_then(|all| all.get(REQUIRE_EXCEPT_ANNOTATION));
-        // Whoever lists what is public takes the rest to be protected.
-        let missing = |_| {
-            Err(annotation::invalid(
-                REQUIRE_EXCEPT_ANNOTATION,
-                format!("this object has no {REQUIRE_ANNOTATION}"),
-            ))
+        let exemption_list = annotations.and_then(|annotations| annotations.get(REQUIRE_EXCEPT_ANNOTATION));
+        let required = match annotated {
+            Some(Ok(required)) => Some(required),
+            Some(Err(error)) => {
+                self.findings.push(error);
+                None
+            }
+            // Whoever lists what is public takes the rest to be protected, so exemptions alone are a mistake.
+            None if exemption_list.is_some() => {
+                let problem = format!("this object has no {REQUIRE_ANNOTATION}");
+                self.findings.push(annotation::invalid(REQUIRE_EXCEPT_ANNOTATION, problem));
+                None
+            }
+            None => return,
         };
-        let Some(read) = read.or_else(|| listed.map(missing)) else { return };
-        let required = read.map_err(|error| self.findings.push(error)).ok();
 
-        let (exemptions, invalid) = Exemptions::parse(listed.map_or("", String::as_str));
+        let (exemptions, invalid) = Exemptions::parse(exemption_list.map_or("", String::as_str));
         if let Some(item) = invalid.first() {
             let problem = format!(
                 "{} is neither a hostname nor KIND/NAMESPACE/NAME, and exempts nothing",
@@ -108,10 +121,17 @@ impl Restrictions {
         self.requirements.push(Arc::new(ParentRequirements { kind: parent.kind, required, exemptions }));
     }
 
-    /// Keeps only the namespaces that `owner` lists, and its own.
-    fn limit_addresses(&mut self, owner: &ObjectKey, read: Option<Result<&str, Finding>>) {
-        let Some(read) = read else { return };
-        let text = read.map_err(|error| self.findings.push(error)).unwrap_or_default();
+    /// Narrows the namespaces that may name addresses to those that `owner` lists, and its own. `annotated` is its
+    /// annotation, if it has one. An erroneous annotation lists nothing.
+    fn limit_addresses(&mut self, owner: &ObjectKey, annotated: Option<Result<&str, Finding>>) {
+        let text = match annotated {
+            Some(Ok(text)) => text,
+            Some(Err(error)) => {
+                self.findings.push(error);
+                ""
+            }
+            None => return,
+        };
         if let Some(item) = list_items(text).find(|item| Namespace::new(*item).is_err()) {
             let problem = format!("{}, on {owner}, is not the name of a namespace", quoted(item));
             self.findings.push(annotation::invalid(ADDRESS_NAMESPACES_ANNOTATION, problem));
@@ -122,24 +142,35 @@ impl Restrictions {
             Some(listed.filter(|name| self.allows_addresses(name)).map(Arc::from).collect());
     }
 
-    fn of_gateway(view: &View<'_>, key: &ObjectKey, gateway: &Gateway) -> Restrictions {
+    /// The restrictions of a Gateway. Its GatewayClass may limit addresses too, but only the Gateway may have requirements.
+    fn for_gateway(view: &View<'_>, key: &ObjectKey, gateway: &Gateway) -> Restrictions {
         let mut restrictions = Restrictions::default();
-        let class = ObjectKey::new(Kind::GatewayClass, "", gateway.spec.gateway_class_name.shared());
+        let gateway_class = ObjectKey::new(Kind::GatewayClass, "", gateway.spec.gateway_class_name.shared());
         let mut classes = view.attached(Kind::IngressClass, key);
-        let misplaced_list = misplaced(view, gateway, &classes, ADDRESS_NAMESPACES_ANNOTATION);
-        restrictions.limit_addresses(key, misplaced_list.map(Err));
-        for owner in [&class, key] {
-            restrictions.limit_addresses(owner, find(view, owner, ADDRESS_NAMESPACES_ANNOTATION));
+
+        if let Some(error) = misplaced(view, gateway, &classes, ADDRESS_NAMESPACES_ANNOTATION) {
+            restrictions.limit_addresses(key, Some(Err(error)));
+        }
+        for owner in [&gateway_class, key] {
+            restrictions.limit_addresses(owner, find_annotation(view, owner, ADDRESS_NAMESPACES_ANNOTATION));
         }
 
-        classes.push(class);
-        let error = misplaced(view, gateway, &classes, REQUIRE_ANNOTATION);
-        restrictions.add_requirements(view, key, error.map(Err).or_else(|| requirements(view, key)));
+        classes.push(gateway_class);
+        let annotated = match misplaced(view, gateway, &classes, REQUIRE_ANNOTATION) {
+            Some(error) => Some(Err(error)),
+            None => requirements(view, key),
+        };
+        restrictions.add_requirements(view, key, annotated);
         restrictions
     }
 }
 
-fn find<'v>(view: &View<'v>, key: &ObjectKey, name: &'static str) -> Option<Result<&'v str, Finding>> {
+/// The value of an object's annotation, or what is wrong with an attempt to write it. `None` if there is no such attempt.
+fn find_annotation<'v>(
+    view: &View<'v>,
+    key: &ObjectKey,
+    name: &'static str,
+) -> Option<Result<&'v str, Finding>> {
     annotation::find(view.object(key)?.metadata(), name)
 }
 
@@ -150,45 +181,57 @@ fn misplaced(
     classes: &[ObjectKey],
     name: &'static str,
 ) -> Option<Finding> {
-    let mut for_infrastructure = gateway.spec.infrastructure.iter().flat_map(|spec| spec.annotations.keys());
-    let place = if for_infrastructure.any(|key| annotation::is_meant_as(key, name)) {
+    let is_in_infrastructure = match &gateway.spec.infrastructure {
+        Some(infrastructure) => {
+            infrastructure.annotations.keys().any(|key| annotation::is_meant_as(key, name))
+        }
+        None => false,
+    };
+    let place = if is_in_infrastructure {
         "spec.infrastructure".to_owned()
     } else {
-        classes.iter().find(|class| find(view, class, name).is_some())?.to_string()
+        classes.iter().find(|class| find_annotation(view, class, name).is_some())?.to_string()
     };
     let message = format!("{name} belongs in the Gateway's metadata.annotations, not in {place}");
     Some(Finding::new(&RESTRICTION_INVALID, FieldPath::of("metadata"), message))
 }
 
-/// What an object itself requires. `None` without the annotation.
+/// What an object itself requires, or what is wrong with its annotation. `None` without the annotation.
 pub(crate) fn requirements(view: &View<'_>, key: &ObjectKey) -> Option<Result<Requirements, Finding>> {
     let object = view.object(key)?;
-    let parse = |text: &str| {
-        let read: Requirements =
-            text.parse().map_err(|error| annotation::invalid(REQUIRE_ANNOTATION, error))?;
-        let known = sections(object);
-        if let Some(unknown) = read.sections().find(|name| !known.iter().flatten().any(|own| own == *name)) {
-            let section =
-                if matches!(key.kind, Kind::Gateway | Kind::ListenerSet) { "listener" } else { "rule" };
-            return Err(annotation::invalid(
-                REQUIRE_ANNOTATION,
-                format!("no {section} is named {}", quoted(unknown)),
-            ));
-        }
-        Ok(read)
-    };
-    Some(annotation::find(object.metadata(), REQUIRE_ANNOTATION)?.and_then(parse))
+    let annotated = annotation::find(object.metadata(), REQUIRE_ANNOTATION)?;
+    Some(annotated.and_then(|text| parse_requirements(text, key.kind, object)))
 }
 
-/// Why a canary gets no requests. They pass the protections of the main Ingress, which must therefore require as much.
+/// Parses the requirements of an object, and checks that it has the listeners or rules that they name.
+fn parse_requirements(text: &str, kind: Kind, object: &Object) -> Result<Requirements, Finding> {
+    let required: Requirements =
+        text.parse().map_err(|error| annotation::invalid(REQUIRE_ANNOTATION, error))?;
+
+    let existing = sections(object);
+    for name in required.sections() {
+        if !existing.iter().flatten().any(|section| section == name) {
+            let noun = if matches!(kind, Kind::Gateway | Kind::ListenerSet) { "listener" } else { "rule" };
+            return Err(annotation::invalid(
+                REQUIRE_ANNOTATION,
+                format!("no {noun} is named {}", quoted(name)),
+            ));
+        }
+    }
+    Ok(required)
+}
+
+/// Why a canary Ingress must get no requests, if its requirements are not met. Its requests pass the protections of the main
+/// Ingress, which must therefore require as much.
 pub(crate) fn check_canary(view: &View<'_>, canary: &ObjectKey, main: &ObjectKey) -> Option<Finding> {
     let required = match requirements(view, canary)? {
         Ok(required) => required,
         Err(invalid) => return Some(invalid),
     };
-    let of_main = requirements(view, main).and_then(Result::ok).unwrap_or_default();
-    let unmet =
-        required.of_section(None).find(|own| !of_main.of_section(None).any(|other| other.implies(own)))?;
+    let main_required = requirements(view, main).and_then(Result::ok).unwrap_or_default();
+    let unmet = required
+        .of_section(None)
+        .find(|requirement| !main_required.of_section(None).any(|other| other.implies(requirement)))?;
 
     let path = FieldPath::of("metadata").field("annotations").key(REQUIRE_ANNOTATION);
     let message = format!("the canary gets no requests, because the main Ingress does not require {unmet}");
@@ -196,6 +239,7 @@ pub(crate) fn check_canary(view: &View<'_>, canary: &ObjectKey, main: &ObjectKey
     Some(Finding { hint, ..Finding::new(&PROTECTION_MISSING, path, message) })
 }
 
+/// The first 64 characters of a user's text in quotes, for a message.
 fn quoted(text: &str) -> String {
     format!("{:?}", format!("{text:.64}"))
 }
@@ -220,16 +264,19 @@ impl Query for RestrictionsOf {
 
     fn compute(&self, view: &View<'_>) -> Restrictions {
         if self.parent.kind == Kind::Gateway {
-            let gateway = view.gateway(&self.parent);
-            return gateway
-                .map(|gateway| Restrictions::of_gateway(view, &self.parent, &gateway))
-                .unwrap_or_default();
+            let Some(gateway) = view.gateway(&self.parent) else { return Restrictions::default() };
+            return Restrictions::for_gateway(view, &self.parent, &gateway);
         }
+
+        // A ListenerSet adds to its Gateway's restrictions, but does not repeat the Gateway's mistakes.
         let Some(gateway) = parent_of(view, &self.parent) else { return Restrictions::default() };
         let mut restrictions = Restrictions::clone(&view.get(&RestrictionsOf { parent: gateway }));
         restrictions.findings.clear();
         restrictions.add_requirements(view, &self.parent, requirements(view, &self.parent));
-        restrictions.limit_addresses(&self.parent, find(view, &self.parent, ADDRESS_NAMESPACES_ANNOTATION));
+        restrictions.limit_addresses(
+            &self.parent,
+            find_annotation(view, &self.parent, ADDRESS_NAMESPACES_ANNOTATION),
+        );
         restrictions
     }
 }

@@ -56,7 +56,7 @@ pub(crate) struct RulePolicies {
 
 impl RulePolicies {
     pub(crate) fn applied(&self, view: &View<'_>) -> Option<AppliedPolicy> {
-        AppliedPolicy::of(view, &self.of_rule, &self.of_listener)
+        AppliedPolicy::choose(view, &self.of_rule, &self.of_listener)
     }
 }
 

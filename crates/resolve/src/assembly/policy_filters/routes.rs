@@ -30,7 +30,7 @@ impl FilterApplier<'_> {
             if matches!(rule.action, Action::Fail(_)) {
                 break;
             }
-            let resolved = self.filters(PolicyStack::of(applied), Traffic::Http);
+            let resolved = self.filters(PolicyStack::from_applied(applied), Traffic::Http);
             extras.checks_as_forward_auth |= resolved.checks_as_forward_auth;
             match &resolved.filters {
                 Ok(filters) => add_filters(rule, filters),
@@ -41,7 +41,8 @@ impl FilterApplier<'_> {
         let provenance = |applied| self.place.view.get(&Provenance { applied });
         let filter_policies: Vec<_> = policies.iter().cloned().map(provenance).collect();
         if let Some(applied) = policies.iter().find(|applied| applied.policy.kind == Kind::SecurityPolicy) {
-            let skip = self.place.view.get(&AuthenticationSkipOf { stack: PolicyStack::of(applied) });
+            let skip =
+                self.place.view.get(&AuthenticationSkipOf { stack: PolicyStack::from_applied(applied) });
             extras.authentication_skip.clone_from(&skip.skip);
         }
         let mut options = RuleOptions { filter_policies, ..RuleOptions::default() };
@@ -54,7 +55,7 @@ impl FilterApplier<'_> {
         // Only an authorization is inherited from wider policies.
         let wider = applied.overridden.iter().filter(|policy| policy.kind == Kind::SecurityPolicy);
         let wider = wider.map(|policy| PolicyStack::new(policy, None));
-        for stack in [PolicyStack::of(applied)].into_iter().chain(wider) {
+        for stack in [PolicyStack::from_applied(applied)].into_iter().chain(wider) {
             let mut attached = policies.of_rule.iter().chain(policies.of_listener.iter());
             let target = attached
                 .find(|attached| attached.policy == stack.policy)
@@ -136,7 +137,7 @@ impl Query for Provenance {
     type Value = EffectivePolicy;
 
     fn compute(&self, view: &View<'_>) -> EffectivePolicy {
-        let stack = PolicyStack::of(&self.applied);
+        let stack = PolicyStack::from_applied(&self.applied);
         let effective = MergedSpec::of(view, &stack).map(|spec| spec.settings()).unwrap_or_default();
         provenance(view, &effective, &stack.policies(), &self.applied.overridden)
     }

@@ -3,6 +3,8 @@
 //! The most specific policy applies whole, so adding one to a route silently ends whatever else its Gateway's policy did
 //! there. Giving a setting another value is deliberate, and is not reported. Lists of protections are the exception, because
 //! even merging replaces a list.
+//!
+//! In this file, `wider` are the settings of the wider policy as JSON, and `own` those of the more specific one.
 
 use std::collections::BTreeSet;
 
@@ -24,31 +26,32 @@ use crate::base::view::View;
 /// The fields of a SecurityPolicy that authenticate. A route may exchange one for another.
 const AUTHENTICATION: [&str; 5] = ["apiKeyAuth", "basicAuth", "extAuth", "jwt", "oidc"];
 
-/// Merging replaces lists, and joins only a route's or rule's policy with one that covers its listener.
+/// The hint for settings that `mergeType` would not keep. Merging replaces lists, and joins only a route's or rule's policy
+/// with one that covers its listener.
 const REPEAT_HINT: &str = "to keep both, repeat these settings in this policy; mergeType would not keep them";
 
 /// The warnings for one use of an admitted policy.
 pub(super) fn warnings(view: &View<'_>, key: &ObjectKey, policy_use: &PolicyUse<'_>) -> Vec<Finding> {
     let PolicyUse { target, merged_into, .. } = *policy_use;
+    // Nothing is wider than a policy on a whole Gateway, and a policy on a backend covers no listener.
     let is_widest = target.object.kind == Kind::Gateway && target.section.is_none();
-    let listeners =
-        if is_widest || target.is_backend() { Vec::new() } else { covered_listeners(view, key, policy_use) };
     let mut replacements = BTreeSet::new();
-    for listener in &listeners {
-        let replaced = replaced_policies(view, key, policy_use, listener);
-        replacements.extend(replaced.into_iter().map(|wider| (wider, Traffic::of(listener))));
+    if !is_widest && !target.is_backend() {
+        for listener in &covered_listeners(view, key, policy_use) {
+            for wider in replaced_policies(view, key, policy_use, listener) {
+                replacements.insert((wider, Traffic::on(listener)));
+            }
+        }
     }
+
     let mut warnings = Vec::new();
     for (wider, traffic) in replacements {
-        let could_merge = target.object.kind.is_route() && merged_into.is_none() && wider.is_of_listener;
+        let could_merge = target.object.kind.is_route() && merged_into.is_none() && wider.covers_listener;
         let stack = PolicyStack::new(key, merged_into);
-        warnings.extend_from_slice(&view.get(&LostSettings {
-            stack,
-            wider: wider.policy,
-            traffic,
-            could_merge,
-        }));
+        let query = LostSettings { stack, wider: wider.policy, traffic, could_merge };
+        warnings.extend_from_slice(&view.get(&query));
     }
+
     if warnings.is_empty() && sets_nothing(view, key) {
         warnings.push(Finding::new(
             &POLICY_EMPTY,
@@ -59,6 +62,7 @@ pub(super) fn warnings(view: &View<'_>, key: &ObjectKey, policy_use: &PolicyUse<
     warnings
 }
 
+/// Whether a policy is of a kind that protects, and is empty.
 fn sets_nothing(view: &View<'_>, policy: &ObjectKey) -> bool {
     matches!(policy.kind, Kind::SecurityPolicy | Kind::EnvoyExtensionPolicy)
         && *view.get(&IsEmpty { policy: policy.clone() })
@@ -82,30 +86,35 @@ impl Query for IsEmpty {
 #[derive(PartialEq, Eq, PartialOrd, Ord)]
 struct WiderPolicy {
     policy: ObjectKey,
-    /// Whether it covers the listener, rather than the route of a rule.
-    is_of_listener: bool,
+    /// Whether the policy covers the listener, rather than the route of a rule.
+    covers_listener: bool,
 }
 
-/// The policies that would be in effect on a listener without this one, and the one that it is merged into.
+/// The wider policies that would be in effect on a listener without the policy `key`, or that it is merged into.
 fn replaced_policies(
     view: &View<'_>,
     key: &ObjectKey,
     PolicyUse { target, merged_into, .. }: &PolicyUse<'_>,
     listener: &CoveredListener,
 ) -> Vec<WiderPolicy> {
+    let mut replaced = Vec::new();
+    let mut reaches_listener = true;
+
+    // A policy on a rule replaces its route's, which hides the listener's unless one of them merges.
     let is_on_rule = target.object.kind.is_route() && target.section.is_some();
-    let of_route = is_on_rule.then(|| section_policies(view, key.kind, &target.object, None).pop()).flatten();
-    let of_route = of_route.map(|attached| attached.policy).filter(|policy| policy != key);
-    let reaches_listener =
-        merged_into.is_some() || of_route.as_ref().is_none_or(|policy| has_merge_type(view, policy));
-    let of_listener = listener.policies.iter().find(|attached| reaches_listener && attached.policy != *key);
-    let of_listener =
-        of_listener.map(|attached| WiderPolicy { policy: attached.policy.clone(), is_of_listener: true });
-    of_route
-        .map(|policy| WiderPolicy { policy, is_of_listener: false })
-        .into_iter()
-        .chain(of_listener)
-        .collect()
+    if is_on_rule
+        && let Some(on_route) = section_policies(view, key.kind, &target.object, None).pop()
+        && on_route.policy != *key
+    {
+        reaches_listener = merged_into.is_some() || has_merge_type(view, &on_route.policy);
+        replaced.push(WiderPolicy { policy: on_route.policy, covers_listener: false });
+    }
+
+    if reaches_listener && let Some(on_listener) = listener.policies.iter().find(|other| other.policy != *key)
+    {
+        replaced.push(WiderPolicy { policy: on_listener.policy.clone(), covers_listener: true });
+    }
+    replaced
 }
 
 /// What a listener carries, which decides the settings that can apply to it.
@@ -116,13 +125,13 @@ struct Traffic {
 }
 
 impl Traffic {
-    fn of(listener: &CoveredListener) -> Traffic {
+    fn on(listener: &CoveredListener) -> Traffic {
         let has_tls = matches!(listener.protocol, Some(Protocol::Https | Protocol::Http3 | Protocol::Tls));
         Traffic { is_http: listener.l4_route_kind.is_none(), has_tls }
     }
 }
 
-/// Query: the warnings for policies that take the place of a wider one. All their targets share them.
+/// Query: the warnings for a `stack` of policies that takes the place of a wider policy. All of its targets share them.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 struct LostSettings {
     stack: PolicyStack,
@@ -136,40 +145,33 @@ impl Query for LostSettings {
     type Value = Vec<Finding>;
 
     fn compute(&self, view: &View<'_>) -> Vec<Finding> {
-        let (Some(own), Value::Object(wider)) =
-            (effective_settings(view, &self.stack), settings(view, &self.wider))
-        else {
-            return Vec::new();
-        };
+        let own = effective_settings(view, &self.stack);
+        let wider = settings(view, &self.wider);
+        let (Some(own), Value::Object(wider)) = (own, wider) else { return Vec::new() };
+
         let mut losses = Vec::new();
         for (field, value) in &wider {
             losses.extend(self.losses_in(field, value, &own));
         }
-        let subject =
+        let (protections, other_settings): (Vec<Loss>, Vec<Loss>) =
+            losses.into_iter().partition(|loss| loss.is_protection);
+
+        let verb =
             if sets_nothing(view, &self.stack.policy) { "sets nothing, and replaces" } else { "replaces" };
-        let warning = |(is_protection, cause, effect): (bool, &'static Cause, &str)| {
-            let losses: Vec<&Loss> =
-                losses.iter().filter(|loss| loss.is_protection == is_protection).collect();
-            let names: Vec<&str> = losses.iter().map(|loss| loss.name.as_str()).collect();
-            let message = format!(
-                "this policy {subject} {} on its targets, where these settings are then not {effect}: {}",
-                self.wider,
-                names.join(", ")
-            );
-            let would_be_merged = self.could_merge && losses.iter().all(|loss| loss.is_unset);
-            let hint = (!would_be_merged).then_some(REPEAT_HINT.into());
-            (!losses.is_empty())
-                .then(|| Finding { hint, ..Finding::new(cause, FieldPath::of("spec"), message) })
-        };
-        let kinds =
-            [(true, &POLICY_REMOVES_PROTECTION, "enforced"), (false, &POLICY_REPLACES_SETTINGS, "applied")];
-        kinds.into_iter().filter_map(warning).collect()
+        let mut warnings = Vec::new();
+        if !protections.is_empty() {
+            warnings.push(self.warning(&POLICY_REMOVES_PROTECTION, verb, "enforced", &protections));
+        }
+        if !other_settings.is_empty() {
+            warnings.push(self.warning(&POLICY_REPLACES_SETTINGS, verb, "applied", &other_settings));
+        }
+        warnings
     }
 }
 
 /// A setting of the wider policy that is not in effect.
 struct Loss {
-    /// Its path below `spec`.
+    /// The setting's path below `spec`.
     name: String,
     is_protection: bool,
     /// Whether the more specific policy has nothing in its place, so that merging would keep it.
@@ -177,30 +179,45 @@ struct Loss {
 }
 
 impl Loss {
+    /// A setting that the more specific policy does not have.
     fn unset(name: &str, is_protection: bool) -> Loss {
         Loss { name: name.to_owned(), is_protection, is_unset: true }
     }
 
+    /// A protection in whose place the more specific policy has something else.
     fn replaced(name: String) -> Loss {
         Loss { name, is_protection: true, is_unset: false }
     }
 }
 
 impl LostSettings {
-    /// What is lost of one top-level field of the wider policy.
-    fn losses_in(&self, field: &str, wider: &Value, own: &Value) -> Vec<Loss> {
+    /// The warning that lists `losses`. `verb` says what the policy does to the wider one, and `effect` what the lost
+    /// settings no longer are.
+    fn warning(&self, cause: &'static Cause, verb: &str, effect: &str, losses: &[Loss]) -> Finding {
+        let names: Vec<&str> = losses.iter().map(|loss| loss.name.as_str()).collect();
+        let message = format!(
+            "this policy {verb} {} on its targets, where these settings are then not {effect}: {}",
+            self.wider,
+            names.join(", ")
+        );
+
+        // The cause's own hint recommends `mergeType`.
+        let would_merging_keep_all = self.could_merge && losses.iter().all(|loss| loss.is_unset);
+        let hint = if would_merging_keep_all { None } else { Some(REPEAT_HINT.into()) };
+        Finding { hint, ..Finding::new(cause, FieldPath::of("spec"), message) }
+    }
+
+    /// What is lost of one top-level `field` of the wider policy. `wider` is its value there, and `own_settings` are all
+    /// settings of the more specific policy.
+    fn losses_in(&self, field: &str, wider: &Value, own_settings: &Value) -> Vec<Loss> {
         let Traffic { is_http, has_tls } = self.traffic;
-        let authenticates = || AUTHENTICATION.iter().any(|name| own.get(name).is_some());
-        match (self.wider.kind, field, own.get(field)) {
+        match (self.wider.kind, field, own_settings.get(field)) {
             (Kind::SecurityPolicy, "authorization", Some(own)) => authorization_losses(wider, own),
             (Kind::ClientTrafficPolicy, "tls", own) if has_tls => tls_losses(wider, own),
             (Kind::ClientTrafficPolicy, "tls" | "http3", _) if !has_tls => Vec::new(),
             // An L4 route inherits the settings that apply to it.
             _ if !is_http => Vec::new(),
-            (Kind::EnvoyExtensionPolicy, _, Some(own)) => {
-                let lost = items(wider).filter(|(_, entry)| !items(own).any(|(_, kept)| kept == *entry));
-                lost.map(|(index, _)| Loss::replaced(format!("{field}[{index}]"))).collect()
-            }
+            (Kind::EnvoyExtensionPolicy, _, Some(own)) => extension_losses(field, wider, own),
             // A service that inspects bodies is usually a WAF, for which no other authentication is a substitute.
             (Kind::SecurityPolicy, "extAuth", own) if wider.get("bodyToExtAuth").is_some() => match own {
                 None => vec![Loss::unset(field, true)],
@@ -209,84 +226,125 @@ impl LostSettings {
                 }
                 Some(_) => Vec::new(),
             },
+            // Another value is deliberate, and so is another kind of authentication.
             (_, _, Some(_)) => Vec::new(),
-            (Kind::SecurityPolicy, _, None) if AUTHENTICATION.contains(&field) && authenticates() => {
+            (Kind::SecurityPolicy, _, None)
+                if AUTHENTICATION.contains(&field) && authenticates(own_settings) =>
+            {
                 Vec::new()
             }
-            (Kind::SecurityPolicy | Kind::EnvoyExtensionPolicy, _, None) => {
-                vec![Loss::unset(field, field != "cors")]
+            (kind, _, None) => {
+                let is_protection = match kind {
+                    Kind::SecurityPolicy | Kind::EnvoyExtensionPolicy => field != "cors",
+                    _ => field == "rateLimit",
+                };
+                vec![Loss::unset(field, is_protection)]
             }
-            (_, _, None) => vec![Loss::unset(field, field == "rateLimit")],
         }
     }
 }
 
+/// Whether the settings of a SecurityPolicy have any authentication.
+fn authenticates(settings: &Value) -> bool {
+    AUTHENTICATION.iter().any(|name| settings.get(name).is_some())
+}
+
+/// The extensions in the wider policy's list `field` that the more specific one does not repeat.
+fn extension_losses(field: &str, wider: &Value, own: &Value) -> Vec<Loss> {
+    let mut losses = Vec::new();
+    for (index, extension) in items(wider) {
+        let is_repeated = items(own).any(|(_, kept)| kept == extension);
+        if !is_repeated {
+            losses.push(Loss::replaced(format!("{field}[{index}]")));
+        }
+    }
+    losses
+}
 /// The reference to the backends of an `extAuth`.
 fn auth_service(ext_auth: &Value) -> Option<&Value> {
     let service = ext_auth.get("http").or_else(|| ext_auth.get("grpc"))?;
     service.get("backendRefs").or_else(|| service.get("backendRef"))
 }
 
+/// The fields of the wider policy's `tls` that the more specific one does not set.
 fn tls_losses(wider: &Value, own: Option<&Value>) -> Vec<Loss> {
-    let fields = wider.as_object().into_iter().flatten();
-    let unset = fields.filter(|(name, _)| own.and_then(|own| own.get(name)).is_none());
-    let loss = |(name, value): (&String, &Value)| {
-        Loss::unset(
-            &format!("tls.{name}"),
-            name == "clientValidation" || name == "minVersion" && value == "1.3",
-        )
-    };
-    unset.map(loss).collect()
-}
-
-/// The Deny rules that are not repeated, and a denial by default that no longer holds, or admits further addresses.
-fn authorization_losses(wider: &Value, own: &Value) -> Vec<Loss> {
-    fn rules<'v>(settings: &'v Value, action: &'v str) -> impl Iterator<Item = (usize, &'v Value)> {
-        let all = settings.get("rules").into_iter().flat_map(items);
-        all.filter(move |(_, rule)| rule.get("action").is_some_and(|own| own == action))
-    }
-    let denies_by_default =
-        |settings: &Value| settings.get("defaultAction").is_none_or(|action| action != "Allow");
-    // `None` if a rule admits clients from anywhere.
-    let admitted_networks = |settings: &Value| {
-        let mut networks: Vec<IpNet> = Vec::new();
-        for (_, rule) in rules(settings, "Allow") {
-            let listed = items(rule.pointer("/principal/clientCIDRs")?);
-            networks.extend(listed.filter_map(|(_, network)| network.as_str()?.parse::<IpNet>().ok()));
+    let Some(fields) = wider.as_object() else { return Vec::new() };
+    let mut losses = Vec::new();
+    for (name, value) in fields {
+        if own.and_then(|own| own.get(name)).is_none() {
+            let is_protection = name == "clientValidation" || (name == "minVersion" && value == "1.3");
+            losses.push(Loss::unset(&format!("tls.{name}"), is_protection));
         }
-        Some(IpNet::aggregate(&networks))
-    };
-    let admits_further_addresses = match (admitted_networks(wider), admitted_networks(own)) {
-        (None, _) => false,
-        (Some(_), None) => true,
-        (Some(wider), Some(own)) => IpNet::aggregate(&[wider.as_slice(), &own].concat()) != wider,
-    };
-    let is_repeated = |rule: &Value| {
-        rules(own, "Deny").any(|(_, kept)| {
-            ["principal", "operation", "cel"].iter().all(|part| kept.get(part) == rule.get(part))
-        })
-    };
-    let lost = rules(wider, "Deny").filter(|(_, rule)| !is_repeated(rule));
-    let mut losses: Vec<Loss> =
-        lost.map(|(index, _)| Loss::replaced(format!("authorization.rules[{index}] (Deny)"))).collect();
-    if denies_by_default(wider) && !denies_by_default(own) {
-        losses.push(Loss::replaced("authorization.defaultAction (Deny)".to_owned()));
-    } else if denies_by_default(wider) && admits_further_addresses {
-        let allow_list = rules(wider, "Allow");
-        losses.extend(
-            allow_list.map(|(index, _)| {
-                Loss::replaced(format!("authorization.rules[{index}].principal.clientCIDRs"))
-            }),
-        );
     }
     losses
 }
 
+/// What is lost of the wider policy's `authorization`: the Deny rules that are not repeated, and a denial by default that
+/// no longer holds, or that admits further addresses.
+fn authorization_losses(wider: &Value, own: &Value) -> Vec<Loss> {
+    let mut losses = Vec::new();
+    for (index, rule) in rules_with_action(wider, "Deny") {
+        let is_repeated = rules_with_action(own, "Deny").any(|(_, kept)| has_same_conditions(kept, rule));
+        if !is_repeated {
+            losses.push(Loss::replaced(format!("authorization.rules[{index}] (Deny)")));
+        }
+    }
+
+    if !denies_by_default(wider) {
+        return losses;
+    }
+    if !denies_by_default(own) {
+        losses.push(Loss::replaced("authorization.defaultAction (Deny)".to_owned()));
+    } else if admits_further_addresses(wider, own) {
+        for (index, _) in rules_with_action(wider, "Allow") {
+            losses.push(Loss::replaced(format!("authorization.rules[{index}].principal.clientCIDRs")));
+        }
+    }
+    losses
+}
+
+/// The rules of an `authorization` that have this action, each with its index among all rules.
+fn rules_with_action<'v>(
+    authorization: &'v Value,
+    action: &'v str,
+) -> impl Iterator<Item = (usize, &'v Value)> {
+    let rules = authorization.get("rules").unwrap_or(&Value::Null);
+    items(rules).filter(move |(_, rule)| rule.get("action").is_some_and(|value| value == action))
+}
+
+/// Whether two authorization rules match the same requests.
+fn has_same_conditions(one: &Value, other: &Value) -> bool {
+    ["principal", "operation", "cel"].iter().all(|part| one.get(part) == other.get(part))
+}
+
+fn denies_by_default(authorization: &Value) -> bool {
+    authorization.get("defaultAction").is_none_or(|action| action != "Allow")
+}
+
+/// Whether the Allow rules of `own` admit a client address that those of `wider` do not.
+fn admits_further_addresses(wider: &Value, own: &Value) -> bool {
+    let Some(wider_networks) = admitted_networks(wider) else { return false };
+    let Some(own_networks) = admitted_networks(own) else { return true };
+    let union = IpNet::aggregate(&[wider_networks.as_slice(), &own_networks].concat());
+    union != wider_networks
+}
+
+/// The networks that the Allow rules of an `authorization` admit, aggregated. `None` if a rule admits clients from anywhere.
+fn admitted_networks(authorization: &Value) -> Option<Vec<IpNet>> {
+    let mut networks = Vec::new();
+    for (_, rule) in rules_with_action(authorization, "Allow") {
+        let listed = rule.pointer("/principal/clientCIDRs")?;
+        networks.extend(items(listed).filter_map(|(_, network)| network.as_str()?.parse::<IpNet>().ok()));
+    }
+    Some(IpNet::aggregate(&networks))
+}
+
+/// The items of a JSON array with their indexes. Any other value has none.
 fn items(list: &Value) -> impl Iterator<Item = (usize, &Value)> {
     list.as_array().into_iter().flatten().enumerate()
 }
 
-/// The settings of a policy, merged if it asks for that. `None` if they cannot be.
+/// The settings of a stack's policy, merged into those of its parent if it has one. `None` if they cannot be merged.
 fn effective_settings(view: &View<'_>, stack: &PolicyStack) -> Option<Value> {
     let Some(parent) = &stack.merged_into else { return Some(settings(view, &stack.policy)) };
     match (view.object(&stack.policy)?, view.object(parent)?) {

@@ -27,16 +27,17 @@ impl PolicyStack {
         PolicyStack { policy: policy.clone(), merged_into: merged_into.cloned(), fallbacks: Vec::new() }
     }
 
-    pub(crate) fn of(applied: &AppliedPolicy) -> PolicyStack {
+    /// The stack of the policy that applies, without fallbacks.
+    pub(crate) fn from_applied(applied: &AppliedPolicy) -> PolicyStack {
         PolicyStack::new(&applied.policy, applied.merged_into.as_ref())
     }
 
-    /// Its policies, the most specific first.
+    /// All policies of the stack, the most specific first.
     pub(crate) fn policies(&self) -> Vec<ObjectKey> {
         [&self.policy].into_iter().chain(&self.merged_into).chain(&self.fallbacks).cloned().collect()
     }
 
-    /// The response of the rules that it governs while it is invalid.
+    /// The response of the stack's rules while its policy is invalid.
     pub(crate) fn failure(&self) -> Failure {
         let message = format!("{} is invalid", self.policy).into();
         Failure { status: 500, reason: FailureReason::FilterUnresolved, message }
@@ -51,10 +52,13 @@ pub(crate) fn merge_error(message: impl fmt::Display) -> Finding {
 /// `namespace/name` of each policy, with `+` before the one that it is merged into and `,` before each fallback.
 impl fmt::Display for PolicyStack {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let merged = self.merged_into.iter().map(|policy| ("+", policy));
-        let fallbacks = self.fallbacks.iter().map(|policy| (",", policy));
-        let mut policies = [("", &self.policy)].into_iter().chain(merged).chain(fallbacks);
-        policies
-            .try_for_each(|(separator, policy)| write!(f, "{separator}{}/{}", policy.namespace, policy.name))
+        write!(f, "{}/{}", self.policy.namespace, self.policy.name)?;
+        if let Some(parent) = &self.merged_into {
+            write!(f, "+{}/{}", parent.namespace, parent.name)?;
+        }
+        for fallback in &self.fallbacks {
+            write!(f, ",{}/{}", fallback.namespace, fallback.name)?;
+        }
+        Ok(())
     }
 }

@@ -1,7 +1,7 @@
 //! The status and diagnostics of an Envoy Gateway policy that is enforced.
 //!
-//! It has an entry for each Gateway or ListenerSet, or listener of one, that it targets or that is the parent of a
-//! route that it targets. A merged policy has one for each listener too.
+//! The status has an entry for each *ancestor*: a Gateway or ListenerSet, or a listener of one, that the policy targets or
+//! that is the parent of a route that it targets. A merged policy has an entry for each listener too.
 //!
 //! Source: Envoy Gateway's policy condition types and reasons.
 
@@ -28,7 +28,7 @@ pub(crate) struct PolicyUse<'a> {
     pub(crate) target: &'a Target,
     /// The Gateway or ListenerSet: the target, or a parent of the route.
     pub(crate) ancestor: &'a ObjectKey,
-    /// The policy that it is merged into there.
+    /// The policy into which this one is merged there.
     pub(crate) merged_into: Option<&'a ObjectKey>,
 }
 
@@ -43,50 +43,59 @@ pub(crate) fn policy_outcome(
     validate: &dyn Fn(&PolicyUse<'_>) -> Vec<Finding>,
 ) -> Outcome {
     let Some(object) = view.object(key).or_else(|| view.salvaged(key)) else { return Outcome::default() };
-    let warnings = warnings(view, key, object);
+    let warnings = general_warnings(view, key, object);
     let is_admitted = view.object(key).is_some();
-    let validate = |policy_use: &PolicyUse<'_>| {
+    let findings_for_use = |policy_use: &PolicyUse<'_>| {
         let mut findings = Vec::new();
         if is_admitted {
             findings = validate(policy_use);
             findings.extend(replaced_settings::warnings(view, key, policy_use));
         }
-        findings.into_iter().chain(warnings.iter().cloned()).collect()
+        findings.extend_from_slice(&warnings);
+        findings
     };
-    let (mut entries, mut findings) = (Entries::default(), Vec::new());
-    let selectors = [selector_warnings(view, key), unsupported_targets(view, key)].concat();
+    let target_warnings = [selector_warnings(view, key), unsupported_targets(view, key)].concat();
+
+    let mut entries = Entries::default();
+    let mut findings = Vec::new();
     let targets = all_targets(view, key);
     for target in &targets {
         let state = TargetStateOf { policy: key.clone(), target: target.clone() }.get(view, targets.len());
         match &state.attachment {
-            Ok(attachment) => entries.attach(target, &state.ancestors, attachment, &validate),
+            Ok(attachment) => entries.attach(target, &state.ancestors, attachment, &findings_for_use),
+            // Without an ancestor, no entry of the status can show the error.
+            Err(finding) if state.ancestors.is_empty() => findings.push(Finding::clone(finding)),
             Err(finding) => {
-                state
-                    .ancestors
-                    .iter()
-                    .for_each(|ancestor| entries.at(ancestor).add([Finding::clone(finding)]));
-                findings.extend(state.ancestors.is_empty().then(|| Finding::clone(finding)));
+                for ancestor in state.ancestors.iter() {
+                    entries.at(ancestor).add([Finding::clone(finding)]);
+                }
             }
         }
     }
+
     if entries.0.is_empty() && view.engine().source != Source::Files {
         // A target that does not exist belongs to no controller, so nobody else would report it.
         findings.retain(|finding| *finding.cause == POLICY_NO_TARGET);
-        return Outcome::new(key, None, &[findings, selectors].concat());
+        return Outcome::new(key, None, &[findings, target_warnings].concat());
     }
     findings.extend(entries.0.values().flat_map(|entry| &entry.findings).chain(&warnings).cloned());
-    findings.extend(selectors);
-    // The source of the objects reports admission errors as diagnostics.
+    findings.extend(target_warnings);
+
+    // An admission error goes only into the status. The source of the objects reports it as a diagnostic.
     if let Some(error) = view.admission_error(key) {
         let rejection = Finding::new(&POLICY_INVALID, FieldPath::ROOT, admission_message(&error.diagnostics));
-        entries.0.values_mut().for_each(|entry| entry.findings.insert(0, rejection.clone()));
+        for entry in entries.0.values_mut() {
+            entry.findings.insert(0, rejection.clone());
+        }
     }
-    let status = entries.status(object.metadata().generation.unwrap_or(1), capacity(view, key));
-    Outcome::new(key, (!status.ancestors.is_empty()).then_some(Status::Policy(status)), &findings)
+
+    let status = entries.into_status(object.metadata().generation.unwrap_or(1), capacity(view, key));
+    let status = if status.ancestors.is_empty() { None } else { Some(Status::Policy(status)) };
+    Outcome::new(key, status, &findings)
 }
 
 /// The findings that do not depend on the kind of the policy or on its targets.
-fn warnings(view: &View<'_>, key: &ObjectKey, object: &Object) -> Vec<Finding> {
+fn general_warnings(view: &View<'_>, key: &ObjectKey, object: &Object) -> Vec<Finding> {
     let spec = FieldPath::of("spec");
     let mut warnings = ignored_fields(view, key.kind, &settings(view, key), &spec);
     if object.policy().is_some_and(|policy| policy.target_ref.is_some()) {
@@ -104,15 +113,17 @@ struct Entries(BTreeMap<Ancestor, Entry>);
 struct Entry {
     findings: Vec<Finding>,
     overrides: Overrides,
+    /// The policies into which this one is merged under the ancestor.
     merged_into: BTreeSet<ObjectKey>,
 }
 
 impl Entries {
+    /// The entry of an ancestor, which is created if there is none.
     fn at(&mut self, ancestor: &Ancestor) -> &mut Entry {
         self.0.entry(ancestor.clone()).or_default()
     }
 
-    /// Records a target on which the policy wins.
+    /// Records a target on which the policy wins, under each of the target's `ancestors`.
     fn attach(
         &mut self,
         target: &Target,
@@ -121,45 +132,53 @@ impl Entries {
         validate: &dyn Fn(&PolicyUse<'_>) -> Vec<Finding>,
     ) {
         for ancestor in ancestors {
-            let findings =
-                |merged_into| validate(&PolicyUse { target, ancestor: &ancestor.object, merged_into });
             let entry = self.at(ancestor);
             entry.overrides.replacing.append(&overrides.replacing);
             entry.overrides.merging.append(&overrides.merging);
+
+            // A policy that merges is validated for each listener, since each may have another policy to merge into.
+            let unmerged_use = PolicyUse { target, ancestor: &ancestor.object, merged_into: None };
             let mut listeners = merges.iter().filter(|(listener, _)| ancestor.contains(listener)).peekable();
             if listeners.peek().is_none() {
-                entry.add(findings(None));
+                entry.add(validate(&unmerged_use));
             }
             for (listener, parent) in listeners {
-                let findings = findings(parent.as_ref());
+                let findings = validate(&PolicyUse { merged_into: parent.as_ref(), ..unmerged_use });
                 if let Some(parent) = parent {
-                    let entry = self.at(listener);
-                    entry
-                        .merged_into
-                        .extend((!findings.iter().any(Finding::is_error)).then(|| parent.clone()));
-                    entry.add(findings.iter().cloned());
+                    let listener_entry = self.at(listener);
+                    if !findings.iter().any(Finding::is_error) {
+                        listener_entry.merged_into.insert(parent.clone());
+                    }
+                    listener_entry.add(findings.iter().cloned());
                 }
                 self.at(ancestor).add(findings);
             }
         }
     }
 
-    /// If the entries do not fit, those that are not accepted are kept first, and then those that are overridden. The
-    /// policy is in effect for the others all the same.
-    fn status(self, generation: i64, capacity: usize) -> PolicyStatus {
+    /// The status, with at most `capacity` entries. If the entries do not fit, those that are not accepted are kept first,
+    /// and then those that are overridden. The policy is in effect for the omitted ancestors all the same.
+    fn into_status(self, generation: i64, capacity: usize) -> PolicyStatus {
         let mut entries: Vec<(Ancestor, Entry)> = self.0.into_iter().collect();
         let omitted = entries.len().saturating_sub(capacity);
         if omitted > 0 {
             entries.sort_by_key(|(_, entry)| {
-                (!entry.findings.iter().any(Finding::is_error), entry.overrides.replacing.is_empty())
+                // `false` sorts first.
+                let is_accepted = !entry.findings.iter().any(Finding::is_error);
+                let is_not_overridden = entry.overrides.replacing.is_empty();
+                (is_accepted, is_not_overridden)
             });
             entries.truncate(capacity);
         }
-        let ancestors = entries.iter().zip(1..).map(|((ancestor, entry), position)| {
-            let omitted = if position == capacity { omitted } else { 0 };
-            ancestor.status(entry.conditions(generation, omitted))
-        });
-        PolicyStatus { ancestors: ancestors.collect() }
+
+        let mut ancestors = Vec::with_capacity(entries.len());
+        for (index, (ancestor, entry)) in entries.iter().enumerate() {
+            // The last entry that fits says how many are omitted.
+            let is_last = index + 1 == capacity;
+            let conditions = entry.conditions(generation, if is_last { omitted } else { 0 });
+            ancestors.push(ancestor.status(conditions));
+        }
+        PolicyStatus { ancestors }
     }
 }
 
@@ -167,6 +186,7 @@ impl Entry {
     /// The most findings that are kept, since a policy can conflict on thousands of targets.
     const MAX_FINDINGS: usize = 256;
 
+    /// Adds the findings that are new. Beyond `MAX_FINDINGS`, only a first error is added, because it decides `Accepted`.
     fn add(&mut self, findings: impl IntoIterator<Item = Finding>) {
         for finding in findings {
             let has_room = self.findings.len() < Self::MAX_FINDINGS
@@ -177,12 +197,14 @@ impl Entry {
         }
     }
 
+    /// The conditions of the entry. If `omitted_ancestors` is not 0, one of them says that so many do not fit.
     fn conditions(&self, generation: i64, omitted_ancestors: usize) -> Vec<Condition> {
         let mut conditions = Conditions::for_generation(generation);
         let with_reason = self.findings.iter().filter(|finding| !finding.cause.reason.is_empty());
         let (errors, warnings): (Vec<&Finding>, Vec<&Finding>) =
             with_reason.partition(|finding| finding.is_error());
         conditions.set_true_unless(condition::ACCEPTED, "Accepted", "the policy is accepted", errors);
+
         let Overrides { replacing, merging } = &self.overrides;
         if !replacing.is_empty() {
             conditions.set_true(
@@ -191,13 +213,16 @@ impl Entry {
                 format!("more specific policies replace it on {replacing}"),
             );
         }
-        let merged_into = self.merged_into.iter().map(|parent| format!("it is merged into {parent}"));
-        let merged_from =
-            (!merging.is_empty()).then(|| format!("the policies of {merging} are merged into it"));
-        let merges: Vec<String> = merged_into.chain(merged_from).collect();
+
+        let mut merges: Vec<String> =
+            self.merged_into.iter().map(|parent| format!("it is merged into {parent}")).collect();
+        if !merging.is_empty() {
+            merges.push(format!("the policies of {merging} are merged into it"));
+        }
         if !merges.is_empty() {
             conditions.set_true(condition::MERGED, "Merged", merges.join("; "));
         }
+
         if let Some(first) = warnings.first() {
             let has_one_reason = warnings.iter().all(|warning| warning.cause.reason == first.cause.reason);
             let reason = if has_one_reason { first.cause.reason } else { "Warnings" };

@@ -1,6 +1,6 @@
 //! The state of a policy on one of its targets, before its settings are considered.
 //!
-//! It is a query of its own, so that editing one of a policy's thousands of targets does not revisit the others.
+//! The state is a query of its own, so that editing one of a policy's thousands of targets does not revisit the others.
 
 use std::sync::Arc;
 
@@ -38,7 +38,8 @@ pub(super) struct TargetState {
 #[derive(Debug, PartialEq, Eq)]
 pub(super) struct TargetAttachment {
     pub(super) overrides: Overrides,
-    /// If it has a `mergeType`: each listener of the route or Gateway of the backend, and the policy that it is merged into there.
+    /// Where the policy is merged: each listener of a route whose policy has a `mergeType`, or each Gateway of a backend.
+    /// Each comes with the policy that this one is merged into there, if there is one.
     pub(super) merges: Vec<(Ancestor, Option<ObjectKey>)>,
 }
 
@@ -47,7 +48,7 @@ impl Query for TargetStateOf {
 
     fn compute(&self, view: &View<'_>) -> TargetState {
         thread_local! {
-            /// The routes of one parent have the same ancestors.
+            /// The routes of one parent have the same ancestors, and so share one list.
             static RECENT: Recent<[Ancestor]> = const { Recent::new() };
         }
         let ancestors = RECENT.with(|recent| recent.intern(ancestors_of(view, &self.target).into()));
@@ -56,30 +57,36 @@ impl Query for TargetStateOf {
 }
 
 impl TargetStateOf {
-    /// The state, given the number of the policy's targets. That of a policy on one route is not cached: there can be
-    /// thousands of those, and a change has no other targets to skip.
-    pub(super) fn get(&self, view: &View<'_>, targets: usize) -> Arc<TargetState> {
-        if targets == 1 && self.target.object.kind.is_route() {
+    /// The state, given how many targets the policy has. The state of a policy on a single route is not cached: there can
+    /// be thousands of such policies, and a change has no other targets to skip.
+    pub(super) fn get(&self, view: &View<'_>, target_count: usize) -> Arc<TargetState> {
+        if target_count == 1 && self.target.object.kind.is_route() {
             Arc::new(self.compute(view))
         } else {
             view.get(self)
         }
     }
 
+    /// How the policy attaches to the target, or why it does not.
     fn attachment(&self, view: &View<'_>) -> Result<TargetAttachment, Finding> {
         let TargetStateOf { policy, target } = self;
         let error =
             |cause, message: String| Finding::new(cause, FieldPath::of("spec").field("targetRefs"), message);
         let Target { object: key, section } = target;
-        let object = view
-            .object(key)
-            .ok_or_else(|| error(&POLICY_NO_TARGET, format!("the target {key} does not exist")))?;
-        if let Some(section) = section.as_ref().filter(|section| !has_section(object, section)) {
+        let Some(object) = view.object(key) else {
+            return Err(error(&POLICY_NO_TARGET, format!("the target {key} does not exist")));
+        };
+        if let Some(section) = section
+            && !has_section(object, section)
+        {
             return Err(error(&POLICY_SECTION_NOT_FOUND, format!("{key} has no section {section}")));
         }
-        if let Some(winner) = winner(view, policy.kind, target.clone()).filter(|winner| winner != policy) {
+        if let Some(winner) = winner(view, policy.kind, target.clone())
+            && winner != *policy
+        {
             return Err(error(&POLICY_CONFLICTED, format!("{winner} takes precedence for {target}")));
         }
+
         if target.is_backend() {
             let merges = ancestors_of(view, target).into_iter().map(|ancestor| {
                 let parent = gateway_policy(view, policy.kind, &ancestor.object);
@@ -87,27 +94,27 @@ impl TargetStateOf {
             });
             return Ok(TargetAttachment { overrides: Overrides::default(), merges: merges.collect() });
         }
-        let merges = key.kind.is_route() && has_merge_type(view, policy);
-        Ok(TargetAttachment {
-            overrides: Overrides::find(
-                view,
-                &AttachedPolicy { policy: policy.clone(), target: target.clone() },
-            ),
-            merges: if merges { self.merges(view) } else { Vec::new() },
-        })
+
+        let is_merged = key.kind.is_route() && has_merge_type(view, policy);
+        let overrides =
+            Overrides::find(view, &AttachedPolicy { policy: policy.clone(), target: target.clone() });
+        let merges = if is_merged { self.route_merges(view) } else { Vec::new() };
+        Ok(TargetAttachment { overrides, merges })
     }
 
-    fn merges(&self, view: &View<'_>) -> Vec<(Ancestor, Option<ObjectKey>)> {
+    /// Each listener of the target route, with the listener's policy unless that is this one.
+    fn route_merges(&self, view: &View<'_>) -> Vec<(Ancestor, Option<ObjectKey>)> {
         let mut merges = Vec::new();
         for attachment in view.get(&Attachments { route: self.target.object.clone() }).iter() {
-            for name in attachment.listeners.iter().flatten() {
+            let Ok(listener_names) = &attachment.listeners else { continue };
+            for name in listener_names {
                 let wider = listener_policies(view, self.policy.kind, attachment.parent.key(), name);
                 let parent =
-                    wider.first().map(|wider| wider.policy.clone()).filter(|parent| *parent != self.policy);
+                    wider.first().map(|wider| &wider.policy).filter(|parent| **parent != self.policy);
                 let listener = Target::new(attachment.parent.key().clone(), Some(Arc::clone(name)));
-                merges.extend(
-                    ancestors_of(view, &listener).into_iter().map(|listener| (listener, parent.clone())),
-                );
+                for ancestor in ancestors_of(view, &listener) {
+                    merges.push((ancestor, parent.cloned()));
+                }
             }
         }
         merges

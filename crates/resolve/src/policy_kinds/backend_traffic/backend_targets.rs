@@ -72,7 +72,7 @@ impl<'a> BackendPolicyApplier<'a> {
     ) {
         let view = self.place.view;
         let of_gateway = gateway_policy(view, KIND, &self.place.gateway);
-        let in_effect = of_rule.into_iter().flat_map(|applied| PolicyStack::of(applied).policies());
+        let in_effect = of_rule.into_iter().flat_map(|applied| PolicyStack::from_applied(applied).policies());
         let mut more_specific = in_effect.filter(|policy| Some(policy) != of_gateway.as_ref());
         let rule_has_clusters = more_specific.any(|policy| has_cluster_settings(view, &policy));
         effects.has_applied = true;

@@ -45,7 +45,7 @@ impl TrafficApplier<'_> {
     }
 
     pub(crate) fn rule(&mut self, mut rule: Rule, applied: AppliedPolicy) -> Rule {
-        let stack = PolicyStack::of(&applied);
+        let stack = PolicyStack::from_applied(&applied);
         rule.options = Some(Arc::new(self.options(&rule, &stack, applied)));
         let settings = match self.settings(&stack) {
             Ok(settings) => settings,
@@ -103,7 +103,7 @@ impl TrafficApplier<'_> {
 
     /// Settings that the winning policy leaves unset come from the wider policies that it overrides, if those are valid.
     pub(crate) fn l4_route(&mut self, route: &mut L4Route, applied: AppliedPolicy) {
-        let mut stack = PolicyStack::of(&applied);
+        let mut stack = PolicyStack::from_applied(&applied);
         let is_valid = |policy: &ObjectKey| self.settings(&PolicyStack::new(policy, None)).is_ok();
         let (fallbacks, invalid) = applied.overridden.into_iter().partition(is_valid);
         stack.fallbacks = fallbacks;
@@ -201,7 +201,7 @@ impl Query for Provenance {
     type Value = EffectivePolicy;
 
     fn compute(&self, view: &View<'_>) -> EffectivePolicy {
-        let stack = PolicyStack::of(&self.applied);
+        let stack = PolicyStack::from_applied(&self.applied);
         let effective =
             CombinedSpec::of(view, &stack).map(|combined| combined.spec.settings()).unwrap_or_default();
         provenance(view, &effective, &stack.policies(), &self.applied.overridden)

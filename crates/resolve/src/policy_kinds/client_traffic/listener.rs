@@ -98,7 +98,7 @@ impl Query for ClientPolicyOf {
             listeners.get(self.index).filter(|listener| listener.protocol != Some(Protocol::Udp))?;
         let policies =
             listener_policies(view, Kind::ClientTrafficPolicy, &self.owner, &listener.name.shared());
-        let precedence = AppliedPolicy::of(view, &[], &policies)?;
+        let precedence = AppliedPolicy::choose(view, &[], &policies)?;
         let settings = view.get(&ClientSettingsOf { policy: precedence.policy.clone() });
         let mut applied = ListenerClientPolicy {
             policy: precedence.policy.clone(),
