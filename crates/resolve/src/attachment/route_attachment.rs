@@ -15,6 +15,7 @@ use portcullis_model::HostPattern;
 
 use crate::attachment::gateways::ManagedGateway;
 use crate::attachment::host_owners::has_host_owners;
+use crate::attachment::listeners::DeclaredListener;
 use crate::attachment::mesh;
 use crate::base::causes::{
     Cause, HOST_NOT_OWNED, HOSTS_EXCLUDED, ROUTE_NO_MATCHING_HOSTNAME, ROUTE_NO_MATCHING_PARENT,
@@ -38,14 +39,15 @@ pub(crate) struct AttachPoints {
     pub(crate) parent: RouteParent,
 }
 
+/// The listeners of a Gateway or ListenerSet, as far as they decide which routes attach.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct ParentListeners {
-    /// Shared by all of its routes, to save memory.
+    /// The Gateway or ListenerSet. All of its routes share this key, to save memory.
     parent: RouteParent,
     /// The controller named in the route's status entry.
     pub(crate) controller: ControllerName,
     attach_points: Vec<AttachPoint>,
-    /// Its Gateway, if host ownership applies to that.
+    /// The parent's Gateway, if host ownership applies to it.
     gateway_with_owners: Option<ObjectKey>,
 }
 
@@ -55,7 +57,8 @@ impl ParentListeners {
         self.attach_points.iter().find(|point| *point.name == *listener).map(|point| &point.hostname)
     }
 
-    /// A route's attachment through one reference, as if that were its first.
+    /// How a route with these `hostnames` attaches through one parentRef. The result has the `index` 0, which the caller
+    /// replaces for any other parentRef than the first.
     fn attach(
         &self,
         view: &View<'_>,
@@ -63,33 +66,61 @@ impl ParentListeners {
         route: &ObjectKey,
         hostnames: &[HostPattern],
     ) -> Attachment {
+        let mut matching = matching_listeners(view, &self.attach_points, reference, route, hostnames);
         let mut excluded_hosts = None;
-        let matching = matching_listeners(view, &self.attach_points, reference, route, hostnames);
-        let listeners = matching.and_then(|mut points| {
-            if let Some(gateway) = &self.gateway_with_owners {
-                excluded_hosts = owned_hosts::retain_permitted(view, gateway, route, hostnames, &mut points);
-            }
-            if points.is_empty() {
-                return Err(&HOST_NOT_OWNED);
-            }
-            Ok(points.iter().map(|point| Arc::clone(&point.name)).collect())
-        });
+        if let Ok(points) = &mut matching
+            && let Some(gateway) = &self.gateway_with_owners
+        {
+            excluded_hosts = owned_hosts::retain_permitted(view, gateway, route, hostnames, points);
+        }
+
+        let listeners = match matching {
+            // Only host ownership can have emptied the list.
+            Ok(points) if points.is_empty() => Err(&HOST_NOT_OWNED),
+            Ok(points) => Ok(points.iter().map(|point| Arc::clone(&point.name)).collect()),
+            Err(cause) => Err(cause),
+        };
         let controller = self.controller.clone();
         Attachment { index: 0, parent: self.parent.clone(), controller, listeners, excluded_hosts }
     }
 }
 
+/// One listener, as far as it decides which routes attach.
 #[derive(Clone, Debug, PartialEq, Eq)]
 struct AttachPoint {
     name: Arc<str>,
     port: u16,
     hostname: HostPattern,
-    /// Whether its protocol tells hosts apart.
+    /// Whether the listener's protocol tells hosts apart.
     has_hosts: bool,
     kinds: Vec<Kind>,
     namespaces: AllowedNamespaces,
 }
 
+impl AttachPoint {
+    fn new(listener: &DeclaredListener) -> AttachPoint {
+        let ingress_kind = listener.accepts_ingresses.then_some(Kind::Ingress);
+        AttachPoint {
+            name: listener.name.shared(),
+            port: listener.port,
+            hostname: listener.hostname.clone(),
+            has_hosts: listener.protocol.is_some_and(Protocol::has_hostname),
+            kinds: listener.kinds.iter().copied().chain(ingress_kind).collect(),
+            namespaces: listener.namespaces.clone(),
+        }
+    }
+
+    /// Whether a parentRef's `sectionName` and `port` select the listener.
+    fn is_selected_by(&self, reference: &ParentRef) -> bool {
+        reference.section_name.as_ref().is_none_or(|name| name.as_str() == &*self.name)
+            && reference.port.is_none_or(|port| port.get() == self.port)
+    }
+
+    /// Whether the listener's `allowedRoutes` admits the route's kind and namespace.
+    fn allows(&self, view: &View<'_>, route: &ObjectKey) -> bool {
+        self.kinds.contains(&route.kind) && self.namespaces.admits(view, &route.namespace)
+    }
+}
 impl Query for AttachPoints {
     type Value = Option<ParentListeners>;
 
@@ -99,25 +130,12 @@ impl Query for AttachPoints {
         }
         let gateway_key = self.parent.gateway(view)?;
         let gateway = view.get(&ManagedGateway { key: gateway_key.clone() });
-        let controller = gateway.as_ref().as_ref()?.class.controller.clone();
-        let listeners = self.parent.listeners(view);
-        let attach_points = listeners.iter().map(|listener| AttachPoint {
-            name: listener.name.shared(),
-            port: listener.port,
-            hostname: listener.hostname.clone(),
-            has_hosts: listener.protocol.is_some_and(Protocol::has_hostname),
-            kinds: listener
-                .kinds
-                .iter()
-                .copied()
-                .chain(listener.accepts_ingresses.then_some(Kind::Ingress))
-                .collect(),
-            namespaces: listener.namespaces.clone(),
-        });
+        let controller = Option::as_ref(&gateway)?.class.controller.clone();
+
         Some(ParentListeners {
             parent: self.parent.clone(),
             controller,
-            attach_points: attach_points.collect(),
+            attach_points: self.parent.listeners(view).iter().map(AttachPoint::new).collect(),
             gateway_with_owners: has_host_owners(view, &gateway_key).then_some(gateway_key),
         })
     }
@@ -129,6 +147,7 @@ pub(crate) struct Attachments {
     pub(crate) route: ObjectKey,
 }
 
+/// The result of attaching a route to one parent.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct Attachment {
     /// The index in `parentRefs`, continued by any default Gateways.
@@ -159,22 +178,23 @@ impl Query for Attachments {
         let Some(route) = CommonRouteSpec::read(view, &self.route) else { return Vec::new() };
         let hostnames = route.hostnames();
         let parent_refs = route.all_parents(view, &self.route);
+
         let mut attachments = Vec::with_capacity(parent_refs.len());
         for (index, reference) in parent_refs.iter().enumerate() {
-            let Some(parent) = RouteParent::of(reference, &self.route) else {
+            let Some(parent) = RouteParent::from_reference(reference, &self.route) else {
                 attachments.extend(service_attachment(view, index, reference, &self.route));
                 continue;
             };
-            if let Some(found) = view.get(&AttachPoints { parent }).as_ref() {
-                attachments
-                    .push(Attachment { index, ..found.attach(view, reference, &self.route, &hostnames) });
+            if let Some(listeners) = view.get(&AttachPoints { parent }).as_ref() {
+                let attachment = listeners.attach(view, reference, &self.route, &hostnames);
+                attachments.push(Attachment { index, ..attachment });
             }
         }
         attachments
     }
 }
 
-/// `None` unless the mesh is on and the reference names a Service.
+/// A route's attachment through the parentRef at `index`. `None` unless the mesh is on and the reference names a Service.
 pub(crate) fn service_attachment(
     view: &View<'_>,
     index: usize,
@@ -182,18 +202,21 @@ pub(crate) fn service_attachment(
     route: &ObjectKey,
 ) -> Option<Attachment> {
     let controller = mesh::controller(view)?;
-    let parent = RouteParent::service_of(reference, route)?;
+    let parent = RouteParent::from_service_reference(reference, route)?;
     let listeners = mesh::listeners(view, parent.key(), reference, route);
     Some(Attachment { index, parent, controller, listeners, excluded_hosts: None })
 }
 
-/// An Ingress attaches to the Gateway of its class, as if it had a parentRef for it.
+/// An Ingress's attachment to the Gateway of its class, as if it had a parentRef for it. `None` if we do not manage such a
+/// Gateway.
 pub(crate) fn ingress_attachment(view: &View<'_>, key: &ObjectKey) -> Option<Attachment> {
     let ingress = view.ingress(key)?;
     let gateway = Option::clone(&view.get(&GatewayOfClass { class: ingress.class_key() }))?;
-    let found = view.get(&AttachPoints { parent: RouteParent::new(gateway.clone())? });
+    let listeners = view.get(&AttachPoints { parent: RouteParent::new(gateway.clone())? });
+    let listeners = Option::as_ref(&listeners)?;
+
     let hostnames: Vec<HostPattern> = ingress.hosts().iter().map(|host| HostPattern::parse(host)).collect();
-    Some(found.as_ref().as_ref()?.attach(view, &ancestor_reference(&gateway)?, key, &hostnames))
+    Some(listeners.attach(view, &ancestor_reference(&gateway)?, key, &hostnames))
 }
 
 /// Filters the listeners by section and port, then by `allowedRoutes`, then by hostname. The step that leaves none
@@ -207,26 +230,20 @@ fn matching_listeners<'p>(
     route: &ObjectKey,
     hostnames: &[HostPattern],
 ) -> Result<Vec<&'p AttachPoint>, &'static Cause> {
-    let matches_section = |point: &&AttachPoint| {
-        reference.section_name.as_ref().is_none_or(|name| name.as_str() == &*point.name)
-            && reference.port.is_none_or(|port| port.get() == point.port)
-    };
-    let named: Vec<&AttachPoint> = attach_points.iter().filter(matches_section).collect();
-    if named.is_empty() {
+    let mut points: Vec<&AttachPoint> =
+        attach_points.iter().filter(|point| point.is_selected_by(reference)).collect();
+    if points.is_empty() {
         return Err(&ROUTE_NO_MATCHING_PARENT);
     }
-    let allows = |point: &&AttachPoint| {
-        point.kinds.contains(&route.kind) && point.namespaces.admits(view, &route.namespace)
-    };
-    let allowing: Vec<&AttachPoint> = named.into_iter().filter(allows).collect();
-    if allowing.is_empty() {
+
+    points.retain(|point| point.allows(view, route));
+    if points.is_empty() {
         return Err(&ROUTE_NOT_ALLOWED);
     }
-    let matches_host =
-        |point: &&AttachPoint| hostnames.iter().any(|hostname| hostname.intersects(&point.hostname));
-    let matching: Vec<&AttachPoint> = allowing.into_iter().filter(matches_host).collect();
-    if matching.is_empty() {
+
+    points.retain(|point| hostnames.iter().any(|hostname| hostname.intersects(&point.hostname)));
+    if points.is_empty() {
         return Err(&ROUTE_NO_MATCHING_HOSTNAME);
     }
-    Ok(matching)
+    Ok(points)
 }

@@ -21,16 +21,18 @@ impl Query for ResolvedRouteOf {
         if !view.engine().capabilities.route_kinds.contains(&self.route.kind) {
             return None;
         }
+
         let read = match RouteKind::of(self.route.kind)? {
             RouteKind::Http => http_routes::read,
             RouteKind::Grpc => grpc_routes::read,
             RouteKind::Tls | RouteKind::Tcp | RouteKind::Udp => l4_routes::read,
             RouteKind::Ingress => return ingress::read(view, &self.route),
         };
-        let blocked = RouteBlock::of(view, &self.route);
+
+        let blocked = RouteBlock::for_route(view, &self.route);
         let mut resolved_route = read(view, &self.route, blocked.as_deref())?;
         resolved_route.blocked = blocked;
-        resolved_route.unresolved.sort_by_key(|finding| rank(finding.cause.reason));
+        resolved_route.unresolved.sort_by_key(|finding| reason_precedence(finding.cause.reason));
         Some(resolved_route)
     }
 
@@ -41,8 +43,8 @@ impl Query for ResolvedRouteOf {
     }
 }
 
-/// The precedence of reasons when several references do not resolve.
-fn rank(reason: &str) -> usize {
+/// Which reason the `ResolvedRefs` condition gives when several references do not resolve. The lowest number wins.
+fn reason_precedence(reason: &str) -> usize {
     const ORDER: [&str; 5] =
         ["BackendNotFound", "InvalidKind", "RefNotPermitted", "UnsupportedProtocol", "UnsupportedValue"];
     ORDER.iter().position(|other| *other == reason).unwrap_or(ORDER.len())

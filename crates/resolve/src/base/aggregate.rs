@@ -21,12 +21,13 @@ type Contribution<T> = <<T as Aggregate>::Part as Query>::Value;
 pub(crate) trait Aggregate: Clone + Eq + Hash + Debug + Send + Sync + 'static {
     /// The query for one object's contribution.
     type Part: Query;
-    /// Cloned on every change, so large parts of it should be shared.
+    /// The combined value. It is cloned on every change, so large parts of it should be shared.
     type Combined: Clone + Default + Send + Sync;
 
     /// Whether the parents contribute too.
     const WITH_PARENTS: bool = false;
 
+    /// The objects whose children contribute.
     fn parents(&self) -> &[ObjectKey];
 
     /// The kinds of children that contribute.
@@ -34,6 +35,7 @@ pub(crate) trait Aggregate: Clone + Eq + Hash + Debug + Send + Sync + 'static {
         vec![Kind::ListenerSet]
     }
 
+    /// The query for the contribution of `object`.
     fn part(object: ObjectKey) -> Self::Part;
 
     /// The inverse of `part`.
@@ -48,7 +50,7 @@ pub(crate) trait Aggregate: Clone + Eq + Hash + Debug + Send + Sync + 'static {
     );
 }
 
-/// Computes an aggregate.
+/// Query: computes an aggregate.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub(crate) struct AggregateOf<T>(pub(crate) T);
 
@@ -90,8 +92,12 @@ impl<T: Aggregate> Query for AggregateOf<T> {
             AggregateValue { combined: T::Combined::default(), contributions: SharedMap::default() };
         let kinds = T::kinds(view.engine());
         for parent in self.0.parents() {
-            for object in T::WITH_PARENTS.then_some(parent).into_iter().chain(view.children(&kinds, parent)) {
-                self.set(&mut aggregated, object, Some(view.get(&T::part(object.clone()))));
+            let children = view.children(&kinds, parent);
+            if T::WITH_PARENTS {
+                self.set(&mut aggregated, parent, Some(view.get(&T::part(parent.clone()))));
+            }
+            for child in children {
+                self.set(&mut aggregated, child, Some(view.get(&T::part(child.clone()))));
             }
         }
         aggregated
@@ -103,20 +109,28 @@ impl<T: Aggregate> Query for AggregateOf<T> {
         old: &AggregateValue<T>,
         changed: &Changes,
     ) -> Option<AggregateValue<T>> {
+        // If anything else than the contributions has changed, the aggregate is computed from scratch.
+        let changed_parts = changed.only::<T::Part>()?;
+
+        // For each changed object, whether it contributes now.
+        let mut changed_objects: BTreeMap<&ObjectKey, bool> =
+            changed_parts.into_iter().map(|part| (T::object(part), true)).collect();
+        // `moved` lists objects that may have joined or left a parent.
+        for object in &changed.moved {
+            let is_child = self.0.parents().iter().any(|parent| view.is_child(object, parent));
+            changed_objects.insert(object, is_child);
+        }
+
         let mut aggregated =
             AggregateValue { combined: old.combined.clone(), contributions: old.contributions.clone() };
-        let edited_objects = changed.only::<T::Part>()?.into_iter().map(|part| (T::object(part), true));
-        let is_child = |object| self.0.parents().iter().any(|parent| view.is_child(object, parent));
-        // The flag says whether the object contributes now.
-        let mut changed_objects: BTreeMap<&ObjectKey, bool> = edited_objects.collect();
-        // `moved` lists objects that may have joined or left a parent.
-        changed_objects.extend(changed.moved.iter().map(|object| (object, is_child(object))));
         for (object, contributes) in changed_objects {
             let part = T::part(object.clone());
-            if !contributes {
+            if contributes {
+                self.set(&mut aggregated, object, Some(view.get(&part)));
+            } else {
                 view.forget(&part);
+                self.set(&mut aggregated, object, None);
             }
-            self.set(&mut aggregated, object, contributes.then(|| view.get(&part)));
         }
         Some(aggregated)
     }

@@ -79,7 +79,7 @@ fn gateway(view: &View<'_>, error: &AdmissionError) -> Option<Status> {
 
 fn listener_set(view: &View<'_>, key: &ObjectKey, error: &AdmissionError) -> Option<Status> {
     let parent = serde_json::from_value(error.written.pointer("/spec/parentRef")?.clone()).ok()?;
-    let gateway = RouteParent::of(&parent, key)?;
+    let gateway = RouteParent::from_reference(&parent, key)?;
     view.get(&ManagedGateway { key: gateway.key().clone() }).as_ref().as_ref()?;
     let conditions =
         rejection_conditions(error, &[(condition::ACCEPTED, "Invalid"), (condition::PROGRAMMED, "Invalid")]);
@@ -92,7 +92,7 @@ fn route(view: &View<'_>, key: &ObjectKey, error: &AdmissionError) -> Option<Sta
     let references =
         written.iter().filter_map(|parent| serde_json::from_value::<ParentRef>(parent.clone()).ok());
     let parents = references.filter_map(|parent_ref| {
-        let controller_name = match RouteParent::of(&parent_ref, key) {
+        let controller_name = match RouteParent::from_reference(&parent_ref, key) {
             Some(parent) => controller(view, parent)?,
             None => service_attachment(view, 0, &parent_ref, key)?.controller,
         };

@@ -33,7 +33,7 @@ fn has_route(view: &View<'_>, pattern: HostPattern) -> bool {
 fn has_listener(view: &View<'_>, route: &ObjectKey, hostnames: &[HostPattern]) -> bool {
     let Some(spec) = CommonRouteSpec::read(view, route) else { return false };
     let references = spec.all_parents(view, route);
-    let mut parents = references.iter().filter_map(|reference| RouteParent::of(reference, route));
+    let mut parents = references.iter().filter_map(|reference| RouteParent::from_reference(reference, route));
     parents.any(|parent| parent.listeners(view).iter().any(|listener| hostnames.contains(&listener.hostname)))
 }
 

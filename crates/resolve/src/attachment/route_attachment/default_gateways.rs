@@ -26,16 +26,20 @@ pub(crate) fn with_default_gateways(
     route: &ObjectKey,
     written: &[ParentRef],
 ) -> Vec<ParentRef> {
-    let is_covered = |gateway: &ObjectKey| {
-        let whole_parents =
-            written.iter().filter(|parent| parent.section_name.is_none() && parent.port.is_none());
-        whole_parents
-            .filter_map(|parent| RouteParent::of(parent, route))
-            .any(|parent| parent.key() == gateway)
-    };
     let defaults = view.get(&DefaultGateways);
-    let added = defaults.iter().filter(|gateway| !is_covered(gateway)).filter_map(ancestor_reference);
+    let added = defaults
+        .iter()
+        .filter(|gateway| !names_whole_gateway(written, route, gateway))
+        .filter_map(ancestor_reference);
     written.iter().cloned().chain(added).take(MAX_PARENTS).collect()
+}
+
+/// Whether one of a route's parentRefs names `gateway` without a section or a port.
+fn names_whole_gateway(references: &[ParentRef], route: &ObjectKey, gateway: &ObjectKey) -> bool {
+    let whole =
+        references.iter().filter(|reference| reference.section_name.is_none() && reference.port.is_none());
+    let mut parents = whole.filter_map(|reference| RouteParent::from_reference(reference, route));
+    parents.any(|parent| parent.key() == gateway)
 }
 
 /// Query: the default Gateways that we manage, by name.

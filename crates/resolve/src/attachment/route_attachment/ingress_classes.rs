@@ -22,7 +22,8 @@ impl Query for GatewayOfClass {
         let key = if self.class.name.is_empty() { default_class(view)? } else { self.class.clone() };
         let class = view.ingress_class(&key)?;
         let gateway = claimed_gateway(view, &class)?;
-        view.get(&ManagedGateway { key: gateway.clone() }).is_some().then_some(gateway)
+        let is_managed = view.get(&ManagedGateway { key: gateway.clone() }).is_some();
+        is_managed.then_some(gateway)
     }
 }
 
@@ -35,13 +36,14 @@ pub(crate) fn claimed_gateway(view: &View<'_>, class: &IngressClass) -> Option<O
     is_ours.then_some(gateway)
 }
 
-/// An installation with a name of its own has that name in both kinds of class.
+/// Whether a GatewayClass has this controller name. An installation with a name of its own has that name in both its
+/// GatewayClasses and its IngressClasses.
 fn has_gateway_class(view: &View<'_>, controller: &str) -> bool {
     let mut classes = view.all(Kind::GatewayClass).into_iter().filter_map(|key| view.gateway_class(&key));
     classes.any(|class| class.spec.controller_name.as_str() == controller)
 }
 
-/// Of several default classes, the API server takes the newest.
+/// The default IngressClass. Of several, that is the newest, as for the API server.
 pub(crate) fn default_class(view: &View<'_>) -> Option<ObjectKey> {
     let defaults = view.all(Kind::IngressClass).into_iter().filter_map(|key| {
         let class = view.ingress_class(&key)?;

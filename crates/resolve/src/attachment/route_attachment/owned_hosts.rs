@@ -12,7 +12,8 @@ use crate::base::view::View;
 /// The most reasons that a message gives.
 const MAX_REASONS: usize = 4;
 
-/// Keeps the listeners on which a route gets some host. Returns why it does not get all, unless it does.
+/// Keeps those `listeners` on which a route gets some host. Returns why the route does not get all of its hosts, or `None` if
+/// it does.
 pub(super) fn retain_permitted(
     view: &View<'_>,
     gateway: &ObjectKey,
@@ -26,17 +27,21 @@ pub(super) fn retain_permitted(
         for hosts in hostnames.iter().filter_map(|hostname| hostname.meet(&listener.hostname)) {
             let access = host_access(view, gateway, &route.namespace, hosts);
             keeps_host |= !access.is_denied();
-            // TCP and UDP have no hosts to lose some of.
-            let applies = listener.has_hosts || access.is_denied();
-            if let Some(reason) = access.exclusion.filter(|reason| applies && !reasons.contains(reason)) {
+            // TCP and UDP have no hosts, so an exclusion matters there only if it is total.
+            let is_relevant = listener.has_hosts || access.is_denied();
+            if is_relevant
+                && let Some(reason) = access.exclusion
+                && !reasons.contains(&reason)
+            {
                 reasons.push(reason);
             }
         }
         keeps_host
     });
+
     if reasons.len() > MAX_REASONS {
         reasons.truncate(MAX_REASONS);
         reasons.push("and more".into());
     }
-    (!reasons.is_empty()).then(|| reasons.join("; ").into())
+    if reasons.is_empty() { None } else { Some(reasons.join("; ").into()) }
 }

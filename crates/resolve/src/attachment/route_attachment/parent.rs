@@ -15,19 +15,19 @@ use crate::base::view::View;
 pub(crate) struct RouteParent(ObjectKey);
 
 impl RouteParent {
-    /// `None` unless it is a Gateway or ListenerSet.
+    /// `None` unless `key` is that of a Gateway or ListenerSet.
     pub(crate) fn new(key: ObjectKey) -> Option<RouteParent> {
         matches!(key.kind, Kind::Gateway | Kind::ListenerSet).then_some(RouteParent(key))
     }
 
-    /// The Gateway or ListenerSet that a parentRef of `child` names.
-    pub(crate) fn of(reference: &ParentRef, child: &ObjectKey) -> Option<RouteParent> {
-        RouteParent::new(named(reference, child)?)
+    /// The Gateway or ListenerSet that a parentRef of `child` names. `None` if it names another kind.
+    pub(crate) fn from_reference(reference: &ParentRef, child: &ObjectKey) -> Option<RouteParent> {
+        RouteParent::new(referenced_object(reference, child)?)
     }
 
-    /// The Service that a parentRef of `child` names.
-    pub(crate) fn service_of(reference: &ParentRef, child: &ObjectKey) -> Option<RouteParent> {
-        named(reference, child).map(RouteParent).filter(RouteParent::is_service)
+    /// The Service that a parentRef of `child` names. `None` if it names another kind.
+    pub(crate) fn from_service_reference(reference: &ParentRef, child: &ObjectKey) -> Option<RouteParent> {
+        referenced_object(reference, child).map(RouteParent).filter(RouteParent::is_service)
     }
 
     pub(crate) fn is_service(&self) -> bool {
@@ -38,18 +38,19 @@ impl RouteParent {
         &self.0
     }
 
-    /// The Gateway that serves its routes, if any. A Service stands for itself.
+    /// The Gateway that serves the parent's routes, if any. A Service stands for itself.
     pub(crate) fn gateway(&self, view: &View<'_>) -> Option<ObjectKey> {
         if self.is_service() { Some(self.0.clone()) } else { parent_of(view, &self.0) }
     }
 
-    /// Its own listeners.
+    /// The listeners that the parent declares itself. A Gateway's do not include those of its ListenerSets.
     pub(crate) fn listeners(&self, view: &View<'_>) -> Arc<Vec<DeclaredListener>> {
         view.get(&DeclaredListeners { owner: self.0.clone() })
     }
 }
 
-fn named(reference: &ParentRef, child: &ObjectKey) -> Option<ObjectKey> {
+/// The object that a parentRef of `child` names. `None` if its kind is unknown.
+fn referenced_object(reference: &ParentRef, child: &ObjectKey) -> Option<ObjectKey> {
     let kind = Kind::of(reference.group.as_str(), reference.kind.as_str())?;
     Some(ObjectKey::new(
         kind,

@@ -35,15 +35,16 @@ impl<'a> CommonRouteSpec<'a> {
         })
     }
 
-    /// Its parentRefs, followed by one for each default Gateway that it uses.
+    /// The route's parentRefs, followed by one for each default Gateway that it uses.
     pub(crate) fn all_parents(&self, view: &View<'_>, key: &ObjectKey) -> Cow<'a, [ParentRef]> {
-        match self.uses_default_gateways {
-            true => with_default_gateways(view, key, self.parent_refs).into(),
-            false => self.parent_refs.into(),
+        if self.uses_default_gateways {
+            with_default_gateways(view, key, self.parent_refs).into()
+        } else {
+            self.parent_refs.into()
         }
     }
 
-    /// The hostnames as they are written, in their order.
+    /// The hostnames as they are written, each with its index.
     pub(crate) fn written_hostnames(&self) -> impl Iterator<Item = (usize, &'a Hostname)> {
         self.hostnames.iter().enumerate()
     }

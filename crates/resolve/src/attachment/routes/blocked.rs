@@ -20,11 +20,14 @@ pub(crate) struct RouteBlock {
 }
 
 impl RouteBlock {
-    /// `None` for a route that is not blocked, which is the common case.
-    pub(crate) fn of(view: &View<'_>, route: &ObjectKey) -> Option<Box<RouteBlock>> {
+    /// Why a route is blocked. `None` if it is not, which is the common case.
+    pub(crate) fn for_route(view: &View<'_>, route: &ObjectKey) -> Option<Box<RouteBlock>> {
         let rejection = view.rejection(route).map(|error| admission_message(&error.diagnostics).into());
         let policies = policy_attachment::blocks_on(view, route);
-        (rejection.is_some() || !policies.is_empty()).then(|| Box::new(RouteBlock { rejection, policies }))
+        if rejection.is_none() && policies.is_empty() {
+            return None;
+        }
+        Some(Box::new(RouteBlock { rejection, policies }))
     }
 
     /// The error response of the rule with this name, if it is blocked.

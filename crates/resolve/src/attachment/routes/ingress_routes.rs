@@ -12,9 +12,9 @@ use crate::base::protocol::Protocol;
 pub(crate) struct IngressRoutes {
     pub(crate) origin: Origin,
     pub(crate) hosts: Vec<HostRoute>,
-    /// For TLS listeners, with `ssl-passthrough`.
+    /// The route for TLS passthrough listeners, if the Ingress has `ssl-passthrough`.
     pub(crate) passthrough: Option<Arc<L4Route>>,
-    /// The cluster variants that its annotations call for.
+    /// The clusters that differ from their Services' plain ones, because of the Ingress's annotations.
     pub(crate) clusters: Vec<Arc<Cluster>>,
 }
 
@@ -35,7 +35,8 @@ impl IngressRoutes {
 impl HostRoute {
     /// Whether a listener that accepts the Ingress serves this route.
     pub(crate) fn is_for(&self, listener: &DeclaredListener) -> bool {
-        self.is_tls != (listener.protocol == Some(Protocol::Http))
+        let is_tls_listener = listener.protocol != Some(Protocol::Http);
+        self.is_tls == is_tls_listener
             && !listener.is_passthrough()
             && self.route.hostnames.iter().any(|host| host.intersects(&listener.hostname))
     }

@@ -8,10 +8,11 @@ use super::{IngressRoutes, RouteBlock};
 use crate::base::causes::Cause;
 use crate::base::finding::{Finding, messages};
 
+/// A route in the model, with the findings about it.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct ResolvedRoute {
     pub(crate) route: ServedRoute,
-    /// What blocks its traffic, if anything.
+    /// What blocks the route's traffic, if anything.
     pub(crate) blocked: Option<Box<RouteBlock>>,
     /// Why the route is not accepted: all of its rules are invalid. They keep their matches and respond with 500.
     pub(crate) rejection: Option<Box<RouteRejection>>,
@@ -19,12 +20,14 @@ pub(crate) struct ResolvedRoute {
     pub(crate) dropped: Option<Arc<str>>,
     /// References that do not resolve, the most severe first.
     pub(crate) unresolved: Vec<Finding>,
-    /// All findings, including the above.
+    /// All findings about the route, including its invalid rules and `unresolved`.
     pub(crate) findings: Vec<Finding>,
-    /// A reference that does not resolve on listeners that terminate TLS, but does on others. Not among the above.
+    /// A reference that does not resolve on listeners that terminate TLS, but does on others. It is neither in `unresolved`
+    /// nor in `findings`.
     pub(crate) termination_error: Option<Box<Finding>>,
 }
 
+/// The cause and the message of a route's rejection.
 pub(crate) type RouteRejection = (&'static Cause, Arc<str>);
 
 /// A route in the model, by the traffic that it carries.
@@ -60,7 +63,7 @@ impl ResolvedRoute {
         }
     }
 
-    /// Whether it counts in `attachedRoutes`.
+    /// Whether the route counts in `attachedRoutes`: neither its rules nor admission reject it.
     pub(crate) fn is_accepted(&self) -> bool {
         self.rejection.is_none() && self.blocked.as_ref().is_none_or(|blocked| blocked.rejection.is_none())
     }
@@ -93,7 +96,7 @@ impl ServedRoute {
         }
     }
 
-    /// Its own hostnames. Those of an Ingress belong to its routes.
+    /// The route's hostnames. An Ingress has none here, because they belong to the routes of its hosts.
     pub(crate) fn hostnames(&self) -> &[HostPattern] {
         match self {
             ServedRoute::Http(route) | ServedRoute::Grpc(route) => &route.hostnames,
@@ -107,23 +110,36 @@ impl ServedRoute {
     pub(crate) fn reuse(&mut self, old: &ServedRoute) {
         use ServedRoute::{Grpc, Http};
         if self == old {
-            return self.clone_from(old);
+            self.clone_from(old);
+            return;
         }
-        let (Http(new) | Grpc(new), Http(old) | Grpc(old)) = (self, old) else { return };
-        for rule in &mut Arc::make_mut(new).rules {
-            if let Some(same) = old.rules.iter().find(|old| old.id.index == rule.id.index && *old == rule) {
-                *rule = Arc::clone(same);
+
+        let (Http(new_route) | Grpc(new_route), Http(old_route) | Grpc(old_route)) = (self, old) else {
+            return;
+        };
+        for rule in &mut Arc::make_mut(new_route).rules {
+            // Comparing the indexes first is only a shortcut.
+            let unchanged = old_route
+                .rules
+                .iter()
+                .find(|old_rule| old_rule.id.index == rule.id.index && *old_rule == rule);
+            if let Some(unchanged) = unchanged {
+                *rule = Arc::clone(unchanged);
             }
         }
     }
 
-    /// The clusters that it uses, possibly with duplicates.
+    /// The clusters that the route uses, possibly with duplicates.
     pub(crate) fn clusters(&self) -> Vec<ClusterKey> {
         match self {
             ServedRoute::Http(route) | ServedRoute::Grpc(route) => clusters_of(route).collect(),
             ServedRoute::Ingress(ingress) => {
-                let of_l4 = ingress.passthrough.iter().flat_map(|route| route.clusters().cloned());
-                ingress.routes().flat_map(|route| clusters_of(route)).chain(of_l4).collect()
+                let mut clusters: Vec<ClusterKey> =
+                    ingress.routes().flat_map(|route| clusters_of(route)).collect();
+                if let Some(passthrough) = &ingress.passthrough {
+                    clusters.extend(passthrough.clusters().cloned());
+                }
+                clusters
             }
             ServedRoute::L4(route) => route.clusters().cloned().collect(),
             ServedRoute::Tls { terminated, passthrough } => {
@@ -133,21 +149,24 @@ impl ServedRoute {
     }
 }
 
-/// Given the errors of each rule: rejects the route if all rules are invalid, or else lists the dropped ones.
+/// Summarizes the errors of a route's rules, given those of each rule. If all rules are invalid, the first result is the
+/// route's rejection. If only some are, the second result is the message that lists them.
 ///
 /// Source: `RouteConditionPartiallyInvalid`, whose message must begin with "Dropped Rule".
 pub(crate) fn summarize_rule_errors(rules: &[&[Finding]]) -> (Option<RouteRejection>, Option<Arc<str>>) {
-    let invalid: Vec<(usize, &Finding)> = rules
-        .iter()
-        .enumerate()
-        .flat_map(|(index, invalid)| invalid.iter().map(move |finding| (index, finding)))
-        .collect();
-    let Some((_, first)) = invalid.first() else { return (None, None) };
-    if rules.iter().all(|invalid| !invalid.is_empty()) {
-        return (Some((first.cause, messages(invalid.iter().map(|(_, finding)| *finding)).into())), None);
+    let all_errors = rules.iter().flat_map(|errors| errors.iter());
+    let Some(first_error) = all_errors.clone().next() else { return (None, None) };
+    if rules.iter().all(|errors| !errors.is_empty()) {
+        let rejection = (first_error.cause, messages(all_errors).into());
+        return (Some(rejection), None);
     }
-    let texts: Vec<String> =
-        invalid.iter().map(|(index, finding)| format!("Dropped Rule {index}: {}", finding.message)).collect();
+
+    let mut texts = Vec::new();
+    for (index, errors) in rules.iter().enumerate() {
+        for error in *errors {
+            texts.push(format!("Dropped Rule {index}: {}", error.message));
+        }
+    }
     (None, Some(texts.join("; ").into()))
 }
 
