@@ -10,9 +10,9 @@ use portcullis_api::{Rule, Severity};
 /// A kind of finding, with its condition reason.
 #[derive(Debug, PartialEq, Eq, Hash)]
 pub struct Cause {
-    /// Its code, severity, summary and hint.
+    /// The diagnostic: its code, severity, summary and hint.
     pub rule: Rule,
-    /// The condition reason. Empty if it appears in no condition.
+    /// The reason that a status condition gives for it. Empty if the cause appears in no condition.
     pub reason: &'static str,
 }
 

@@ -34,13 +34,13 @@ pub(crate) const ENVOY_GATEWAY_CONTROLLER: &str = "gateway.envoyproxy.io/gateway
 /// The data plane (native or Envoy) that will serve the model.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Engine {
-    /// The features that it supports.
+    /// The features that the engine supports.
     pub capabilities: Capabilities,
     /// Where the objects come from, which decides which classes we manage.
     pub source: Source,
     /// The addresses at which backends are allowed.
     pub upstreams: UpstreamScope,
-    /// Where it runs.
+    /// Where the engine runs.
     pub placement: Placement,
     /// Whether ports count as bound without a report from the engine, and downloads as skipped. For commands that show
     /// statuses without serving.
@@ -51,7 +51,8 @@ pub struct Engine {
     pub applies_patches: bool,
     /// Whether the Lua scripts and Wasm modules of policies are refused.
     pub refuses_lua_and_wasm: bool,
-    /// Whether routes may have a Service as their parent. Otherwise such parents are left to other controllers.
+    /// The settings of the mesh, in which routes may have a Service as their parent. With `None`, such parents are left to
+    /// other controllers.
     pub mesh: Option<MeshOptions>,
 }
 
@@ -65,11 +66,12 @@ pub struct MeshOptions {
 /// An instance of Envoy's rate limit service, reached by gRPC in plaintext.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct RateLimitService {
-    /// Where it listens. The operator chooses it, so resolution does not check it against [`Engine::upstreams`].
+    /// Where the service listens. The operator chooses the address, so resolution does not check it against
+    /// [`Engine::upstreams`].
     pub address: EndpointAddress,
-    /// The time allowed for its response.
+    /// The time allowed for the service's response.
     pub timeout: Duration,
-    /// Whether requests get 500 when it fails. Otherwise they pass.
+    /// Whether requests get 500 when the service fails. Otherwise they pass.
     pub fail_closed: bool,
 }
 
@@ -78,11 +80,16 @@ impl RateLimitService {
     /// has no host or no port.
     #[must_use]
     pub fn at(address: &str) -> Option<RateLimitService> {
-        let named = || {
-            let (host, port) = address.rsplit_once(':').filter(|(host, _)| !host.contains(':'))?;
-            EndpointAddress::from_dns_name(host, port.parse().ok()?)
+        let address = if let Ok(socket) = address.parse() {
+            EndpointAddress::Socket(socket)
+        } else {
+            let (host, port) = address.rsplit_once(':')?;
+            // A DNS name has no colon: this is an IPv6 address without brackets, or without a port.
+            if host.contains(':') {
+                return None;
+            }
+            EndpointAddress::from_dns_name(host, port.parse().ok()?)?
         };
-        let address = address.parse().ok().map(EndpointAddress::Socket).or_else(named)?;
         Some(RateLimitService { address, timeout: Duration::from_millis(20), fail_closed: false })
     }
 }
@@ -124,13 +131,13 @@ pub struct Capabilities {
     pub curves: BTreeSet<Curve>,
     /// The signature schemes.
     pub signature_schemes: BTreeSet<SignatureScheme>,
-    /// Whether it can use an Ed25519 certificate over QUIC, and choose between one and an RSA certificate.
+    /// Whether the engine can use an Ed25519 certificate over QUIC, and choose between one and an RSA certificate.
     pub selects_ed25519: bool,
     /// Whether each endpoint of a backend can have its own SNI.
     pub endpoint_names: bool,
-    /// Whether it can connect to an HTTP backend over TLS without offering ALPN.
+    /// Whether the engine can connect to an HTTP backend over TLS without offering ALPN.
     pub omits_alpn: bool,
-    /// Whether it checks what a DNS name resolves to against [`Engine::upstreams`] for L4 routes, as for HTTP.
+    /// Whether the engine checks what a DNS name resolves to against [`Engine::upstreams`] for L4 routes, as for HTTP.
     pub checks_l4_addresses: bool,
     /// Whether a session that is kept in a header can have an absolute timeout.
     pub expires_header_sessions: bool,
@@ -152,7 +159,7 @@ pub struct Capabilities {
     pub bootstrap: Option<BootstrapValidator>,
     /// The effect of each EnvoyProxy field, by path below `spec`.
     pub envoy_proxy: BTreeMap<&'static str, FieldEffect>,
-    /// The fields of policies that it cannot honour.
+    /// The fields of policies that the engine cannot honour.
     pub ignored_policy_fields: &'static [IgnoredField],
 }
 
@@ -265,9 +272,6 @@ impl Capabilities {
             ignored_policy_fields: IGNORED_BY_NATIVE,
         }
     }
-}
-
-impl Capabilities {
     /// The capabilities of Envoy.
     #[must_use]
     pub fn envoy() -> Capabilities {
@@ -275,6 +279,7 @@ impl Capabilities {
         envoy.filters = FilterKinds::ALL.without(FilterKind::ClientConcurrencyLimit);
         envoy.tls_versions.extend([TlsVersion::V1_0, TlsVersion::V1_1]);
         envoy.cipher_suites.extend(CipherSuite::NAMES.iter().map(|(_, suite)| *suite));
+
         envoy.selects_ed25519 = false;
         envoy.endpoint_names = false;
         envoy.omits_alpn = false;
@@ -282,9 +287,11 @@ impl Capabilities {
         envoy.expires_header_sessions = false;
         envoy.redacts_any_credential = false;
         envoy.filters_fallback_backends = false;
+
         envoy.envoy_log_operators = true;
         envoy.whole_lua_api = true;
         envoy.every_telemetry_format = true;
+
         envoy.envoy_proxy = field_effects::envoy();
         envoy.ignored_policy_fields = IGNORED_BY_ENVOY;
         envoy
@@ -358,8 +365,8 @@ impl Engine {
         }
     }
 
-    /// Manages the GatewayClasses and IngressClasses with this name, if there is one, instead of those that it did. From files,
-    /// every class is managed already.
+    /// Makes the engine manage only the GatewayClasses and IngressClasses with this controller name. With `None`, nothing
+    /// changes. Nor does it from files, where every class is managed already.
     #[must_use]
     pub fn with_own_controller_name(mut self, name: Option<&Arc<str>>) -> Engine {
         if let (Source::Cluster(managed), Some(name)) = (&mut self.source, name) {
@@ -368,7 +375,7 @@ impl Engine {
         self
     }
 
-    /// The name that it has instead of the built-in ones, if any.
+    /// The controller name that the installation has instead of the built-in ones, if any.
     pub(crate) fn own_controller_name(&self) -> Option<&str> {
         match &self.source {
             Source::Files => None,
@@ -376,8 +383,8 @@ impl Engine {
         }
     }
 
-    /// Whether the IngressClasses with this `controller` are meant for it. From files, so are those whose `controller` is the
-    /// `controllerName` of a GatewayClass.
+    /// Whether the IngressClasses with this `controller` are meant for this installation. From files, callers also accept
+    /// those whose `controller` is the `controllerName` of a GatewayClass.
     #[must_use]
     pub fn owns_ingress_classes(&self, controller: &str) -> bool {
         match self.own_controller_name() {
@@ -396,7 +403,8 @@ impl Engine {
         self
     }
 
-    /// Whether it is Envoy, the only engine that has all of Envoy's log operators. For what it can do, see [`Self::has`].
+    /// Whether the engine is Envoy, which alone has all of Envoy's log operators. For what an engine can do, see
+    /// [`Self::has`].
     #[must_use]
     pub fn is_envoy(&self) -> bool {
         self.capabilities.envoy_log_operators

@@ -11,9 +11,12 @@ use crate::base::view::View;
 /// Source: `docs/reference/semantics.md`, on configuration that Envoy rejects.
 pub(crate) fn findings(view: &View<'_>, object: &ObjectKey) -> Vec<Finding> {
     let path = FieldPath::of("spec");
-    let message = view.engine_errors(object).iter();
-    let one_line = |message: &str| message.split_whitespace().collect::<Vec<_>>().join(" ");
-    message.map(|message| Finding::new(&ENGINE_REJECTED, path.clone(), one_line(message))).collect()
+    let mut findings = Vec::new();
+    for message in view.engine_errors(object) {
+        let one_line = message.split_whitespace().collect::<Vec<_>>().join(" ");
+        findings.push(Finding::new(&ENGINE_REJECTED, path.clone(), one_line));
+    }
+    findings
 }
 
 /// Adds the `portcullis.dev/Refused` condition, which is written only while True.

@@ -36,6 +36,7 @@ impl Finding {
         self.cause.rule.severity == Severity::Error
     }
 
+    /// The finding as a diagnostic about `object`.
     pub(crate) fn diagnostic(&self, object: &ObjectKey) -> Diagnostic {
         let diagnostic =
             Diagnostic::new(&self.cause.rule, self.path.clone(), &*self.message).about(object.clone());
@@ -111,6 +112,7 @@ impl Conditions {
         self.add(condition_type, ConditionStatus::False, reason, message);
     }
 
+    /// Adds a condition whose status is Unknown, with the reason `Pending`.
     pub(crate) fn set_pending(&mut self, condition_type: &'static str, message: impl Into<Arc<str>>) {
         self.add(condition_type, ConditionStatus::Unknown, "Pending", message);
     }
@@ -168,11 +170,13 @@ pub(crate) mod condition {
 
 /// Joins the admission errors, each with its field path.
 pub(crate) fn admission_message(diagnostics: &[Diagnostic]) -> String {
-    let text = |error: &Diagnostic| match error.path.is_root() {
-        true => error.message.clone(),
-        false => format!("{}: {}", error.path, error.message),
-    };
-    let errors = diagnostics.iter().filter(|diagnostic| diagnostic.is_error());
-    let errors: Vec<String> = errors.map(text).collect();
+    let mut errors = Vec::new();
+    for error in diagnostics.iter().filter(|diagnostic| diagnostic.is_error()) {
+        if error.path.is_root() {
+            errors.push(error.message.clone());
+        } else {
+            errors.push(format!("{}: {}", error.path, error.message));
+        }
+    }
     format!("the object is invalid: {}", errors.join("; "))
 }

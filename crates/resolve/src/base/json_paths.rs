@@ -3,27 +3,30 @@
 use portcullis_api::FieldPath;
 use serde_json::Value;
 
-/// Every value in `root`, which is at `base`, that matches `pattern`. In it, `[]` stands for every item of a list.
+/// Every value in `root` that matches `pattern`, with its path. `base` is the path of `root`. In the pattern, `[]` stands
+/// for every item of a list.
 pub(crate) fn matching_values<'v>(
     root: &'v Value,
     base: &FieldPath,
     pattern: &str,
 ) -> Vec<(FieldPath, &'v Value)> {
-    let mut found = vec![(base.clone(), root)];
-    for part in pattern.split('.') {
-        let (name, is_list) = part.strip_suffix("[]").map_or((part, false), |name| (name, true));
-        let mut next = Vec::new();
-        for (path, value) in found {
+    // The values that match the pattern as far as it has been followed.
+    let mut matches = vec![(base.clone(), root)];
+    for step in pattern.split('.') {
+        let is_list = step.ends_with("[]");
+        let name = step.strip_suffix("[]").unwrap_or(step);
+
+        let mut next_matches = Vec::new();
+        for (path, value) in matches {
             let Some(value) = value.get(name) else { continue };
             let path = path.field(name);
-            match value.as_array().filter(|_| is_list) {
-                Some(items) => {
-                    next.extend(items.iter().enumerate().map(|(index, item)| (path.index(index), item)));
-                }
-                None => next.push((path, value)),
+            if is_list && let Some(items) = value.as_array() {
+                next_matches.extend(items.iter().enumerate().map(|(index, item)| (path.index(index), item)));
+            } else {
+                next_matches.push((path, value));
             }
         }
-        found = next;
+        matches = next_matches;
     }
-    found
+    matches
 }

@@ -40,7 +40,8 @@ pub(crate) trait Query: Clone + Eq + Hash + Debug + Send + Sync + 'static {
         let _ = (new, old);
     }
 
-    /// Whether invalidation stops at this query until its result is known to have changed.
+    /// The query's place among the barriers, if it is one. Invalidation stops at a barrier until its result is known to
+    /// have changed.
     fn barrier(&self) -> Option<Barrier> {
         None
     }
@@ -49,7 +50,8 @@ pub(crate) trait Query: Clone + Eq + Hash + Debug + Send + Sync + 'static {
     const INCREMENTAL: bool = false;
 
     /// Updates the old result incrementally, given that only `changed` has changed. New reads are added to the
-    /// earlier ones, until [`View::forget`]. The result must equal that of [`Query::compute`].
+    /// earlier ones, until [`View::forget`]. The result must equal that of [`Query::compute`]. With `None`, the query is
+    /// computed from scratch.
     fn update_incrementally(
         &self,
         view: &View<'_>,
@@ -89,7 +91,7 @@ pub(crate) enum Barrier {
 /// The dependencies of a query that have changed.
 pub(crate) struct Changes {
     queries: Vec<Arc<dyn ErasedQuery>>,
-    /// Objects that may have been added to or removed from the [`View::children`] that it read.
+    /// Objects that may have been added to or removed from the [`View::children`] that the query read.
     pub(crate) moved: Vec<ObjectKey>,
 }
 
@@ -100,15 +102,19 @@ impl Changes {
     }
 }
 
+/// The type-erased result of a query.
 type Value = Arc<dyn Any + Send + Sync>;
 
-/// A type-erased query.
+/// A type-erased query, so that one graph can hold queries of all types.
 trait ErasedQuery: Debug + Send + Sync {
+    /// Computes the result from scratch. It shares what it can with the `old` one.
     fn run(&self, view: &View<'_>, old: Option<&Value>) -> Value;
     fn is_incremental(&self) -> bool;
     fn as_barrier(&self) -> Option<Barrier>;
-    fn rerun(&self, view: &View<'_>, old: &Value, changed: &Changes) -> Option<Value>;
-    fn same(&self, one: &Value, other: &Value) -> bool;
+    /// Updates the `old` result incrementally. `None` if it must be computed from scratch.
+    fn run_incrementally(&self, view: &View<'_>, old: &Value, changed: &Changes) -> Option<Value>;
+    /// Whether two results of this query are equal.
+    fn are_results_equal(&self, one: &Value, other: &Value) -> bool;
     fn as_any(&self) -> &(dyn Any + Send + Sync);
 }
 
@@ -129,12 +135,12 @@ impl<Q: Query> ErasedQuery for Q {
         Q::INCREMENTAL
     }
 
-    fn rerun(&self, view: &View<'_>, old: &Value, changed: &Changes) -> Option<Value> {
+    fn run_incrementally(&self, view: &View<'_>, old: &Value, changed: &Changes) -> Option<Value> {
         let value = self.update_incrementally(view, old.downcast_ref::<Q::Value>()?, changed)?;
         Some(Arc::new(value))
     }
 
-    fn same(&self, one: &Value, other: &Value) -> bool {
+    fn are_results_equal(&self, one: &Value, other: &Value) -> bool {
         match (one.downcast_ref::<Q::Value>(), other.downcast_ref::<Q::Value>()) {
             (Some(one), Some(other)) => one == other,
             _ => false,
@@ -155,6 +161,7 @@ pub(crate) struct Memo {
     runs: Cell<u64>,
 }
 
+/// The nodes that a running query has read so far.
 struct Reads {
     reader: NodeId,
     nodes: Vec<NodeId>,
@@ -166,16 +173,19 @@ impl Memo {
         let node = self.graph.borrow_mut().query_node(query);
         self.refresh(view, node);
         self.record(node);
+
         let value = self.graph.borrow().value(node);
         match value.and_then(|value| value.downcast::<Q::Value>().ok()) {
             Some(value) => value,
+            // A refreshed node has a value of its query's type, so this only stands in for a panic.
             None => Arc::new(query.compute(view)),
         }
     }
 
     /// Records an input as a dependency of the running query.
     pub(crate) fn record_input(&self, input: Input) {
-        if !self.reads.borrow().is_empty() {
+        let is_query_running = !self.reads.borrow().is_empty();
+        if is_query_running {
             let node = self.graph.borrow_mut().input_node(input);
             self.record(node);
         }
@@ -212,6 +222,9 @@ impl Memo {
     /// Marks the queries that store changes may have made stale, and returns the pinned ones among them.
     pub(crate) fn invalidate(&self, view: &View<'_>, changes: &ChangeSet) -> Vec<NodeId> {
         self.graph.borrow_mut().invalidate(changes);
+
+        // Refreshing a barrier may mark its readers, including later barriers. The closure ends the borrow of the graph
+        // before the loop's body, which borrows it again.
         let next_barrier = || self.graph.borrow_mut().next_barrier();
         while let Some(barrier) = next_barrier() {
             self.refresh(view, barrier);
@@ -239,15 +252,19 @@ impl Memo {
         self.runs.get()
     }
 
+    /// Records a node as a dependency of the running query, if there is one.
     fn record(&self, node: NodeId) {
         if let Some(reads) = self.reads.borrow_mut().last_mut() {
             reads.nodes.push(node);
         }
     }
 
+    /// Brings a node up to date. Its query runs only if something that it has read has changed.
     fn refresh(&self, view: &View<'_>, node: NodeId) {
+        // A dependency whose result changes marks this node as dirty.
         let (maybe_dirty, is_incremental) = self.graph.borrow_mut().take_maybe_dirty(node);
         for dependency in maybe_dirty {
+            // A query that runs from scratch may no longer read the others. An incremental one must learn of all changes.
             if self.graph.borrow().is_dirty(node) && !is_incremental {
                 break;
             }
@@ -256,11 +273,13 @@ impl Memo {
         if self.graph.borrow_mut().try_mark_clean(node) {
             return;
         }
+
         let Some(query) = self.graph.borrow().query(node) else { return };
         self.runs.set(self.runs.get() + 1);
         if is_incremental && self.update_incrementally(view, node, &query) {
             return;
         }
+
         let old = self.graph.borrow().value(node);
         let (value, reads) = self.run_recording_reads(node, || query.run(view, old.as_ref()));
         let mut graph = self.graph.borrow_mut();
@@ -272,10 +291,9 @@ impl Memo {
     fn update_incrementally(&self, view: &View<'_>, node: NodeId, query: &Arc<dyn ErasedQuery>) -> bool {
         let Some(old) = self.graph.borrow().value(node) else { return false };
         let Some(changed) = self.graph.borrow_mut().take_changes(node) else { return false };
-        let (Some(value), reads) = self.run_recording_reads(node, || query.rerun(view, &old, &changed))
-        else {
-            return false;
-        };
+        let (value, reads) = self.run_recording_reads(node, || query.run_incrementally(view, &old, &changed));
+        let Some(value) = value else { return false };
+
         let mut graph = self.graph.borrow_mut();
         graph.finish(node, value);
         graph.add_reads(node, reads);

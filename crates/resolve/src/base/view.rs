@@ -271,7 +271,7 @@ impl<'a> View<'a> {
 
     /// The error messages with which engines rejected an object's configuration.
     pub(crate) fn engine_errors(&self, object: &ObjectKey) -> &'a [Arc<str>] {
-        self.memo.record_input(Input::of_report(ReportKey::EngineRefused(object.clone())));
+        self.memo.record_input(Input::for_report(ReportKey::EngineRefused(object.clone())));
         self.store.engine_errors(object)
     }
 

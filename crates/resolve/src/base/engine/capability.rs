@@ -1,4 +1,5 @@
-//! What only one of the engines can do, beyond the fields of [`Capabilities`](super::Capabilities), which are fixed.
+//! What only one of the engines can do. New capabilities go here, because the fields of
+//! [`Capabilities`](super::Capabilities) are public API and cannot grow.
 
 use super::Engine;
 
@@ -30,7 +31,7 @@ pub enum Capability {
     NamespaceBudgets,
     /// Telling a gRPC authorization service the client that a header names.
     DetectedClientInChecks,
-    /// Streaming its requests to `tap`.
+    /// Streaming the requests that the proxy serves to the command `tap`.
     Tap,
     /// Removing hop-by-hop and framing headers by a policy's header mutations.
     HopByHopRemoval,
@@ -40,12 +41,12 @@ pub enum Capability {
     WholeCel,
     /// EnvoyPatchPolicies.
     Patches,
-    /// Headers that control the proxy, such as `x-envoy-max-retries`. It removes those of clients.
+    /// Headers that control the proxy, such as `x-envoy-max-retries`. Such a proxy removes those that clients send.
     ControlHeaders,
 }
 
 impl Engine {
-    /// Whether it has a capability.
+    /// Whether the engine has a capability.
     #[must_use]
     pub fn has(&self, capability: Capability) -> bool {
         match capability {

@@ -5,20 +5,20 @@ use std::collections::BTreeMap;
 /// The effect of an EnvoyProxy field on an engine.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum FieldEffect {
-    /// It is supported.
+    /// The field is supported.
     Takes,
-    /// Only another engine supports it. The object is rejected, unless its class was written for another
+    /// Only another engine supports the field. The object is rejected, unless its class was written for another
     /// controller.
     OtherEngine,
-    /// It is not supported yet.
+    /// The field is not supported yet.
     NotYet,
-    /// Only a policy that the engine lacks uses it. Neither of the two engines has such a field.
+    /// Only a policy that the engine lacks uses the field. Neither of the two engines has such a field.
     ForPolicies,
-    /// It applies only to fleets: groups of proxy pods that are dedicated to one Gateway.
+    /// The field applies only to fleets: groups of proxy pods that are dedicated to one Gateway.
     ForFleets,
-    /// It is process-wide, and takes effect only if all Gateways have the same settings.
+    /// The field is process-wide, and takes effect only if all Gateways have the same settings.
     OfProcess,
-    /// The engine always behaves as if it were set.
+    /// The engine always behaves as if the field were set.
     Always,
 }
 
@@ -53,7 +53,11 @@ const PROCESS_FIELDS: &[&str] = &[
 
 /// The effects on the native engine when it runs in the controller's process.
 pub(crate) fn native() -> BTreeMap<&'static str, FieldEffect> {
-    let effect = |path: &str| match path {
+    FIELDS.iter().map(|path| (*path, native_effect(path))).collect()
+}
+
+fn native_effect(path: &str) -> FieldEffect {
+    match path {
         "geoIP"
         | "ipFamily"
         | "lua.validationType"
@@ -77,8 +81,7 @@ pub(crate) fn native() -> BTreeMap<&'static str, FieldEffect> {
         "concurrency" | "logging.level" | "provider.host" | "provider.kubernetes" => FieldEffect::ForFleets,
         path if path.starts_with("shutdown.") => FieldEffect::ForFleets,
         _ => FieldEffect::NotYet,
-    };
-    FIELDS.iter().map(|path| (*path, effect(path))).collect()
+    }
 }
 
 /// The effects on Envoy. Fields that the controller implements have the same effect as on the native engine.
@@ -91,6 +94,8 @@ pub(crate) fn envoy() -> BTreeMap<&'static str, FieldEffect> {
             (path, _) if ENVOY_PROCESS_FIELDS.contains(&path) || PROCESS_FIELDS.contains(&path) => {
                 FieldEffect::Takes
             }
+
+            // What is left of the fields that the native engine leaves to Envoy is not implemented for Envoy either.
             (_, FieldEffect::OtherEngine) => FieldEffect::NotYet,
             ("telemetry.accessLog.settings[].sinks[].als", _) => FieldEffect::Takes,
             (_, effect) => effect,
@@ -107,6 +112,7 @@ pub(crate) fn adjust_for_fleets(
         *effect = match (*path, *effect) {
             (path, _) if PROCESS_FIELDS.contains(&path) => FieldEffect::Takes,
             ("provider.host", _) => FieldEffect::OtherEngine,
+            // `extraArgs` is `NotYet` only for Envoy. The native engine keeps `OtherEngine`.
             ("extraArgs", FieldEffect::NotYet) | (_, FieldEffect::ForFleets) => FieldEffect::Takes,
             (_, effect) => effect,
         };

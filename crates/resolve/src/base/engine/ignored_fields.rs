@@ -11,7 +11,7 @@ pub struct IgnoredField {
     pub path: &'static str,
     /// A value, as JSON, that the engine does honour, or that admission fills in.
     pub except: Option<&'static str>,
-    /// Why the engine cannot honour it.
+    /// Why the engine cannot honour the field.
     pub reason: &'static str,
 }
 
@@ -20,6 +20,7 @@ impl IgnoredField {
         IgnoredField { kind, path, except: None, reason }
     }
 
+    /// Exempts one value of the field, given as JSON, from the warning.
     const fn except(self, value: &'static str) -> IgnoredField {
         IgnoredField { except: Some(value), ..self }
     }

@@ -21,9 +21,9 @@ pub(crate) enum Input {
 }
 
 impl Input {
-    /// A rejection is tracked as a change of its object. That saves a graph node per route, since every route
-    /// checks for a rejection and few have one.
-    pub(crate) fn of_report(report: ReportKey) -> Input {
+    /// The input by which a report is tracked. A rejection is tracked as a change of its object. That saves a graph node per
+    /// route, since every route checks for a rejection and few have one.
+    pub(crate) fn for_report(report: ReportKey) -> Input {
         match report {
             ReportKey::EngineRefused(object) | ReportKey::Refused(object) => Input::Object(object),
             other => Input::Report(other),

@@ -29,6 +29,7 @@ pub(crate) struct NodeId(u32);
 #[derive(Default)]
 pub(crate) struct Graph {
     nodes: Nodes,
+    /// Finds a node by the digest of its input or query. The keys themselves are stored only in the nodes.
     by_key: HashTable<NodeId>,
     /// Nodes that have lost their last reader.
     orphans: Vec<NodeId>,
@@ -48,6 +49,7 @@ impl Graph {
         self.nodes.get_mut(id)
     }
 
+    /// Adds a node, which must not exist yet.
     fn add(&mut self, kind: NodeKind, digest: Digest) -> NodeId {
         let id = self.nodes.insert(Node::new(kind, digest));
         let rehash = |id: &NodeId| self.nodes.get(*id).map_or(0, |node| node.digest.hash());
@@ -55,6 +57,7 @@ impl Graph {
         id
     }
 
+    /// The node with this digest that `is_match` accepts. Different keys may have the same digest.
     fn find(&self, digest: Digest, is_match: impl Fn(&NodeKind) -> bool) -> Option<NodeId> {
         self.by_key.find(digest.hash(), |id| self.node(*id).is_some_and(|node| is_match(&node.kind))).copied()
     }
@@ -63,30 +66,37 @@ impl Graph {
         self.find(Digest::of(input), |kind| matches!(kind, NodeKind::Input(other) if other == input))
     }
 
+    /// The node of an input, which is added if there is none.
     pub(super) fn input_node(&mut self, input: Input) -> NodeId {
-        self.find_input(&input).unwrap_or_else(|| {
-            if let Input::Report(ReportKey::Download(key)) = &input {
-                Arc::make_mut(&mut self.downloads).insert(Arc::clone(key));
-            } else if let Input::Report(ReportKey::Acme(key)) = &input {
-                Arc::make_mut(&mut self.acme_requests).insert(Arc::clone(key));
-            }
-            let digest = Digest::of(&input);
-            self.add(NodeKind::Input(input), digest)
-        })
+        if let Some(id) = self.find_input(&input) {
+            return id;
+        }
+
+        // Reading the report about a download or a certificate is what requests it.
+        if let Input::Report(ReportKey::Download(key)) = &input {
+            Arc::make_mut(&mut self.downloads).insert(Arc::clone(key));
+        } else if let Input::Report(ReportKey::Acme(key)) = &input {
+            Arc::make_mut(&mut self.acme_requests).insert(Arc::clone(key));
+        }
+        let digest = Digest::of(&input);
+        self.add(NodeKind::Input(input), digest)
     }
 
+    /// The node of a query, which is added without a result if there is none.
     pub(super) fn query_node<Q: Query>(&mut self, query: &Q) -> NodeId {
         let digest = Digest::of((TypeId::of::<Q>(), query));
-        let found = self.find(digest, |kind| {
+        let existing = self.find(digest, |kind| {
             matches!(kind, NodeKind::Query(other) if other.query.as_any().downcast_ref() == Some(query))
         });
-        found.unwrap_or_else(|| {
-            let query_entry =
-                QueryEntry { query: Arc::new(query.clone()), value: None, reads: SmallVec::new() };
-            self.add(NodeKind::Query(query_entry), digest)
-        })
+        if let Some(id) = existing {
+            return id;
+        }
+
+        let query_entry = QueryEntry { query: Arc::new(query.clone()), value: None, reads: SmallVec::new() };
+        self.add(NodeKind::Query(query_entry), digest)
     }
 
+    /// The last result of a query's node. `None` before its first run, and for an input.
     pub(super) fn value(&self, id: NodeId) -> Option<Value> {
         self.node(id)?.query_entry()?.value.clone()
     }
@@ -95,8 +105,10 @@ impl Graph {
         Some(Arc::clone(&self.node(id)?.query_entry()?.query))
     }
 
+    /// The query of a node, if the node is pinned.
     pub(super) fn pinned(&self, id: NodeId) -> Option<&dyn ErasedQuery> {
-        Some(&*self.node(id).filter(|node| node.pinned)?.query_entry()?.query)
+        let node = self.node(id).filter(|node| node.pinned)?;
+        Some(&*node.query_entry()?.query)
     }
 
     pub(super) fn pin(&mut self, id: NodeId) {
@@ -118,8 +130,8 @@ impl Graph {
         self.node(id).is_some_and(|node| node.state == State::Dirty)
     }
 
-    /// The dependencies of a node that may have changed, and whether all of them must be refreshed. They must if
-    /// its query updates incrementally and no input has changed.
+    /// Takes the dependencies of a node that may have changed. Also returns whether the node can be updated incrementally,
+    /// which it can if its query supports that, has a result, and has read no input that has changed.
     pub(super) fn take_maybe_dirty(&mut self, id: NodeId) -> (Vec<NodeId>, bool) {
         let Some(node) = self.node(id).filter(|node| node.state != State::Clean) else {
             return (Vec::new(), false);
@@ -147,8 +159,11 @@ impl Graph {
         let Some(node) = self.node_mut(id) else { return };
         node.state = State::Clean;
         node.input_changed = false;
+
         let Some(query_entry) = node.query_entry_mut() else { return };
-        if !query_entry.value.as_ref().is_some_and(|old| query_entry.query.same(old, &value)) {
+        let is_unchanged =
+            query_entry.value.as_ref().is_some_and(|old| query_entry.query.are_results_equal(old, &value));
+        if !is_unchanged {
             query_entry.value = Some(value);
             self.notify_readers(id);
         }
@@ -157,17 +172,22 @@ impl Graph {
     /// Drops the nodes that are neither read nor pinned, and then those that only they read.
     pub(super) fn collect(&mut self) {
         while let Some(id) = self.orphans.pop() {
-            let is_unread = |node: &mut Node| node.readers.is_empty() && !node.pinned;
-            let Some(node) = self.nodes.remove_if(id, is_unread) else { continue };
+            // An orphan may have gained a reader, or been pinned, since it was listed.
+            let Some(node) = self.nodes.remove_if(id, |node| node.readers.is_empty() && !node.pinned) else {
+                continue;
+            };
             self.invalidation.forget(id);
             if let Ok(entry) = self.by_key.find_entry(node.digest.hash(), |other| *other == id) {
                 entry.remove();
             }
+
+            // A download or a certificate that nothing reads is no longer requested.
             if let NodeKind::Input(Input::Report(ReportKey::Download(key))) = &node.kind {
                 Arc::make_mut(&mut self.downloads).remove(key);
             } else if let NodeKind::Input(Input::Report(ReportKey::Acme(key))) = &node.kind {
                 Arc::make_mut(&mut self.acme_requests).remove(key);
             }
+
             let NodeKind::Query(query_entry) = node.kind else { continue };
             for read in query_entry.reads {
                 self.remove_reader(id, read);

@@ -49,7 +49,7 @@ impl Graph {
     pub(crate) fn invalidate(&mut self, changes: &ChangeSet) {
         let objects = changes.objects.iter().cloned().map(Input::Object);
         let buckets = changes.buckets.iter().cloned().map(Input::Bucket);
-        let reports = changes.reports.iter().cloned().map(Input::of_report);
+        let reports = changes.reports.iter().cloned().map(Input::for_report);
         for input in objects.chain(buckets).chain(reports) {
             for reader in self.readers_of_input(&input) {
                 self.node_mut(reader).into_iter().for_each(|node| node.input_changed = true);
