@@ -33,7 +33,7 @@ pub(crate) fn read(view: &View<'_>, key: &ObjectKey, blocked: Option<&RouteBlock
 
     let path = FieldPath::of("spec").field("rules");
     let reader = Reader { view, key, common, references, failure, path: path.index(0).field("backendRefs") };
-    let mut resolved_route = match RouteKind::of(key.kind)? {
+    let mut resolved_route = match RouteKind::from_kind(key.kind)? {
         RouteKind::Tls => reader.read_tls(),
         kind => {
             let Resolution { route, unresolved, findings } = reader.read(kind.protocol());

@@ -22,7 +22,7 @@ impl Query for ResolvedRouteOf {
             return None;
         }
 
-        let read = match RouteKind::of(self.route.kind)? {
+        let read = match RouteKind::from_kind(self.route.kind)? {
             RouteKind::Http => http_routes::read,
             RouteKind::Grpc => grpc_routes::read,
             RouteKind::Tls | RouteKind::Tcp | RouteKind::Udp => l4_routes::read,

@@ -22,7 +22,7 @@ pub(crate) fn namespace_or(named: Option<&Namespace>, default: &Arc<str>) -> Arc
     named.map_or_else(|| Arc::clone(default), Namespace::shared)
 }
 
-/// The `ancestorRef` that names an object.
+/// The `ancestorRef` that names an object. `None` if its name is not valid in a reference.
 pub(crate) fn ancestor_reference(object: &ObjectKey) -> Option<ParentRef> {
     Some(ParentRef {
         group: Group::new(intern(object.kind.group())).ok()?,

@@ -17,22 +17,22 @@ use crate::base::recent::Recent;
 /// A status as it would be written, without transition times and without other controllers' entries.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Status {
-    /// Of a GatewayClass.
+    /// The status of a GatewayClass.
     GatewayClass(GatewayClassStatus),
-    /// Of a Gateway.
+    /// The status of a Gateway.
     Gateway(GatewayStatus),
-    /// Of a ListenerSet.
+    /// The status of a ListenerSet.
     ListenerSet(ListenerSetStatus),
-    /// Of a route of any kind or an InferencePool, with an entry for each managed parent.
+    /// The status of a route of any kind or an InferencePool, with an entry for each managed parent.
     Route(RouteStatus),
-    /// Of a policy or an XBackend, with an entry for each managed ancestor.
+    /// The status of a policy or an XBackend, with an entry for each managed ancestor.
     Policy(PolicyStatus),
-    /// Of an EnvoyProxy, with an entry for each managed GatewayClass and Gateway that uses it. An entry without
+    /// The status of an EnvoyProxy, with an entry for each managed GatewayClass and Gateway that uses it. An entry without
     /// conditions is stale and must be removed.
     EnvoyProxy(EnvoyProxyStatus),
-    /// Of a Backend that a managed Gateway uses.
+    /// The status of a Backend that a managed Gateway uses.
     Backend(BackendStatus),
-    /// Of an Ingress whose class publishes its addresses.
+    /// The status of an Ingress whose class publishes its addresses.
     Ingress(IngressStatus),
 }
 
@@ -44,6 +44,7 @@ pub(crate) struct Outcome {
 }
 
 impl Outcome {
+    /// The outcome for the object `key`, with a diagnostic for each distinct finding.
     pub(crate) fn new(key: &ObjectKey, status: Option<Status>, findings: &[Finding]) -> Outcome {
         let mut diagnostics: Vec<Diagnostic> = Vec::new();
         for diagnostic in findings.iter().map(|finding| finding.diagnostic(key)) {
@@ -51,6 +52,8 @@ impl Outcome {
                 diagnostics.push(diagnostic);
             }
         }
+
+        // `Arc::default` does not allocate, and most objects have no diagnostics.
         let diagnostics = if diagnostics.is_empty() { Arc::default() } else { diagnostics.into() };
         Outcome { status: status.map(intern_status), diagnostics }
     }

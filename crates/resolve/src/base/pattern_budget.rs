@@ -35,29 +35,30 @@ const KINDS: [Kind; 6] = [
 
 /// The most that one expression is charged, since compilation stops at its own size limit.
 const MAX_CHARGE: usize = 4 * Pattern::MAX_BYTES;
-/// Likewise for a CEL expression: two automata of 1 MiB, with the slack of allocation.
+/// The most that one CEL expression is charged: two automata of 1 MiB, with the slack of allocation.
 const MAX_CONDITION_CHARGE: usize = 4 << 20;
 
-/// What an expression costs, if it is large.
+/// The bytes that a regular expression is charged. `None` unless it is large.
 fn charge(text: &str) -> Option<usize> {
     let bytes = Pattern::repetition_bytes(text);
     (bytes > Pattern::FREE_REPETITION_BYTES).then_some(bytes.min(MAX_CHARGE))
 }
 
-/// What the patterns of a CEL expression cost, if they are large.
+/// The bytes that the patterns of a CEL expression are charged. `None` unless they are large.
 fn condition_charge(source: &str) -> Option<usize> {
     let bytes = CelCondition::pattern_bytes(source);
     (bytes > Pattern::FREE_REPETITION_BYTES).then_some(bytes.min(MAX_CONDITION_CHARGE))
 }
 
-/// As [`check_budget`], for a CEL expression of one of `objects`.
+/// Checks that a CEL expression may be compiled: none of `objects` is charged for it, or one that is is within the budget.
 pub(crate) fn check_condition_budget(
     view: &View<'_>,
     objects: &[ObjectKey],
     source: &str,
 ) -> Result<(), String> {
-    let mut owners = objects.iter().filter(|object| is_charged(view, object, source)).peekable();
-    if owners.peek().is_none() || owners.any(|owner| *view.get(&IsWithinBudget(owner.clone()))) {
+    let mut charged_objects = objects.iter().filter(|object| is_charged(view, object, source)).peekable();
+    let is_free = charged_objects.peek().is_none();
+    if is_free || charged_objects.any(|object| *view.get(&IsWithinBudget(object.clone()))) {
         return Ok(());
     }
     Err(format!(
@@ -66,8 +67,10 @@ pub(crate) fn check_condition_budget(
     ))
 }
 
+/// Whether `text` is one of an object's large expressions.
 fn is_charged(view: &View<'_>, object: &ObjectKey, text: &str) -> bool {
-    view.get(&PatternCostOf(object.clone())).iter().any(|cost| cost.charges.contains_key(text))
+    let cost = view.get(&PatternCostOf(object.clone()));
+    Option::as_ref(&cost).is_some_and(|cost| cost.charges.contains_key(text))
 }
 
 /// Checks that an expression may be compiled: it is not large, or one of `objects` has it and is within the budget.
@@ -76,9 +79,10 @@ pub(crate) fn check_budget(view: &View<'_>, objects: &[ObjectKey], text: &str) -
 }
 
 fn is_within_budget(view: &View<'_>, objects: &[ObjectKey], text: &str) -> bool {
-    let has_paid =
-        |object: &ObjectKey| is_charged(view, object, text) && *view.get(&IsWithinBudget(object.clone()));
-    charge(text).is_none() || objects.iter().any(has_paid)
+    if charge(text).is_none() {
+        return true;
+    }
+    objects.iter().any(|object| is_charged(view, object, text) && *view.get(&IsWithinBudget(object.clone())))
 }
 
 fn quoted(text: &str) -> String {
@@ -108,27 +112,31 @@ impl<'a> PatternCompiler<'a> {
         self.compile_as(text, || quoted(text))
     }
 
-    /// The same for the value of a header or query parameter. It may be a credential, so errors do not quote it.
+    /// Compiles the expression for the value of the header or query parameter `name`, as `compile` does. The value may be a
+    /// credential, so errors do not quote it.
     pub(crate) fn compile_value(&self, name: &str, text: &str) -> Result<Pattern, String> {
         self.compile_as(text, || format!("regular expression for {name}"))
     }
 
+    /// Compiles an expression, which messages call `subject`.
     fn compile_as(&self, text: &str, subject: impl Fn() -> String) -> Result<Pattern, String> {
         let describe = |error: &PatternError| format!("{}: {error}", subject());
         let reason = if is_within_budget(self.view, std::slice::from_ref(self.route), text) {
             match Pattern::new(text) {
+                Ok(pattern) => return Ok(pattern),
                 Err(error) if error.is_too_large() => (&UNSUPPORTED_RULE_VALUE, describe(&error)),
-                compiled => return compiled.map_err(|error| describe(&error)),
+                Err(error) => return Err(describe(&error)),
             }
         } else {
             (&PATTERN_BUDGET_EXCEEDED, over_budget(&subject()))
         };
+
         let superset = Pattern::superset(text).map_err(|error| describe(&error))?;
         self.replaced.borrow_mut().push(reason);
         Ok(superset)
     }
 
-    /// The first replaced expression, which makes the rule invalid although its matches were resolved.
+    /// The finding about the first replaced expression, if any. It makes the rule invalid although its matches were resolved.
     pub(crate) fn findings(self, rule: &FieldPath) -> Option<Finding> {
         let (cause, message) = self.replaced.into_inner().into_iter().next()?;
         Some(Finding::new(cause, rule.field("matches"), message))
@@ -166,16 +174,25 @@ impl Query for PatternCostOf {
         let object = view.object(&self.0)?;
         let mut charges = BTreeMap::new();
         object.visit_indexed(&mut |value| {
-            let (text, charge): (_, fn(&str) -> Option<usize>) = match value {
-                IndexedValue::Pattern(text) => (text, charge),
-                IndexedValue::Condition(source) => (source, condition_charge),
-                IndexedValue::Parent(_) | IndexedValue::Reference(_) => return,
+            let (text, bytes) = match value {
+                IndexedValue::Pattern(text) if !charges.contains_key(text) => (text, charge(text)),
+                IndexedValue::Condition(source) if !charges.contains_key(source) => {
+                    (source, condition_charge(source))
+                }
+                IndexedValue::Pattern(_)
+                | IndexedValue::Condition(_)
+                | IndexedValue::Parent(_)
+                | IndexedValue::Reference(_) => return,
             };
-            if !charges.contains_key(text) {
-                charges.extend(charge(text).map(|bytes| (Arc::from(text), bytes)));
+            if let Some(bytes) = bytes {
+                charges.insert(Arc::from(text), bytes);
             }
         });
-        (!charges.is_empty()).then(|| PatternCost { age: age(object.metadata()), charges })
+
+        if charges.is_empty() {
+            return None;
+        }
+        Some(PatternCost { age: age(object.metadata()), charges })
     }
 }
 
@@ -198,15 +215,19 @@ impl Query for ObjectsWithinBudget {
                 by_namespace.entry(&key.namespace).or_default().push((key, cost));
             }
         }
+
         let mut namespaces: Vec<_> = by_namespace.into_values().collect();
         // Smallest first, so that what a namespace leaves of its equal share goes to the larger ones.
         namespaces.sort_by_cached_key(|objects| total(objects));
-        let (mut left, mut within) = (PATTERN_BUDGET_BYTES, BTreeSet::new());
-        let count = namespaces.len();
+
+        let namespace_count = namespaces.len();
+        let mut remaining_bytes = PATTERN_BUDGET_BYTES;
+        let mut within_budget = BTreeSet::new();
         for (index, objects) in namespaces.into_iter().enumerate() {
-            left -= allocate(objects, left / (count - index), &mut within);
+            let equal_share = remaining_bytes / (namespace_count - index);
+            remaining_bytes -= allocate(objects, equal_share, &mut within_budget);
         }
-        within
+        within_budget
     }
 }
 
@@ -225,21 +246,24 @@ fn total(objects: &[(&ObjectKey, &PatternCost)]) -> usize {
     distinct.into_values().sum()
 }
 
-/// Distributes a namespace's share to its objects, oldest first and then smallest first. Returns the bytes used.
+/// Distributes a namespace's `share` to its objects, oldest first and then smallest first, and adds those that fit to
+/// `within_budget`. Returns the bytes used.
 fn allocate(
     mut objects: Vec<(&ObjectKey, &PatternCost)>,
     share: usize,
-    within: &mut BTreeSet<ObjectKey>,
+    within_budget: &mut BTreeSet<ObjectKey>,
 ) -> usize {
     objects.sort_by_cached_key(|(key, cost)| (cost.age, cost.charges.values().sum::<usize>(), *key));
-    let (mut used, mut compiled) = (0, BTreeSet::new());
+
+    let mut used = 0;
+    let mut compiled = BTreeSet::new();
     for (key, cost) in objects {
-        let new = charges(key, cost).filter(|(id, _)| !compiled.contains(id));
-        let needed: usize = new.map(|(_, bytes)| bytes).sum();
+        let not_yet_compiled = charges(key, cost).filter(|(id, _)| !compiled.contains(id));
+        let needed: usize = not_yet_compiled.map(|(_, bytes)| bytes).sum();
         if used + needed <= share {
             used += needed;
             compiled.extend(charges(key, cost).map(|(id, _)| id));
-            within.insert(key.clone());
+            within_budget.insert(key.clone());
         }
     }
     used

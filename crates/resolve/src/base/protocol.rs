@@ -41,10 +41,10 @@ impl Protocol {
 
     /// The transports that the protocol binds.
     pub(crate) fn transports(self) -> &'static [Transport] {
-        match (self.over_tcp().is_some(), self.over_udp()) {
-            (true, true) => &[Transport::Tcp, Transport::Udp],
-            (true, false) => &[Transport::Tcp],
-            (false, _) => &[Transport::Udp],
+        match self {
+            Protocol::Http | Protocol::Https | Protocol::Tls | Protocol::Tcp => &[Transport::Tcp],
+            Protocol::Udp => &[Transport::Udp],
+            Protocol::Http3 => &[Transport::Tcp, Transport::Udp],
         }
     }
 
@@ -59,15 +59,18 @@ impl Protocol {
         }
     }
 
+    /// Whether the protocol binds a UDP port.
     pub(crate) fn over_udp(self) -> bool {
         matches!(self, Protocol::Udp | Protocol::Http3)
     }
 }
 
+/// What clients send over a listener's TCP connections, which decides whether listeners can share a port.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(crate) enum OverTcp {
     Http,
     Https,
     Tls,
+    /// Any bytes, which cannot be told from the other protocols.
     Raw,
 }

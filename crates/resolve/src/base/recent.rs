@@ -18,11 +18,12 @@ impl<T: PartialEq + ?Sized> Recent<T> {
     /// A recent value that is equal to `value`, or else `value`.
     pub(crate) fn intern(&self, value: Arc<T>) -> Arc<T> {
         let mut recent = self.0.borrow_mut();
-        recent.iter().find(|known| **known == value).cloned().unwrap_or_else(|| {
-            recent.truncate(CAPACITY - 1);
-            recent.push_front(Arc::clone(&value));
-            value
-        })
+        if let Some(equal) = recent.iter().find(|earlier| **earlier == value) {
+            return Arc::clone(equal);
+        }
+        recent.truncate(CAPACITY - 1);
+        recent.push_front(Arc::clone(&value));
+        value
     }
 }
 

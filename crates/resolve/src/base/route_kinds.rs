@@ -31,7 +31,7 @@ impl RouteKind {
     ];
 
     /// `None` unless objects of this kind are routes.
-    pub(crate) fn of(kind: Kind) -> Option<RouteKind> {
+    pub(crate) fn from_kind(kind: Kind) -> Option<RouteKind> {
         RouteKind::ALL.into_iter().find(|route| route.kind() == kind)
     }
 
@@ -58,7 +58,7 @@ impl RouteKind {
         }
     }
 
-    /// For a TLSRoute, the protocol after TLS termination.
+    /// The traffic that routes of this kind carry. For a TLSRoute, that is the protocol after TLS termination.
     pub(crate) const fn protocol(self) -> RouteProtocol {
         match self {
             RouteKind::Http | RouteKind::Ingress => RouteProtocol::Http,
@@ -86,11 +86,11 @@ pub(crate) enum RouteProtocol {
 
 impl RouteProtocol {
     /// The protocol of a kind of route. Other kinds reach their backends over HTTP.
-    pub(crate) fn of(kind: Kind) -> RouteProtocol {
-        RouteKind::of(kind).map_or(RouteProtocol::Http, RouteKind::protocol)
+    pub(crate) fn for_kind(kind: Kind) -> RouteProtocol {
+        RouteKind::from_kind(kind).map_or(RouteProtocol::Http, RouteKind::protocol)
     }
 
-    /// Whether it carries requests, rather than connections or datagrams.
+    /// Whether the traffic is requests, rather than connections or datagrams.
     pub(crate) const fn is_http(self) -> bool {
         matches!(self, RouteProtocol::Http | RouteProtocol::Grpc)
     }
@@ -123,7 +123,7 @@ mod tests {
     #[test]
     fn every_route_kind_of_the_api_is_listed() {
         for kind in Kind::ALL {
-            assert_eq!(RouteKind::of(*kind).is_some(), kind.has_rules(), "{kind}");
+            assert_eq!(RouteKind::from_kind(*kind).is_some(), kind.has_rules(), "{kind}");
         }
     }
 }

@@ -19,10 +19,13 @@ const TRUNCATION_SUFFIX: &str = "... (truncated)";
 
 /// Truncates the messages that exceed either limit. The longest are cut first, all to the same length.
 pub(crate) fn truncate(status: &mut Arc<Status>) {
+    // This is the lower limit, so messages that meet it together meet both.
     if message_bytes(status) <= MAX_MESSAGE_BYTES {
         return;
     }
-    let (status, mut lengths) = (Arc::make_mut(status), Vec::new());
+
+    let status = Arc::make_mut(status);
+    let mut lengths = Vec::new();
     for_each_message(status, |message| lengths.push(message.len()));
     let limit = limit(lengths);
     for_each_message(status, |message| truncate_message(message, limit));
@@ -30,9 +33,6 @@ pub(crate) fn truncate(status: &mut Arc<Status>) {
 
 /// The length of all messages together.
 fn message_bytes(status: &Status) -> usize {
-    let bytes_in = |conditions: &[Condition]| conditions.iter().map(|one| one.message.len()).sum::<usize>();
-    let bytes_in_listeners =
-        |all: &[ListenerStatus]| all.iter().map(|one| bytes_in(&one.conditions)).sum::<usize>();
     match status {
         Status::GatewayClass(class) => bytes_in(&class.conditions),
         Status::Backend(backend) => bytes_in(&backend.conditions),
@@ -40,13 +40,22 @@ fn message_bytes(status: &Status) -> usize {
         Status::Gateway(gateway) => bytes_in(&gateway.conditions) + bytes_in_listeners(&gateway.listeners),
         Status::ListenerSet(set) => bytes_in(&set.conditions) + bytes_in_listeners(&set.listeners),
         Status::Route(route) => route.parents.iter().map(|parent| bytes_in(&parent.conditions)).sum(),
-        Status::Policy(policy) => policy.ancestors.iter().map(|one| bytes_in(&one.conditions)).sum(),
-        Status::EnvoyProxy(proxy) => proxy.ancestors.iter().map(|one| bytes_in(&one.conditions)).sum(),
+        Status::Policy(policy) => policy.ancestors.iter().map(|entry| bytes_in(&entry.conditions)).sum(),
+        Status::EnvoyProxy(proxy) => proxy.ancestors.iter().map(|entry| bytes_in(&entry.conditions)).sum(),
     }
+}
+
+fn bytes_in(conditions: &[Condition]) -> usize {
+    conditions.iter().map(|condition| condition.message.len()).sum()
+}
+
+fn bytes_in_listeners(listeners: &[ListenerStatus]) -> usize {
+    listeners.iter().map(|listener| bytes_in(&listener.conditions)).sum()
 }
 
 /// The greatest length at which messages of these lengths meet both limits.
 fn limit(mut lengths: Vec<usize>) -> usize {
+    // Shortest first: a message that needs less than an equal share leaves the rest to the longer ones.
     lengths.sort_unstable();
     let mut remaining = MAX_STATUS_MESSAGE_BYTES;
     for (index, length) in lengths.iter().enumerate() {
@@ -59,31 +68,53 @@ fn limit(mut lengths: Vec<usize>) -> usize {
     MAX_MESSAGE_BYTES
 }
 
+/// Cuts a message to at most `limit` bytes, including the suffix that says so.
 fn truncate_message(message: &mut Arc<str>, limit: usize) {
-    if message.len() > limit {
-        let kept = message.get(..message.floor_char_boundary(limit.saturating_sub(TRUNCATION_SUFFIX.len())));
-        *message = format!("{}{TRUNCATION_SUFFIX}", kept.unwrap_or_default()).into();
+    if message.len() <= limit {
+        return;
     }
+    let kept_bytes = message.floor_char_boundary(limit.saturating_sub(TRUNCATION_SUFFIX.len()));
+    let kept = message.get(..kept_bytes).unwrap_or_default();
+    *message = format!("{kept}{TRUNCATION_SUFFIX}").into();
 }
 
 fn for_each_message(status: &mut Status, mut visit: impl FnMut(&mut Arc<str>)) {
-    let mut all =
-        |conditions: &mut [Condition]| conditions.iter_mut().for_each(|one| visit(&mut one.message));
+    let mut visit_all = |conditions: &mut [Condition]| {
+        for condition in conditions {
+            visit(&mut condition.message);
+        }
+    };
     match status {
-        Status::GatewayClass(class) => all(&mut class.conditions),
-        Status::Backend(backend) => all(&mut backend.conditions),
+        Status::GatewayClass(class) => visit_all(&mut class.conditions),
+        Status::Backend(backend) => visit_all(&mut backend.conditions),
         Status::Ingress(_) => {}
         Status::Gateway(gateway) => {
-            all(&mut gateway.conditions);
-            gateway.listeners.iter_mut().for_each(|listener| all(&mut listener.conditions));
+            visit_all(&mut gateway.conditions);
+            for listener in &mut gateway.listeners {
+                visit_all(&mut listener.conditions);
+            }
         }
         Status::ListenerSet(set) => {
-            all(&mut set.conditions);
-            set.listeners.iter_mut().for_each(|listener| all(&mut listener.conditions));
+            visit_all(&mut set.conditions);
+            for listener in &mut set.listeners {
+                visit_all(&mut listener.conditions);
+            }
         }
-        Status::Route(route) => route.parents.iter_mut().for_each(|parent| all(&mut parent.conditions)),
-        Status::Policy(policy) => policy.ancestors.iter_mut().for_each(|one| all(&mut one.conditions)),
-        Status::EnvoyProxy(proxy) => proxy.ancestors.iter_mut().for_each(|one| all(&mut one.conditions)),
+        Status::Route(route) => {
+            for parent in &mut route.parents {
+                visit_all(&mut parent.conditions);
+            }
+        }
+        Status::Policy(policy) => {
+            for entry in &mut policy.ancestors {
+                visit_all(&mut entry.conditions);
+            }
+        }
+        Status::EnvoyProxy(proxy) => {
+            for entry in &mut proxy.ancestors {
+                visit_all(&mut entry.conditions);
+            }
+        }
     }
 }
 

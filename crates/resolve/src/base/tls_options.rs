@@ -27,7 +27,7 @@ const PREFIXES: [&str; 2] = ["portcullis.dev/", "microgateway.airlock.com/"];
 #[derive(Clone, Debug, PartialEq)]
 pub(crate) struct Options {
     pub(crate) options: TlsOptions,
-    /// The application protocols of a TLS listener, if any is not of HTTP. `options` then has none.
+    /// The application protocols of a TLS listener, if one of them is not a version of HTTP. `options.alpn` is then empty.
     pub(crate) any_alpn: Option<Vec<Arc<str>>>,
     /// Set if the listener asks for an automatic certificate.
     pub(crate) acme: Option<AcmeOptions>,
@@ -82,27 +82,31 @@ pub(crate) fn parse_for_backends(
     read(raw, &names::OPTIONS_FOR_BACKENDS, TlsOptions::for_backends(), Protocol::Https, engine)
 }
 
+/// Parses the options whose names are in `allowed_names`. `defaults` has the lists for those that are not set.
 fn read(
     raw: &BTreeMap<Arc<str>, Arc<str>>,
-    known: &[&str],
+    allowed_names: &[&str],
     defaults: TlsOptions,
     protocol: Protocol,
     engine: &Capabilities,
 ) -> Result<Options, Vec<OptionError>> {
     let mut parser = Parser { engine, errors: Vec::new(), dropped: Vec::new() };
-    let mut known_options: BTreeMap<&str, (&Arc<str>, &Arc<str>)> = BTreeMap::new();
+    let mut known_options = KnownOptions::new();
     let mut other_vendor_keys = Vec::new();
     for (key, value) in raw {
         match PREFIXES.iter().find_map(|prefix| key.strip_prefix(prefix)) {
-            Some(name) if !known.contains(&name) => {
+            Some(name) if !allowed_names.contains(&name) => {
                 parser.error(key, format!("unknown option (value {value:?})"));
             }
-            Some(name) => match known_options.insert(name, (key, value)) {
-                Some((other, earlier)) if items(earlier) != items(value) => {
+            Some(name) => {
+                // An option may be set under both prefixes, if the values agree.
+                let duplicate = known_options.insert(name, (key, value));
+                if let Some((other, earlier)) = duplicate
+                    && items(earlier) != items(value)
+                {
                     parser.error(key, format!("{value:?} contradicts {earlier:?} of {other}"));
                 }
-                _ => {}
-            },
+            }
             None if is_misspelt(key) => {
                 parser.error(key, format!("the prefix is misspelt (value {value:?})"));
             }
@@ -110,6 +114,7 @@ fn read(
             None => parser.error(key, format!("a key without a prefix is reserved (value {value:?})")),
         }
     }
+
     let any_alpn = if protocol == Protocol::Tls { take_any_alpn(&mut known_options) } else { None };
     let options = parser.options(&known_options, defaults, protocol);
     let acme = parser.acme(&known_options);
@@ -120,12 +125,14 @@ fn read(
     }
 }
 
-/// Takes a valid list of application protocols that names others than those of HTTP.
+/// Removes and returns the list of application protocols, if it is valid and names one that is not a version of HTTP.
+/// Any other list stays, to be parsed and reported as usual.
 fn take_any_alpn(known_options: &mut KnownOptions<'_>) -> Option<Vec<Arc<str>>> {
     let (_, value) = known_options.get(names::ALPN).copied()?;
     let protocols = items(value);
     let is_valid = protocols.iter().all(|name| is_alpn_protocol(name));
-    if !is_valid || protocols.iter().all(|name| Alpn::parse(name).is_some()) {
+    let is_only_http = protocols.iter().all(|name| Alpn::parse(name).is_some());
+    if !is_valid || is_only_http {
         return None;
     }
     known_options.remove(names::ALPN);
@@ -145,6 +152,7 @@ fn is_misspelt(key: &str) -> bool {
     prefix.is_some_and(|prefix| nearest_within(2, prefix, PREFIXES.into_iter()).is_some())
 }
 
+/// The items of a comma-separated value.
 fn items(value: &str) -> Vec<&str> {
     value.split(',').map(str::trim).collect()
 }
@@ -155,12 +163,14 @@ fn lists_cbc_suite(known_options: &KnownOptions<'_>) -> bool {
     listed.into_iter().filter_map(CipherSuite::parse).any(CipherSuite::is_cbc)
 }
 
+/// Parses options, and collects their errors and the values that the engine does not support.
 struct Parser<'a> {
     engine: &'a Capabilities,
     errors: Vec<OptionError>,
     dropped: Vec<IgnoredValue>,
 }
 
+/// The options that are set, by their name without a prefix. Each has its key as written, and its value.
 type KnownOptions<'a> = BTreeMap<&'a str, (&'a Arc<str>, &'a Arc<str>)>;
 
 impl Parser<'_> {
@@ -168,6 +178,7 @@ impl Parser<'_> {
         self.errors.push(OptionError { key: Arc::clone(key), why });
     }
 
+    /// Parses the options about the TLS handshake.
     fn options(
         &mut self,
         known_options: &KnownOptions<'_>,
@@ -176,25 +187,21 @@ impl Parser<'_> {
     ) -> TlsOptions {
         let engine = self.engine;
         let (min_version, max_version) = self.versions(known_options, protocol);
-        let alpn = |value: &Alpn| matches!(value, Alpn::H2 | Alpn::Http11);
+
         // A TLS listener offers no ALPN by default, because its backends' protocol is unknown.
         let default_alpn = if protocol == Protocol::Tls { Vec::new() } else { defaults.alpn };
-        TlsOptions {
-            alpn: self.list(known_options, names::ALPN, default_alpn, alpn),
-            min_version,
-            max_version,
-            cipher_suites: self.list(known_options, names::CIPHERS, defaults.cipher_suites, |suite| {
-                engine.cipher_suites.contains(suite)
-            }),
-            curves: self
-                .list(known_options, names::CURVES, defaults.curves, |curve| engine.curves.contains(curve)),
-            signature_schemes: self.list(
-                known_options,
-                names::SIGNATURES,
-                defaults.signature_schemes,
-                |scheme| engine.signature_schemes.contains(scheme),
-            ),
-        }
+        let alpn = self
+            .list(known_options, names::ALPN, default_alpn, |alpn| matches!(alpn, Alpn::H2 | Alpn::Http11));
+        let cipher_suites = self.list(known_options, names::CIPHERS, defaults.cipher_suites, |suite| {
+            engine.cipher_suites.contains(suite)
+        });
+        let curves =
+            self.list(known_options, names::CURVES, defaults.curves, |curve| engine.curves.contains(curve));
+        let signature_schemes =
+            self.list(known_options, names::SIGNATURES, defaults.signature_schemes, |scheme| {
+                engine.signature_schemes.contains(scheme)
+            });
+        TlsOptions { alpn, min_version, max_version, cipher_suites, curves, signature_schemes }
     }
 
     /// Parses a comma-separated list in order, dropping values for which `is_supported` is false.
@@ -208,9 +215,10 @@ impl Parser<'_> {
         let Some((key, value)) = known_options.get(option).copied() else {
             return default;
         };
+
         let mut seen = Vec::new();
         let mut values = Vec::new();
-        let errors = self.errors.len();
+        let earlier_errors = self.errors.len();
         for item in items(value) {
             if item.is_empty() {
                 self.error(key, format!("an item of {value:?} is empty"));
@@ -225,6 +233,7 @@ impl Parser<'_> {
             }
             seen.push(item);
         }
+
         let dropped = &mut self.dropped;
         values.retain(|value| {
             let kept = is_supported(value);
@@ -233,7 +242,8 @@ impl Parser<'_> {
             }
             kept
         });
-        if values.is_empty() && self.errors.len() == errors {
+
+        if values.is_empty() && self.errors.len() == earlier_errors {
             self.error(key, format!("none of {value:?} is supported"));
         }
         values
@@ -244,9 +254,10 @@ impl Parser<'_> {
     fn versions(&mut self, known_options: &KnownOptions<'_>, protocol: Protocol) -> (TlsVersion, TlsVersion) {
         let max = self.version(known_options, names::MAXIMUM).unwrap_or(TlsVersion::V1_3);
         let mut min = self.version(known_options, names::MINIMUM).unwrap_or(max.min(TlsVersion::V1_2));
-        let is_supported = |version| self.engine.tls_versions.contains(&version);
-        let (supports_min, supports_max) = (is_supported(min), is_supported(max));
+        let supports_min = self.engine.tls_versions.contains(&min);
+        let supports_max = self.engine.tls_versions.contains(&max);
         let lacks_suite = |version| version < TlsVersion::V1_2 && !lists_cbc_suite(known_options);
+
         if let Some((key, value)) = known_options.get(names::MINIMUM) {
             if min > max {
                 self.error(key, format!("{value:?} is above the maximum version"));
@@ -257,6 +268,7 @@ impl Parser<'_> {
                 min = TlsVersion::V1_2;
             }
         }
+
         if let Some((key, value)) = known_options.get(names::MAXIMUM) {
             if protocol == Protocol::Http3 && max < TlsVersion::V1_3 {
                 self.error(key, format!("{value:?} is below TLSv1_3, which HTTP/3 needs"));
@@ -272,12 +284,13 @@ impl Parser<'_> {
         (min, max)
     }
 
+    /// The TLS version that an option names. `None` if it is absent, or after reporting that it is invalid.
     fn version(&mut self, known_options: &KnownOptions<'_>, option: &str) -> Option<TlsVersion> {
         let (key, value) = known_options.get(option).copied()?;
-        let found = version(value.trim());
-        if found.is_none() {
+        let parsed = version(value.trim());
+        if parsed.is_none() {
             self.error(key, format!("{value:?} is not one of TLSv1_0, TLSv1_1, TLSv1_2, TLSv1_3"));
         }
-        found
+        parsed
     }
 }

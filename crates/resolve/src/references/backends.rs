@@ -96,7 +96,7 @@ pub(crate) fn resolve(
     route: &ObjectKey,
     reference: &BackendRef,
 ) -> (Origin, Result<ClusterKey, UnresolvedBackend>) {
-    resolve_as(view, route, reference, RouteProtocol::of(route.kind))
+    resolve_as(view, route, reference, RouteProtocol::for_kind(route.kind))
 }
 
 /// Like [`resolve`], for a referrer whose kind does not determine the protocol, such as an EnvoyProxy.

@@ -110,7 +110,7 @@ fn close(route: &mut L4Route, failure: &Failure) {
 pub(super) fn carries_no_http(view: &View<'_>, target: &Target) -> bool {
     match target.object.kind {
         Kind::Gateway | Kind::ListenerSet => *view.get(&HasOnlyL4Listeners { target: target.clone() }),
-        kind => !RouteKind::of(kind).is_some_and(|route| route.protocol().is_http()),
+        kind => !RouteKind::from_kind(kind).is_some_and(|route| route.protocol().is_http()),
     }
 }
 

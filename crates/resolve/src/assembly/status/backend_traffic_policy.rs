@@ -55,7 +55,7 @@ const NOT_IN_MESH: &[&str] = &["healthCheck.active", "rateLimit.global"];
 /// listeners can carry a route that uses the field.
 fn unused_fields(view: &View<'_>, policy: &ObjectKey, target: &Target) -> Vec<Finding> {
     let resolver = (&[ENDPOINT_FIELDS][..], "a dynamic resolver has no endpoints of its own");
-    let unused = match RouteKind::of(target.object.kind).map(RouteKind::protocol) {
+    let unused = match RouteKind::from_kind(target.object.kind).map(RouteKind::protocol) {
         Some(protocol) if protocol.is_http() => view
             .get(&OnlyResolvesDynamically { route: target.object.clone() })
             .then_some(resolver)

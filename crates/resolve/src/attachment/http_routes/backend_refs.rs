@@ -59,7 +59,7 @@ impl BackendReader<'_> {
             Scope::Backend,
             &path.field("filters"),
         );
-        let protocol = RouteProtocol::of(self.route.kind);
+        let protocol = RouteProtocol::for_kind(self.route.kind);
         let (origin, resolved) =
             backends::resolve_backend(self.view, self.route, &reference.into(), protocol);
 

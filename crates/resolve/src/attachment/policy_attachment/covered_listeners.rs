@@ -62,7 +62,7 @@ pub(crate) fn covered_listeners(
     let mut listeners = Vec::new();
 
     if target.object.kind.is_route() {
-        let route_kind = RouteKind::of(target.object.kind);
+        let route_kind = RouteKind::from_kind(target.object.kind);
         let attachments = view.get(&Attachments { route: target.object.clone() });
         for attachment in attachments.iter().filter(|attachment| attachment.parent.key() == ancestor) {
             let Ok(names) = &attachment.listeners else { continue };

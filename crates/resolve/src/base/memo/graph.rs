@@ -63,7 +63,7 @@ impl Graph {
     }
 
     fn find_input(&self, input: &Input) -> Option<NodeId> {
-        self.find(Digest::of(input), |kind| matches!(kind, NodeKind::Input(other) if other == input))
+        self.find(Digest::new(input), |kind| matches!(kind, NodeKind::Input(other) if other == input))
     }
 
     /// The node of an input, which is added if there is none.
@@ -78,13 +78,13 @@ impl Graph {
         } else if let Input::Report(ReportKey::Acme(key)) = &input {
             Arc::make_mut(&mut self.acme_requests).insert(Arc::clone(key));
         }
-        let digest = Digest::of(&input);
+        let digest = Digest::new(&input);
         self.add(NodeKind::Input(input), digest)
     }
 
     /// The node of a query, which is added without a result if there is none.
     pub(super) fn query_node<Q: Query>(&mut self, query: &Q) -> NodeId {
-        let digest = Digest::of((TypeId::of::<Q>(), query));
+        let digest = Digest::new((TypeId::of::<Q>(), query));
         let existing = self.find(digest, |kind| {
             matches!(kind, NodeKind::Query(other) if other.query.as_any().downcast_ref() == Some(query))
         });

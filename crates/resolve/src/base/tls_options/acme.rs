@@ -36,7 +36,9 @@ pub(crate) struct AcmeOptions {
 /// What responds to the CA's challenge.
 #[derive(Clone, Debug, PartialEq)]
 pub(crate) enum Validation {
+    /// A listener of the Gateway, by HTTP-01 or TLS-ALPN-01.
     Listener(AcmeChallenge),
+    /// A DNS provider, by DNS-01.
     Dns(Box<DnsOptions>),
 }
 
@@ -58,19 +60,19 @@ pub(crate) enum ProviderKind {
 }
 
 impl Parser<'_> {
-    /// `None` without a valid directory, which is what turns ACME on.
+    /// Parses the ACME options. `None` without a directory, which is what turns ACME on, or after reporting an error.
     pub(super) fn acme(&mut self, known_options: &KnownOptions<'_>) -> Option<AcmeOptions> {
         if !known_options.contains_key(ACME_DIRECTORY) {
-            let options = [[ACME_EMAIL, ACME_CHALLENGE, ACME_CA_BUNDLE, ACME_EXTERNAL_ACCOUNT], DNS_OPTIONS];
-            self.reject(
-                known_options,
-                options.as_flattened(),
-                &format!("needs {ACME_DIRECTORY}, the URL of the CA"),
-            );
+            let general_options = [ACME_EMAIL, ACME_CHALLENGE, ACME_CA_BUNDLE, ACME_EXTERNAL_ACCOUNT];
+            let why = format!("needs {ACME_DIRECTORY}, the URL of the CA");
+            self.reject(known_options, &general_options, &why);
+            self.reject(known_options, &DNS_OPTIONS, &why);
             return None;
         }
-        let directory = self.value(known_options, ACME_DIRECTORY, directory);
-        let email = self.value(known_options, ACME_EMAIL, email);
+
+        // An invalid directory returns only later, so that the other options are checked too.
+        let directory = self.value(known_options, ACME_DIRECTORY, parse_directory);
+        let email = self.value(known_options, ACME_EMAIL, parse_email);
         let validation = self.validation(known_options)?;
         Some(AcmeOptions {
             directory: directory?,
@@ -81,12 +83,13 @@ impl Parser<'_> {
         })
     }
 
+    /// Parses `acmeChallenge`, whose default is HTTP-01, and the options of DNS-01. `None` if that has no valid provider.
     fn validation(&mut self, known_options: &KnownOptions<'_>) -> Option<Validation> {
         let is_dns =
             text(known_options, ACME_CHALLENGE).is_some_and(|name| name.eq_ignore_ascii_case("dns-01"));
         if !is_dns {
             self.reject(known_options, &DNS_OPTIONS, &format!("needs {ACME_CHALLENGE}: dns-01"));
-            let challenge = self.value(known_options, ACME_CHALLENGE, challenge);
+            let challenge = self.value(known_options, ACME_CHALLENGE, parse_challenge);
             return Some(Validation::Listener(challenge.unwrap_or(AcmeChallenge::Http01)));
         }
 
@@ -94,9 +97,9 @@ impl Parser<'_> {
             self.reject(known_options, &[ACME_CHALLENGE], &format!("dns-01 needs {ACME_DNS_PROVIDER}"));
         }
         Some(Validation::Dns(Box::new(DnsOptions {
-            provider: self.value(known_options, ACME_DNS_PROVIDER, provider)?,
+            provider: self.value(known_options, ACME_DNS_PROVIDER, parse_provider)?,
             secret: text(known_options, ACME_DNS_SECRET),
-            resolvers: self.value(known_options, ACME_DNS_RESOLVERS, resolvers).unwrap_or_default(),
+            resolvers: self.value(known_options, ACME_DNS_RESOLVERS, parse_resolvers).unwrap_or_default(),
             wildcard: text(known_options, ACME_WILDCARD),
         })))
     }
@@ -116,12 +119,19 @@ impl Parser<'_> {
         parse: fn(&str) -> Result<T, String>,
     ) -> Option<T> {
         let (key, value) = known_options.get(option)?;
-        parse(value.trim()).map_err(|why| self.error(key, why)).ok()
+        match parse(value.trim()) {
+            Ok(parsed) => Some(parsed),
+            Err(why) => {
+                self.error(key, why);
+                None
+            }
+        }
     }
 }
 
-/// ACME requires HTTPS (RFC 8555 §6.1). No message quotes the value, which may hold a password.
-fn directory(text: &str) -> Result<Arc<str>, String> {
+/// Parses the URL of a CA's directory. ACME requires HTTPS (RFC 8555 §6.1). No message quotes the value, which may hold a
+/// password.
+fn parse_directory(text: &str) -> Result<Arc<str>, String> {
     match Url::parse(text).ok().filter(|url| url.scheme() == "https") {
         None => Err("must be an https URL, such as https://acme-v02.api.letsencrypt.org/directory".into()),
         Some(url) if !url.username().is_empty() || url.password().is_some() => {
@@ -134,18 +144,20 @@ fn directory(text: &str) -> Result<Arc<str>, String> {
     }
 }
 
-/// One address, without the header fields of a `mailto` URL (RFC 8555 §7.3).
-fn email(text: &str) -> Result<Arc<str>, String> {
-    let is_part = |part: &str| {
-        !part.is_empty() && part.bytes().all(|byte| byte.is_ascii_graphic() && !b"@,?:<>".contains(&byte))
-    };
+/// Accepts one address, without the header fields of a `mailto` URL (RFC 8555 §7.3).
+fn parse_email(text: &str) -> Result<Arc<str>, String> {
     match text.split_once('@') {
-        Some((local, domain)) if is_part(local) && is_part(domain) => Ok(text.into()),
+        Some((local, domain)) if is_address_part(local) && is_address_part(domain) => Ok(text.into()),
         _ => Err(format!("{text:?} is not one email address")),
     }
 }
 
-fn challenge(text: &str) -> Result<AcmeChallenge, String> {
+/// Whether a text may stand before or after the `@` of a single email address.
+fn is_address_part(part: &str) -> bool {
+    !part.is_empty() && part.bytes().all(|byte| byte.is_ascii_graphic() && !b"@,?:<>".contains(&byte))
+}
+
+fn parse_challenge(text: &str) -> Result<AcmeChallenge, String> {
     match text.to_ascii_lowercase().as_str() {
         "http-01" => Ok(AcmeChallenge::Http01),
         "tls-alpn-01" => Ok(AcmeChallenge::TlsAlpn01),
@@ -153,7 +165,7 @@ fn challenge(text: &str) -> Result<AcmeChallenge, String> {
     }
 }
 
-fn provider(text: &str) -> Result<ProviderKind, String> {
+fn parse_provider(text: &str) -> Result<ProviderKind, String> {
     match text.to_ascii_lowercase().as_str() {
         "cloudflare" => Ok(ProviderKind::Cloudflare),
         "rfc2136" => Ok(ProviderKind::Rfc2136),
@@ -162,14 +174,19 @@ fn provider(text: &str) -> Result<ProviderKind, String> {
     }
 }
 
-fn resolvers(text: &str) -> Result<Vec<SocketAddr>, String> {
-    let address = |item: &str| {
-        let parsed = item.parse().or_else(|_| item.parse().map(|ip| SocketAddr::new(ip, DNS_PORT)));
-        parsed.map_err(|_| format!("{item:?} is not an IP address with an optional port"))
-    };
-    text.split(',').map(str::trim).map(address).collect()
+fn parse_resolvers(text: &str) -> Result<Vec<SocketAddr>, String> {
+    text.split(',').map(str::trim).map(parse_resolver).collect()
 }
 
+fn parse_resolver(item: &str) -> Result<SocketAddr, String> {
+    if let Ok(address) = item.parse() {
+        return Ok(address);
+    }
+    let ip = item.parse().map_err(|_| format!("{item:?} is not an IP address with an optional port"))?;
+    Ok(SocketAddr::new(ip, DNS_PORT))
+}
+
+/// An option's value as it is written, if it is set.
 fn text(known_options: &KnownOptions<'_>, option: &str) -> Option<Arc<str>> {
     known_options.get(option).map(|(_, value)| value.trim().into())
 }

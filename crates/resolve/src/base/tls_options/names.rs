@@ -1,4 +1,4 @@
-//! The names of options and of their values.
+//! The names of the TLS options, without their prefix, and of their values.
 
 use portcullis_model::{Alpn, CipherSuite, Curve, NamedTlsValue, SignatureScheme, TlsVersion};
 

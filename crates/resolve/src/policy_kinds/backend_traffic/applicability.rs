@@ -50,7 +50,7 @@ pub(crate) fn unused_by(
 
 /// Removes the settings that mean nothing for a kind of route.
 pub(super) fn remove_unused_fields(settings: &mut Value, kind: Kind) {
-    let lists = unused_by(RouteProtocol::of(kind)).map_or(&[][..], |(lists, _)| lists);
+    let lists = unused_by(RouteProtocol::for_kind(kind)).map_or(&[][..], |(lists, _)| lists);
     lists.iter().copied().flatten().for_each(|field| remove_field(settings, field));
 }
 

@@ -52,14 +52,16 @@ impl Graph {
         let reports = changes.reports.iter().cloned().map(Input::for_report);
         for input in objects.chain(buckets).chain(reports) {
             for reader in self.readers_of_input(&input) {
-                self.node_mut(reader).into_iter().for_each(|node| node.input_changed = true);
+                if let Some(node) = self.node_mut(reader) {
+                    node.input_changed = true;
+                }
                 self.make_dirty(reader);
             }
         }
+
         for (parent, child) in &changes.moved {
-            for reader in
-                self.readers_of_input(&Input::Children(Bucket::attached(child.kind, parent.clone())))
-            {
+            let children = Input::Children(Bucket::attached(child.kind, parent.clone()));
+            for reader in self.readers_of_input(&children) {
                 self.invalidation.pending.entry(reader).or_default().moved.push(child.clone());
                 self.make_dirty(reader);
             }
@@ -76,7 +78,7 @@ impl Graph {
         }
     }
 
-    /// The next barrier at which propagation has stopped.
+    /// Takes the next barrier at which propagation has stopped, in the order in which barriers are refreshed.
     pub(crate) fn next_barrier(&mut self) -> Option<NodeId> {
         self.invalidation.barriers.pop_first().map(|(_, id)| id)
     }
@@ -86,10 +88,12 @@ impl Graph {
         mem::take(&mut self.invalidation.pinned)
     }
 
-    /// The changes that made an incrementally updated query dirty.
+    /// Takes the changes that made an incrementally updated query dirty. `None` if they are not known, so that the query must
+    /// run from scratch.
     pub(crate) fn take_changes(&mut self, id: NodeId) -> Option<Changes> {
         let PendingChanges { queries, moved } = self.invalidation.pending.remove(&id)?;
-        Some(Changes { queries: queries.into_iter().map(|id| self.query(id)).collect::<Option<_>>()?, moved })
+        let queries = queries.into_iter().map(|id| self.query(id)).collect::<Option<_>>()?;
+        Some(Changes { queries, moved })
     }
 
     fn readers(&self, id: NodeId) -> Vec<NodeId> {
@@ -102,20 +106,24 @@ impl Graph {
 
     /// Marks a query dirty and its transitive readers maybe dirty, without going past a barrier.
     fn make_dirty(&mut self, id: NodeId) {
-        if self.node_mut(id).map(|node| mem::replace(&mut node.state, State::Dirty)) != Some(State::Clean) {
+        let Some(node) = self.node_mut(id) else { return };
+        let previous_state = mem::replace(&mut node.state, State::Dirty);
+        if previous_state != State::Clean {
             return; // its readers are already marked
         }
+
         let mut stack = vec![id];
         while let Some(dependency) = stack.pop() {
-            let Some((pinned, barrier)) = self.node(dependency).map(|node| (node.pinned, node.barrier()))
-            else {
-                continue;
-            };
-            self.invalidation.pinned.extend(pinned.then_some(dependency));
+            let Some(node) = self.node(dependency) else { continue };
+            let barrier = node.barrier();
+            if node.pinned {
+                self.invalidation.pinned.push(dependency);
+            }
             if let Some(barrier) = barrier {
                 self.invalidation.barriers.insert((barrier, dependency));
                 continue;
             }
+
             for reader in self.readers(dependency) {
                 self.invalidation.maybe_dirty.entry(reader).or_default().push(dependency);
                 let Some(node) = self.node_mut(reader) else { continue };

@@ -31,8 +31,8 @@ pub(super) enum NodeKind {
 pub(super) struct QueryEntry {
     pub(super) query: Arc<dyn ErasedQuery>,
     pub(super) value: Option<Value>,
-    /// For a query that updates incrementally, this may include dependencies that it has since dropped. Their
-    /// `readers` are authoritative.
+    /// The nodes that the query has read. For a query that updates incrementally, this may include dependencies that it has
+    /// since dropped. Their `readers` are authoritative.
     pub(super) reads: SmallVec<[NodeId; 4]>,
 }
 
@@ -44,13 +44,14 @@ pub(super) struct Node {
     pub(super) pinned: bool,
     /// Whether the query can update its last result from a list of changes.
     pub(super) is_incremental: bool,
-    /// Whether an input that it read has changed since it last ran.
+    /// Whether an input that the query has read has changed since it last ran.
     pub(super) input_changed: bool,
     /// The queries that depend on this node.
     pub(super) readers: Readers,
 }
 
 impl Node {
+    /// A node without readers. A query starts out dirty, because it has not run yet.
     pub(super) fn new(kind: NodeKind, digest: Digest) -> Node {
         let (state, is_incremental) = match &kind {
             NodeKind::Query(query_entry) => (State::Dirty, query_entry.query.is_incremental()),
@@ -91,11 +92,11 @@ impl Node {
 pub(super) struct Digest(u32);
 
 impl Digest {
-    pub(super) fn of(kind: impl Hash) -> Digest {
-        Digest((FixedState::default().hash_one(kind) >> 32) as u32)
+    pub(super) fn new(key: impl Hash) -> Digest {
+        Digest((FixedState::default().hash_one(key) >> 32) as u32)
     }
 
-    /// Repeats the digest, because the hash table uses both the high and the low bits.
+    /// The hash for the table of nodes. It repeats the digest, because the table uses both the high and the low bits.
     pub(super) fn hash(self) -> u64 {
         u64::from(self.0) << 32 | u64::from(self.0)
     }

@@ -8,6 +8,7 @@ const CHUNK: usize = 512;
 #[derive(Default)]
 pub(super) struct Nodes {
     chunks: Vec<Box<[Option<Node>]>>,
+    /// The empty slots. The last one is used next.
     free: Vec<NodeId>,
 }
 
@@ -28,12 +29,15 @@ impl Nodes {
         id
     }
 
+    /// Removes and returns a node, if `should_remove` says so. Its ID is then free for reuse.
     pub(super) fn remove_if(
         &mut self,
         id: NodeId,
         should_remove: impl FnOnce(&mut Node) -> bool,
     ) -> Option<Node> {
-        self.slot(id)?.take_if(should_remove).inspect(|_| self.free.push(id))
+        let node = self.slot(id)?.take_if(should_remove)?;
+        self.free.push(id);
+        Some(node)
     }
 
     fn slot(&mut self, NodeId(id): NodeId) -> Option<&mut Option<Node>> {
@@ -43,9 +47,9 @@ impl Nodes {
     /// Adds a chunk. Returns its first slot and puts the others on the free list.
     fn grow(&mut self) -> NodeId {
         let first = self.chunks.len() * CHUNK;
-        let id = |place: usize| NodeId(u32::try_from(first + place).unwrap_or(u32::MAX));
-        self.chunks.push((0..CHUNK).map(|_| None).collect());
-        self.free.extend((1..CHUNK).rev().map(id));
-        id(0)
+        let id_at = |offset: usize| NodeId(u32::try_from(first + offset).unwrap_or(u32::MAX));
+        self.chunks.push(std::iter::repeat_with(|| None).take(CHUNK).collect());
+        self.free.extend((1..CHUNK).rev().map(id_at));
+        id_at(0)
     }
 }

@@ -10,7 +10,7 @@ const INLINE_CAPACITY: usize = 3;
 /// The number of readers that fit in an allocation of 32 bytes. The smallest hash set for four takes 112.
 const BOXED_CAPACITY: usize = 8;
 
-/// A set of nodes.
+/// A set of nodes, in the smallest of three representations that has held them.
 pub(super) enum Readers {
     Inline(ArraySet<INLINE_CAPACITY>),
     Boxed(Box<ArraySet<BOXED_CAPACITY>>),
@@ -44,7 +44,7 @@ impl Readers {
         }
     }
 
-    /// Returns whether `id` was new.
+    /// Adds a node to the set. Returns whether it was new.
     pub(super) fn insert(&mut self, id: NodeId) -> bool {
         if self.contains(id) {
             return false;
@@ -55,11 +55,14 @@ impl Readers {
         true
     }
 
+    /// Removes a node from the set. A set that becomes empty frees its allocation.
     pub(super) fn remove(&mut self, id: NodeId) {
         match self {
             Readers::Inline(set) => set.remove(id),
             Readers::Boxed(set) => set.remove(id),
-            Readers::Hashed(set) => drop(set.remove(&id)),
+            Readers::Hashed(set) => {
+                set.remove(&id);
+            }
         }
         if self.is_empty() {
             *self = Readers::NONE;
@@ -90,23 +93,30 @@ impl Readers {
 /// Up to `N` nodes in no particular order, followed by [`VACANT`] slots. A length would not fit inline.
 pub(super) struct ArraySet<const N: usize>([NodeId; N]);
 
-/// No graph has this many nodes.
+/// Marks an unused slot. No graph has this many nodes.
 const VACANT: NodeId = NodeId(u32::MAX);
 
 impl<const N: usize> ArraySet<N> {
     const EMPTY: Self = ArraySet([VACANT; N]);
 
+    /// The nodes in the set: the slots before the first vacant one.
     fn ids(&self) -> &[NodeId] {
         self.0.split(|id| *id == VACANT).next().unwrap_or_default()
     }
 
+    /// Adds a node that is not in the set. Returns whether there was room.
     fn try_push(&mut self, id: NodeId) -> bool {
-        self.0.iter_mut().find(|slot| **slot == VACANT).map(|slot| *slot = id).is_some()
+        let Some(slot) = self.0.iter_mut().find(|slot| **slot == VACANT) else { return false };
+        *slot = id;
+        true
     }
 
+    /// Removes a node, and moves the later ones up so that the vacant slots stay at the end.
     fn remove(&mut self, id: NodeId) {
-        let kept = self.0.into_iter().filter(|reader| *reader != id).chain(std::iter::repeat(VACANT));
-        self.0.iter_mut().zip(kept).for_each(|(slot, reader)| *slot = reader);
+        let mut kept = self.0.into_iter().filter(|reader| *reader != id);
+        for slot in &mut self.0 {
+            *slot = kept.next().unwrap_or(VACANT);
+        }
     }
 }
 

@@ -10,9 +10,12 @@ impl Graph {
     /// Replaces a query's dependencies with `reads`, which must be sorted.
     pub(crate) fn replace_reads(&mut self, id: NodeId, reads: &[NodeId]) {
         let Some(query_entry) = self.node_mut(id).and_then(Node::query_entry_mut) else { return };
+
+        // An incremental query may have dropped edges that are still in its list, so equal lists prove nothing for it.
         if *query_entry.reads == *reads && !query_entry.query.is_incremental() {
             return;
         }
+
         let old = mem::replace(&mut query_entry.reads, SmallVec::from_slice(reads));
         for read in reads {
             if let Some(read) = self.node_mut(*read) {
@@ -24,23 +27,31 @@ impl Graph {
         }
     }
 
-    /// Adds dependencies to a query. Dropped ones are purged when its list is full.
+    /// Adds dependencies to a query that updates incrementally. Those that it has dropped are purged when its list is full.
     pub(crate) fn add_reads(&mut self, id: NodeId, mut new_reads: Vec<NodeId>) {
+        // This adds the edges to the dependencies' `readers`, and keeps only the edges that are new.
         new_reads.retain(|read| self.node_mut(*read).is_some_and(|read| read.readers.insert(id)));
+
+        // The list is taken out of its node, because purging it reads other nodes.
+
         let Some(query_entry) = self.node_mut(id).and_then(Node::query_entry_mut) else { return };
         let mut reads = mem::take(&mut query_entry.reads);
         if reads.len() + new_reads.len() > reads.capacity() {
             reads.retain(|read| self.node(*read).is_some_and(|read| read.readers.contains(id)));
             reads.sort_unstable();
             reads.dedup();
+
+            // Leave room for as many again, so that purging stays rare.
             reads.reserve(reads.len() + new_reads.len());
         }
         reads.extend(new_reads);
+
         if let Some(query_entry) = self.node_mut(id).and_then(Node::query_entry_mut) {
             query_entry.reads = reads;
         }
     }
 
+    /// Removes the edge from `reader` to `read`. A node that loses its last reader becomes a candidate for dropping.
     pub(crate) fn remove_reader(&mut self, reader: NodeId, read: NodeId) {
         if let Some(node) = self.node_mut(read) {
             node.readers.remove(reader);
