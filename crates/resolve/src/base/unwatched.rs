@@ -1,8 +1,8 @@
 //! References into a namespace that the controller does not watch.
 //!
 //! The store has no objects of such a namespace, and no ReferenceGrants either, so these references fail closed like any
-//! that dangle. This module only gives the true reason. It is asked after a reference has failed, so that one which
-//! resolves does not depend on the set of namespaces.
+//! that dangle. This module only gives the true reason. It is called after a reference has failed, so that a reference
+//! which resolves does not depend on the set of namespaces.
 
 use std::fmt;
 
@@ -25,18 +25,19 @@ pub(crate) struct Target<'a> {
 
 impl<'a> Target<'a> {
     /// The object with this key.
-    pub(crate) fn of(key: &'a ObjectKey) -> Target<'a> {
+    pub(crate) fn from_key(key: &'a ObjectKey) -> Target<'a> {
         Target { kind: key.kind.as_str(), namespace: &key.namespace, name: &key.name }
     }
 
-    /// The message for a target that is not watched. `None` if it is.
-    fn unwatched(self, view: &View<'_>) -> Option<String> {
-        (!view.is_watched(self.namespace)).then(|| format!("{self} {NOT_WATCHED}"))
+    /// The message if the target's namespace is not watched. `None` if it is.
+    fn unwatched_message(self, view: &View<'_>) -> Option<String> {
+        if view.is_watched(self.namespace) { None } else { Some(format!("{self} {NOT_WATCHED}")) }
     }
 
-    /// The cause and message for a target that no ReferenceGrant in the store covers.
+    /// The cause and message for a target that no ReferenceGrant in the store covers. The cause is `not_permitted`, unless
+    /// the target's namespace is not watched.
     pub(crate) fn denial(self, view: &View<'_>, not_permitted: &'static Cause) -> (&'static Cause, String) {
-        match self.unwatched(view) {
+        match self.unwatched_message(view) {
             Some(message) => (&NAMESPACE_NOT_WATCHED, message),
             None => (not_permitted, format!("the reference to {self} is not permitted by a ReferenceGrant")),
         }
@@ -44,7 +45,7 @@ impl<'a> Target<'a> {
 
     /// The finding for a parent that is not watched. `None` if it is.
     pub(crate) fn unwatched_parent(self, view: &View<'_>, path: &FieldPath) -> Option<Finding> {
-        self.unwatched(view).map(|message| Finding::new(&PARENT_NOT_WATCHED, path.clone(), message))
+        self.unwatched_message(view).map(|message| Finding::new(&PARENT_NOT_WATCHED, path.clone(), message))
     }
 }
 

@@ -64,7 +64,8 @@ pub(crate) fn literal_wildcard(
     Some(Finding::new(&PATH_WILDCARD, path().field("value"), message))
 }
 
-/// Collects the findings about the settings of one object. A method that returns `None` has reported why.
+/// Collects the findings about the settings of one object. A method that returns `None` has reported why, unless the
+/// optional value that it was given is absent.
 pub(crate) struct Validator<'a> {
     pub(crate) view: &'a View<'a>,
     pub(crate) causes: &'static ValidationCauses,
@@ -118,6 +119,7 @@ impl<'a> Validator<'a> {
         self.findings
     }
 
+    /// Reports a problem with any cause. The message begins with `path`.
     pub(crate) fn report(&mut self, cause: &'static Cause, path: &FieldPath, problem: impl Display) {
         self.findings.push(Finding::new(cause, path.clone(), format!("{path}: {problem}")));
     }
@@ -128,6 +130,13 @@ impl<'a> Validator<'a> {
         None
     }
 
+    /// The result of parsing the value at `path`. `None` after reporting its error, which makes the object invalid.
+    fn valid<T>(&mut self, path: &FieldPath, parsed: Result<T, impl Display>) -> Option<T> {
+        match parsed {
+            Ok(value) => Some(value),
+            Err(error) => self.invalid(path, error),
+        }
+    }
     /// Reports a reference into another namespace that has no ReferenceGrant, or is not watched.
     pub(crate) fn not_permitted<T>(
         &mut self,
@@ -148,7 +157,7 @@ impl<'a> Validator<'a> {
         self.invalid(path, format_args!("{value:?} is not supported"))
     }
 
-    /// Reports a field that is absent, although another field calls for it.
+    /// Passes on a field that another field calls for, and reports it if it is absent.
     pub(crate) fn required<T>(&mut self, path: &FieldPath, value: Option<T>) -> Option<T> {
         value.or_else(|| self.invalid(path, "the field is required"))
     }
@@ -184,10 +193,10 @@ impl<'a> Validator<'a> {
         value: impl Into<i64>,
         range: RangeInclusive<T>,
     ) -> Option<T> {
-        let value = T::try_from(value.into()).ok().filter(|value| range.contains(value));
-        value.or_else(|| {
-            self.invalid(path, format_args!("must be between {} and {}", range.start(), range.end()))
-        })
+        match T::try_from(value.into()) {
+            Ok(value) if range.contains(&value) => Some(value),
+            _ => self.invalid(path, format_args!("must be between {} and {}", range.start(), range.end())),
+        }
     }
 
     /// An optional count, which must not be negative.
@@ -203,6 +212,8 @@ impl<'a> Validator<'a> {
         range: RangeInclusive<u32>,
     ) -> Option<u32> {
         let bytes = value?.bytes().and_then(|bytes| i64::try_from(bytes).ok());
+
+        // A size that cannot be represented is reported as out of range.
         self.integer(path, bytes.unwrap_or(i64::MAX), range)
     }
 
@@ -232,7 +243,8 @@ impl<'a> Validator<'a> {
 
     /// An optional header that carries a credential or an identity, which a filter may remove or set. An empty name is none.
     pub(crate) fn identity_header(&mut self, path: &FieldPath, name: Option<&str>) -> Option<HeaderName> {
-        let name = self.header_name(path, name.filter(|name| !name.is_empty())?)?;
+        let name = name.filter(|name| !name.is_empty())?;
+        let name = self.header_name(path, name)?;
         if name.is_hop_by_hop_or_framing() || name.as_str() == "host" {
             return self
                 .invalid(path, format_args!("{} cannot carry a credential or an identity", name.as_str()));
@@ -240,7 +252,7 @@ impl<'a> Validator<'a> {
         Some(name)
     }
 
-    /// The value is never shown, since it may be a credential.
+    /// The value of a header. It is never shown in a message, since it may be a credential.
     pub(crate) fn header_value(&mut self, path: &FieldPath, value: &str) -> Option<HeaderValue> {
         HeaderValue::new(value.as_bytes()).or_else(|| self.invalid(path, "the value has control characters"))
     }
@@ -256,9 +268,12 @@ impl<'a> Validator<'a> {
         if name.is_hop_by_hop_or_framing() {
             return self.invalid(&path.field("name"), format_args!("only the proxy sets {}", name.as_str()));
         }
-        let (path, value) = (path.field("value"), value.trim_ascii());
-        self.header_value(&path, value)?;
-        Some((name, self.message_format(&path, value)?))
+
+        let value_path = path.field("value");
+        let value = value.trim_ascii();
+        // This only checks for control characters.
+        self.header_value(&value_path, value)?;
+        Some((name, self.message_format(&value_path, value)?))
     }
 
     /// Text with command operators for a header or a body. In a cluster it may not read Envoy's environment, which can
@@ -279,7 +294,7 @@ impl<'a> Validator<'a> {
 
     /// Text with command operators. Those that the engine lacks are reported.
     pub(crate) fn format_string(&mut self, path: &FieldPath, text: &str) -> Option<FormatString> {
-        let format = FormatString::new(text).map_or_else(|error| self.invalid(path, error), Some)?;
+        let format = self.valid(path, FormatString::new(text))?;
         if !self.view.engine().capabilities.envoy_log_operators {
             for name in envoy_only_operators(&format) {
                 self.partly_ignored(path, format_args!("only Envoy has a value for %{name}%"));
@@ -290,23 +305,22 @@ impl<'a> Validator<'a> {
 
     /// Checks that a regular expression is within its namespace's share of the memory budget.
     pub(crate) fn within_budget(&mut self, path: &FieldPath, text: &str) -> Option<()> {
-        check_budget(self.view, self.objects, text).map_or_else(|error| self.invalid(path, error), Some)
+        self.valid(path, check_budget(self.view, self.objects, text))
     }
 
+    /// A regular expression, which must be within the memory budget.
     pub(crate) fn pattern(&mut self, path: &FieldPath, text: &str) -> Option<Pattern> {
         self.within_budget(path, text)?;
-        Pattern::new(text).map_or_else(|error| self.invalid(path, error), Some)
+        self.valid(path, Pattern::new(text))
     }
 
     /// A CEL expression about a request.
     pub(crate) fn condition(&mut self, path: &FieldPath, source: &str) -> Option<CelCondition> {
-        if let Err(error) = check_condition_budget(self.view, self.objects, source) {
-            return self.invalid(path, error);
-        }
-        CelCondition::new(source).map_or_else(|error| self.invalid(path, error), Some)
+        self.valid(path, check_condition_budget(self.view, self.objects, source))?;
+        self.valid(path, CelCondition::new(source))
     }
 
-    /// The `type` and `value` of the object at `path`.
+    /// The path match with the `type` and `value` of the object at `path`.
     pub(crate) fn path_match(
         &mut self,
         path: &FieldPath,
@@ -350,9 +364,11 @@ impl<'a> Validator<'a> {
     ) -> Vec<T> {
         // `collect` would reserve capacity for four, while most lists have one item.
         let mut list = Vec::with_capacity(items.len());
-        list.extend(
-            items.iter().enumerate().filter_map(|(index, item)| convert(self, &path.index(index), item)),
-        );
+        for (index, item) in items.iter().enumerate() {
+            if let Some(converted) = convert(self, &path.index(index), item) {
+                list.push(converted);
+            }
+        }
         list
     }
 }
@@ -375,9 +391,9 @@ pub(crate) fn ignored_fields(
 ) -> Vec<Finding> {
     let mut findings = Vec::new();
     for field in view.engine().capabilities.ignored_policy_fields.iter().filter(|field| field.kind == kind) {
-        let honoured = field.except.and_then(|value| serde_json::from_str::<Value>(value).ok());
+        let honoured_value = field.except.and_then(|value| serde_json::from_str::<Value>(value).ok());
         for (path, value) in matching_values(settings, base, field.path) {
-            if Some(value) != honoured.as_ref() {
+            if Some(value) != honoured_value.as_ref() {
                 let message = format!("{path} has no effect: {}", field.reason);
                 findings.push(Finding::new(&POLICY_FIELD_IGNORED, path, message));
             }

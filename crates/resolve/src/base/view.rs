@@ -1,4 +1,8 @@
-//! The interface through which queries read the store, the engine and other queries. It records every read.
+//! The interface through which queries read the store, the engine and other queries. It records every read, so that a
+//! query runs again when what it has read changes.
+//!
+//! Besides objects, the store holds *buckets*, which are the entries of its indexes, and *reports* from the controller and
+//! the engines.
 
 use std::collections::BTreeMap;
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};
@@ -68,7 +72,10 @@ impl<'a> View<'a> {
     /// which has no backends or routes.
     pub(crate) fn object(&self, key: &ObjectKey) -> Option<&'a Object> {
         self.memo.record_input(Input::Object(key.clone()));
-        self.store.get(key).or_else(|| self.store.salvaged(key).filter(|_| !key.kind.is_policy()))
+        if let Some(object) = self.store.get(key) {
+            return Some(object);
+        }
+        if key.kind.is_policy() { None } else { self.store.salvaged(key) }
     }
 
     /// The part of a rejected object that says which traffic it covers.
@@ -111,9 +118,8 @@ impl<'a> View<'a> {
 
     /// The rejection of an object, if [`View::object`] returns only its salvaged part.
     pub(crate) fn rejection(&self, key: &ObjectKey) -> Option<&'a AdmissionError> {
-        self.salvaged(key)
-            .filter(|_| self.store.get(key).is_none())
-            .and_then(|_| self.store.admission_error(key))
+        let is_only_salvaged = self.salvaged(key).is_some() && self.store.get(key).is_none();
+        if is_only_salvaged { self.store.admission_error(key) } else { None }
     }
 
     /// The last valid EnvoyProxy of a GatewayClass.
@@ -123,6 +129,7 @@ impl<'a> View<'a> {
         self.store.last_good_parameters(&class)
     }
 
+    /// The keys of the objects in a bucket.
     fn bucket(&self, bucket: Bucket) -> Vec<ObjectKey> {
         let keys = self.store.keys(&bucket).cloned().collect();
         self.memo.record_input(Input::Bucket(bucket));
@@ -160,7 +167,8 @@ impl<'a> View<'a> {
         children
     }
 
-    /// Whether an object is among the [`View::children`] of another.
+    /// Whether an object is among the [`View::children`] of another. This read is not recorded: the query has read the
+    /// children already.
     pub(crate) fn is_child(&self, child: &ObjectKey, parent: &ObjectKey) -> bool {
         self.store.contains(&Bucket::attached(child.kind, parent.clone()), child)
     }
@@ -190,10 +198,10 @@ impl<'a> View<'a> {
         self.bucket(Bucket { kind: Kind::Ingress, by: By::Host(Arc::clone(host)) })
     }
 
-    /// The HTTPRoutes and GRPCRoutes that have a hostname. The empty one stands for none.
+    /// The HTTPRoutes and GRPCRoutes that have a hostname. The empty hostname gives the routes that have none.
     pub(crate) fn routes_of(&self, host: &Arc<str>) -> Vec<ObjectKey> {
-        let of_kind = |kind| self.bucket(Bucket { kind, by: By::Host(Arc::clone(host)) });
-        [Kind::HttpRoute, Kind::GrpcRoute].map(of_kind).concat()
+        let routes_of_kind = |kind| self.bucket(Bucket { kind, by: By::Host(Arc::clone(host)) });
+        [Kind::HttpRoute, Kind::GrpcRoute].map(routes_of_kind).concat()
     }
 
     /// The objects of a kind in a namespace.
@@ -203,14 +211,14 @@ impl<'a> View<'a> {
 
     /// The Pods of a namespace that a selector matches.
     pub(crate) fn selected_pods(&self, namespace: &str, selector: &PoolSelector) -> Vec<Arc<Pod>> {
-        // The bucket of any one label has them all, so only the smallest is read.
+        // The bucket of any one label has all matching Pods, so only the smallest bucket is read.
         let buckets = selector.labels().map(|(name, value)| Bucket::pods_with_label(namespace, name, value));
         let Some(smallest) = buckets.min_by_key(|bucket| self.store.count(bucket)) else { return Vec::new() };
         let candidates = self.bucket(smallest).into_iter().filter_map(|key| self.pod(&key));
         candidates.filter(|pod| selector.labels().all(|(name, value)| pod.has_label(name, value))).collect()
     }
 
-    /// The result of binding an address and port, in a fleet or on this machine.
+    /// The result of binding an address and port, in a fleet or on this machine. `None` while there is no report on it.
     pub(crate) fn bind_outcome(
         &self,
         fleet: Option<&ObjectKey>,
@@ -231,7 +239,10 @@ impl<'a> View<'a> {
                 self.store.fleet_bind(fleet, point)
             }
         };
-        outcome.cloned().or_else(|| self.engine.assume_bound.then_some(BindOutcome::Bound))
+        match outcome {
+            None if self.engine.assume_bound => Some(BindOutcome::Bound),
+            outcome => outcome.cloned(),
+        }
     }
 
     /// Why a fleet (the proxy pods of a Gateway) is not running yet, if it is not.
@@ -286,11 +297,10 @@ impl<'a> View<'a> {
     pub(crate) fn default_addresses(&self, gateway: &ObjectKey) -> Vec<IpAddr> {
         self.memo.record_input(Input::Report(ReportKey::Allotted(gateway.clone())));
         self.memo.record_input(Input::Report(ReportKey::DefaultAddresses));
-        let addresses = self.store.allocated_addresses(gateway).or_else(|| self.store.default_addresses());
-        addresses.map_or_else(
-            || vec![IpAddr::V4(Ipv4Addr::UNSPECIFIED), IpAddr::V6(Ipv6Addr::UNSPECIFIED)],
-            <[IpAddr]>::to_vec,
-        )
+        match self.store.allocated_addresses(gateway).or_else(|| self.store.default_addresses()) {
+            Some(addresses) => addresses.to_vec(),
+            None => vec![IpAddr::V4(Ipv4Addr::UNSPECIFIED), IpAddr::V6(Ipv6Addr::UNSPECIFIED)],
+        }
     }
 
     /// The addresses that a Gateway requests but that were assigned to another Gateway.

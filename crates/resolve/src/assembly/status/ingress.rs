@@ -63,7 +63,8 @@ pub(super) fn class_outcome(view: &View<'_>, key: &ObjectKey) -> Outcome {
     let Some(class) = view.ingress_class(key) else { return Outcome::default() };
     let path = FieldPath::of("spec").field("parameters");
     let gateway = claimed_gateway(view, &class);
-    let unwatched = gateway.as_ref().and_then(|gateway| Target::of(gateway).unwatched_parent(view, &path));
+    let unwatched =
+        gateway.as_ref().and_then(|gateway| Target::from_key(gateway).unwatched_parent(view, &path));
     if let Some(finding) = unwatched {
         return Outcome::new(key, None, &[finding]);
     }

@@ -42,26 +42,28 @@ const SUITES: [(&str, &str); 14] = [
     ("TLS_RSA_WITH_AES_256_CBC_SHA", "AES256-SHA"),
 ];
 
-/// The TLS fields that those kinds have in common.
+/// The TLS fields that a Backend, an EnvoyProxy and a ClientTrafficPolicy have in common.
 struct Settings<'t> {
-    versions: [Option<&'t TlsVersion>; 2],
+    min_version: Option<&'t TlsVersion>,
+    max_version: Option<&'t TlsVersion>,
     ciphers: &'t [Arc<str>],
     curves: &'t [Arc<str>],
     signatures: &'t [Arc<str>],
 }
 
-/// The options of a policy, if there is one, plus the Backend's settings that the policy does not set.
+/// The options of a Backend's BackendTLSPolicy, if it has one, plus the Backend's settings that the policy does not set.
 pub(crate) fn merged(tls: &BackendTls, policy: Option<&RawOptions>) -> RawOptions {
     let mut options = policy.cloned().unwrap_or_default();
     let settings = Settings {
-        versions: [tls.min_version.as_ref(), tls.max_version.as_ref()],
+        min_version: tls.min_version.as_ref(),
+        max_version: tls.max_version.as_ref(),
         ciphers: &tls.ciphers,
         curves: &tls.ecdh_curves,
         signatures: &tls.signature_algorithms,
     };
     for (option, value) in configured(&settings) {
         if !has_option(&options, option) {
-            options.insert(key(option).into(), value);
+            options.insert(prefixed_key(option).into(), value);
         }
     }
     options
@@ -70,35 +72,37 @@ pub(crate) fn merged(tls: &BackendTls, policy: Option<&RawOptions>) -> RawOption
 /// The options of an EnvoyProxy.
 pub(crate) fn from_envoy_proxy(tls: &UpstreamTls) -> RawOptions {
     let settings = Settings {
-        versions: [tls.min_version.as_ref(), tls.max_version.as_ref()],
+        min_version: tls.min_version.as_ref(),
+        max_version: tls.max_version.as_ref(),
         ciphers: &tls.ciphers,
         curves: &tls.ecdh_curves,
         signatures: &tls.signature_algorithms,
     };
-    configured(&settings).into_iter().map(|(option, value)| (key(option).into(), value)).collect()
+    configured(&settings).into_iter().map(|(option, value)| (prefixed_key(option).into(), value)).collect()
 }
 
 /// The options of a ClientTrafficPolicy.
 pub(crate) fn from_client_policy(tls: &ClientTls) -> RawOptions {
     let settings = Settings {
-        versions: [tls.min_version.as_ref(), tls.max_version.as_ref()],
+        min_version: tls.min_version.as_ref(),
+        max_version: tls.max_version.as_ref(),
         ciphers: &tls.ciphers,
         curves: &tls.ecdh_curves,
         signatures: &tls.signature_algorithms,
     };
-    configured(&settings).into_iter().map(|(option, value)| (key(option).into(), value)).collect()
+    configured(&settings).into_iter().map(|(option, value)| (prefixed_key(option).into(), value)).collect()
 }
 
 /// The options of `base` that `overrides` does not set under any prefix, plus `overrides`.
 pub(crate) fn overridden(base: &RawOptions, overrides: &RawOptions) -> RawOptions {
-    let is_overridden = |key: &str| {
-        PREFIXES
-            .iter()
-            .filter_map(|prefix| key.strip_prefix(prefix))
-            .any(|option| has_option(overrides, option))
-    };
-    let kept = base.iter().filter(|(key, _)| !is_overridden(key));
+    let kept = base.iter().filter(|(key, _)| !has_same_option(overrides, key));
     kept.chain(overrides).map(|(key, value)| (Arc::clone(key), Arc::clone(value))).collect()
+}
+
+/// Whether `options` sets the same option as `key` does, under any of our prefixes.
+fn has_same_option(options: &RawOptions, key: &str) -> bool {
+    let option = PREFIXES.iter().find_map(|prefix| key.strip_prefix(prefix));
+    option.is_some_and(|option| has_option(options, option))
 }
 
 /// Which settings a backend with these options inherits from the Gateway's defaults. Setting either version sets
@@ -112,38 +116,44 @@ pub(crate) fn inherited(options: &RawOptions) -> InheritedTls {
     }
 }
 
+/// Whether `options` sets the option with this name, under any of our prefixes.
 fn has_option(options: &RawOptions, option: &str) -> bool {
     PREFIXES.iter().any(|prefix| options.contains_key(format!("{prefix}{option}").as_str()))
 }
 
-/// The field of a Backend's `tls` that corresponds to an option.
+/// The field of a Backend's `tls` that corresponds to an option, given by its key under `portcullis.dev/`.
 pub(crate) fn field_of(option: &str) -> Option<&'static str> {
-    FIELDS.iter().find(|(_, name)| key(name) == option).map(|(field, _)| *field)
+    FIELDS.iter().find(|(_, name)| prefixed_key(name) == option).map(|(field, _)| *field)
 }
 
-fn key(option: &str) -> String {
+fn prefixed_key(option: &str) -> String {
     format!("portcullis.dev/{option}")
 }
 
-/// The settings that are given, by option.
+/// The settings that are set, each as the name and the value of an option.
 fn configured(settings: &Settings<'_>) -> Vec<(&'static str, Arc<str>)> {
-    let list = |list: &[Arc<str>]| (!list.is_empty()).then(|| list.join(","));
-    let [min, max] = settings.versions.map(|given| given.and_then(version));
+    let mut options = Vec::new();
+    for (option, version) in [(MINIMUM, settings.min_version), (MAXIMUM, settings.max_version)] {
+        // `1.2` is written `TLSv1_2`. `Auto` is the same as no setting.
+        if let Some(version) = version
+            && *version != TlsVersion::Auto
+        {
+            options.push((option, format!("TLSv{}", version.as_str().replace('.', "_")).into()));
+        }
+    }
+
     let suites: Vec<Arc<str>> = settings.ciphers.iter().map(|name| openssl_name(name).into()).collect();
-    let all = [
-        (MINIMUM, min),
-        (MAXIMUM, max),
-        (CIPHERS, list(&suites)),
-        (CURVES, list(settings.curves)),
-        (SIGNATURES, list(settings.signatures)),
-    ];
-    all.into_iter().filter_map(|(option, value)| Some((option, value?.into()))).collect()
+    for (option, list) in
+        [(CIPHERS, suites.as_slice()), (CURVES, settings.curves), (SIGNATURES, settings.signatures)]
+    {
+        if !list.is_empty() {
+            options.push((option, list.join(",").into()));
+        }
+    }
+    options
 }
 
-fn version(version: &TlsVersion) -> Option<String> {
-    (*version != TlsVersion::Auto).then(|| format!("TLSv{}", version.as_str().replace('.', "_")))
-}
-
+/// OpenSSL's name for a cipher suite that is given by its IANA name. Any other name is returned as it is.
 fn openssl_name(name: &str) -> &str {
     SUITES.iter().find(|(iana, _)| *iana == name).map_or(name, |(_, openssl_name)| openssl_name)
 }

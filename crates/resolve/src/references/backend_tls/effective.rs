@@ -26,27 +26,39 @@ impl Query for BackendTls {
 
     fn compute(&self, view: &View<'_>) -> Self::Value {
         let backend = &self.backend;
+
+        // A Backend's inline settings are already merged with its policy.
         if backend.kind == Kind::Backend
             && let Some(inline) = view.get(&InlineTlsOf { backend: backend.clone() }).as_ref()
         {
             return Some(inline.tls.clone().ok_or_else(|| unusable(backend)));
         }
-        let of_policy = self.of_policy(view).or_else(|| (*view.get(&self.of_service(view)?)).clone());
-        if backend.kind != Kind::XBackend {
-            return of_policy;
+
+        let mut policy_tls = self.policy_tls(view);
+        if policy_tls.is_none()
+            && let Some(service_query) = self.service_query(view)
+        {
+            policy_tls = (*view.get(&service_query)).clone();
         }
-        let own = view.get(&XBackendTlsOf { backend: backend.clone() });
-        if !own.errors.is_empty() {
+        if backend.kind != Kind::XBackend {
+            return policy_tls;
+        }
+
+        let xbackend_tls = view.get(&XBackendTlsOf { backend: backend.clone() });
+        if !xbackend_tls.errors.is_empty() {
             return Some(Err(unusable(backend)));
         }
-        of_policy.transpose().map(|of_policy| own.with_policy(of_policy)).transpose()
+        match policy_tls.transpose() {
+            Ok(policy_tls) => xbackend_tls.with_policy(policy_tls).map(Ok),
+            Err(error) => Some(Err(error)),
+        }
     }
 }
 
 impl BackendTls {
     /// The query for the Service's port that a Backend of type `KubernetesService` stands for. Without it, such a Backend
     /// would reach in plaintext a Service that requires TLS.
-    fn of_service(&self, view: &View<'_>) -> Option<BackendTls> {
+    fn service_query(&self, view: &View<'_>) -> Option<BackendTls> {
         if self.backend.kind != Kind::Backend {
             return None;
         }
@@ -58,8 +70,8 @@ impl BackendTls {
         Some(BackendTls { backend: key, port: Some(port.name.as_deref().unwrap_or_default().into()) })
     }
 
-    /// The settings of the BackendTLSPolicy that applies.
-    fn of_policy(&self, view: &View<'_>) -> <Self as Query>::Value {
+    /// The settings of the BackendTLSPolicy that applies, or why they cannot be used. `None` if there is no such policy.
+    fn policy_tls(&self, view: &View<'_>) -> <Self as Query>::Value {
         let backend = &self.backend;
         let target = Target::new(backend.clone(), self.port.clone().filter(|port| !port.is_empty()));
         let Some(policy) = effective_policy(view, Kind::BackendTlsPolicy, target) else {

@@ -51,10 +51,11 @@ impl Query for InlineTlsOf {
         let mut reader =
             InlineTlsReader { view, key: &self.backend, path, failed: false, findings: Vec::new() };
         let tls = reader.read(&backend, tls);
-        Some(InlineTls { tls: tls.filter(|_| !reader.failed), findings: reader.findings })
+        Some(InlineTls { tls: if reader.failed { None } else { tls }, findings: reader.findings })
     }
 }
 
+/// Reads the `spec.tls` of the Backend `key`, and collects the findings about it.
 struct InlineTlsReader<'a> {
     view: &'a View<'a>,
     key: &'a ObjectKey,
@@ -65,6 +66,8 @@ struct InlineTlsReader<'a> {
 }
 
 impl InlineTlsReader<'_> {
+    /// The Backend's settings, merged with those of its policy. All fields are read even after an error, so that every error
+    /// is reported.
     fn read(&mut self, backend: &Backend, tls: &BackendTls) -> Option<Arc<UpstreamTls>> {
         let policy = effective_policy(self.view, Kind::BackendTlsPolicy, Target::new(self.key.clone(), None));
         let alpn = self.alpn(tls);
@@ -72,6 +75,7 @@ impl InlineTlsReader<'_> {
         if !tls.fingerprints.is_empty() {
             self.note_no_effect("fingerprints", "TLS fingerprints are not supported".to_owned());
         }
+
         let verification = match &policy {
             Some(policy) => {
                 if tls.insecure_skip_verify {
@@ -83,14 +87,17 @@ impl InlineTlsReader<'_> {
             }
             None => self.verification(backend, tls),
         };
-        let policy = policy.and_then(|policy| self.view.backend_tls_policy(&policy));
-        let merged_options = of_backend::merged(tls, policy.as_ref().map(|policy| &policy.spec.options));
+
+        let policy_object = policy.and_then(|policy| self.view.backend_tls_policy(&policy));
+        let merged_options =
+            of_backend::merged(tls, policy_object.as_ref().map(|policy| &policy.spec.options));
         let options = self.options(&merged_options);
         // Options that are not set here are inherited from the EnvoyProxy's `backendTLS`.
         let inherits = of_backend::inherited(&merged_options);
         Some(Arc::new(UpstreamTls { options: options?, inherits, alpn, identity, ..verification? }))
     }
 
+    /// Reports an error in a field of `spec.tls`, which makes all of the settings unusable.
     fn fail(&mut self, field: &str, message: impl Into<String>) {
         self.failed = true;
         let path = self.path.field(field);
@@ -101,7 +108,7 @@ impl InlineTlsReader<'_> {
         self.findings.push(Finding::new(&BACKEND_TLS_NO_EFFECT, self.path.field(field), message));
     }
 
-    /// How the backend's certificate is verified.
+    /// The settings that say how the backend's certificate is verified, if no policy does. The caller fills in the others.
     fn verification(&mut self, backend: &Backend, tls: &BackendTls) -> Option<UpstreamTls> {
         let trust = self.trust(tls);
         let server_name = self.server_name(backend, tls);
@@ -117,6 +124,7 @@ impl InlineTlsReader<'_> {
         })
     }
 
+    /// The CAs that the backend's certificate must chain to. `None` after reporting that there are none.
     fn trust(&mut self, tls: &BackendTls) -> Option<Trust> {
         if tls.insecure_skip_verify {
             let path = self.path.field("insecureSkipVerify");
@@ -132,6 +140,7 @@ impl InlineTlsReader<'_> {
             }
             None => {}
         }
+
         let (trust, unresolved) = load_ca_refs(
             self.view,
             self.key,
@@ -145,6 +154,8 @@ impl InlineTlsReader<'_> {
         trust
     }
 
+    /// The name to send as SNI. An explicit `sni` comes first. Otherwise it is the request's host, unless the Backend asks for
+    /// its endpoints' hostnames or skips verification.
     fn server_name(&mut self, backend: &Backend, tls: &BackendTls) -> Option<UpstreamName> {
         if let Some(sni) = &tls.sni {
             return Hostname::new(sni.as_str()).map(UpstreamName::Given);
@@ -154,14 +165,16 @@ impl InlineTlsReader<'_> {
         if lacks_name || backend.spec.backend_type == BackendType::DynamicResolver {
             return Some(UpstreamName::OfRequest);
         }
+
         let mut names = BTreeMap::new();
         for endpoint in &backend.spec.endpoints {
-            let endpoint_hostname = endpoint.hostname.as_ref().map(PreciseHostname::as_str);
-            let endpoint_hostname =
-                endpoint_hostname.or(endpoint.fqdn.as_ref().map(|fqdn| fqdn.hostname.as_str()));
             let Some(address) = address(endpoint) else { continue };
-            match endpoint_hostname.and_then(Hostname::new) {
-                Some(name) => drop(names.insert(address, name)),
+            let explicit_hostname = endpoint.hostname.as_ref().map(PreciseHostname::as_str);
+            let fqdn_hostname = endpoint.fqdn.as_ref().map(|fqdn| fqdn.hostname.as_str());
+            match explicit_hostname.or(fqdn_hostname).and_then(Hostname::new) {
+                Some(name) => {
+                    names.insert(address, name);
+                }
                 None if auto_sni => {
                     self.fail(
                         "autoSNIFromEndpointHostname",
@@ -171,18 +184,26 @@ impl InlineTlsReader<'_> {
                 None => {} // no SNI is sent to this endpoint
             }
         }
-        // `endpoint_names`: the engine can send a different SNI to each endpoint.
-        if self.view.engine().capabilities.endpoint_names {
+        let has_sni_per_endpoint = self.view.engine().capabilities.endpoint_names;
+        if has_sni_per_endpoint {
             return Some(UpstreamName::OfEndpoints(names));
         }
-        if auto_sni && names.values().collect::<BTreeSet<_>>().len() > 1 {
-            let message = "the engine sends the same SNI to all endpoints, but they have different hostnames";
-            self.fail("autoSNIFromEndpointHostname", message);
+
+        // The engine sends one SNI to all endpoints, or none.
+        if auto_sni {
+            if names.values().collect::<BTreeSet<_>>().len() > 1 {
+                let message =
+                    "the engine sends the same SNI to all endpoints, but they have different hostnames";
+                self.fail("autoSNIFromEndpointHostname", message);
+            }
+            if let Some(shared_name) = names.into_values().next() {
+                return Some(UpstreamName::Given(shared_name));
+            }
         }
-        let shared_name = names.into_values().next().filter(|_| auto_sni);
-        Some(shared_name.map_or_else(|| UpstreamName::OfEndpoints(BTreeMap::new()), UpstreamName::Given))
+        Some(UpstreamName::OfEndpoints(BTreeMap::new()))
     }
 
+    /// The supported protocols in `alpnProtocols`. `None` if the field is absent. An empty list turns ALPN off.
     fn alpn(&mut self, tls: &BackendTls) -> Option<Vec<Alpn>> {
         let listed = tls.alpn_protocols.as_ref()?;
         let (supported, unsupported) = of_backend::protocols(listed);
@@ -216,6 +237,7 @@ impl InlineTlsReader<'_> {
         }
     }
 
+    /// Parses the merged TLS options, and reports their problems at the Backend's fields. `None` if one is invalid.
     fn options(
         &mut self,
         raw_options: &BTreeMap<Arc<str>, Arc<str>>,
