@@ -75,7 +75,7 @@ impl UnresolvedBackend {
         UnresolvedBackend { cause, reason: FailureReason::BackendInvalid, message: message.into() }
     }
 
-    /// The backend requires TLS, but its TLS settings cannot be used.
+    /// The error for a backend that requires TLS, but whose TLS settings cannot be used.
     fn unusable_tls(cause: &'static Cause, message: &str) -> UnresolvedBackend {
         UnresolvedBackend { cause, reason: FailureReason::BackendGuarded, message: message.into() }
     }
@@ -107,18 +107,25 @@ pub(crate) fn resolve_as(
     route_protocol: RouteProtocol,
 ) -> (Origin, Result<ClusterKey, UnresolvedBackend>) {
     let (origin, resolved) = resolve_for(Purpose::Service, view, route, reference, route_protocol);
-    // A client must choose neither the host nor the verified name of an authorization service, a mirror or a collector.
-    let cluster = resolved.and_then(|backend| {
-        if backend.is_dynamic_resolver {
-            let message = format!("{origin} is a DynamicResolver");
-            return Err(UnresolvedBackend::new(&DYNAMIC_RESOLVER_MISUSED, message));
-        }
-        if let Some(key) = backend_key(&origin) {
-            external::require_server_name(view, &key)?;
-        }
-        Ok(backend.cluster)
-    });
+    let cluster = resolved.and_then(|backend| called_cluster(view, &origin, backend));
     (origin, cluster)
+}
+
+/// The cluster of a backend that a filter or the proxy itself calls, such as an authorization service, a mirror or a
+/// collector. A client must choose neither the host nor the verified name of such a backend.
+fn called_cluster(
+    view: &View<'_>,
+    origin: &Origin,
+    backend: ResolvedBackend,
+) -> Result<ClusterKey, UnresolvedBackend> {
+    if backend.is_dynamic_resolver {
+        let message = format!("{origin} is a DynamicResolver");
+        return Err(UnresolvedBackend::new(&DYNAMIC_RESOLVER_MISUSED, message));
+    }
+    if let Some(key) = backend_key(origin) {
+        external::require_server_name(view, &key)?;
+    }
+    Ok(backend.cluster)
 }
 
 /// Resolves a rule's backendRef. Returns the referenced object, even if it does not exist, and the backend.
@@ -136,10 +143,12 @@ pub(crate) fn resolve_backend(
 enum Purpose {
     /// A rule forwards its traffic there.
     Forwarding,
-    /// A filter or the proxy itself calls it.
+    /// A filter or the proxy itself calls the backend.
     Service,
 }
 
+/// Resolves a backendRef of `route`. Returns the referenced object, even if it does not exist, and the backend.
+///
 /// The ReferenceGrant is checked first, so that an unpermitted reference reveals nothing about its target.
 fn resolve_for(
     purpose: Purpose,
@@ -149,12 +158,15 @@ fn resolve_for(
     route_protocol: RouteProtocol,
 ) -> (Origin, Result<ResolvedBackend, UnresolvedBackend>) {
     let namespace = namespace_or(reference.namespace.as_ref(), &route.namespace);
-    let (group, kind, name) = (reference.group.as_str(), reference.kind.as_str(), reference.name.as_str());
+    let group = reference.group.as_str();
+    let kind = reference.kind.as_str();
+    let name = reference.name.as_str();
     let backend_origin = Origin {
         kind: reference.kind.shared(),
         namespace: Arc::clone(&namespace),
         name: reference.name.shared(),
     };
+
     let backend_kind = Kind::of(group, kind).filter(|kind| BACKEND_KINDS.contains(kind));
     let is_permitted = permits(view, &Referrer::of(route), group, kind, &namespace, name)
         || is_exempt(view, route)
@@ -163,15 +175,18 @@ fn resolve_for(
         let (cause, message) = Target { kind, namespace: &namespace, name }.denial(view, &REF_NOT_PERMITTED);
         return (backend_origin, Err(UnresolvedBackend::new(cause, message)));
     }
+
     let Some(backend_kind) = backend_kind else {
         let message = format!("{kind} {namespace}/{name} {}", unknown_kind(group, kind));
         return (backend_origin, Err(UnresolvedBackend::new(&UNSUPPORTED_BACKEND_KIND, message)));
     };
-    if backend_kind == Kind::InferencePool && !(purpose == Purpose::Forwarding && route_protocol.is_http()) {
+    let forwards_http = purpose == Purpose::Forwarding && route_protocol.is_http();
+    if backend_kind == Kind::InferencePool && !forwards_http {
         let message =
             format!("{kind} {namespace}/{name} can only be a backend of an HTTPRoute or GRPCRoute rule");
         return (backend_origin, Err(UnresolvedBackend::new(&UNSUPPORTED_BACKEND_KIND, message)));
     }
+
     let object = ObjectKey::new(backend_kind, namespace, reference.name.shared());
     let port = reference.port.map(PortNumber::get);
     (backend_origin, (*view.get(&ResolvedBackendOf { object, port, route_protocol })).clone())
@@ -208,17 +223,25 @@ impl Query for ResolvedBackendOf {
 
     fn compute(&self, view: &View<'_>) -> Result<ResolvedBackend, UnresolvedBackend> {
         let ResolvedBackendOf { object, port, route_protocol } = self;
+
         // Only a Service has a choice of ports. The endpoints of the other kinds carry their own.
-        let (port, (protocol, session)) = match object.kind {
+        let mut service_port = 0;
+        let mut session = None;
+        let protocol;
+        match object.kind {
             Kind::Service => {
-                let (port, protocol) = services::resolve(view, object, *port, *route_protocol)?;
-                (port, (protocol, None))
+                (service_port, protocol) = services::resolve(view, object, *port, *route_protocol)?;
             }
-            Kind::InferencePool => (0, (inference_pool::resolve(view, object, *route_protocol)?, None)),
-            Kind::XBackend => (0, xbackend::resolve(view, object, *route_protocol)?),
-            _ => (0, (external::resolve(view, object, *route_protocol)?, None)),
+            Kind::InferencePool => protocol = inference_pool::resolve(view, object, *route_protocol)?,
+            Kind::XBackend => (protocol, session) = xbackend::resolve(view, object, *route_protocol)?,
+            _ => protocol = external::resolve(view, object, *route_protocol)?,
+        }
+
+        let endpoints = EndpointsKey {
+            origin: origin(object),
+            port: service_port,
+            transport: route_protocol.transport(),
         };
-        let endpoints = EndpointsKey { origin: origin(object), port, transport: route_protocol.transport() };
         Ok(ResolvedBackend {
             cluster: ClusterKey::new(endpoints, protocol),
             is_fallback: view.backend(object).is_some_and(|backend| backend.spec.fallback == Some(true)),
@@ -237,8 +260,10 @@ fn picker_of(view: &View<'_>, backend: &ObjectKey) -> Option<EndpointPicker> {
     view.get(&PickerOf { pool: backend.clone() }).filter().cloned()
 }
 
-/// Query: a cluster's connection settings. For a variant, those of the plain cluster that it is derived from;
-/// for a group, those of its first member.
+/// Query: a cluster's connection settings.
+///
+/// A *plain* cluster is one backend's port as the backend itself configures it. A *variant*, which a policy derives from
+/// one, gets the plain cluster's settings here. A *group* of several backends gets those of its first member.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub(crate) struct ClusterOf {
     pub(crate) key: ClusterKey,
@@ -248,20 +273,21 @@ impl Query for ClusterOf {
     type Value = Arc<Cluster>;
 
     fn compute(&self, view: &View<'_>) -> Arc<Cluster> {
-        let first_member = groups::members(&self.key.endpoints).next();
-        let plain = first_member.map_or_else(
-            || routing::plain_key(&self.key),
-            |member| ClusterKey::new(member, self.key.protocol),
-        );
-        if plain != self.key {
-            let plain = Cluster::clone(&view.get(&ClusterOf { key: plain }));
+        let plain_key = match groups::members(&self.key.endpoints).next() {
+            Some(first_member) => ClusterKey::new(first_member, self.key.protocol),
+            None => routing::plain_key(&self.key),
+        };
+        if plain_key != self.key {
+            let plain = Cluster::clone(&view.get(&ClusterOf { key: plain_key }));
             let tls = plain.tls.or_else(|| inference_pool::unverified_tls(&self.key));
             return Arc::new(Cluster { key: self.key.clone(), tls, ..plain });
         }
+
         let mut cluster = Cluster::new(self.key.clone(), url_hosts::tls(&self.key.endpoints.origin));
         let Some(backend) = backend_key(&self.key.endpoints.origin) else { return Arc::new(cluster) };
         cluster.tls = tls(view, &self.key, backend.clone());
         cluster.is_dynamic_resolver = is_dynamic_resolver(view, &backend);
+
         if matches!(self.key.protocol, UpstreamProtocol::Http1 | UpstreamProtocol::Http2)
             && let Some(budget) =
                 traffic_policy::policy_of(view, &backend).and_then(|policy| policy.retry_budget)
@@ -276,7 +302,7 @@ impl Query for ClusterOf {
     }
 }
 
-/// The object that a plain cluster belongs to.
+/// The object that a plain cluster belongs to. `None` for a cluster without one, such as the host of a URL.
 fn backend_key(Origin { kind, namespace, name }: &Origin) -> Option<ObjectKey> {
     let kind = BACKEND_KINDS.into_iter().find(|known| known.as_str() == &**kind)?;
     Some(ObjectKey::new(kind, namespace, Arc::clone(name)))
@@ -288,6 +314,7 @@ fn tls(view: &View<'_>, key: &ClusterKey, backend: ObjectKey) -> Option<Arc<Upst
     if matches!(protocol, UpstreamProtocol::Tls | UpstreamProtocol::Udp) {
         return None; // backend TLS does not apply (`RouteProtocol::allows_backend_tls`)
     }
+
     let query = if backend.kind == Kind::Service {
         let service = view.service(&backend)?;
         let port = super::service_ports::find_port(&service, endpoints.port, endpoints.transport)?;
@@ -295,12 +322,17 @@ fn tls(view: &View<'_>, key: &ClusterKey, backend: ObjectKey) -> Option<Arc<Upst
     } else {
         BackendTls { backend, port: None }
     };
-    view.get(&query).as_ref().as_ref().and_then(|tls| tls.as_ref().ok()).cloned()
+    match view.get(&query).as_ref() {
+        Some(Ok(tls)) => Some(Arc::clone(tls)),
+        Some(Err(_)) | None => None,
+    }
 }
 
 /// Makes fallbacks ordinary backends if there is nothing to fall back from.
 pub(crate) fn promote_sole_fallbacks(backends: &mut [WeightedBackend]) {
     if backends.iter().all(|backend| backend.is_fallback || backend.weight == 0) {
-        backends.iter_mut().for_each(|backend| backend.is_fallback = false);
+        for backend in backends {
+            backend.is_fallback = false;
+        }
     }
 }

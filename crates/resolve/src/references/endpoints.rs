@@ -47,9 +47,10 @@ impl Query for EndpointsOf {
             groups::GROUP => groups::members(&self.key)
                 .flat_map(|key| view.get(&EndpointsOf { key }).endpoints.clone())
                 .collect(),
-            _ => Routing::of(&self.key, || process_routing(view)).map_or_else(Vec::new, |routing| {
-                service_endpoints(view, &object(Kind::Service), &self.key, routing)
-            }),
+            _ => Routing::for_endpoints(&self.key, || process_routing(view))
+                .map_or_else(Vec::new, |routing| {
+                    service_endpoints(view, &object(Kind::Service), &self.key, routing)
+                }),
         };
         endpoints.retain(|endpoint| is_address_allowed(view, &endpoint.address));
         // Ready sorts before draining, so that an address in both states is ready.

@@ -60,7 +60,7 @@ pub(super) fn filter(
     }
 
     let service =
-        ServiceCluster::of_url(&mut reader.validator, &url.path, &format!("{scheme}://{authority}"))?;
+        ServiceCluster::from_url(&mut reader.validator, &url.path, &format!("{scheme}://{authority}"))?;
     if scheme.eq_ignore_ascii_case("https") && is_in_cluster(&authority) {
         let problem = "unlike ingress-nginx, the proxy verifies its certificate, which the system's CAs are unlikely to \
                        have signed: requests then get 500";

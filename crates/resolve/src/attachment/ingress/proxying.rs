@@ -113,7 +113,7 @@ pub(super) fn mirror(reader: &mut AnnotationReader<'_>) -> Option<Filter> {
         return reader.ignored(&value, "it must be a scheme and a host, followed by $request_uri");
     };
     let ServiceCluster { cluster, origin, port, .. } =
-        ServiceCluster::of_url(&mut reader.validator, &value.path, url)?;
+        ServiceCluster::from_url(&mut reader.validator, &value.path, url)?;
     Some(Filter::Mirror(Mirror { host: None, origin, port, cluster, share: MirrorShare::ALL }))
 }
 

@@ -50,7 +50,7 @@ fn collector(validator: &Validator<'_>, config: &NginxConfig) -> Option<ServiceC
     let port = config.get(ConfigKey::OtlpCollectorPort).unwrap_or("4317");
     let path = config_field(ConfigKey::OtlpCollectorHost);
     // An invalid collector must not close the class's Ingresses, so its findings are dropped.
-    ServiceCluster::of_url(&mut Validator::new(validator.view), &path, &format!("http://{host}:{port}"))
+    ServiceCluster::from_url(&mut Validator::new(validator.view), &path, &format!("http://{host}:{port}"))
 }
 
 /// How the annotation `enable-opentelemetry` overrides the listener's tracing for the Ingress's rules. `None` if it is

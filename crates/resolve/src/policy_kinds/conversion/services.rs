@@ -29,7 +29,7 @@ impl PolicyContext<'_> {
         let mut backends = Vec::new();
         for (path, reference, is_fallback) in self.backend_references(path, source) {
             let author = self.author(&path);
-            let service = ServiceCluster::of_reference(self, &path, &author, &reference, protocol)?;
+            let service = ServiceCluster::from_reference(self, &path, &author, &reference, protocol)?;
             backends.extend((reference.weight > 0).then_some((is_fallback, reference.weight, path, service)));
         }
         backends.sort_by_key(|(is_fallback, ..)| *is_fallback);
@@ -68,7 +68,7 @@ impl PolicyContext<'_> {
         if !source.backend_refs.is_empty() {
             return self.service(path, source, RouteProtocol::Http);
         }
-        let service = ServiceCluster::of_url(self, url_path, url)?;
+        let service = ServiceCluster::from_url(self, url_path, url)?;
         Some(self.with_settings(path, source, service))
     }
 

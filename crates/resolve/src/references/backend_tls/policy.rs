@@ -33,7 +33,7 @@ pub(crate) struct PolicyTlsOf {
 pub(crate) struct PolicyTls {
     /// `None` if the policy cannot be enforced.
     pub(super) tls: Option<Arc<UpstreamTls>>,
-    /// Why it cannot be enforced.
+    /// Why the policy cannot be enforced.
     pub(crate) errors: Vec<Finding>,
     /// References that do not resolve.
     pub(crate) unresolved: Vec<Finding>,
@@ -64,6 +64,7 @@ pub(super) fn read_validation(
 
 type Options = BTreeMap<Arc<str>, Arc<str>>;
 
+/// Reads the `validation` and `options` of a policy, and collects the findings about them.
 struct PolicyReader<'a> {
     view: &'a View<'a>,
     policy: &'a ObjectKey,
@@ -81,28 +82,33 @@ impl PolicyReader<'_> {
         let mut reader = PolicyReader { view, policy, resolved: PolicyTls::default() };
         let tls = reader.read(validation, options, path);
         let mut resolved = reader.resolved;
-        resolved.tls = tls.filter(|_| resolved.errors.is_empty()).map(Arc::new);
+        if resolved.errors.is_empty() {
+            resolved.tls = tls.map(Arc::new);
+        }
         resolved
     }
 
+    /// The settings at `path`. All fields are read even after an error, so that every error is reported.
     fn read(
         &mut self,
         validation: &BackendTlsValidation,
         raw_options: &Options,
         path: &FieldPath,
     ) -> Option<UpstreamTls> {
-        // `trust` reads the CAs.
+        // The CAs are read by `self.trust`. All fields are named, so that a new one cannot be overlooked.
         let BackendTlsValidation {
             ca_certificate_refs: _,
             well_known_ca_certificates: _,
             hostname,
             subject_alt_names,
         } = validation;
+
         let trust = self.trust(validation, path);
         let names = self.names(subject_alt_names, &path.field("subjectAltNames"));
         let options = self.options(raw_options);
         let hostname = Hostname::new(hostname.as_str());
         let origin = origin(self.policy);
+
         Some(UpstreamTls {
             origin,
             server_name: UpstreamName::Given(hostname?),
@@ -115,10 +121,12 @@ impl PolicyReader<'_> {
         })
     }
 
+    /// Reports an error that keeps the policy from being enforced.
     fn reject(&mut self, path: FieldPath, message: String) {
         self.resolved.errors.push(Finding::new(&POLICY_INVALID, path, message));
     }
 
+    /// The CAs that the backend's certificate must chain to. `None` after reporting that there are none.
     fn trust(&mut self, validation: &BackendTlsValidation, path: &FieldPath) -> Option<Trust> {
         match &validation.well_known_ca_certificates {
             Some(WellKnownCaCertificates::System) => return Some(Trust::System),
@@ -129,6 +137,7 @@ impl PolicyReader<'_> {
             }
             None => {}
         }
+
         let path = path.field("caCertificateRefs");
         let (trust, unresolved) =
             load_ca_refs(self.view, self.policy, &validation.ca_certificate_refs, &path);
@@ -139,23 +148,25 @@ impl PolicyReader<'_> {
         trust
     }
 
+    /// The `subjectAltNames`. One of an unsupported type is reported as an error.
     fn names(&mut self, names: &[SubjectAltName], path: &FieldPath) -> Vec<SubjectName> {
-        let mut read = Vec::with_capacity(names.len());
+        let mut subject_names = Vec::with_capacity(names.len());
         for (index, SubjectAltName { name_type, hostname, uri }) in names.iter().enumerate() {
             match (name_type, hostname, uri) {
                 (SubjectAltNameType::Hostname, Some(hostname), _) => {
-                    read.push(SubjectName::Dns(HostPattern::parse(hostname.as_str())));
+                    subject_names.push(SubjectName::Dns(HostPattern::parse(hostname.as_str())));
                 }
-                (SubjectAltNameType::Uri, _, Some(uri)) => read.push(SubjectName::Uri(uri.shared())),
+                (SubjectAltNameType::Uri, _, Some(uri)) => subject_names.push(SubjectName::Uri(uri.shared())),
                 (name_type, ..) => {
                     let message = format!("subjectAltName type {name_type} is not supported");
                     self.reject(path.index(index), message);
                 }
             }
         }
-        read
+        subject_names
     }
 
+    /// Parses the policy's TLS options. `None` after reporting that one is invalid.
     fn options(&mut self, raw_options: &Options) -> Option<portcullis_model::TlsOptions> {
         let path = FieldPath::of("spec").field("options");
         let notes = &mut self.resolved.notes;
@@ -201,15 +212,19 @@ pub(super) fn load_ca_refs(
     (CaSet::new(bundles).map(|set| Trust::Given(Arc::new(set))), unresolved)
 }
 
+/// Loads the CA certificates of a reference in the namespace of `owner`. The error has a finding's cause and message.
 fn ca_bundle(
     view: &View<'_>,
     owner: &ObjectKey,
     reference: &LocalObjectRef,
 ) -> Result<Arc<CaBundle>, (&'static Cause, String)> {
-    let (kind, name) = (reference.kind.as_str(), reference.name.shared());
-    let known = ca_bundles::kind_of(view, reference.group.as_str(), kind).ok_or_else(|| {
-        (&UNSUPPORTED_BACKEND_CA_KIND, format!("{kind} {name} is not a kind that can hold CA certificates"))
-    })?;
-    let object = ObjectKey::new(known, &owner.namespace, name);
+    let kind_name = reference.kind.as_str();
+    let name = reference.name.shared();
+    let Some(kind) = ca_bundles::kind_of(view, reference.group.as_str(), kind_name) else {
+        let message = format!("{kind_name} {name} is not a kind that can hold CA certificates");
+        return Err((&UNSUPPORTED_BACKEND_CA_KIND, message));
+    };
+
+    let object = ObjectKey::new(kind, &owner.namespace, name);
     (*view.get(&CaBundleOf { object })).clone().map_err(|why| (&INVALID_BACKEND_CA_REF, why))
 }

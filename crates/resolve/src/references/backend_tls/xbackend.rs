@@ -27,6 +27,7 @@ pub(crate) struct XBackendTlsOf {
 pub(crate) struct XBackendTls {
     /// How the server is verified. `None` for plaintext.
     verification: Option<Arc<UpstreamTls>>,
+    /// The client certificate.
     identity: Option<Arc<Certificate>>,
     /// Whether ALPN must not offer HTTP/2.
     is_http1_only: bool,
@@ -41,14 +42,18 @@ impl Query for XBackendTlsOf {
 
     fn compute(&self, view: &View<'_>) -> XBackendTls {
         let Some(backend) = view.xbackend(&self.backend) else { return XBackendTls::default() };
-        let (source, path) = (&backend.spec.tls, FieldPath::of("spec").field("tls"));
+        let source = &backend.spec.tls;
+        let path = FieldPath::of("spec").field("tls");
         let is_http1_only =
             matches!(backend.spec.protocol, Some(XBackendProtocol::Http11 | XBackendProtocol::Wss));
         let mut tls = XBackendTls { is_http1_only, ..XBackendTls::default() };
+
         if let Some(validation) = &source.validation {
             let resolved = read_validation(view, &self.backend, validation, &path.field("validation"));
-            (tls.verification, tls.errors, tls.unresolved) =
-                (resolved.tls, resolved.errors, resolved.unresolved);
+            tls.verification = resolved.tls;
+            tls.errors = resolved.errors;
+            tls.unresolved = resolved.unresolved;
+            // The errors were worded for a BackendTLSPolicy.
             for error in &mut tls.errors {
                 if error.cause == &POLICY_NO_CA {
                     error.message = "no CA certificate can be used".into();
@@ -60,18 +65,17 @@ impl Query for XBackendTlsOf {
             let message = "the server's certificate cannot be verified";
             tls.errors.push(Finding::new(&BACKEND_TLS_INVALID, path.field("validation"), message));
         }
-        let reference = source.client_certificate_ref.as_ref();
-        match reference
-            .map(|reference| certificate(view, &Referrer::of(&self.backend), reference))
-            .transpose()
-        {
-            Ok(identity) => tls.identity = identity,
-            Err((_, message)) => {
-                tls.errors.push(Finding::new(
-                    &BACKEND_TLS_INVALID,
-                    path.field("clientCertificateRef"),
-                    message,
-                ));
+
+        if let Some(reference) = &source.client_certificate_ref {
+            match certificate(view, &Referrer::of(&self.backend), reference) {
+                Ok(identity) => tls.identity = Some(identity),
+                Err((_, message)) => {
+                    tls.errors.push(Finding::new(
+                        &BACKEND_TLS_INVALID,
+                        path.field("clientCertificateRef"),
+                        message,
+                    ));
+                }
             }
         }
         tls

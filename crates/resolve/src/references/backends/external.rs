@@ -25,6 +25,8 @@ pub(super) fn resolve(
     let Some(backend) = view.backend(key) else {
         return Err(missing(view, key));
     };
+
+    // A dynamic resolver connects to the host in the request or in the SNI, which other traffic does not have.
     let names_host = route_protocol.is_http() || route_protocol == RouteProtocol::Passthrough;
     if backend.spec.backend_type == BackendType::DynamicResolver && !names_host {
         return Err(UnresolvedBackend::new(
@@ -34,44 +36,54 @@ pub(super) fn resolve(
             ),
         ));
     }
+
     let tls = view.get(&BackendTls { backend: key.clone(), port: None });
     if route_protocol.allows_backend_tls()
         && let Some(Err(why)) = tls.as_ref()
     {
         return Err(UnresolvedBackend::unusable_tls(&BACKEND_TLS_UNUSABLE, why));
     }
+
+    // Connections have no request whose host could be verified.
     if route_protocol.allows_backend_tls() && !route_protocol.is_http() {
         require_server_name(view, key)?;
     }
+
     if has_only_blocked_addresses(view, &backend) {
         let message = format!("{name} has only blocked addresses");
         return Err(UnresolvedBackend::new(&BACKEND_ADDRESS_BLOCKED, message));
     }
+
+    // A Backend that stands for a Service has the protocol of the Service's port, unless it lists its own.
+    let over_tls = tls.is_some();
     if let Some((service, port)) = service_of(key, &backend) {
         let (_, service_port) =
             services::service_port(view, &service, Some(port), route_protocol.transport())?;
-        let app_protocol = service_port.app_protocol.unwrap_or_default();
         if backend.spec.app_protocols.is_empty() {
-            return protocols::for_service_port(&app_protocol, route_protocol, tls.is_some()).ok_or_else(
-                || {
-                    let message = format!(
-                        "port {port} of {service} has appProtocol {app_protocol}, which this route cannot use"
-                    );
-                    UnresolvedBackend::new(&UNSUPPORTED_BACKEND_PROTOCOL, message)
-                },
-            );
+            let app_protocol = service_port.app_protocol.unwrap_or_default();
+            let Some(protocol) = protocols::for_service_port(&app_protocol, route_protocol, over_tls) else {
+                let message = format!(
+                    "port {port} of {service} has appProtocol {app_protocol}, which this route cannot use"
+                );
+                return Err(UnresolvedBackend::new(&UNSUPPORTED_BACKEND_PROTOCOL, message));
+            };
+            return Ok(protocol);
         }
     }
-    protocols::for_backend(&backend.spec.app_protocols, route_protocol, tls.is_some()).map_err(|protocol| {
-        let lacks_tls = *protocol == AppProtocol::Wss && route_protocol == RouteProtocol::Http;
-        let remedy = if lacks_tls {
-            " without TLS: set spec.tls of the Backend, or attach a BackendTLSPolicy"
-        } else {
-            ""
-        };
-        let message = format!("{name} has appProtocol {protocol}, which this route cannot use{remedy}");
-        UnresolvedBackend::new(&UNSUPPORTED_BACKEND_PROTOCOL, message)
-    })
+    protocols::for_backend(&backend.spec.app_protocols, route_protocol, over_tls)
+        .map_err(|protocol| unusable_protocol(&name, protocol, route_protocol))
+}
+
+/// The error for the Backend `name`, whose `protocol` a route cannot use.
+fn unusable_protocol(name: &str, protocol: &AppProtocol, route_protocol: RouteProtocol) -> UnresolvedBackend {
+    let lacks_tls = *protocol == AppProtocol::Wss && route_protocol == RouteProtocol::Http;
+    let remedy = if lacks_tls {
+        " without TLS: set spec.tls of the Backend, or attach a BackendTLSPolicy"
+    } else {
+        ""
+    };
+    let message = format!("{name} has appProtocol {protocol}, which this route cannot use{remedy}");
+    UnresolvedBackend::new(&UNSUPPORTED_BACKEND_PROTOCOL, message)
 }
 
 /// Why no route can use the Service of a Backend, if it has one.
@@ -81,8 +93,10 @@ pub(crate) fn service_error(
     backend: &Backend,
 ) -> Option<UnresolvedBackend> {
     let (service, port) = service_of(key, backend)?;
-    let over = |transport| services::service_port(view, &service, Some(port), transport);
-    over(Transport::Udp).or_else(|_| over(Transport::Tcp)).err()
+    if services::service_port(view, &service, Some(port), Transport::Udp).is_ok() {
+        return None;
+    }
+    services::service_port(view, &service, Some(port), Transport::Tcp).err()
 }
 
 /// Fails for a Backend whose certificate is verified for the host of each request.
@@ -100,16 +114,19 @@ pub(super) fn require_server_name(view: &View<'_>, key: &ObjectKey) -> Result<()
     Ok(())
 }
 
+/// Whether an object is a Backend that connects to whichever host each request names.
 pub(crate) fn is_dynamic_resolver(view: &View<'_>, key: &ObjectKey) -> bool {
     key.kind == Kind::Backend
         && view.backend(key).is_some_and(|backend| backend.spec.backend_type == BackendType::DynamicResolver)
 }
 
+/// Whether a Backend has addresses, and backends are allowed at none of them.
 pub(crate) fn has_only_blocked_addresses(view: &View<'_>, backend: &Backend) -> bool {
     let mut addresses = backend.spec.endpoints.iter().filter_map(address).peekable();
     addresses.peek().is_some() && addresses.all(|address| !is_address_allowed(view, &address))
 }
 
+/// Describes a blocked address, as the rest of a sentence that begins "backends are not allowed".
 pub(crate) fn describe_address(address: &EndpointAddress) -> String {
     match address {
         EndpointAddress::Socket(address) => format!("at {address}: it is a loopback or link-local address"),

@@ -25,9 +25,9 @@ pub(super) enum Distribution {
 }
 
 impl Distribution {
-    pub(super) fn of(service: &Service) -> Distribution {
-        let annotations = service.metadata.annotations.as_ref();
-        if annotations.is_some_and(|all| TOPOLOGY_MODE_ANNOTATIONS.iter().any(|name| all.contains_key(*name)))
+    pub(super) fn for_service(service: &Service) -> Distribution {
+        if let Some(annotations) = &service.metadata.annotations
+            && TOPOLOGY_MODE_ANNOTATIONS.iter().any(|name| annotations.contains_key(*name))
         {
             return Distribution::Any;
         }
@@ -41,25 +41,31 @@ impl Distribution {
     /// The hints of an endpoint. If the slice has none, as in files and hand-written slices, they default to the
     /// endpoint's own zone and node, as Kubernetes would set them.
     pub(super) fn hints(self, endpoint: &Endpoint) -> Hints {
-        let explicit = endpoint.hints.as_ref().map(read).filter(|hints| *hints != Hints::default());
-        explicit.unwrap_or_else(|| Hints {
-            zones: if self == Distribution::Any { Vec::new() } else { hint_list(endpoint.zone.as_ref()) },
-            nodes: if self == Distribution::SameNode {
-                hint_list(endpoint.node_name.as_ref())
-            } else {
-                Vec::new()
-            },
-        })
+        if let Some(explicit) = endpoint.hints.as_ref().map(convert_hints)
+            && explicit != Hints::default()
+        {
+            return explicit;
+        }
+
+        let zone = endpoint.zone.as_ref();
+        match self {
+            Distribution::Any => Hints { zones: Vec::new(), nodes: Vec::new() },
+            Distribution::SameZone => Hints { zones: hint_list(zone), nodes: Vec::new() },
+            Distribution::SameNode => {
+                Hints { zones: hint_list(zone), nodes: hint_list(endpoint.node_name.as_ref()) }
+            }
+        }
     }
 }
 
-fn read(hints: &EndpointHints) -> Hints {
+fn convert_hints(hints: &EndpointHints) -> Hints {
     Hints {
         zones: hints.for_zones.iter().flatten().map(|zone| zone.name.as_str().into()).collect(),
         nodes: hints.for_nodes.iter().flatten().map(|node| node.name.as_str().into()).collect(),
     }
 }
 
+/// A list with the one name, or an empty list.
 fn hint_list(name: Option<&String>) -> Vec<Arc<str>> {
     name.map(|name| name.as_str().into()).into_iter().collect()
 }

@@ -34,14 +34,14 @@ const TLS_ANNOTATION: &str = "portcullis.dev/picker-tls";
 /// The name of the picker's port in llm-d's chart, where it always has [`PLAINTEXT`].
 const LLM_D_PORT_NAME: &str = "grpc-ext-proc";
 
-/// What a pool's `endpointPickerRef` comes to.
+/// The result of resolving a pool's `endpointPickerRef`.
 #[derive(Clone, Debug, PartialEq)]
 pub(crate) enum Picker {
-    /// The pool names none.
+    /// The pool names no picker.
     Absent,
     Usable {
         filter: EndpointPicker,
-        /// It is reached in plaintext, although it probably serves TLS.
+        /// Whether the picker is reached in plaintext, although it probably serves TLS.
         may_need_tls: bool,
     },
     Unresolved {
@@ -51,12 +51,12 @@ pub(crate) enum Picker {
 }
 
 impl Picker {
-    /// The filter that calls it, if there is one.
+    /// The filter that calls the picker, if it is usable.
     pub(super) fn filter(&self) -> Option<&EndpointPicker> {
         if let Picker::Usable { filter, .. } = self { Some(filter) } else { None }
     }
 
-    /// What the pool's diagnostics say about it.
+    /// The diagnostic that the pool gets about its picker, if any.
     pub(crate) fn finding(&self) -> Option<Finding> {
         let path = FieldPath::of("spec").field("endpointPickerRef");
         match self {
@@ -82,19 +82,21 @@ impl Query for PickerOf {
     type Value = Picker;
 
     fn compute(&self, view: &View<'_>) -> Picker {
-        let pool = view.inference_pool(&self.pool);
-        let Some(reference) = pool.as_ref().and_then(|pool| pool.spec.endpoint_picker_ref.as_ref()) else {
-            return Picker::Absent;
-        };
+        let Some(pool) = view.inference_pool(&self.pool) else { return Picker::Absent };
+        let Some(reference) = &pool.spec.endpoint_picker_ref else { return Picker::Absent };
         let fail_open = reference.failure_mode == PickerFailureMode::FailOpen;
+
         let annotation =
-            pool.as_ref().and_then(|pool| pool.metadata.annotations.as_ref()?.get(TLS_ANNOTATION));
-        let Ok(serves_tls) = annotation.map(|value| value.trim().parse()).transpose() else {
-            return Picker::Unresolved {
-                message: format!("{TLS_ANNOTATION} is neither true nor false").into(),
-                fail_open,
-            };
+            pool.metadata.annotations.as_ref().and_then(|annotations| annotations.get(TLS_ANNOTATION));
+        let serves_tls = match annotation.map(|value| value.trim().parse::<bool>()) {
+            None => None,
+            Some(Ok(serves_tls)) => Some(serves_tls),
+            Some(Err(_)) => {
+                let message = format!("{TLS_ANNOTATION} is neither true nor false").into();
+                return Picker::Unresolved { message, fail_open };
+            }
         };
+
         match picker_cluster(view, &self.pool.namespace, reference, serves_tls) {
             Ok(PickerCluster { cluster, may_need_tls }) => {
                 let EndpointsKey { origin, port, .. } = cluster.endpoints.clone();
@@ -114,7 +116,9 @@ struct PickerCluster {
     may_need_tls: bool,
 }
 
-/// The cluster of a picker's Service, or why there is none. Pickers serve TLS by default, with a self-signed certificate.
+/// The cluster of a picker's Service, or why there is none. `serves_tls` is the value of the pool's annotation.
+///
+/// Pickers serve TLS by default, with a self-signed certificate, so without a BackendTLSPolicy it is not verified.
 fn picker_cluster(
     view: &View<'_>,
     namespace: &Arc<str>,
@@ -125,28 +129,38 @@ fn picker_cluster(
     if Kind::of(group.as_str(), kind.as_str()) != Some(Kind::Service) {
         return Err(format!("{kind} {namespace}/{name} is not a Service of the core group").into());
     }
+
     let key = ObjectKey::new(Kind::Service, namespace, name.shared());
-    let number = port.as_ref().map(|port| port.number.get());
-    let (number, port) =
-        services::service_port(view, &key, number, Transport::Tcp).map_err(|error| error.message)?;
-    let is_plaintext = !serves_tls.unwrap_or(port.app_protocol.as_deref() != Some(PLAINTEXT));
-    let port_name = port.name.as_deref().unwrap_or_default().into();
-    let policy_tls = view.get(&BackendTls { backend: key.clone(), port: Some(port_name) });
-    let has_policy = Option::clone(&policy_tls).transpose()?.is_some();
+    let requested_port = port.as_ref().map(|port| port.number.get());
+    let (number, service_port) =
+        services::service_port(view, &key, requested_port, Transport::Tcp).map_err(|error| error.message)?;
+    let is_plaintext = match serves_tls {
+        Some(serves_tls) => !serves_tls,
+        None => service_port.app_protocol.as_deref() == Some(PLAINTEXT),
+    };
+
+    let port_name = service_port.name.as_deref().unwrap_or_default().into();
+    let has_policy = match &*view.get(&BackendTls { backend: key.clone(), port: Some(port_name) }) {
+        None => false,
+        Some(Ok(_)) => true,
+        Some(Err(why)) => return Err(Arc::clone(why)),
+    };
+
     let endpoints = EndpointsKey { origin: origin(&key), port: number, transport: Transport::Tcp };
     let mut cluster = ClusterKey::new(endpoints, UpstreamProtocol::Http2);
     if !has_policy && !is_plaintext {
         cluster.variant = Some(UNVERIFIED_VARIANT.into());
     }
-    let is_doubtful = serves_tls.is_none() && port.name.as_deref() == Some(LLM_D_PORT_NAME);
-    Ok(PickerCluster { cluster, may_need_tls: is_doubtful && is_plaintext && !has_policy })
+    let is_app_protocol_doubtful =
+        serves_tls.is_none() && service_port.name.as_deref() == Some(LLM_D_PORT_NAME);
+    Ok(PickerCluster { cluster, may_need_tls: is_app_protocol_doubtful && is_plaintext && !has_policy })
 }
 
 fn is_unverified(cluster: &ClusterKey) -> bool {
     cluster.variant.as_deref() == Some(UNVERIFIED_VARIANT)
 }
 
-/// The TLS settings of a picker's cluster that no policy gives any. `None` for all other clusters.
+/// The TLS settings of a picker's cluster for which no policy has any. `None` for all other clusters.
 pub(super) fn unverified_tls(cluster: &ClusterKey) -> Option<Arc<UpstreamTls>> {
     if !is_unverified(cluster) {
         return None;
@@ -180,6 +194,7 @@ pub(super) fn resolve(
             format!("{name} cannot be read: its CRD is not installed, or the controller may not list it");
         return Err(UnresolvedBackend::new(&BACKEND_NOT_FOUND, message));
     };
+
     if let Some(Err(why)) = view.get(&BackendTls { backend: key.clone(), port: None }).as_ref() {
         return Err(UnresolvedBackend::unusable_tls(&BACKEND_TLS_UNUSABLE, why));
     }
@@ -187,11 +202,12 @@ pub(super) fn resolve(
         let message = format!("the endpoint picker of {name} cannot be used: {message}");
         return Err(UnresolvedBackend::new(&BACKEND_NOT_FOUND, message));
     }
+
     let is_http2 = pool.spec.app_protocol == PoolProtocol::H2c || route_protocol == RouteProtocol::Grpc;
     Ok(if is_http2 { UpstreamProtocol::Http2 } else { UpstreamProtocol::Http1 })
 }
 
-/// Each target port of each member.
+/// The endpoints of a pool: each target port of each member that is ready.
 pub(crate) fn endpoints(view: &View<'_>, key: &ObjectKey) -> Vec<Endpoint> {
     let Some(pool) = view.inference_pool(key) else { return Vec::new() };
     let mut endpoints = Vec::new();
@@ -205,9 +221,12 @@ pub(crate) fn endpoints(view: &View<'_>, key: &ObjectKey) -> Vec<Endpoint> {
     endpoints
 }
 
-/// The state that the Pod would have in an EndpointSlice.
+/// The state that the Pod would have in an EndpointSlice. `None` if it is not ready.
 fn state(pod: &Pod) -> Option<EndpointState> {
-    pod.is_ready.then_some(if pod.is_terminating { EndpointState::Draining } else { EndpointState::Ready })
+    if !pod.is_ready {
+        return None;
+    }
+    Some(if pod.is_terminating { EndpointState::Draining } else { EndpointState::Ready })
 }
 
 /// Query: the findings about members at blocked addresses. It shields a pool's status from all other changes of Pods.
@@ -221,17 +240,27 @@ impl Query for BlockedMembers {
 
     fn compute(&self, view: &View<'_>) -> Vec<Finding> {
         let scope = &view.engine().upstreams;
-        let Some(pool) = view.inference_pool(&self.pool).filter(|_| !scope.admits_every_address()) else {
+        let Some(pool) = view.inference_pool(&self.pool) else { return Vec::new() };
+        if scope.admits_every_address() {
             return Vec::new();
-        };
-        let blocked = |pod: &Arc<Pod>| {
-            let address = pod.address.filter(|address| !scope.admits(*address))?;
-            let name = pod.metadata.name.as_deref()?;
-            let message = format!(
-                "backends are not allowed at {address}, the address of Pod {name}: it is a loopback or link-local address"
-            );
-            Some(Finding::new(&BACKEND_ADDRESS_BLOCKED, FieldPath::of("spec").field("selector"), message))
-        };
-        view.selected_pods(&self.pool.namespace, &pool.spec.selector).iter().filter_map(blocked).collect()
+        }
+
+        let mut findings = Vec::new();
+        for pod in view.selected_pods(&self.pool.namespace, &pool.spec.selector) {
+            if let Some(address) = pod.address
+                && !scope.admits(address)
+                && let Some(name) = &pod.metadata.name
+            {
+                let message = format!(
+                    "backends are not allowed at {address}, the address of Pod {name}: it is a loopback or link-local address"
+                );
+                findings.push(Finding::new(
+                    &BACKEND_ADDRESS_BLOCKED,
+                    FieldPath::of("spec").field("selector"),
+                    message,
+                ));
+            }
+        }
+        findings
     }
 }

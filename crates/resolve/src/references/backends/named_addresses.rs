@@ -1,4 +1,5 @@
-//! Backends whose addresses a user has written. Unlike the pods that a selector finds, those may be another namespace's.
+//! Backends whose addresses a user has written. Unlike the addresses of the pods that a selector finds, those may belong to
+//! another namespace, so a Gateway can restrict who may write them.
 
 use portcullis_api::service::lists_selected_pods;
 use portcullis_api::{Kind, ObjectKey};
@@ -17,12 +18,19 @@ pub(crate) fn is_url_host(cluster: &ClusterKey) -> bool {
 /// The objects that name a cluster's addresses, one for each of its backends that has any.
 pub(crate) fn objects_with_addresses(view: &View<'_>, cluster: &ClusterKey) -> Vec<ObjectKey> {
     let members = groups::members(&cluster.endpoints).map(|member| ClusterKey::new(member, cluster.protocol));
-    let plain = members.chain([cluster.clone()]).map(|key| routing::plain_key(&key));
-    let backends = plain.filter_map(|key| backend_key(&key.endpoints.origin));
-    backends.filter_map(|backend| Option::clone(&view.get(&AddressSourceOf { backend }))).collect()
+    // Either the cluster is a group with members, or it belongs to a backend itself.
+    let mut objects = Vec::new();
+    for key in members.chain([cluster.clone()]) {
+        let Some(backend) = backend_key(&routing::plain_key(&key).endpoints.origin) else { continue };
+        if let Some(object) = view.get(&AddressSourceOf { backend }).as_ref() {
+            objects.push(object.clone());
+        }
+    }
+    objects
 }
 
-/// Query: an object that names a backend's addresses. It keeps changes of endpoints from reaching routes.
+/// Query: the object in which a user has written a backend's addresses: the backend itself, or an EndpointSlice of its
+/// Service. `None` if there is none. As a query of its own, it keeps changes of endpoints from reaching routes.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 struct AddressSourceOf {
     backend: ObjectKey,
@@ -35,10 +43,17 @@ impl Query for AddressSourceOf {
         let key = &self.backend;
         let service = match key.kind {
             Kind::Service => Some(key.clone()),
-            Kind::Backend => service_of(key, &*view.backend(key)?).map(|(service, _)| service),
+            Kind::Backend => {
+                let backend = view.backend(key)?;
+                service_of(key, &backend).map(|(service, _)| service)
+            }
             Kind::XBackend => {
                 let resolved = view.get(&XBackendOf { key: key.clone() });
-                Option::as_ref(&resolved).filter(|backend| !backend.is_pending())?.service().cloned()
+                let backend = Option::as_ref(&resolved)?;
+                if backend.is_pending() {
+                    return None;
+                }
+                backend.service().cloned()
             }
             _ => return None,
         };
@@ -49,10 +64,10 @@ impl Query for AddressSourceOf {
     }
 }
 
+/// The first EndpointSlice of a Service that lists something else than the pods which the Service selects.
 fn handwritten_slice(view: &View<'_>, key: &ObjectKey) -> Option<ObjectKey> {
     let service = view.service(key)?;
-    let is_handwritten = |slice: &ObjectKey| {
-        view.endpoint_slice(slice).is_some_and(|slice| !lists_selected_pods(&service, &slice))
-    };
-    view.attached(Kind::EndpointSlice, key).into_iter().find(is_handwritten)
+    view.attached(Kind::EndpointSlice, key).into_iter().find(|slice_key| {
+        view.endpoint_slice(slice_key).is_some_and(|slice| !lists_selected_pods(&service, &slice))
+    })
 }

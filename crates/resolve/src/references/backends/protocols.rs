@@ -27,7 +27,7 @@ impl RouteProtocol {
         }
     }
 
-    /// WebSocket is HTTP/1.1 until its upgrade.
+    /// The upstream protocol for a WebSocket backend, which is HTTP/1.1 until the upgrade. Only an HTTP route can use one.
     fn websocket(self) -> Option<UpstreamProtocol> {
         (self == RouteProtocol::Http).then_some(UpstreamProtocol::Http1)
     }
@@ -62,9 +62,11 @@ pub(super) fn for_backend(
     route_protocol: RouteProtocol,
     over_tls: bool,
 ) -> Result<UpstreamProtocol, &AppProtocol> {
-    let Some(first) = list.first().filter(|_| route_protocol.is_http()) else {
+    if !route_protocol.is_http() {
         return Ok(route_protocol.default_upstream());
-    };
+    }
+    let Some(first) = list.first() else { return Ok(route_protocol.default_upstream()) };
+
     let usable = list.iter().rev().find_map(|app_protocol| match app_protocol {
         AppProtocol::H2c => Some(UpstreamProtocol::Http2),
         AppProtocol::Ws => route_protocol.websocket(),

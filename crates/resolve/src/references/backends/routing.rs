@@ -14,13 +14,14 @@ pub(crate) const RATE_LIMIT_SERVICE: &str = "RateLimitService";
 /// Where the addresses of a Service come from.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Routing {
-    /// Its cluster IPs, if it has any.
+    /// The Service's cluster IPs, if it has any.
     ClusterIp,
-    /// Its EndpointSlices.
+    /// The Service's EndpointSlices.
     EndpointSlice,
 }
 
 impl Routing {
+    /// The pseudo-kind that stands for this routing in a key.
     const fn kind(self) -> &'static str {
         match self {
             Routing::ClusterIp => "ClusterIP",
@@ -28,15 +29,17 @@ impl Routing {
         }
     }
 
-    fn explicit(kind: &str) -> Option<Routing> {
+    /// The routing that a pseudo-kind stands for. `None` for any other kind.
+    fn from_pseudo_kind(kind: &str) -> Option<Routing> {
         [Routing::ClusterIp, Routing::EndpointSlice].into_iter().find(|routing| routing.kind() == kind)
     }
 
-    /// The routing of a set of endpoints. `None` unless they are a Service's.
-    pub(crate) fn of(key: &EndpointsKey, default: impl FnOnce() -> Routing) -> Option<Routing> {
+    /// The routing of a set of endpoints, which is `default` unless their key overrides it. `None` unless they are a
+    /// Service's.
+    pub(crate) fn for_endpoints(key: &EndpointsKey, default: impl FnOnce() -> Routing) -> Option<Routing> {
         match &*key.origin.kind {
             SERVICE => Some(default()),
-            kind => Routing::explicit(kind),
+            kind => Routing::from_pseudo_kind(kind),
         }
     }
 
@@ -53,7 +56,7 @@ impl Routing {
 /// A cluster's key without what a policy adds to it: the variant name, and the pseudo-kind of a `routingType`.
 pub(super) fn plain_key(key: &ClusterKey) -> ClusterKey {
     let mut plain = ClusterKey::new(key.endpoints.clone(), key.protocol);
-    if Routing::explicit(&key.endpoints.origin.kind).is_some() {
+    if Routing::from_pseudo_kind(&key.endpoints.origin.kind).is_some() {
         plain.endpoints.origin.kind = SERVICE.into();
     }
     plain

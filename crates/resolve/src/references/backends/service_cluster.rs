@@ -21,15 +21,15 @@ pub(crate) struct ServiceCluster {
     pub(crate) cluster: ClusterKey,
     /// The object that the first reference names.
     pub(crate) origin: Origin,
-    /// The port that it names.
+    /// The port that the first reference names.
     pub(crate) port: Option<u16>,
     /// The `:authority` of gRPC calls.
     pub(crate) authority: Arc<str>,
 }
 
 impl ServiceCluster {
-    /// The backend that `referrer` names at `path`.
-    pub(crate) fn of_reference(
+    /// The backend that `referrer` names at `path`. `None` after reporting why it cannot be used.
+    pub(crate) fn from_reference(
         validator: &mut Validator<'_>,
         path: &FieldPath,
         referrer: &ObjectKey,
@@ -45,6 +45,7 @@ impl ServiceCluster {
             }
             Err(error) => return validator.invalid(path, error.message),
         };
+
         let port = reference.port.map(PortNumber::get);
         Some(ServiceCluster {
             cluster,
@@ -54,28 +55,38 @@ impl ServiceCluster {
         })
     }
 
-    /// The host of a URL, whose certificate is verified with the system's CAs.
-    pub(crate) fn of_url(
+    /// The host of a URL, whose certificate is verified with the system's CAs. `None` after reporting an invalid URL.
+    pub(crate) fn from_url(
         validator: &mut Validator<'_>,
         path: &FieldPath,
         url: &str,
     ) -> Option<ServiceCluster> {
-        let cluster = url_cluster(&checked_url(validator, path, url)?)
-            .or_else(|| validator.invalid(path, "the URL has no valid host and port"))?;
-        let (origin, port) = (cluster.endpoints.origin.clone(), cluster.endpoints.port);
+        let url = checked_url(validator, path, url)?;
+        let Some(cluster) = url_cluster(&url) else {
+            return validator.invalid(path, "the URL has no valid host and port");
+        };
+
+        let origin = cluster.endpoints.origin.clone();
+        let port = cluster.endpoints.port;
         let authority = format!("{}:{port}", origin.name).into();
         Some(ServiceCluster { cluster, origin, port: Some(port), authority })
     }
 }
 
-/// As in Envoy Gateway: a Backend's first DNS name, or else `name.namespace`, with the port of a Service.
+/// The `:authority` for a backend, as in Envoy Gateway: a Backend's first DNS name with its port, or else
+/// `name.namespace`, with the port of a Service.
 fn authority(view: &View<'_>, Origin { kind, namespace, name }: &Origin, port: Option<u16>) -> String {
     if &**kind != Kind::Backend.as_str() {
-        return port
-            .map_or_else(|| format!("{name}.{namespace}"), |port| format!("{name}.{namespace}:{port}"));
+        return match port {
+            Some(port) => format!("{name}.{namespace}:{port}"),
+            None => format!("{name}.{namespace}"),
+        };
     }
-    let backend = view.backend(&ObjectKey::new(Kind::Backend, namespace, Arc::clone(name)));
-    let mut endpoints = backend.iter().flat_map(|backend| &backend.spec.endpoints);
-    let fqdn = endpoints.find_map(|endpoint| endpoint.fqdn.as_ref());
-    fqdn.map_or_else(|| format!("{name}.{namespace}"), |fqdn| format!("{}:{}", fqdn.hostname, fqdn.port))
+
+    if let Some(backend) = view.backend(&ObjectKey::new(Kind::Backend, namespace, Arc::clone(name)))
+        && let Some(fqdn) = backend.spec.endpoints.iter().find_map(|endpoint| endpoint.fqdn.as_ref())
+    {
+        return format!("{}:{}", fqdn.hostname, fqdn.port);
+    }
+    format!("{name}.{namespace}")
 }

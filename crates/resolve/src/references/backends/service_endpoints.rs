@@ -38,25 +38,31 @@ pub(crate) fn service_endpoints(
 ) -> Vec<Endpoint> {
     let Some(service) = view.service(key) else { return Vec::new() };
     let EndpointsKey { port, transport, .. } = *endpoints;
-    if routing == Routing::ClusterIp
-        && let cluster_endpoints = cluster_ip_endpoints(&service, port, transport)
-        && !cluster_endpoints.is_empty()
-    {
-        return cluster_endpoints;
+    if routing == Routing::ClusterIp {
+        let cluster_endpoints = cluster_ip_endpoints(&service, port, transport);
+        if !cluster_endpoints.is_empty() {
+            return cluster_endpoints;
+        }
     }
+
     // A slice is attached to its Service by the label `kubernetes.io/service-name`.
     let slices = view.attached(Kind::EndpointSlice, key);
     let slices = slices.iter().filter_map(|slice| view.endpoint_slice(slice));
     slices.flat_map(|slice| slice_endpoints(&slice, &service, port, transport)).collect()
 }
 
-/// The cluster IPs of a Service. Headless Services have none.
+/// The cluster IPs of a Service at a port. There are none if the Service is headless, or lacks that port.
 fn cluster_ip_endpoints(service: &Service, port: u16, transport: Transport) -> Vec<Endpoint> {
-    let addresses = cluster_ips(service).filter(|_| find_port(service, port, transport).is_some());
-    addresses.map(|ip| Endpoint::ready(EndpointAddress::Socket(SocketAddr::new(ip, port)))).collect()
+    if find_port(service, port, transport).is_none() {
+        return Vec::new();
+    }
+    cluster_ips(service)
+        .map(|ip| Endpoint::ready(EndpointAddress::Socket(SocketAddr::new(ip, port))))
+        .collect()
 }
 
-/// A slice's port is matched to the Service's port by name, which may be empty on both.
+/// The endpoints that one slice has for a Service's `port`. A slice's port is matched to the Service's port by name, which
+/// may be empty on both.
 fn slice_endpoints(
     slice: &EndpointSlice,
     service: &Service,
@@ -81,8 +87,9 @@ pub(super) fn endpoints_at_port(view: &View<'_>, key: &ObjectKey, port: u16) -> 
     slices.flat_map(|slice| slice_endpoints_at(&slice, &service, port)).collect()
 }
 
+/// The addresses in a slice that can get traffic, each with the port `number`.
 fn slice_endpoints_at(slice: &EndpointSlice, service: &Service, number: u16) -> Vec<Endpoint> {
-    let distribution = Distribution::of(service);
+    let distribution = Distribution::for_service(service);
     let mut endpoints = Vec::new();
     for endpoint in slice.endpoints.iter().flatten() {
         let Some(state) = state(endpoint.conditions.as_ref()) else { continue };
@@ -99,8 +106,8 @@ fn slice_endpoints_at(slice: &EndpointSlice, service: &Service, number: u16) -> 
     endpoints
 }
 
-/// An IP address is treated as one even in a slice of type FQDN, so that it is checked against the allowed
-/// networks.
+/// Parses an address of a slice. An IP address is treated as one even in a slice of type FQDN, so that it is checked
+/// against the allowed networks.
 fn slice_address(slice: &EndpointSlice, address: &str, port: u16) -> Option<EndpointAddress> {
     match address.parse::<IpAddr>() {
         Ok(ip) => Some(EndpointAddress::Socket(SocketAddr::new(ip, port))),
@@ -125,6 +132,8 @@ impl Query for HasFqdnSlice {
     }
 }
 
+/// The state of an endpoint with these conditions. `None` if it gets no traffic.
+///
 /// Source: `EndpointConditions` field documentation: unset `ready` and `serving` count as true, unset `terminating`
 /// as false. An endpoint that is neither ready nor terminating gets no traffic, regardless of `serving`.
 fn state(conditions: Option<&EndpointConditions>) -> Option<EndpointState> {

@@ -324,7 +324,7 @@ impl BlockReader<'_, '_> {
         }
 
         let ServiceCluster { cluster, origin, port, .. } =
-            ServiceCluster::of_url(&mut self.reader.validator, &self.at.path, url)?;
+            ServiceCluster::from_url(&mut self.reader.validator, &self.at.path, url)?;
         let target = Target::Cluster(cluster);
         let backend = WeightedBackend {
             origin,
