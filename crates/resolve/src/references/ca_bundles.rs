@@ -20,9 +20,9 @@ pub(crate) const CA_KEY: &str = "ca.crt";
 
 /// The kind with this group and name, if it can hold CA certificates and the cluster serves it.
 pub(crate) fn kind_of(view: &View<'_>, group: &str, kind: &str) -> Option<Kind> {
-    let known = Kind::of_reference(group, kind)?;
-    let can_hold_cas = matches!(known, Kind::ConfigMap | Kind::Secret | Kind::ClusterTrustBundle);
-    (can_hold_cas && view.is_served(known)).then_some(known)
+    let kind = Kind::of_reference(group, kind)?;
+    let can_hold_cas = matches!(kind, Kind::ConfigMap | Kind::Secret | Kind::ClusterTrustBundle);
+    if can_hold_cas && view.is_served(kind) { Some(kind) } else { None }
 }
 
 /// Query: the CA certificates in an object, or why they cannot be loaded.
@@ -42,16 +42,18 @@ impl Query for CaBundleOf {
     }
 }
 
-/// The value of a key of a ConfigMap or Secret. A ClusterTrustBundle has only CA certificates.
+/// The value of a key of a ConfigMap or Secret, or why there is none. A ClusterTrustBundle counts as having only `ca.crt`.
 pub(crate) fn entry(view: &View<'_>, object: &ObjectKey, key: &str) -> Result<Vec<u8>, String> {
     let missing = || format!("{object} {}", absence(view, object));
     let no_entry = || format!("{object} has no {key}");
     match object.kind {
         Kind::ConfigMap => {
             let map = view.config_map(object).ok_or_else(missing)?;
-            let text = map.data.as_ref().and_then(|data| data.get(key)).map(|text| text.clone().into());
-            let bytes = map.binary_data.as_ref().and_then(|data| data.get(key));
-            text.or_else(|| bytes.map(|bytes| bytes.0.clone())).ok_or_else(no_entry)
+            if let Some(text) = map.data.as_ref().and_then(|data| data.get(key)) {
+                return Ok(text.clone().into());
+            }
+            let bytes = map.binary_data.as_ref().and_then(|data| data.get(key)).ok_or_else(no_entry)?;
+            Ok(bytes.0.clone())
         }
         Kind::Secret => {
             let secret = view.secret(object).ok_or_else(missing)?;
@@ -68,7 +70,7 @@ pub(crate) fn entry(view: &View<'_>, object: &ObjectKey, key: &str) -> Result<Ve
 /// The key of a ConfigMap or Secret that holds CRLs.
 pub(crate) const CRL_KEY: &str = "ca.crl";
 
-/// The CRLs of an object.
+/// The certificate revocation lists in an object, or why they cannot be loaded.
 pub(crate) fn revocation_lists(view: &View<'_>, object: &ObjectKey) -> Result<Vec<Arc<str>>, String> {
     parse_revocation_lists(&entry(view, object, CRL_KEY)?)
         .ok_or_else(|| format!("{CRL_KEY} of {object} is not a version 2 CRL with nextUpdate, in PEM format"))
@@ -78,11 +80,17 @@ pub(crate) fn revocation_lists(view: &View<'_>, object: &ObjectKey) -> Result<Ve
 fn parse_revocation_lists(pem: &[u8]) -> Option<Vec<Arc<str>>> {
     /// Source: RFC 7468 §2. This many bytes make a line of 64 characters.
     const BYTES_PER_LINE: usize = 48;
-    let pem = pem.strip_prefix("\u{feff}".as_bytes()).unwrap_or(pem);
-    let blocks = CertificateRevocationListDer::pem_slice_iter(pem).map(|der| {
-        let der = der.ok().filter(|der| OwnedCertRevocationList::from_der(der).is_ok())?;
+    let without_bom = pem.strip_prefix("\u{feff}".as_bytes()).unwrap_or(pem);
+
+    let mut blocks = Vec::new();
+    for der in CertificateRevocationListDer::pem_slice_iter(without_bom) {
+        let der = der.ok()?;
+        if OwnedCertRevocationList::from_der(&der).is_err() {
+            return None;
+        }
         let lines: Vec<String> = der.chunks(BYTES_PER_LINE).map(|line| BASE64.encode(line)).collect();
-        Some(format!("-----BEGIN X509 CRL-----\n{}\n-----END X509 CRL-----\n", lines.join("\n")).into())
-    });
-    blocks.collect::<Option<Vec<_>>>().filter(|blocks| !blocks.is_empty())
+        blocks
+            .push(format!("-----BEGIN X509 CRL-----\n{}\n-----END X509 CRL-----\n", lines.join("\n")).into());
+    }
+    if blocks.is_empty() { None } else { Some(blocks) }
 }

@@ -21,9 +21,12 @@ pub(crate) fn certificate(
 ) -> Result<Arc<Certificate>, (&'static Cause, String)> {
     let namespace = namespace_or(reference.namespace.as_ref(), &referrer.namespace);
     let name = reference.name.as_str();
-    let (group, kind) = (reference.group.as_str(), reference.kind.as_str());
-    let group_problem = (kind == "Secret" && !group.is_empty())
+    let group = reference.group.as_str();
+    let kind = reference.kind.as_str();
+    let has_wrong_group = kind == "Secret" && !group.is_empty();
+    let group_problem = has_wrong_group
         .then(|| format!("is referred to with group {group}: a Secret's group is \"\", so leave it out"));
+
     if !permits(view, referrer, group, kind, &namespace, name) {
         let target = Target { kind, namespace: &namespace, name };
         let (cause, message) = target.denial(view, &CERTIFICATE_NOT_PERMITTED);
@@ -36,6 +39,7 @@ pub(crate) fn certificate(
             format!("{kind} {namespace}/{name} {}", group_problem.as_deref().unwrap_or("is not a Secret")),
         ));
     }
+
     let key = ObjectKey::new(Kind::Secret, namespace, reference.name.shared());
     (*view.get(&SecretCertificate { key: key.clone() }))
         .clone()
@@ -45,7 +49,8 @@ pub(crate) fn certificate(
 /// The Secret key that holds a DER OCSP response to staple. The name is our own, since Kubernetes defines none.
 const OCSP_STAPLE_KEY: &str = "tls.ocsp-staple";
 
-/// Query: the certificate in a Secret, or why it cannot be loaded.
+/// Query: the certificate in a Secret, or why it cannot be loaded, as the rest of a sentence that begins with the Secret's
+/// name.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub(crate) struct SecretCertificate {
     pub(crate) key: ObjectKey,
@@ -57,12 +62,14 @@ impl Query for SecretCertificate {
     fn compute(&self, view: &View<'_>) -> Result<Arc<Certificate>, String> {
         let secret = view.secret(&self.key).ok_or_else(|| absence(view, &self.key).to_owned())?;
         let part = |name: &str| secret.get(name).ok_or_else(|| format!("has no {name}"));
-        let (chain, key) = (part("tls.crt")?, part("tls.key")?);
-        let certificate = Certificate::parse(origin(&self.key), chain, key);
-        let stapled = certificate.map(|certificate| match secret.get(OCSP_STAPLE_KEY) {
-            Some(response) => certificate.with_staple(response),
-            None => certificate,
-        });
-        stapled.map(Arc::new).map_err(|error| format!("cannot be used: {error}"))
+        let chain = part("tls.crt")?;
+        let key = part("tls.key")?;
+
+        let mut certificate = Certificate::parse(origin(&self.key), chain, key)
+            .map_err(|error| format!("cannot be used: {error}"))?;
+        if let Some(response) = secret.get(OCSP_STAPLE_KEY) {
+            certificate = certificate.with_staple(response);
+        }
+        Ok(Arc::new(certificate))
     }
 }

@@ -41,8 +41,10 @@ impl Query for ClientValidationOf {
 
     fn compute(&self, view: &View<'_>) -> Option<RequiredValidation> {
         let gateway = view.gateway(&self.gateway)?;
-        let (configured, path) = configured(gateway.spec.tls.as_ref()?.frontend.as_ref()?, self.port)?;
-        let path = path.field("caCertificateRefs");
+        let frontend = gateway.spec.tls.as_ref()?.frontend.as_ref()?;
+        let (configured, validation_path) = configured(frontend, self.port)?;
+
+        let path = validation_path.field("caCertificateRefs");
         let referrer = Referrer::of(&self.gateway);
         let mut unresolved = Vec::new();
         let mut bundles = Vec::new();
@@ -52,6 +54,7 @@ impl Query for ClientValidationOf {
                 Err((cause, message)) => unresolved.push(Finding::new(cause, path.index(index), message)),
             }
         }
+
         let mode = mode(&configured.mode);
         let validation = CaSet::new(bundles).map(|authorities| {
             Arc::new(ClientValidation { mode, authorities: Arc::new(authorities), checks: Arc::default() })
@@ -63,15 +66,15 @@ impl Query for ClientValidationOf {
 /// The validation that applies to a port, and its field path.
 fn configured(frontend: &FrontendTls, port: u16) -> Option<(&ApiClientValidation, FieldPath)> {
     let root = FieldPath::of("spec").fields("tls.frontend");
-    let on_port = frontend.per_port.iter().position(|entry| entry.port.get() == port);
-    let (tls, path) = match on_port.and_then(|index| Some((index, frontend.per_port.get(index)?))) {
+    let entry_for_port = frontend.per_port.iter().enumerate().find(|(_, entry)| entry.port.get() == port);
+    let (tls, path) = match entry_for_port {
         Some((index, entry)) => (&entry.tls, root.field("perPort").index(index).field("tls")),
         None => (&frontend.default, root.field("default")),
     };
     Some((tls.validation.as_ref()?, path.field("validation")))
 }
 
-/// An unknown mode is treated as the strictest.
+/// Converts a validation mode. An unknown mode is treated as the strictest.
 fn mode(configured: &ClientValidationMode) -> ClientMode {
     match configured {
         ClientValidationMode::AllowInsecureFallback => ClientMode::AllowInsecureFallback,
@@ -86,6 +89,8 @@ pub(crate) fn is_insecure(frontend: &FrontendTls) -> bool {
         .any(|validation| mode(&validation.mode) == ClientMode::AllowInsecureFallback)
 }
 
+/// Loads the CA certificates of a reference. The error has a finding's cause and message.
+///
 /// The ReferenceGrant is checked first, so that an unpermitted reference reveals nothing about its target.
 /// Cluster-scoped objects need no grant.
 fn bundle(
@@ -93,19 +98,23 @@ fn bundle(
     referrer: &Referrer,
     reference: &ObjectRef,
 ) -> Result<Arc<CaBundle>, (&'static Cause, String)> {
-    let (group, kind, name) = (reference.group.as_str(), reference.kind.as_str(), reference.name.as_str());
+    let group = reference.group.as_str();
+    let kind = reference.kind.as_str();
+    let name = reference.name.as_str();
     let namespace = namespace_or(reference.namespace.as_ref(), &referrer.namespace);
-    let known = ca_bundles::kind_of(view, group, kind);
-    let is_namespaced = known.is_none_or(Kind::is_namespaced);
+
+    let supported_kind = ca_bundles::kind_of(view, group, kind);
+    let is_namespaced = supported_kind.is_none_or(Kind::is_namespaced);
     if is_namespaced && !permits(view, referrer, group, kind, &namespace, name) {
         return Err(Target { kind, namespace: &namespace, name }.denial(view, &CLIENT_CA_NOT_PERMITTED));
     }
-    let Some(known) = known else {
+
+    let Some(supported_kind) = supported_kind else {
         return Err((
             &UNSUPPORTED_CLIENT_CA_KIND,
             format!("{kind} {name} is not a kind that can hold CA certificates"),
         ));
     };
-    let object = ObjectKey::new(known, namespace, reference.name.shared());
+    let object = ObjectKey::new(supported_kind, namespace, reference.name.shared());
     (*view.get(&CaBundleOf { object })).clone().map_err(|why| (&INVALID_CLIENT_CA_REF, why))
 }

@@ -21,8 +21,8 @@ pub(crate) use health_checks::{health_check_log, set_default_host};
 pub(crate) use overload::admission_control;
 pub(crate) use retry::{PolicyRetry, retry, service_retry};
 
-/// The settings at `path` that belong to a cluster. Those of requests (`retry`, and three of the timeouts) are left
-/// to the caller, and so is [`set_default_host`].
+/// Converts the settings at `path` that belong to a cluster. Those of requests (`retry`, and three of the timeouts) are
+/// left to the caller, and so is [`set_default_host`].
 pub(crate) fn traffic_policy(
     validator: &mut Validator<'_>,
     path: &FieldPath,
@@ -43,6 +43,7 @@ pub(crate) fn traffic_policy(
         tcp_keepalive: _,
         timeout,
     } = source;
+
     let connect_timeout = timeout.as_ref().and_then(|timeout| timeout.tcp.as_ref()?.connect_timeout);
     let mut policy = TrafficPolicy {
         connect_timeout: validator.period(&path.fields("timeout.tcp.connectTimeout"), connect_timeout),
@@ -50,6 +51,7 @@ pub(crate) fn traffic_policy(
         http1: http1.as_ref().map(connections::http1),
         ..TrafficPolicy::default()
     };
+
     if let Some(load_balancer) = load_balancer {
         load_balancing::apply(validator, &path.field("loadBalancer"), load_balancer, &mut policy);
         let local = load_balancer.zone_aware.as_ref().and_then(|zones| zones.prefer_local.as_ref());
@@ -71,7 +73,8 @@ pub(crate) fn traffic_policy(
     policy
 }
 
-/// The part of a policy that means something for a protocol.
+/// The part of a policy that means something for a protocol. UDP has only load balancing, and TCP has nothing about
+/// requests.
 pub(crate) fn for_protocol(policy: &TrafficPolicy, protocol: UpstreamProtocol) -> TrafficPolicy {
     let balancing = || TrafficPolicy {
         load_balancer: policy.load_balancer.clone(),

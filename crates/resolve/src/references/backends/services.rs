@@ -35,6 +35,7 @@ pub(super) fn resolve(
         );
         return Err(UnresolvedBackend::new(&SLICE_FQDN_BLOCKED, message));
     }
+
     let port_name = port.name.as_deref().unwrap_or_default();
     let tls = view.get(&BackendTls { backend: key.clone(), port: Some(port_name.into()) });
     let app_protocol = port.app_protocol.as_deref().unwrap_or_default();
@@ -43,6 +44,7 @@ pub(super) fn resolve(
             format!("port {number} of {name} has appProtocol {app_protocol}, which this route cannot use");
         return Err(UnresolvedBackend::new(&UNSUPPORTED_BACKEND_PROTOCOL, message));
     };
+
     match tls.as_ref() {
         Some(Err(why)) if route_protocol.allows_backend_tls() => {
             Err(UnresolvedBackend::unusable_tls(&BACKEND_TLS_UNUSABLE, why))
@@ -59,13 +61,15 @@ pub(super) fn service_port(
     transport: Transport,
 ) -> Result<(u16, ServicePort), UnresolvedBackend> {
     let name = format!("Service {}/{}", key.namespace, key.name);
-    let service = usable(view, key, &name)?;
+    let service = usable_service(view, key, &name)?;
+
     let Some(number) = port else {
         return Err(UnresolvedBackend::new(
             &BACKEND_NOT_FOUND,
             format!("the reference to {name} has no port"),
         ));
     };
+
     let Some(port) = find_port(&service, number, transport) else {
         let expected = protocol_of(transport);
         return Err(UnresolvedBackend::new(
@@ -73,6 +77,7 @@ pub(super) fn service_port(
             format!("{name} has no {expected} port {number}"),
         ));
     };
+
     if !uses_transport(port.protocol.as_deref(), transport) {
         let protocol = port.protocol.as_deref().unwrap_or(TCP);
         return Err(UnresolvedBackend::new(
@@ -91,32 +96,46 @@ pub(crate) fn ingress_port(
     port: &BackendPort,
 ) -> Result<u16, UnresolvedBackend> {
     let name = format!("Service {}/{}", key.namespace, key.name);
-    let service = usable(view, key, &name)?;
-    let ports = service.spec.iter().flat_map(|spec| spec.ports.iter().flatten());
-    let mut ports = ports.filter(|port| uses_transport(port.protocol.as_deref(), Transport::Tcp));
-    let (target, text) = match port {
-        BackendPort::Number(number) => (IntOrString::Int((*number).into()), number.to_string()),
-        BackendPort::Name(name) => (IntOrString::String(name.to_string()), format!("{name:?}")),
-    };
-    let is_named = |port: &&ServicePort| match &target {
-        IntOrString::Int(number) => port.port == *number,
-        IntOrString::String(name) => port.name.as_ref() == Some(name),
-    };
-    let found = ports
-        .clone()
-        .find(is_named)
-        .or_else(|| ports.find(|port| port.target_port.as_ref() == Some(&target)));
-    let Some((port, number)) = found.and_then(|port| Some((port, u16::try_from(port.port).ok()?))) else {
-        return Err(UnresolvedBackend::new(&BACKEND_NOT_FOUND, format!("{name} has no TCP port {text}")));
-    };
-    let port = Some(port.name.as_deref().unwrap_or_default().into());
-    match view.get(&BackendTls { backend: key.clone(), port }).as_ref() {
-        Some(Err(why)) => Err(UnresolvedBackend::unusable_tls(&BACKEND_TLS_UNUSABLE, why)),
-        _ => Ok(number),
+    let service = usable_service(view, key, &name)?;
+
+    if let Some(service_port) = find_ingress_port(&service, port)
+        && let Ok(number) = u16::try_from(service_port.port)
+    {
+        let port_name = service_port.name.as_deref().unwrap_or_default().into();
+        return match view.get(&BackendTls { backend: key.clone(), port: Some(port_name) }).as_ref() {
+            Some(Err(why)) => Err(UnresolvedBackend::unusable_tls(&BACKEND_TLS_UNUSABLE, why)),
+            _ => Ok(number),
+        };
     }
+
+    let message = match port {
+        BackendPort::Number(number) => format!("{name} has no TCP port {number}"),
+        BackendPort::Name(port_name) => format!("{name} has no TCP port {port_name:?}"),
+    };
+    Err(UnresolvedBackend::new(&BACKEND_NOT_FOUND, message))
 }
 
-fn usable(view: &View<'_>, key: &ObjectKey, name: &str) -> Result<Arc<Service>, UnresolvedBackend> {
+/// The TCP port of a Service that has this number or name, or else the one that has it as its `targetPort`.
+fn find_ingress_port<'s>(service: &'s Service, wanted: &BackendPort) -> Option<&'s ServicePort> {
+    let ports = service.spec.as_ref()?.ports.as_ref()?;
+    let mut tcp_ports = ports.iter().filter(|port| uses_transport(port.protocol.as_deref(), Transport::Tcp));
+    let by_port = tcp_ports.clone().find(|port| match wanted {
+        BackendPort::Number(number) => port.port == i32::from(*number),
+        BackendPort::Name(name) => port.name.as_deref() == Some(name),
+    });
+    if by_port.is_some() {
+        return by_port;
+    }
+
+    tcp_ports.find(|port| match (&port.target_port, wanted) {
+        (Some(IntOrString::Int(target)), BackendPort::Number(number)) => *target == i32::from(*number),
+        (Some(IntOrString::String(target)), BackendPort::Name(name)) => **target == **name,
+        _ => false,
+    })
+}
+
+/// A Service, unless it is missing or of type ExternalName. `name` is what messages call it.
+fn usable_service(view: &View<'_>, key: &ObjectKey, name: &str) -> Result<Arc<Service>, UnresolvedBackend> {
     let Some(service) = view.service(key) else {
         return Err(UnresolvedBackend::new(&BACKEND_NOT_FOUND, format!("{name} {}", absence(view, key))));
     };

@@ -23,27 +23,32 @@ pub(crate) fn slice_outcome(view: &View<'_>, key: &ObjectKey) -> Outcome {
     if slice.ports.iter().flatten().any(|port| port.app_protocol.is_some()) {
         findings.extend(app_protocol_findings(view, key, &slice));
     }
+
     // In a cluster a controller writes the slices, so they differ from their Service only briefly, during an
     // update.
-    if view.engine().source == Source::Files {
-        findings.extend(service_of(view, key, &slice).and_then(|service| unmatched_port(&service, &slice)));
+    if view.engine().source == Source::Files
+        && let Some(service) = service_of(view, key, &slice)
+    {
+        findings.extend(unmatched_port(&service, &slice));
     }
     Outcome::new(key, None, &findings)
 }
 
+/// Reports the IP addresses of a slice at which backends are not allowed.
 fn blocked_address_findings(scope: &UpstreamScope, slice: &EndpointSlice) -> Vec<Finding> {
     let mut findings = Vec::new();
     if *scope == UpstreamScope::Anywhere {
         return findings;
     }
+
     for (index, endpoint) in slice.endpoints.iter().flatten().enumerate() {
         let addresses = endpoint.addresses.iter().filter_map(|address| address.parse::<IpAddr>().ok());
-        findings.extend(addresses.filter(|address| !scope.admits(*address)).map(|address| {
+        for address in addresses.filter(|address| !scope.admits(*address)) {
             let path = FieldPath::of("endpoints").index(index);
             let message =
                 format!("backends are not allowed at {address}: it is a loopback or link-local address");
-            Finding::new(&BACKEND_ADDRESS_BLOCKED, path, message)
-        }));
+            findings.push(Finding::new(&BACKEND_ADDRESS_BLOCKED, path, message));
+        }
     }
     findings
 }
@@ -52,22 +57,27 @@ fn blocked_address_findings(scope: &UpstreamScope, slice: &EndpointSlice) -> Vec
 /// Service, and a route's protocol must not depend on which endpoints exist.
 fn app_protocol_findings(view: &View<'_>, key: &ObjectKey, slice: &EndpointSlice) -> Vec<Finding> {
     let Some(service) = service_of(view, key, slice) else { return Vec::new() };
-    let ports = slice.ports.iter().flatten().enumerate();
-    let differing = ports.filter_map(|(index, port)| {
-        let slice_protocol = port.app_protocol.as_deref()?;
-        let service_protocol = matching_service_port(&service, port)?.app_protocol.as_deref().unwrap_or_default();
+    let mut findings = Vec::new();
+    for (index, port) in slice.ports.iter().flatten().enumerate() {
+        let Some(slice_protocol) = port.app_protocol.as_deref() else { continue };
+        let Some(service_port) = matching_service_port(&service, port) else { continue };
+        let service_protocol = service_port.app_protocol.as_deref().unwrap_or_default();
         if slice_protocol.eq_ignore_ascii_case(service_protocol) {
-            return None;
+            continue;
         }
+
         let path = FieldPath::of("ports").index(index).field("appProtocol");
-        let service_protocol = if service_protocol.is_empty() { "none".to_owned() } else { format!("{service_protocol:?}") };
-        let message =
-            format!("appProtocol is {slice_protocol:?} here and {service_protocol} on the Service's port, which takes precedence");
-        Some(Finding::new(&SLICE_APP_PROTOCOL_NO_EFFECT, path, message))
-    });
-    differing.collect()
+        let shown =
+            if service_protocol.is_empty() { "none".to_owned() } else { format!("{service_protocol:?}") };
+        let message = format!(
+            "appProtocol is {slice_protocol:?} here and {shown} on the Service's port, which takes precedence"
+        );
+        findings.push(Finding::new(&SLICE_APP_PROTOCOL_NO_EFFECT, path, message));
+    }
+    findings
 }
 
+/// The Service that a slice's label names, if it exists.
 fn service_of(view: &View<'_>, key: &ObjectKey, slice: &EndpointSlice) -> Option<Arc<Service>> {
     let name = slice.metadata.labels.as_ref()?.get(SERVICE_NAME)?;
     view.service(&ObjectKey::new(Kind::Service, &key.namespace, name.as_str()))
@@ -75,13 +85,15 @@ fn service_of(view: &View<'_>, key: &ObjectKey, slice: &EndpointSlice) -> Option
 
 /// Reports the first slice port that matches no Service port, if some Service port is also unmatched.
 fn unmatched_port(service: &Service, slice: &EndpointSlice) -> Option<Finding> {
-    let ports = || slice.ports.iter().flatten();
+    let slice_ports = slice.ports.as_deref()?;
     let (index, port) =
-        ports().enumerate().find(|(_, port)| matching_service_port(service, port).is_none())?;
+        slice_ports.iter().enumerate().find(|(_, port)| matching_service_port(service, port).is_none())?;
+
     let matched: Vec<&ServicePort> =
-        ports().filter_map(|port| matching_service_port(service, port)).collect();
-    let unmatched =
-        service.spec.as_ref()?.ports.iter().flatten().find(|service_port| !matched.contains(service_port))?;
+        slice_ports.iter().filter_map(|port| matching_service_port(service, port)).collect();
+    let service_ports = service.spec.as_ref()?.ports.as_deref()?;
+    let unmatched = service_ports.iter().find(|service_port| !matched.contains(service_port))?;
+
     let message = format!(
         "ports are matched by name and protocol, and these differ: {} here, {} at the Service",
         describe(port.name.as_deref(), port.protocol.as_deref()),
@@ -90,6 +102,7 @@ fn unmatched_port(service: &Service, slice: &EndpointSlice) -> Option<Finding> {
     Some(Finding::new(&SLICE_PORT_UNMATCHED, FieldPath::of("ports").index(index), message))
 }
 
+/// How a message names a port.
 fn describe(name: Option<&str>, protocol: Option<&str>) -> String {
     let protocol = protocol.unwrap_or(TCP);
     match name.unwrap_or_default() {

@@ -16,7 +16,7 @@ use crate::base::view::View;
 use crate::references::policy_targets::{Target, winner};
 use crate::references::sessions;
 
-/// What a partial `minRetryRate` leaves out is as in the CRD's default for the whole.
+// The defaults for the fields that a `minRetryRate` leaves out. They are those of the CRD's default for the whole.
 const DEFAULT_MIN_RETRIES: u32 = 10;
 const DEFAULT_MIN_RETRY_INTERVAL: Duration = Duration::from_secs(1);
 
@@ -54,24 +54,26 @@ impl Query for BackendPolicyOf {
         };
         let XBackendTrafficPolicySpec { target_refs: _, retry_constraint, session_persistence } =
             &policy.spec;
-        let (path, mut notes) = (FieldPath::of("spec").field("sessionPersistence"), Vec::new());
-        let source = session_persistence.as_ref();
-        match source
-            .map(|source| sessions::resolve(view, source, &self.policy, &path, &mut notes))
-            .transpose()
-        {
-            Ok(session) => BackendPolicy {
-                retry_budget: retry_constraint.as_ref().map(retry_budget),
-                session: session.map(Arc::new),
-                error: None,
-                notes,
-            },
-            Err(error) => BackendPolicy { error: Some(error), ..BackendPolicy::default() },
+
+        let mut notes = Vec::new();
+        let mut session = None;
+        if let Some(source) = session_persistence {
+            let path = FieldPath::of("spec").field("sessionPersistence");
+            match sessions::resolve(view, source, &self.policy, &path, &mut notes) {
+                Ok(resolved) => session = Some(Arc::new(resolved)),
+                Err(error) => return BackendPolicy { error: Some(error), ..BackendPolicy::default() },
+            }
+        }
+        BackendPolicy {
+            retry_budget: retry_constraint.as_ref().map(retry_budget),
+            session,
+            error: None,
+            notes,
         }
     }
 }
 
-/// Admission has checked the ranges.
+/// Converts a `retryConstraint`. Admission has checked the ranges.
 fn retry_budget(RetryConstraint { budget, min_retry_rate }: &RetryConstraint) -> RetryBudget {
     RetryBudget {
         percent: u8::try_from(budget.percent).unwrap_or(100),

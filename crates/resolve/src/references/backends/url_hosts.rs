@@ -23,35 +23,52 @@ pub(crate) fn url_cluster(url: &str) -> Option<ClusterKey> {
     let url = Url::parse(url).ok()?;
     let host = match url.host()? {
         Host::Domain(name) => {
-            let is_name = name.bytes().all(|byte| byte.is_ascii_alphanumeric() || b"-._".contains(&byte));
-            Hostname::new(name).filter(|_| is_name).map(|_| name.to_owned())?
+            let has_valid_characters =
+                name.bytes().all(|byte| byte.is_ascii_alphanumeric() || b"-._".contains(&byte));
+            if !has_valid_characters || Hostname::new(name).is_none() {
+                return None;
+            }
+            name.to_owned()
         }
         Host::Ipv4(address) => address.to_string(),
         Host::Ipv6(address) => address.to_string(),
     };
+
     let kind = if url.scheme() == "https" { HTTPS } else { HTTP };
     let origin = Origin { kind: kind.into(), namespace: Arc::default(), name: host.into() };
     let port = url.port_or_known_default().filter(|port| *port != 0)?;
     Some(ClusterKey::new(EndpointsKey { origin, port, transport: Transport::Tcp }, UpstreamProtocol::Http1))
 }
 
-/// The host that a Service of type ExternalName stands for. A port number need not be listed in it.
+/// The host and port that a Service of type ExternalName stands for. A port number need not be listed in the Service. `None`
+/// for any other Service, and if the host or the port is unusable.
 pub(crate) fn external_name_endpoints(service: &Service, port: &BackendPort) -> Option<EndpointsKey> {
-    let spec = service.spec.as_ref().filter(|_| super::services::is_external_name(service))?;
+    if !super::services::is_external_name(service) {
+        return None;
+    }
+    let spec = service.spec.as_ref()?;
+
     let listed = spec.ports.iter().flatten().find(|listed| match port {
         BackendPort::Number(number) => listed.port == i32::from(*number),
         BackendPort::Name(name) => listed.name.as_deref() == Some(name),
     });
-    let port = match (listed.map(|listed| (&listed.target_port, listed.port)), port) {
-        (Some((&Some(IntOrString::Int(number)), _) | (_, number)), _) => number,
+    let port = match (listed, port) {
+        (Some(listed), _) => match listed.target_port {
+            Some(IntOrString::Int(target_port)) => target_port,
+            _ => listed.port,
+        },
         (None, BackendPort::Number(number)) => (*number).into(),
         (None, BackendPort::Name(_)) => return None,
     };
+
     let host = spec.external_name.as_deref()?.trim_end_matches('.');
-    Some(url_cluster(&format!("http://{host}:{port}")).filter(|_| is_host(host))?.endpoints)
+    if !is_host(host) {
+        return None;
+    }
+    Some(url_cluster(&format!("http://{host}:{port}"))?.endpoints)
 }
 
-/// The only endpoint of such a backend.
+/// The only endpoint of a URL's host.
 pub(crate) fn address(EndpointsKey { origin, port, .. }: &EndpointsKey) -> Option<EndpointAddress> {
     match origin.name.parse() {
         Ok(address) => Some(EndpointAddress::Socket(SocketAddr::new(address, *port))),
@@ -61,7 +78,10 @@ pub(crate) fn address(EndpointsKey { origin, port, .. }: &EndpointsKey) -> Optio
 
 /// The TLS settings of the host of an `https` URL. `None` for any other origin.
 pub(super) fn tls(origin: &Origin) -> Option<Arc<UpstreamTls>> {
-    let host = Hostname::new(&origin.name).filter(|_| &*origin.kind == HTTPS)?;
+    if &*origin.kind != HTTPS {
+        return None;
+    }
+    let host = Hostname::new(&origin.name)?;
     Some(Arc::new(UpstreamTls {
         origin: origin.clone(),
         server_name: UpstreamName::Given(host),

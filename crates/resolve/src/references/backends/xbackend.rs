@@ -37,7 +37,7 @@ pub(crate) struct XBackendOf {
 
 #[derive(Debug, PartialEq)]
 pub(crate) struct ResolvedXBackend {
-    /// Its settings, or why it cannot be used.
+    /// The XBackend's settings, or why it cannot be used.
     settings: Result<XBackendSettings, Finding>,
     pub(crate) notes: Vec<Finding>,
 }
@@ -48,12 +48,14 @@ struct XBackendSettings {
     session: Option<Arc<SessionPersistence>>,
 }
 
+/// Where an XBackend's endpoints come from.
 #[derive(Debug, PartialEq)]
 enum EndpointSource {
+    /// An external DNS name, with the port.
     Name(EndpointAddress),
     /// The addresses in a Service's EndpointSlices, at this port.
     Service(ObjectKey, u16),
-    /// None, until the controller has created a Service.
+    /// There are no endpoints until the controller has created a Service.
     PendingService,
 }
 
@@ -62,7 +64,7 @@ impl ResolvedXBackend {
         self.settings.as_ref().err()
     }
 
-    /// The Service that has its pods.
+    /// The Service whose EndpointSlices list the XBackend's pods, if there is one.
     pub(super) fn service(&self) -> Option<&ObjectKey> {
         match &self.settings.as_ref().ok()?.source {
             EndpointSource::Service(service, _) => Some(service),
@@ -70,7 +72,7 @@ impl ResolvedXBackend {
         }
     }
 
-    /// Whether it waits for the controller to create its Service.
+    /// Whether the XBackend waits for the controller to create its Service.
     pub(crate) fn is_pending(&self) -> bool {
         self.settings.as_ref().is_ok_and(|settings| settings.source == EndpointSource::PendingService)
     }
@@ -82,24 +84,35 @@ impl Query for XBackendOf {
     fn compute(&self, view: &View<'_>) -> Option<ResolvedXBackend> {
         let backend = view.xbackend(&self.key)?;
         let mut notes = Vec::new();
-        let settings = endpoint_source(view, &self.key, &backend).and_then(|source| {
-            let path = FieldPath::of("spec").field("sessionPersistence");
-            let session = backend.spec.session_persistence.as_ref();
-            let session =
-                session.map(|session| sessions::resolve(view, session, &self.key, &path, &mut notes));
-            Ok(XBackendSettings { source, session: session.transpose()?.map(Arc::new) })
-        });
+        let settings = read_settings(view, &self.key, &backend, &mut notes);
         Some(ResolvedXBackend { settings, notes })
     }
 }
 
+/// The settings of an XBackend, or its first error. Warnings are added to `notes`.
+fn read_settings(
+    view: &View<'_>,
+    key: &ObjectKey,
+    backend: &XBackend,
+    notes: &mut Vec<Finding>,
+) -> Result<XBackendSettings, Finding> {
+    let source = endpoint_source(view, key, backend)?;
+    let mut session = None;
+    if let Some(persistence) = &backend.spec.session_persistence {
+        let path = FieldPath::of("spec").field("sessionPersistence");
+        session = Some(Arc::new(sessions::resolve(view, persistence, key, &path, notes)?));
+    }
+    Ok(XBackendSettings { source, session })
+}
+
+/// Resolves an XBackend's `endpointSelector`, or else its `externalHostname`.
 fn endpoint_source(view: &View<'_>, key: &ObjectKey, backend: &XBackend) -> Result<EndpointSource, Finding> {
     let spec = &backend.spec;
     let path = |fields| FieldPath::of("spec").fields(fields);
-    let port = spec
-        .port
-        .number
-        .ok_or_else(|| Finding::new(&XBACKEND_INVALID, path("port"), "the port has no number"))?;
+    let Some(port) = spec.port.number else {
+        return Err(Finding::new(&XBACKEND_INVALID, path("port"), "the port has no number"));
+    };
+
     if let Some(selector) = &spec.endpoint_selector {
         let services = view.get(&NamespaceServices { namespace: Arc::clone(&key.namespace) });
         let engine = view.engine();
@@ -115,16 +128,14 @@ fn endpoint_source(view: &View<'_>, key: &ObjectKey, backend: &XBackend) -> Resu
             }
         };
     }
+
     let hostname = spec.external_hostname.as_ref().map_or("", |external| external.hostname.as_str());
-    let address =
-        EndpointAddress::from_dns_name(hostname, port.get()).filter(|_| hostname.parse::<IpAddr>().is_err());
-    address.map(EndpointSource::Name).ok_or_else(|| {
-        Finding::new(
-            &XBACKEND_INVALID,
-            path("externalHostname.hostname"),
-            format!("{hostname:?} is not a DNS name"),
-        )
-    })
+    let is_ip_address = hostname.parse::<IpAddr>().is_ok();
+    if !is_ip_address && let Some(address) = EndpointAddress::from_dns_name(hostname, port.get()) {
+        return Ok(EndpointSource::Name(address));
+    }
+    let message = format!("{hostname:?} is not a DNS name");
+    Err(Finding::new(&XBACKEND_INVALID, path("externalHostname.hostname"), message))
 }
 
 type Labels = BTreeMap<String, String>;
@@ -144,11 +155,14 @@ struct ServiceIndex {
 }
 
 impl ServiceIndex {
-    /// An XBackend's own Service is used whatever its selector, so that no request fails while that is updated.
+    /// The Service with the same selector as an XBackend, or else the one that we created for its `uid`. That one is used
+    /// whatever its selector, so that no request fails while the selector is updated.
     fn find(&self, selector: &EndpointSelector, uid: Option<&str>) -> Option<&ObjectKey> {
-        let labels = selector.match_labels.iter();
-        let labels: Labels =
-            labels.map(|(key, value)| (key.to_string(), value.as_str().to_owned())).collect();
+        let labels: Labels = selector
+            .match_labels
+            .iter()
+            .map(|(key, value)| (key.to_string(), value.as_str().to_owned()))
+            .collect();
         self.by_selector.get(&labels).or_else(|| self.by_owner.get(uid?))
     }
 }
@@ -159,19 +173,21 @@ impl Query for NamespaceServices {
     fn compute(&self, view: &View<'_>) -> ServiceIndex {
         let mut keys = view.in_namespace(Kind::Service, &self.namespace);
         keys.sort();
+
         let mut index = ServiceIndex::default();
         for key in keys {
             let Some(service) = view.service(&key).filter(|service| !is_external_name(service)) else {
                 continue;
             };
+
             let metadata = &service.metadata;
-            let owner = metadata
-                .owner_references
-                .iter()
-                .flatten()
-                .find(|owner| owner.kind == Kind::XBackend.as_str());
+            let owners = metadata.owner_references.as_deref().unwrap_or_default();
+            let owning_xbackend = owners.iter().find(|owner| owner.kind == Kind::XBackend.as_str());
             let controller = metadata.annotations.as_ref().and_then(|all| all.get(CONTROLLER_ANNOTATION));
-            if let Some((owner, controller)) = owner.zip(controller) {
+            if let Some(owner) = owning_xbackend
+                && let Some(controller) = controller
+            {
+                // A Service that another installation created for an XBackend is not used at all.
                 if view.engine().owns(controller) {
                     index.by_owner.entry(owner.uid.clone()).or_insert(key);
                 }
@@ -194,12 +210,16 @@ pub(super) fn resolve(
     let (Some(backend), Some(resolved)) = (view.xbackend(key), resolved.as_ref()) else {
         return Err(missing(view, key));
     };
-    let settings = (resolved.settings.as_ref())
-        .map_err(|error| UnresolvedBackend::new(error.cause, format!("{name}: {}", error.message)))?;
+    let settings = match &resolved.settings {
+        Ok(settings) => settings,
+        Err(error) => return Err(UnresolvedBackend::new(error.cause, format!("{name}: {}", error.message))),
+    };
+
     if !route_protocol.is_http() && cannot_check_l4_names(view) && has_names(view, &settings.source) {
         let message = format!("{name} has DNS names, whose addresses the engine cannot check for this route");
         return Err(UnresolvedBackend::new(&BACKEND_ADDRESS_BLOCKED, message));
     }
+
     if route_protocol.allows_backend_tls() {
         match view.get(&BackendTls { backend: key.clone(), port: None }).as_ref() {
             Some(Err(why)) => return Err(UnresolvedBackend::unusable_tls(&BACKEND_TLS_UNUSABLE, why)),
@@ -210,14 +230,17 @@ pub(super) fn resolve(
             _ => {}
         }
     }
-    let protocol =
-        protocols::for_xbackend(backend.spec.protocol.as_ref(), route_protocol).map_err(|protocol| {
+
+    match protocols::for_xbackend(backend.spec.protocol.as_ref(), route_protocol) {
+        Ok(protocol) => Ok((protocol, settings.session.clone())),
+        Err(protocol) => {
             let message = format!("{name} has protocol {protocol}, which this route cannot use");
-            UnresolvedBackend::new(&UNSUPPORTED_BACKEND_PROTOCOL, message)
-        });
-    Ok((protocol?, settings.session.clone()))
+            Err(UnresolvedBackend::new(&UNSUPPORTED_BACKEND_PROTOCOL, message))
+        }
+    }
 }
 
+/// Whether any endpoint is a DNS name.
 fn has_names(view: &View<'_>, source: &EndpointSource) -> bool {
     match source {
         EndpointSource::Name(_) => true,
@@ -226,12 +249,13 @@ fn has_names(view: &View<'_>, source: &EndpointSource) -> bool {
     }
 }
 
+/// The endpoints of an XBackend. There are none if it is invalid, or waits for its Service.
 pub(crate) fn endpoints(view: &View<'_>, key: &ObjectKey) -> Vec<Endpoint> {
     let resolved = view.get(&XBackendOf { key: key.clone() });
-    let settings = resolved.as_ref().as_ref().and_then(|resolved| resolved.settings.as_ref().ok());
-    match settings.map(|settings| &settings.source) {
-        None | Some(EndpointSource::PendingService) => Vec::new(),
-        Some(EndpointSource::Name(address)) => vec![Endpoint::ready(address.clone())],
-        Some(EndpointSource::Service(service, port)) => endpoints_at_port(view, service, *port),
+    let Some(ResolvedXBackend { settings: Ok(settings), .. }) = resolved.as_ref() else { return Vec::new() };
+    match &settings.source {
+        EndpointSource::PendingService => Vec::new(),
+        EndpointSource::Name(address) => vec![Endpoint::ready(address.clone())],
+        EndpointSource::Service(service, port) => endpoints_at_port(view, service, *port),
     }
 }

@@ -17,7 +17,7 @@ use crate::base::validator::Validator;
 /// The sizes of a flow-control window, in bytes (RFC 9113 §6.9).
 const WINDOW_SIZES: RangeInclusive<u32> = 65_535..=2_147_483_647;
 
-/// `path` is that of the `ClusterSettings`.
+/// The options of connections to a backend. They are spread over several fields of the `ClusterSettings` at `path`.
 pub(super) fn options(
     validator: &mut Validator<'_>,
     path: &FieldPath,
@@ -25,32 +25,41 @@ pub(super) fn options(
 ) -> UpstreamConnectionOptions {
     let timeouts = source.timeout.as_ref().and_then(|timeout| timeout.http.as_ref());
     let connection = source.connection.as_ref();
-    let mut size = |field, size| validator.bytes(&path.field("connection").field(field), size, 0..=u32::MAX);
     let preconnect = connection.and_then(|connection| connection.preconnect.as_ref());
+
+    let mut read_size =
+        |field, size| validator.bytes(&path.field("connection").field(field), size, 0..=u32::MAX);
+    let buffer_bytes =
+        read_size("bufferLimit", connection.and_then(|connection| connection.buffer_limit.as_ref()));
+    let socket_buffer_bytes = read_size(
+        "socketBufferLimit",
+        connection.and_then(|connection| connection.socket_buffer_limit.as_ref()),
+    );
+    let tcp_keepalive = source
+        .tcp_keepalive
+        .as_ref()
+        .map(|keepalive| tcp_keepalive(validator, &path.field("tcpKeepalive"), keepalive));
+    let proxy_protocol = match source.proxy_protocol.as_ref().map(|proxy_protocol| &proxy_protocol.version) {
+        None => None,
+        Some(api::ProxyProtocolVersion::V1) => Some(ProxyProtocolVersion::V1),
+        Some(api::ProxyProtocolVersion::V2) => Some(ProxyProtocolVersion::V2),
+        Some(api::ProxyProtocolVersion::Other(other)) => {
+            validator.unknown(&path.fields("proxyProtocol.version"), other)
+        }
+    };
+
     UpstreamConnectionOptions {
         idle_timeout: timeouts.and_then(|timeouts| timeouts.connection_idle_timeout).map(ApiDuration::get),
         max_duration: timeouts.and_then(|timeouts| timeouts.max_connection_duration).map(ApiDuration::get),
         max_requests: source.circuit_breaker.as_ref().and_then(|breaker| breaker.max_requests_per_connection),
-        buffer_bytes: size("bufferLimit", connection.and_then(|connection| connection.buffer_limit.as_ref())),
-        socket_buffer_bytes: size(
-            "socketBufferLimit",
-            connection.and_then(|connection| connection.socket_buffer_limit.as_ref()),
-        ),
+        buffer_bytes,
+        socket_buffer_bytes,
         preconnect: Preconnect {
             per_endpoint_percent: preconnect.and_then(|preconnect| preconnect.per_endpoint_percent),
             predictive_percent: preconnect.and_then(|preconnect| preconnect.predictive_percent),
         },
-        tcp_keepalive: source
-            .tcp_keepalive
-            .as_ref()
-            .map(|source| tcp_keepalive(validator, &path.field("tcpKeepalive"), source)),
-        proxy_protocol: source.proxy_protocol.as_ref().and_then(|source| match &source.version {
-            api::ProxyProtocolVersion::V1 => Some(ProxyProtocolVersion::V1),
-            api::ProxyProtocolVersion::V2 => Some(ProxyProtocolVersion::V2),
-            api::ProxyProtocolVersion::Other(other) => {
-                validator.unknown(&path.fields("proxyProtocol.version"), other)
-            }
-        }),
+        tcp_keepalive,
+        proxy_protocol,
     }
 }
 
@@ -73,13 +82,15 @@ pub(super) fn http1(source: &api::BackendHttp1Settings) -> UpstreamHttp1Options 
     }
 }
 
-/// The TLS settings of a cluster under a policy. With HTTP/1 settings, HTTP/2 is not offered unless something requires it.
+/// The TLS settings of the cluster `plain` under a policy. If the policy has HTTP/1 settings, ALPN offers only HTTP/1.1,
+/// unless something requires HTTP/2.
 pub(crate) fn tls_for(plain: &Cluster, policy: &TrafficPolicy) -> Option<Arc<UpstreamTls>> {
     let tls = plain.tls.as_ref()?;
-    let could_negotiate = plain.key.protocol == UpstreamProtocol::Http1
-        && !policy.use_client_protocol
-        && tls.alpn.as_ref().is_none_or(|offered| !offered.is_empty());
-    if policy.http1.is_some() && could_negotiate {
+    // An empty list turns ALPN off.
+    let uses_alpn = tls.alpn.as_ref().is_none_or(|offered| !offered.is_empty());
+    let could_negotiate_http2 =
+        plain.key.protocol == UpstreamProtocol::Http1 && !policy.use_client_protocol && uses_alpn;
+    if policy.http1.is_some() && could_negotiate_http2 {
         return Some(Arc::new(UpstreamTls { alpn: Some(vec![Alpn::Http11]), ..UpstreamTls::clone(tls) }));
     }
     Some(Arc::clone(tls))

@@ -22,6 +22,7 @@ const STANDARD_OUTPUT: &str = "/dev/stdout";
 /// The methods that Envoy can send in a health check.
 const METHODS: [&str; 8] = ["GET", "HEAD", "POST", "PUT", "DELETE", "OPTIONS", "TRACE", "PATCH"];
 
+/// Converts the `healthCheck` at `path` into `policy`.
 pub(super) fn apply(
     validator: &mut Validator<'_>,
     path: &FieldPath,
@@ -42,6 +43,7 @@ pub(crate) fn set_default_host(policy: &mut TrafficPolicy, host: Arc<str>) {
     }
 }
 
+/// Converts an active health check. `None` after reporting that its probe is missing or of an unknown type.
 fn active(
     validator: &mut Validator<'_>,
     path: &FieldPath,
@@ -54,14 +56,11 @@ fn active(
             Probe::Http(http_probe(validator, &path, source))
         }
         ProbeType::Tcp => {
-            let tcp = source.tcp.as_ref();
+            let send = source.tcp.as_ref().and_then(|tcp| tcp.send.as_ref());
+            let receive = source.tcp.as_ref().and_then(|tcp| tcp.receive.as_ref());
             Probe::Tcp {
-                send: payload(validator, &path.fields("tcp.send"), tcp.and_then(|tcp| tcp.send.as_ref())),
-                receive: payload(
-                    validator,
-                    &path.fields("tcp.receive"),
-                    tcp.and_then(|tcp| tcp.receive.as_ref()),
-                ),
+                send: payload(validator, &path.fields("tcp.send"), send),
+                receive: payload(validator, &path.fields("tcp.receive"), receive),
             }
         }
         ProbeType::Grpc => Probe::Grpc {
@@ -70,6 +69,7 @@ fn active(
         },
         ProbeType::Other(other) => return validator.unknown(&path.field("type"), other),
     };
+
     Some(HealthCheck {
         probe,
         interval: validator
@@ -84,7 +84,7 @@ fn active(
         log: source
             .health_check_log
             .as_ref()
-            .map(|log| own_log(validator, &path.field("healthCheckLog"), log)),
+            .map(|log| policy_log(validator, &path.field("healthCheckLog"), log)),
     })
 }
 
@@ -97,8 +97,7 @@ fn http_probe(validator: &mut Validator<'_>, path: &FieldPath, source: &api::Htt
         validator
             .invalid::<()>(&path.field("path"), "spaces and characters beyond ASCII must be percent-encoded");
     }
-    let statuses =
-        |statuses: &[u16]| statuses.iter().copied().collect::<BTreeSet<u16>>().into_iter().collect();
+
     HttpProbe {
         host: source.hostname.as_ref().map(|hostname| hostname.as_str().into()),
         default_host: Arc::default(),
@@ -112,9 +111,9 @@ fn http_probe(validator: &mut Validator<'_>, path: &FieldPath, source: &api::Htt
         expected_statuses: if source.expected_statuses.is_empty() {
             vec![200]
         } else {
-            statuses(&source.expected_statuses)
+            sorted_and_distinct(&source.expected_statuses)
         },
-        retriable_statuses: statuses(&source.retriable_statuses),
+        retriable_statuses: sorted_and_distinct(&source.retriable_statuses),
         expected_body: payload(validator, &path.field("expectedResponse"), source.expected_response.as_ref()),
         version: match &source.protocol {
             None | Some(ProbeProtocol::Auto) => None,
@@ -125,22 +124,38 @@ fn http_probe(validator: &mut Validator<'_>, path: &FieldPath, source: &api::Htt
     }
 }
 
+fn sorted_and_distinct(statuses: &[u16]) -> Vec<u16> {
+    let distinct: BTreeSet<u16> = statuses.iter().copied().collect();
+    distinct.into_iter().collect()
+}
+
+/// The bytes of a payload. Empty if it is absent, or after reporting that it is invalid.
 fn payload(validator: &mut Validator<'_>, path: &FieldPath, source: Option<&api::Payload>) -> Vec<u8> {
-    let bytes = source.and_then(|source| match &source.payload_type {
+    let Some(source) = source else { return Vec::new() };
+    let bytes = match &source.payload_type {
         PayloadType::Text => source.text.as_ref().map(|text| text.as_bytes().to_vec()),
-        PayloadType::Binary => BASE64_STANDARD
-            .decode(source.binary.as_ref()?.as_bytes())
-            .map_or_else(|error| validator.invalid(&path.field("binary"), error), Some),
+        PayloadType::Binary => {
+            match source.binary.as_ref().map(|text| BASE64_STANDARD.decode(text.as_bytes())) {
+                None => None,
+                Some(Ok(bytes)) => Some(bytes),
+                Some(Err(error)) => validator.invalid(&path.field("binary"), error),
+            }
+        }
         PayloadType::Other(other) => validator.unknown(&path.field("type"), other),
-    });
+    };
     bytes.unwrap_or_default()
 }
 
-/// In a cluster, the owner of a route must not make a shared proxy append to a file of their choice.
-fn own_log(validator: &mut Validator<'_>, path: &FieldPath, source: &api::HealthCheckLog) -> HealthCheckLog {
+/// The log of a policy's health check. In a cluster it can go only to standard output or error, because the owner of a
+/// route must not make a shared proxy append to a file of their choice.
+fn policy_log(
+    validator: &mut Validator<'_>,
+    path: &FieldPath,
+    source: &api::HealthCheckLog,
+) -> HealthCheckLog {
     let mut log = health_check_log(source);
-    let is_stream = |file: &Arc<str>| [STANDARD_OUTPUT, "/dev/stderr"].contains(&&**file);
-    if validator.view.engine().source != Source::Files && !log.files.iter().all(is_stream) {
+    let has_only_streams = log.files.iter().all(|file| matches!(&**file, STANDARD_OUTPUT | "/dev/stderr"));
+    if validator.view.engine().source != Source::Files && !has_only_streams {
         let reason = "in a cluster only the EnvoyProxy's telemetry.healthCheckLog may name a file, so events go to standard output";
         validator.ignored(&path.field("sinks"), reason);
         log.files = vec![STANDARD_OUTPUT.into()];
@@ -148,7 +163,7 @@ fn own_log(validator: &mut Validator<'_>, path: &FieldPath, source: &api::Health
     log
 }
 
-/// Without `matches` every result is logged, and without `sinks` to standard output.
+/// Converts a `healthCheckLog`. Without `matches` every result is logged, and without `sinks` it goes to standard output.
 pub(crate) fn health_check_log(source: &api::HealthCheckLog) -> HealthCheckLog {
     let event = |event: &api::HealthEvent| match event {
         api::HealthEvent::Failure => Some(HealthEvent::Failure),
@@ -166,6 +181,7 @@ pub(crate) fn health_check_log(source: &api::HealthCheckLog) -> HealthCheckLog {
     }
 }
 
+/// Converts a passive health check, which is Envoy Gateway's name for outlier detection.
 fn passive(
     validator: &mut Validator<'_>,
     path: &FieldPath,
@@ -176,9 +192,12 @@ fn passive(
     let local_failures =
         validator.count(&local_path, source.consecutive_local_origin_failures).unwrap_or(DEFAULT_FAILURES);
     let splits = source.split_external_local_origin_errors == Some(true);
+
+    // Admission fills in the default, so only another value shows that the author relies on the field.
     if !splits && local_failures != DEFAULT_FAILURES {
         validator.ignored(&local_path, "it needs splitExternalLocalOriginErrors");
     }
+
     OutlierDetection {
         interval: validator
             .interval(&path.field("interval"), source.interval)
