@@ -243,8 +243,9 @@ impl<'c> Collector<'c> {
         let sample = sample(entry, format!("{scheme}://{host}:{}", entry.port));
         let Some(Ok(query)) = ConnectionQuery::parse(&sample.url) else { return };
         let explanations = entry.models.map(|model| l4::explain(model, &query));
-        let treatments = explanations
-            .map_with_side(|side, explanation| Treatment::of_connection(explanation, entry.models.get(side)));
+        let treatments = explanations.map_with_side(|side, explanation| {
+            Treatment::for_connection(explanation, entry.models.get(side))
+        });
         self.compare(entry, scheme, sample, treatments);
     }
 
@@ -306,9 +307,9 @@ fn trace(
     }
 
     let mut treatments = explanations.map_with_side(|side, explanation| {
-        Treatment::of_request(&query, explanation, sampling.entry.models.get(side))
+        Treatment::for_request(&query, explanation, sampling.entry.models.get(side))
     });
-    if treatments.old.is_of_ingress() || treatments.new.is_of_ingress() {
+    if treatments.old.has_ingress_rule() || treatments.new.has_ingress_rule() {
         treatments.old.ignore_not_found_rule();
         treatments.new.ignore_not_found_rule();
     }

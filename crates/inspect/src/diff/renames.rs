@@ -51,7 +51,7 @@ pub(super) fn is_equivalent(
 
 /// A change of a Service or pool whose endpoints are not known. The model does not show it.
 pub(super) enum ServiceChange<'c> {
-    /// It selects other pods, or another port of them.
+    /// The object selects other pods, or another port of them.
     Edited(Both<Destination<'c>>),
     /// A cluster's manifests no longer have it, so it is only assumed to exist.
     Removed,

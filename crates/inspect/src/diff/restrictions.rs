@@ -1,4 +1,4 @@
-//! Changes to the annotations that require protections of routes, and that restrict which namespaces may set addresses.
+//! Changes to the annotations that require protections of routes, and that restrict which namespaces may name addresses.
 //!
 //! The model shows such an annotation only once it blocks something, so they are compared here. A route can require
 //! protections of itself, and a Gateway or ListenerSet can impose them on all its routes.
@@ -64,7 +64,7 @@ pub(super) fn route_requirements(
         required_by_route(treatment, configurations.get(side)).unwrap_or_default()
     });
     // The protections of an Ingress could not go missing, so it is no change that its successor requires them.
-    if treatments.old.is_of_ingress() && !treatments.new.is_of_ingress() {
+    if treatments.old.has_ingress_rule() && !treatments.new.has_ingress_rule() {
         let categories = treatments.old.protections.categories();
         required
             .old
@@ -127,7 +127,7 @@ struct Imposed {
     requirements: Vec<(Requirement, Exemptions)>,
     /// Whether an annotation is invalid. That blocks all routes, so it opens nothing, and the samples show the outage.
     is_invalid: bool,
-    /// The namespaces to which addresses are restricted. `None` if they are not restricted.
+    /// The only namespaces that may name addresses. `None` if all may.
     address_namespaces: Option<BTreeSet<Arc<str>>>,
 }
 

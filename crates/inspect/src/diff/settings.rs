@@ -5,6 +5,7 @@
 //!
 //! Each difference becomes a statement about an *aspect*, such as "authorization" or "backend". A *hidden* value, such as
 //! a credential, is compared but never shown.
+
 mod authorization;
 mod backends;
 mod filters;

@@ -13,21 +13,21 @@ use super::renames::Reference;
 use crate::trace::l4::{self, TlsMode};
 use crate::trace::{Explanation, MatchView, Outcome, RequestQuery, Tls};
 
-/// A request or connection in one configuration.
+/// What one configuration does with a sample, which is a request or a connection.
 pub(super) struct Treatment<'e> {
     pub(super) model: &'e Model,
-    /// `None` if it is not served: no listener or rule takes it.
+    /// `None` if the sample is not served: no listener or rule takes it.
     pub(super) result: Option<RequestResult<'e>>,
-    /// Whether its connection is refused or closed, or its listener fails every request.
+    /// Whether the sample's connection is refused or closed, or its listener fails every request.
     pub(super) is_refused: bool,
     pub(super) tls: Option<&'e Tls>,
     pub(super) listener: Option<&'e Listener>,
     pub(super) rule: Option<&'e Rule>,
     pub(super) l4_route: Option<&'e L4Route>,
-    /// Set if the proxy reads the request.
+    /// The request and its trace. Only set if the proxy reads the request, and so not for a connection.
     pub(super) request: Option<(&'e RequestQuery, &'e Explanation)>,
     pub(super) winner: Option<Winner>,
-    /// What it must pass.
+    /// The protections that the sample must pass.
     pub(super) protections: Protections,
 }
 
@@ -42,7 +42,7 @@ pub(super) enum RequestResult<'e> {
         status: u16,
         location: &'e str,
     },
-    /// With the reason code, but without the message, which names objects.
+    /// A local reply. It has the reason code but not the message, because that names objects, which may be renamed.
     Response {
         status: u16,
         reason: &'static str,
@@ -56,16 +56,17 @@ pub(super) enum RequestResult<'e> {
 pub(super) struct Winner {
     pub(super) route: Origin,
     pub(super) rule: usize,
-    /// The requests that it matches, in words.
+    /// The requests that the rule matches, in words.
     pub(super) scope: String,
 }
 
 impl<'e> Treatment<'e> {
-    fn unserved(model: &'e Model, is_refused: bool) -> Treatment<'e> {
+    /// A sample that no rule takes.
+    fn unserved(model: &'e Model) -> Treatment<'e> {
         Treatment {
             model,
             result: None,
-            is_refused,
+            is_refused: false,
             tls: None,
             listener: None,
             rule: None,
@@ -76,42 +77,47 @@ impl<'e> Treatment<'e> {
         }
     }
 
-    pub(super) fn of_request(
+    pub(super) fn for_request(
         query: &'e RequestQuery,
         explanation: &'e Explanation,
         model: &'e Model,
     ) -> Treatment<'e> {
+        // A TCP or TLS listener takes the request's connection without reading it.
         if let Some(connection) = &explanation.connection {
-            let mut treatment = Treatment::of_connection(connection, model);
+            let mut treatment = Treatment::for_connection(connection, model);
             if treatment.result == Some(RequestResult::Forwarded) {
                 treatment.result = Some(RequestResult::ForwardedUnread);
             }
             return treatment;
         }
+
         if explanation.outcome == Outcome::Reject {
             let is_refused = explanation.status.is_none_or(|status| status >= 500);
-            let mut treatment = Treatment::unserved(model, is_refused);
+            let mut treatment = Treatment { is_refused, ..Treatment::unserved(model) };
             // Before route matching, only a listener's filter that cannot run gives a server error.
             if is_refused && explanation.status.is_some() {
                 treatment.protections.add_denial();
             }
             return treatment;
         }
+
         let served_by = explanation.served_by.as_ref();
         Treatment {
             protections: request_protections(explanation, model),
-            result: Some(RequestResult::of(explanation)),
+            result: Some(RequestResult::new(explanation)),
             tls: explanation.tls.as_ref(),
             listener: served_by.map(|(listener, _)| &**listener),
             rule: served_by.map(|(_, rule)| &**rule),
             request: Some((query, explanation)),
-            winner: Winner::of_request(explanation),
-            ..Treatment::unserved(model, false)
+            winner: Winner::for_request(explanation),
+            ..Treatment::unserved(model)
         }
     }
 
-    pub(super) fn of_connection(explanation: &'e l4::Explanation, model: &'e Model) -> Treatment<'e> {
-        let Some((listener, route)) = &explanation.served_by else { return Treatment::unserved(model, true) };
+    pub(super) fn for_connection(explanation: &'e l4::Explanation, model: &'e Model) -> Treatment<'e> {
+        let Some((listener, route)) = &explanation.served_by else {
+            return Treatment { is_refused: true, ..Treatment::unserved(model) };
+        };
         let is_decrypted = explanation.tls_mode == Some(TlsMode::Terminate);
         let mut protections =
             Protections::of_connection(listener, route).with_backend_tls(&route.backends, model);
@@ -122,28 +128,28 @@ impl<'e> Treatment<'e> {
             tls: explanation.tls.as_ref(),
             listener: Some(listener),
             l4_route: Some(route),
-            winner: Some(Winner::of_connection(listener, route, &explanation.connection.host)),
-            ..Treatment::unserved(model, false)
+            winner: Some(Winner::for_connection(listener, route, &explanation.connection.host)),
+            ..Treatment::unserved(model)
         }
     }
 
-    /// Whether it can reach a backend, or get the content of a direct response.
+    /// Whether the sample can reach a backend, or get the content of a direct response.
     pub(super) fn is_allowed(&self) -> bool {
         self.l4_route.is_some() || self.request.is_some_and(|(_, explanation)| is_allowed(explanation))
     }
 
-    /// Whether its rule fails for a reason other than a protection that cannot be enforced.
+    /// Whether the sample's rule fails for a reason other than a protection that cannot be enforced.
     pub(super) fn has_broken_rule(&self) -> bool {
         let Some(Action::Fail(failure)) = self.rule.map(|rule| &rule.action) else { return false };
         !matches!(failure.reason, FailureReason::NoRule | FailureReason::FilterUnresolved)
     }
 
-    pub(super) fn is_of_ingress(&self) -> bool {
+    pub(super) fn has_ingress_rule(&self) -> bool {
         self.rule.is_some_and(|rule| *rule.id.route.kind == *Kind::Ingress.as_str())
     }
 
-    /// Counts it as not served if its rule responds as the proxy does without one. Each host of an Ingress has such a
-    /// rule, which `convert` may keep.
+    /// Counts the sample as not served if its rule only responds with the 404 that the proxy gives without a rule. Each host of
+    /// an Ingress has such a rule, which `convert` may keep.
     pub(super) fn ignore_not_found_rule(&mut self) {
         let is_not_found = self.rule.is_some_and(|rule| match &rule.action {
             Action::Fail(failure) => failure.reason == FailureReason::NoRule,
@@ -153,27 +159,36 @@ impl<'e> Treatment<'e> {
         if is_not_found {
             let winner = self.winner.take();
             let protections = std::mem::take(&mut self.protections);
-            *self = Treatment { winner, protections, ..Treatment::unserved(self.model, false) };
+            *self = Treatment { winner, protections, ..Treatment::unserved(self.model) };
         }
     }
 
-    /// All backends of its rule or route, including those without a weight.
+    /// All backends of the sample's rule or L4 route, including those without a weight.
     pub(super) fn backends(&self) -> &'e [WeightedBackend] {
-        let of_route = self.l4_route.map(|route| &route.backends[..]);
-        self.rule.map(Rule::backends).or(of_route).unwrap_or_default()
+        match (self.rule, self.l4_route) {
+            (Some(rule), _) => rule.backends(),
+            (None, Some(route)) => &route.backends,
+            (None, None) => &[],
+        }
     }
 
-    /// The backends with a weight and the mirrors, and the path that each gets if the proxy reads the request.
+    /// Where the sample arrives: each backend with a weight and each mirror, with the path that it gets. The path is `None` if
+    /// the proxy does not read the request.
     pub(super) fn arrivals(&self) -> Vec<(Reference<'e>, Option<&'e str>)> {
         let views = self.request.map(|(_, explanation)| &explanation.backends[..]).unwrap_or_default();
-        let path = |index: usize| views.get(index)?.path.split('?').next();
-        let with_weight = self.backends().iter().enumerate().filter(|(_, backend)| backend.weight > 0);
-        let mut arrivals: Vec<_> =
-            with_weight.map(|(index, backend)| (Reference::to(backend), path(index))).collect();
+        let mut arrivals = Vec::new();
+        for (index, backend) in self.backends().iter().enumerate() {
+            if backend.weight > 0 {
+                let path = views.get(index).and_then(|view| view.path.split('?').next());
+                arrivals.push((Reference::to(backend), path));
+            }
+        }
 
+        // A mirror is taken to get the same path as the first backend.
         let Some(&(_, path)) = arrivals.first() else { return arrivals };
-        let of_backends = self.backends().iter().flat_map(|backend| &backend.filters);
-        for filter in self.rule.into_iter().flat_map(|rule| &rule.filters).chain(of_backends) {
+        let rule_filters = self.rule.map(|rule| &rule.filters[..]).unwrap_or_default();
+        let backend_filters = self.backends().iter().flat_map(|backend| &backend.filters);
+        for filter in rule_filters.iter().chain(backend_filters) {
             if let Filter::Mirror(mirror) = filter
                 && mirror.share.numerator > 0
             {
@@ -183,38 +198,52 @@ impl<'e> Treatment<'e> {
         arrivals
     }
 
-    /// The policies in effect on it.
+    /// The policies in effect on the sample: the listener's, and then those of the rule or L4 route.
     pub(super) fn policies(&self) -> impl Iterator<Item = &'e Arc<EffectivePolicy>> + use<'e> {
-        let of_listener = self.listener.and_then(|listener| listener.client.effective_policy.as_ref());
-        let options = self.rule.and_then(|rule| rule.options.as_ref());
-        let of_rule = options.into_iter().flat_map(|options| options.effective_policies());
-        let of_route = self.l4_route.into_iter().flat_map(L4Route::effective_policies);
-        of_listener.into_iter().chain(of_rule).chain(of_route)
+        let mut policies = Vec::new();
+        if let Some(policy) = self.listener.and_then(|listener| listener.client.effective_policy.as_ref()) {
+            policies.push(policy);
+        }
+        if let Some(options) = self.rule.and_then(|rule| rule.options.as_ref()) {
+            policies.extend(options.effective_policies());
+        }
+        if let Some(route) = self.l4_route {
+            policies.extend(route.effective_policies());
+        }
+        policies.into_iter()
     }
 }
 
+/// Whether a traced request is forwarded, or gets a successful direct response.
 fn is_allowed(explanation: &Explanation) -> bool {
     let is_success =
         explanation.status.is_some_and(|status| status < 400) && explanation.grpc_status.is_none();
     explanation.outcome == Outcome::Forward || (explanation.outcome == Outcome::Respond && is_success)
 }
 
-/// Those of its rule, and what only the trace of this request shows.
+/// The protections of a request: those of its rule, and those that only its trace shows.
 fn request_protections(explanation: &Explanation, model: &Model) -> Protections {
     let Some((listener, rule)) = &explanation.served_by else { return Protections::default() };
     let mut protections = Protections::of_request(listener, rule)
         .with_backend_tls(rule.backends(), model)
         .with_host(listener, &HostPattern::parse(&explanation.request.host));
-    protections.set_reach(match rule.action {
-        _ if is_allowed(explanation) => Reach::Content,
-        // Other requests of the rule may get further.
-        Action::Forward(_) => Reach::MissingBackend,
-        Action::Redirect(_) | Action::Respond(_) | Action::Fail(_) => Reach::Nothing,
-    });
-    let leads_to_https = explanation.location.as_ref().is_some_and(|to| to.starts_with("https:"));
+
+    let reach = if is_allowed(explanation) {
+        Reach::Content
+    } else {
+        match rule.action {
+            // Other requests of the rule may get further.
+            Action::Forward(_) => Reach::MissingBackend,
+            Action::Redirect(_) | Action::Respond(_) | Action::Fail(_) => Reach::Nothing,
+        }
+    };
+    protections.set_reach(reach);
+
+    let leads_to_https = explanation.location.as_ref().is_some_and(|location| location.starts_with("https:"));
     if explanation.request.scheme == "http" && leads_to_https {
         protections.add_https_redirect();
     }
+
     let is_error = explanation.status.is_some_and(|status| status >= 400);
     if is_error && explanation.reason == Some(Reason::DirectResponse.as_str()) {
         protections.add_denial();
@@ -223,7 +252,7 @@ fn request_protections(explanation: &Explanation, model: &Model) -> Protections 
 }
 
 impl RequestResult<'_> {
-    fn of(explanation: &Explanation) -> RequestResult<'_> {
+    fn new(explanation: &Explanation) -> RequestResult<'_> {
         let status = explanation.status.unwrap_or_default();
         match (explanation.outcome, &explanation.location) {
             (Outcome::Forward, _) => RequestResult::Forwarded,
@@ -247,15 +276,17 @@ impl fmt::Display for RequestResult<'_> {
 }
 
 impl Winner {
-    fn of_request(explanation: &Explanation) -> Option<Winner> {
+    fn for_request(explanation: &Explanation) -> Option<Winner> {
         let (_, rule) = explanation.served_by.as_ref()?;
         let matched = explanation.matched.as_ref()?;
+
+        // A route without a hostname has that of its listener.
         let listener_host = explanation.listener.as_ref().and_then(|listener| listener.hostname.clone());
         let matched = MatchView { hostname: matched.hostname.clone().or(listener_host), ..matched.clone() };
         Some(Winner { route: rule.id.route.clone(), rule: rule.id.index, scope: matched.to_string() })
     }
 
-    fn of_connection(listener: &Listener, route: &L4Route, host: &str) -> Winner {
+    fn for_connection(listener: &Listener, route: &L4Route, host: &str) -> Winner {
         let hostnames = route.hostnames.iter().filter_map(|hostname| hostname.meet(&listener.hostname));
         let closest =
             hostnames.filter(|hostname| hostname.matches(host)).max_by_key(|hostname| hostname.rank());

@@ -7,8 +7,10 @@ use portcullis_model::Protections;
 use super::{Both, Configuration, Source, UndecidedRule};
 use crate::samples::{Item, Paths};
 
+/// Collects the undecided rules of a comparison.
 pub(super) struct UndecidedRules<'c> {
     configurations: Both<&'c Configuration>,
+    /// For each undecided rule, whether its paths overlap those of a rule with a protection.
     is_protected: BTreeMap<Source, bool>,
 }
 
@@ -17,13 +19,15 @@ impl<'c> UndecidedRules<'c> {
         UndecidedRules { configurations, is_protected: BTreeMap::new() }
     }
 
-    /// `neighbours` are all items for the same hosts, from which an undecided one may take requests. They include it.
+    /// Records undecided items, which are matches of rules. `neighbours` are all items for the same hosts, from which an
+    /// undecided one may take requests. They include the undecided items themselves.
     pub(super) fn add<'i, 'm: 'i>(
         &mut self,
         undecided: impl Iterator<Item = &'i Item<'m>>,
         neighbours: impl Iterator<Item = &'i Item<'m>>,
     ) {
         let protected: BTreeSet<String> = neighbours.filter(|item| has_protection(item)).map(stem).collect();
+
         for item in undecided {
             let configuration = self.configurations.get(item.side);
             let source = match item.matched {
@@ -52,9 +56,10 @@ fn stem(item: &Item<'_>) -> String {
     item.matched.map(|(_, matched)| Paths::of(&matched.path).stem()).unwrap_or_default()
 }
 
-/// Whether a path can start both with `stem` and with one of the others.
+/// Whether a path can start both with `stem` and with one of the others, because either is a prefix of the other.
 fn overlaps(stem: &str, others: &BTreeSet<String>) -> bool {
     let mut prefixes = (0..=stem.len()).filter_map(|length| stem.get(..length));
-    prefixes.any(|prefix| others.contains(prefix))
-        || others.range(stem.to_owned()..).next().is_some_and(|longer| longer.starts_with(stem))
+    let has_shorter = prefixes.any(|prefix| others.contains(prefix));
+    // Texts that start with `stem` sort directly after it.
+    has_shorter || others.range(stem.to_owned()..).next().is_some_and(|longer| longer.starts_with(stem))
 }

@@ -19,7 +19,7 @@ pub(super) use serializer::{Form, tree};
 /// A value of the model, or a part of one.
 #[derive(Debug, PartialEq)]
 pub(super) enum Value {
-    /// It is not set, or is left out.
+    /// The value is not set, or is left out.
     Absent,
     /// A text, number, flag or variant, as it is shown.
     Scalar(String),
@@ -41,14 +41,15 @@ pub(super) struct Hidden {
 /// Where two trees differ.
 #[derive(Debug, Default)]
 pub(super) struct Differences<'v> {
-    /// Each as `PATH: VALUE`. Of a list of scalars, only the items that the other side lacks, as `PATH[]: ITEM, ITEM`.
+    /// A line `PATH: VALUE` for each field that differs. For a list of scalars, the line is `PATH[]: ITEM, ITEM`, with only
+    /// the items that the other side lacks.
     pub(super) shown: Both<Vec<String>>,
     /// The hidden values that differ in their content or in their objects.
     pub(super) hidden: Vec<Both<Option<&'v Hidden>>>,
 }
 
 impl<'v> Differences<'v> {
-    /// All paths begin with `path`, which may be empty.
+    /// Compares two trees. All paths in the result begin with `path`, which may be empty.
     pub(super) fn between(path: &str, trees: &'v Both<Value>) -> Differences<'v> {
         let mut differences = Differences::default();
         differences.add(path, &trees.old, &trees.new);
@@ -60,8 +61,10 @@ impl<'v> Differences<'v> {
     }
 
     fn add(&mut self, path: &str, old: &'v Value, new: &'v Value) {
+        if old == new {
+            return;
+        }
         match (old, new) {
-            _ if old == new => {}
             (Value::Hidden(old), Value::Hidden(new)) => {
                 self.hidden.push(Both { old: Some(old), new: Some(new) });
             }
@@ -75,6 +78,7 @@ impl<'v> Differences<'v> {
             (Value::Absent, Value::List(new)) if !new.is_empty() => self.add_list(path, &[], new),
             (old, Value::Absent) => self.shown.old.push(format!("{path}: {}", old.text())),
             (Value::Absent, new) => self.shown.new.push(format!("{path}: {}", new.text())),
+            // Different scalars, or values of different shapes, are a removal and an addition.
             (old, new) => {
                 self.add(path, old, &Value::Absent);
                 self.add(path, &Value::Absent, new);
@@ -90,39 +94,44 @@ impl<'v> Differences<'v> {
     ) {
         let names: BTreeSet<&String> = old.into_iter().chain(new).flat_map(BTreeMap::keys).collect();
         for name in names {
-            let field = |fields: Option<&'v BTreeMap<String, Value>>| {
-                fields.and_then(|fields| fields.get(name)).unwrap_or(&Value::Absent)
-            };
-            let path = if path.is_empty() { name.clone() } else { format!("{path}.{name}") };
-            self.add(&path, field(old), field(new));
+            let old_field = old.and_then(|fields| fields.get(name)).unwrap_or(&Value::Absent);
+            let new_field = new.and_then(|fields| fields.get(name)).unwrap_or(&Value::Absent);
+            let field_path = if path.is_empty() { name.clone() } else { format!("{path}.{name}") };
+            self.add(&field_path, old_field, new_field);
         }
     }
 
     fn add_list(&mut self, path: &str, old: &'v [Value], new: &'v [Value]) {
-        if old.iter().chain(new).all(|item| matches!(item, Value::Scalar(_))) {
-            return self
-                .add_scalars(path, &Both { old, new }.map(|items| items.iter().map(Value::text).collect()));
+        let has_only_scalars = old.iter().chain(new).all(|item| matches!(item, Value::Scalar(_)));
+        if has_only_scalars {
+            let texts = Both { old, new }.map(|items| items.iter().map(Value::text).collect());
+            self.add_scalars(path, &texts);
+            return;
         }
-        // Without the equal end, an inserted or removed item does not shift those after it.
+
+        // The items with which both lists end are cut off, so that an inserted or removed item does not shift those after it.
         let equal_end = old.iter().rev().zip(new.iter().rev()).take_while(|(old, new)| old == new).count();
-        let item = |items: &'v [Value], index: usize| {
-            items.get(index).filter(|_| index + equal_end < items.len()).unwrap_or(&Value::Absent)
-        };
-        for index in 0..old.len().max(new.len()) - equal_end {
-            self.add(&format!("{path}[{index}]"), item(old, index), item(new, index));
+        let (old_items, _) = old.split_at(old.len() - equal_end);
+        let (new_items, _) = new.split_at(new.len() - equal_end);
+        for index in 0..old_items.len().max(new_items.len()) {
+            let old_item = old_items.get(index).unwrap_or(&Value::Absent);
+            let new_item = new_items.get(index).unwrap_or(&Value::Absent);
+            self.add(&format!("{path}[{index}]"), old_item, new_item);
         }
     }
 
+    /// Shows the items that only one side has. If the lists differ only in order or repetitions, both are shown whole.
     fn add_scalars(&mut self, path: &str, items: &Both<Vec<&str>>) {
         let sets = items.map(|items| items.iter().copied().collect::<BTreeSet<&str>>());
-        for (side, own) in items.sides() {
+        for (side, side_items) in items.sides() {
             let lines = self.shown.get_mut(side);
             if sets.old == sets.new {
-                lines.push(format!("{path}: [{}]", own.join(", ")));
+                lines.push(format!("{path}: [{}]", side_items.join(", ")));
                 continue;
             }
             let others = sets.get(side.other());
-            let only_here: Vec<&str> = own.iter().copied().filter(|item| !others.contains(item)).collect();
+            let only_here: Vec<&str> =
+                side_items.iter().copied().filter(|item| !others.contains(item)).collect();
             if !only_here.is_empty() {
                 lines.push(format!("{path}[]: {}", only_here.join(", ")));
             }
@@ -131,7 +140,7 @@ impl<'v> Differences<'v> {
 }
 
 impl Value {
-    /// Of a value without parts.
+    /// The text of a scalar, or of an empty list or map.
     fn text(&self) -> &str {
         match self {
             Value::Scalar(text) => text,

@@ -132,7 +132,7 @@ fn changed_protections(
     let mut changed = settings.protections.clone();
     changed.retain(|category| !loss.lost.contains(category) && !loss.weakened.contains(category));
     // An Ingress fails closed for an annotation that may protect, and the model does not say whether that was mended or deleted.
-    if old.is_of_ingress() && old.has_broken_rule() && new.is_allowed() && changed.is_empty() {
+    if old.has_ingress_rule() && old.has_broken_rule() && new.is_allowed() && changed.is_empty() {
         changed.insert(ProtectionCategory::Denial);
     }
     // Denial by default is a form of authorization.

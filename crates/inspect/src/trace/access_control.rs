@@ -69,7 +69,7 @@ fn origins(filter: &Filter, rule: &Rule) -> Vec<Origin> {
         Filter::AddressFilter(_) | Filter::ForwardAuth(_) | Filter::ClientCertificate(_) => {
             return vec![rule.id.route.clone()];
         }
-        Filter::BasicAuth(_) if is_of_ingress(filter, rule) => return vec![rule.id.route.clone()],
+        Filter::BasicAuth(_) if has_ingress_rule(filter, rule) => return vec![rule.id.route.clone()],
         _ => {}
     }
     let is_extension = filter.protection_category() == Some(ProtectionCategory::Extension);
@@ -84,7 +84,7 @@ fn policies_setting(rule: &Rule, kind: Kind, block: &str) -> Vec<Origin> {
 }
 
 /// Whether basic authentication comes from annotations. If a policy has it too, that is the rule's last.
-fn is_of_ingress(filter: &Filter, rule: &Rule) -> bool {
+fn has_ingress_rule(filter: &Filter, rule: &Rule) -> bool {
     let policies = rule.options.iter().flat_map(|options| &options.filter_policies);
     let has_policy =
         policies.flat_map(|policy| &policy.fields).any(|field| field.path.starts_with("basicAuth"));

@@ -318,7 +318,7 @@ impl<'c> OldAccess<'c> {
     /// Traces a request through the old configuration. The treatment borrows from the trace, so `read` extracts the result.
     fn trace<T>(&self, query: &RequestQuery, read: impl FnOnce(Treatment<'_>) -> T) -> T {
         let explanation = self.explainer.explain_in(query, Detail::Outcome);
-        read(Treatment::of_request(query, &explanation, self.configuration.model()))
+        read(Treatment::for_request(query, &explanation, self.configuration.model()))
     }
 
     /// The backend's entrances and protected requests, which are traced at first use.

@@ -1,4 +1,4 @@
-//! The backends of a rule or route, and the services that filters and listeners call.
+//! Compares the backends of a rule or route, and the services that filters and listeners call.
 
 use portcullis_model::{
     Cluster, ClusterKey, Endpoint, FailureReason, Filter, Origin, ProtectionCategory, Target, Trust,
@@ -10,13 +10,14 @@ use crate::diff::renames::{Reference, ServiceChange, is_equivalent};
 use crate::diff::treatment::Treatment;
 use crate::trace::Object;
 
-/// Where requests are sent.
+/// Where requests are sent: a backend of a rule, or a service that a filter calls.
 #[derive(Clone, Copy)]
 struct Upstream<'m> {
     reference: Reference<'m>,
-    /// `None` if its requests fail.
+    /// `None` if requests to the upstream fail.
     cluster: Option<&'m Cluster>,
     endpoints: &'m [Endpoint],
+    /// The status and reason with which requests fail, if they do.
     failure: Option<(u16, FailureReason)>,
 }
 
@@ -26,69 +27,82 @@ type PairTest<'t> = dyn Fn(Both<Reference<'_>>) -> bool + 't;
 /// A backend with a weight.
 struct Backend<'m> {
     upstream: Upstream<'m>,
-    /// A percentage, or `None` for a fallback.
+    /// The percentage of requests that the backend gets, or `None` for a fallback.
     share: Option<f64>,
-    /// It divides the requests among several fallbacks.
+    /// For a fallback, its percentage among the fallbacks of its level. Otherwise zero.
     fallback_share: f64,
     fallback_level: u8,
     filters: Vec<&'m Filter>,
-    /// The host and path that it gets, if they are not the request's.
+    /// The host and path that the backend gets, if they are not the request's.
     rewrite: Option<(&'m str, &'m str)>,
 }
 
 impl Comparison<'_, '_> {
+    /// Compares the sample's backends, pair by pair.
     pub(super) fn backends(&mut self) {
         let backends = self.treatments.map(Backend::all_of);
         for pair in self.paired(&backends) {
             self.backend(pair);
-            // A further backend usually shares the settings of the others, which are then no news.
-            let or_first = pair.map_with_side(|side, backend| backend.or(backends.get(side).first()));
-            self.cluster("backend setting", "", or_first.map(|it| it.and_then(|it| it.upstream.cluster)));
-            self.worded("rewrite", &or_first.map(|it| it.and_then(|it| it.rewrite)), |_, (host, path)| {
-                format!("{host}{path}")
-            });
+
+            // An added or removed backend usually shares the settings of the others. It is compared with the first backend
+            // of the other side, so that those settings are not reported as changed.
+            let counterparts = pair.map_with_side(|side, backend| backend.or(backends.get(side).first()));
+            let clusters = counterparts.map(|&backend| backend?.upstream.cluster);
+            self.cluster("backend setting", "", clusters);
+            let rewrites = counterparts.map(|&backend| backend?.rewrite);
+            self.worded("rewrite", &rewrites, |_, (host, path)| format!("{host}{path}"));
         }
     }
 
-    /// First by name, then by what the names stand for, and the rest in order.
+    /// Pairs the old and the new backends: first by name, then by what the names stand for, and the rest in order.
     fn paired<'b, 'm>(&self, backends: &'b Both<Vec<Backend<'m>>>) -> Vec<Both<Option<&'b Backend<'m>>>> {
+        let same_name: &PairTest<'_> = &|references| references.old == references.new;
+        let same_destination: &PairTest<'_> = &|references| is_equivalent(references, self.configurations);
+        let any_pair: &PairTest<'_> = &|_| true;
+
         let mut unpaired: Both<Vec<&Backend<'_>>> = backends.map(|backends| backends.iter().collect());
-        let tests: [&PairTest<'_>; 3] =
-            [&|it| it.old == it.new, &|it| is_equivalent(it, self.configurations), &|_| true];
         let mut pairs = Vec::new();
-        for is_pair in tests {
+        for is_pair in [same_name, same_destination, any_pair] {
             for old in std::mem::take(&mut unpaired.old) {
-                let is_partner = |new: &&Backend<'_>| {
+                let partner = unpaired.new.iter().position(|new| {
                     is_pair(Both { old: old.upstream.reference, new: new.upstream.reference })
-                };
-                match unpaired.new.iter().position(is_partner) {
+                });
+                match partner {
                     Some(index) => pairs.push(Both { old: Some(old), new: Some(unpaired.new.remove(index)) }),
                     None => unpaired.old.push(old),
                 }
             }
         }
+
         pairs.extend(unpaired.old.into_iter().map(|old| Both { old: Some(old), new: None }));
         pairs.extend(unpaired.new.into_iter().map(|new| Both { old: None, new: Some(new) }));
         pairs
     }
 
+    /// Compares the share, endpoints, protocol, TLS and filters of two paired backends.
     fn backend(&mut self, pair: Both<Option<&Backend<'_>>>) {
-        let upstreams = pair.map(|backend| backend.map(|it| it.upstream));
-        let shares = pair.map(|backend| {
-            backend.map(|it| (it.share, it.fallback_share, it.fallback_level, it.upstream.failure))
-        });
-        if shares.old != shares.new || !self.is_same_upstream(upstreams) {
+        let upstreams = pair.map(|&backend| Some(backend?.upstream));
+        let has_same_role = pair.both().is_some_and(|backends| backends.old.has_same_role(backends.new));
+        if !has_same_role || !self.is_same_upstream(upstreams) {
             for (side, backend) in pair.sides() {
-                backend.iter().for_each(|backend| self.state(side, "backend", backend.words()));
+                if let Some(backend) = backend {
+                    self.state(side, "backend", backend.words());
+                }
             }
         } else if let Some(upstreams) = upstreams.both() {
             self.endpoints("backend", upstreams);
         }
         self.protocol(upstreams);
-        let category = upstreams.both().map(|_| ProtectionCategory::BackendTls);
+
+        // The TLS of a backend that only one side has is not a changed protection.
+        let category = if upstreams.both().is_some() { Some(ProtectionCategory::BackendTls) } else { None };
         self.compare_protection(category, |this| this.tls(upstreams));
-        let filters = pair.map(|backend| backend.map(|it| &it.filters[..]).unwrap_or_default());
-        let suffix = upstreams.map(|it| it.map(|it| format!(", for {}", it.object())).unwrap_or_default());
+
+        let filters = pair.map(|backend| backend.map(|backend| &backend.filters[..]).unwrap_or_default());
+        let suffix = upstreams.map(|upstream| match upstream {
+            Some(upstream) => format!(", for {}", upstream.object()),
+            None => String::new(),
+        });
         self.filters(&filters, &suffix);
     }
 
@@ -96,27 +110,31 @@ impl Comparison<'_, '_> {
     pub(super) fn services(&mut self, aspect: &'static str, role: &str, keys: &Both<Vec<&ClusterKey>>) {
         for index in 0..keys.old.len().max(keys.new.len()) {
             let upstreams = keys.map_with_side(|side, keys| {
-                keys.get(index).map(|key| Upstream::of_service(key, self.treatments.get(side)))
+                keys.get(index).map(|key| Upstream::for_service(key, self.treatments.get(side)))
             });
             if !self.is_same_upstream(upstreams) {
                 for (side, upstream) in upstreams.sides() {
-                    upstream
-                        .iter()
-                        .for_each(|it| self.state(side, aspect, format!("{role}: {}", it.words())));
+                    if let Some(upstream) = upstream {
+                        self.state(side, aspect, format!("{role}: {}", upstream.words()));
+                    }
                 }
             } else if let Some(upstreams) = upstreams.both() {
                 self.endpoints(aspect, upstreams);
             }
+
             self.protocol(upstreams);
             self.tls(upstreams);
-            self.cluster(aspect, role, upstreams.map(|it| it.and_then(|it| it.cluster)));
+            self.cluster(aspect, role, upstreams.map(|&upstream| upstream?.cluster));
         }
     }
 
+    /// Whether both sides have an upstream, and both lead to the same place.
     fn is_same_upstream(&self, upstreams: Both<Option<Upstream<'_>>>) -> bool {
-        upstreams.both().is_some_and(|both| is_equivalent(both.map(|it| it.reference), self.configurations))
+        let Some(upstreams) = upstreams.both() else { return false };
+        is_equivalent(upstreams.map(|upstream| upstream.reference), self.configurations)
     }
 
+    /// States a change of the upstream's Service that the model does not show, such as another selector.
     fn service(&mut self, aspect: &'static str, upstream: Upstream<'_>) {
         let name = upstream.name();
         match upstream.reference.service_change(self.configurations) {
@@ -133,6 +151,7 @@ impl Comparison<'_, '_> {
         }
     }
 
+    /// Compares the endpoints of an upstream that both sides have.
     fn endpoints(&mut self, aspect: &'static str, upstreams: Both<Upstream<'_>>) {
         if upstreams.old.reference == upstreams.new.reference {
             self.service(aspect, upstreams.new);
@@ -140,33 +159,37 @@ impl Comparison<'_, '_> {
         if upstreams.old.endpoints == upstreams.new.endpoints {
             return;
         }
+
+        // If the addresses differ, only they are shown. Otherwise the other fields of the endpoints are.
         let path = format!("{} endpoints", upstreams.new.name());
-        let addresses: Both<Vec<_>> = upstreams.map(|it| it.endpoints.iter().map(|it| &it.address).collect());
+        let addresses: Both<Vec<_>> =
+            upstreams.map(|upstream| upstream.endpoints.iter().map(|endpoint| &endpoint.address).collect());
         if addresses.old == addresses.new {
-            self.fields(aspect, &path, &upstreams.map(|it| it.endpoints));
+            self.fields(aspect, &path, &upstreams.map(|upstream| upstream.endpoints));
         } else {
             self.fields(aspect, &path, &addresses);
         }
+
         let Both { old, new } = self.configurations;
         self.changes.authors.new.extend(new.endpoints_edited_since(old, upstreams.new.reference.object));
     }
 
+    /// States HTTP/2 if only one side speaks it to the upstream. Other protocols follow from the kind of route.
     fn protocol(&mut self, upstreams: Both<Option<Upstream<'_>>>) {
-        // The others follow from the kind of route.
-        let is_http2 =
-            |it: &Upstream<'_>| it.cluster.is_some_and(|it| it.key.protocol == UpstreamProtocol::Http2);
-        let with_http2 = upstreams.map(|upstream| upstream.filter(is_http2));
-        if with_http2.both().is_none() {
-            for (side, upstream) in with_http2.sides() {
-                upstream.iter().for_each(|it| {
-                    self.state(side, "backend protocol", format!("HTTP/2 to {}", it.object()));
-                });
+        let with_http2 = upstreams.map(|upstream| upstream.filter(Upstream::uses_http2));
+        if with_http2.both().is_some() {
+            return;
+        }
+        for (side, upstream) in with_http2.sides() {
+            if let Some(upstream) = upstream {
+                self.state(side, "backend protocol", format!("HTTP/2 to {}", upstream.object()));
             }
         }
     }
 
+    /// Compares the TLS settings towards an upstream. If they differ, the objects that define them are named as authors.
     fn tls(&mut self, upstreams: Both<Option<Upstream<'_>>>) {
-        let settings = upstreams.map(|upstream| upstream.and_then(|it| it.cluster?.tls.as_deref()));
+        let settings = upstreams.map(|&upstream| upstream?.cluster?.tls.as_deref());
         let words = |side: Side, tls: &&UpstreamTls| {
             upstreams.get(side).map(|upstream| tls_words(&upstream, tls)).unwrap_or_default()
         };
@@ -174,12 +197,18 @@ impl Comparison<'_, '_> {
             Some(settings) => this.fields("backend TLS", "", &settings),
             None => this.worded("backend TLS", &settings, words),
         });
-        for (side, tls) in settings.sides().into_iter().filter(|_| differs) {
-            self.changes.authors.get_mut(side).extend(tls.map(|tls| tls.origin.clone()));
+        if !differs {
+            return;
+        }
+
+        for (side, tls) in settings.sides() {
+            if let Some(tls) = tls {
+                self.changes.authors.get_mut(side).insert(tls.origin.clone());
+            }
         }
     }
 
-    /// A side without a cluster has the default settings.
+    /// Compares the settings of two clusters. A side without a cluster counts as having the default settings.
     fn cluster(&mut self, aspect: &'static str, path: &str, clusters: Both<Option<&Cluster>>) {
         let Some(any) = clusters.old.or(clusters.new) else { return };
         let default = Cluster::new(any.key.clone(), None);
@@ -207,16 +236,19 @@ impl<'m> Upstream<'m> {
         Upstream {
             reference: Reference { object, port },
             cluster: key.and_then(|key| treatment.model.clusters.get(key)).map(AsRef::as_ref),
-            endpoints: endpoints.map(|it| &it.endpoints[..]).unwrap_or_default(),
+            endpoints: endpoints.map(|endpoint_set| &endpoint_set.endpoints[..]).unwrap_or_default(),
             failure: None,
         }
     }
 
-    fn of_service(key: &'m ClusterKey, treatment: &Treatment<'m>) -> Upstream<'m> {
+    fn for_service(key: &'m ClusterKey, treatment: &Treatment<'m>) -> Upstream<'m> {
         let Reference { object, port } = Reference::from_key(&key.endpoints);
         Upstream::new(object, port, Some(key), treatment)
     }
 
+    fn uses_http2(&self) -> bool {
+        self.cluster.is_some_and(|cluster| cluster.key.protocol == UpstreamProtocol::Http2)
+    }
     fn object(&self) -> Object {
         Object::of(self.reference.object)
     }
@@ -226,7 +258,8 @@ impl<'m> Upstream<'m> {
     }
 
     fn words(&self) -> String {
-        let addresses: Vec<String> = self.endpoints.iter().map(|it| it.address.to_string()).collect();
+        let addresses: Vec<String> =
+            self.endpoints.iter().map(|endpoint| endpoint.address.to_string()).collect();
         match self.failure {
             Some((_, reason)) => format!("{}, which fails ({})", self.name(), reason.as_str()),
             None if addresses.is_empty() => self.name(),
@@ -236,11 +269,13 @@ impl<'m> Upstream<'m> {
 }
 
 impl<'m> Backend<'m> {
+    /// The treatment's backends that have a weight.
     fn all_of(treatment: &Treatment<'m>) -> Vec<Backend<'m>> {
         let with_weight = treatment.backends().iter().enumerate().filter(|(_, backend)| backend.weight > 0);
         with_weight.map(|(index, backend)| Backend::new(index, backend, treatment)).collect()
     }
 
+    /// `index` is the backend's position among all backends of the treatment.
     fn new(index: usize, backend: &'m WeightedBackend, treatment: &Treatment<'m>) -> Backend<'m> {
         let WeightedBackend { origin, port, weight, target, filters: _, is_fallback, fallback_level } =
             backend;
@@ -250,18 +285,27 @@ impl<'m> Backend<'m> {
             Target::Cluster(_) => None,
             Target::Fail(failure) => Some((failure.status, failure.reason)),
         };
-        let served_by = treatment.listener.zip(treatment.rule);
-        let chain = served_by.map(|(listener, rule)| listener.filter_chain(rule, Some(backend)));
+
+        let filters = match (treatment.listener, treatment.rule) {
+            (Some(listener), Some(rule)) => listener.filter_chain(rule, Some(backend)).backend,
+            _ => Vec::new(),
+        };
         Backend {
             upstream: Upstream { failure, ..Upstream::new(origin, *port, backend.cluster(), treatment) },
-            share: (!is_fallback).then_some(share),
+            share: if *is_fallback { None } else { Some(share) },
             fallback_share: if *is_fallback { share } else { 0.0 },
             fallback_level: *fallback_level,
-            filters: chain.map(|chain| chain.backend).unwrap_or_default(),
+            filters,
             rewrite: rewrite(index, treatment),
         }
     }
 
+    /// Whether two backends get the same share of the requests, at the same fallback level, and fail alike.
+    fn has_same_role(&self, other: &Backend<'_>) -> bool {
+        (self.share, self.fallback_share) == (other.share, other.fallback_share)
+            && self.fallback_level == other.fallback_level
+            && self.upstream.failure == other.upstream.failure
+    }
     fn words(&self) -> String {
         let rounded = |share: f64| (share * 1e4).round() / 1e4;
         let share = match self.share {
@@ -276,10 +320,14 @@ impl<'m> Backend<'m> {
     }
 }
 
+/// The host and path that the backend with this index gets. `None` if both are the request's own.
 fn rewrite<'m>(index: usize, treatment: &Treatment<'m>) -> Option<(&'m str, &'m str)> {
     let (_, explanation) = treatment.request?;
     let view = explanation.backends.get(index)?;
     let keeps_host = view.host.split(':').next() == Some(&explanation.request.host);
     let keeps_path = view.path.split('?').next() == Some(&explanation.request.path);
-    (!keeps_host || !keeps_path).then_some((&view.host, &view.path))
+    if keeps_host && keeps_path {
+        return None;
+    }
+    Some((&view.host, &view.path))
 }

@@ -1,4 +1,4 @@
-//! The filters of listeners, rules and backends.
+//! Compares the filters of listeners, rules and backends.
 
 use std::borrow::Cow;
 use std::collections::BTreeSet;
@@ -9,63 +9,69 @@ use portcullis_model::{
 };
 
 use super::{Both, Comparison, Side};
+use crate::diff::treatment::Treatment;
 use crate::trace::filter_view;
 
 impl Comparison<'_, '_> {
+    /// Compares the filters that the listener runs before routing, and then those of the rule.
     pub(super) fn rule_filters(&mut self) {
-        let of_listeners: Both<Vec<Filter>> =
-            self.treatments.map(|it| match it.listener.map(|it| &it.filters) {
-                Some(ListenerFilters::Ask(auths)) => auths.iter().cloned().map(Filter::Auth).collect(),
-                // A listener that fails serves no request.
-                Some(ListenerFilters::Fail(_)) | None => Vec::new(),
-            });
-        let of_listeners: Both<Vec<&Filter>> = of_listeners.map(|filters| filters.iter().collect());
-        self.filters(&of_listeners.map(Vec::as_slice), &Both::same(", before routing".to_owned()));
-        let of_rules = self.treatments.map(|it| {
-            let chain = it.listener.zip(it.rule).map(|(listener, rule)| listener.filter_chain(rule, None));
-            chain.map(|chain| chain.rule).unwrap_or_default()
+        let listener_filters = self.treatments.map(filters_before_routing);
+        let listener_chains: Both<Vec<&Filter>> = listener_filters.map(|filters| filters.iter().collect());
+        self.filters(&listener_chains.map(Vec::as_slice), &Both::same(", before routing".to_owned()));
+
+        let rule_chains = self.treatments.map(|treatment| match (treatment.listener, treatment.rule) {
+            (Some(listener), Some(rule)) => listener.filter_chain(rule, None).rule,
+            _ => Vec::new(),
         });
-        self.filters(&of_rules.map(Vec::as_slice), &Both::default());
+        self.filters(&rule_chains.map(Vec::as_slice), &Both::default());
     }
 
     /// Compares two chains. Filters of one kind, such as several scripts, are paired in order. `suffix` says where they run.
     pub(super) fn filters(&mut self, chains: &Both<&[&Filter]>, suffix: &Both<String>) {
         self.headers(chains, suffix);
+
         let all = chains.old.iter().chain(chains.new).filter(|filter| is_compared_whole(filter));
         let kinds: BTreeSet<FilterKind> = all.map(|filter| filter.kind()).collect();
         for kind in kinds {
-            let of_kind: Both<Vec<&Filter>> =
+            let with_kind: Both<Vec<&Filter>> =
                 chains.map(|chain| chain.iter().copied().filter(|filter| filter.kind() == kind).collect());
-            for index in 0..of_kind.old.len().max(of_kind.new.len()) {
-                let pair = of_kind.map(|filters| filters.get(index).copied());
-                let category = pair.new.into_iter().chain(pair.old).find_map(Filter::protection_category);
+            for index in 0..with_kind.old.len().max(with_kind.new.len()) {
+                let pair = with_kind.map(|filters| filters.get(index).copied());
+                let category =
+                    [pair.new, pair.old].into_iter().flatten().find_map(Filter::protection_category);
                 self.compare_protection(category, |this| this.filter(kind, pair, suffix));
             }
         }
     }
 
+    /// Compares two paired filters and the services that they call. A filter without a partner is described.
     fn filter(&mut self, kind: FilterKind, pair: Both<Option<&Filter>>, suffix: &Both<String>) {
         let Some(filters) = pair.both() else {
             for (side, filter) in pair.sides() {
-                filter.iter().for_each(|filter| self.describe(side, filter, suffix.get(side)));
+                if let Some(filter) = filter {
+                    self.describe(side, filter, suffix.get(side));
+                }
             }
             return;
         };
+
         self.policy_field = filters.new.policy_field();
         let old = self.comparable(Side::Old, filters.old);
         let new = self.comparable(Side::New, filters.new);
         self.fields(aspect(kind), "", &Both { old, new });
         self.policy_field = None;
+
         let services = filters.map(|filter| filter.clusters());
         self.services(aspect(kind), &format!("the service of {kind}"), &services);
     }
 
-    /// The filter without what differs between a file and the same object in a cluster.
+    /// The filter without what differs between a file and the same object in a cluster: the generated names of OIDC cookies.
     fn comparable<'f>(&self, side: Side, filter: &'f Filter) -> Cow<'f, Filter> {
         let Filter::Oidc(oidc) = filter else { return Cow::Borrowed(filter) };
         let fields = self.treatments.get(side).policies().flat_map(|policy| &policy.fields);
         let written: Vec<&str> =
             fields.filter_map(|field| field.path.strip_prefix("oidc.cookieNames.")).collect();
+
         let mut oidc = OidcAuthentication::clone(oidc);
         if !written.contains(&"suffix") {
             mask_generated_names(&mut oidc.cookies.names, &written);
@@ -77,7 +83,7 @@ impl Comparison<'_, '_> {
     fn describe(&mut self, side: Side, filter: &Filter, suffix: &str) {
         let treatment = self.treatments.get(side);
         let words = match (filter, treatment.request) {
-            // Its name is that of its policy.
+            // The script is not named, because its name is that of its policy.
             (Filter::Lua(_), _) => "runs a Lua script".to_owned(),
             (Filter::DynamicRewrite(_), _) => {
                 "rewrites the host or path, depending on the request".to_owned()
@@ -86,6 +92,7 @@ impl Comparison<'_, '_> {
             (_, None) => filter.kind().to_string(),
         };
         self.state(side, aspect(filter.kind()), words + suffix);
+
         let Some(prefix) = filter.policy_field() else { return };
         let fields = treatment.policies().flat_map(|policy| &policy.fields);
         for field in fields.filter(|field| field.path.starts_with(prefix)) {
@@ -94,7 +101,17 @@ impl Comparison<'_, '_> {
     }
 }
 
-/// The others are compared by their effect, which can be written in several ways.
+/// The external authorization that the treatment's listener runs before routing, as filters.
+fn filters_before_routing(treatment: &Treatment<'_>) -> Vec<Filter> {
+    match treatment.listener.map(|listener| &listener.filters) {
+        Some(ListenerFilters::Ask(auths)) => auths.iter().cloned().map(Filter::Auth).collect(),
+        // A listener that fails serves no request.
+        Some(ListenerFilters::Fail(_)) | None => Vec::new(),
+    }
+}
+
+/// Whether a filter is compared field by field. The other filters are compared elsewhere by their effect, because the same
+/// effect can be written in several ways.
 fn is_compared_whole(filter: &Filter) -> bool {
     !matches!(
         filter,
@@ -115,7 +132,8 @@ fn aspect(kind: FilterKind) -> &'static str {
     }
 }
 
-/// The default names of cookies end in a hash of the policy's UID. `written` has the fields of `cookieNames` that are set.
+/// Replaces each generated cookie name by a fixed one, because generated names end in a hash of the policy's UID.
+/// `written` has the fields of `cookieNames` that the policy sets.
 fn mask_generated_names(names: &mut OidcCookieNames, written: &[&str]) {
     let masked = OidcCookieNames::with_suffix("HASH");
     for ((field, name), mask) in names.by_field().into_iter().zip(masked.all()) {

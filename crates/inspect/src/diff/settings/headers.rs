@@ -1,4 +1,4 @@
-//! What happens to each header, however its changes are divided among filters.
+//! Compares what happens to each header, however its changes are divided among filters.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -18,10 +18,11 @@ enum Edit<'m> {
     Add(Text<'m>),
 }
 
+/// The value that an edit gives a header.
 #[derive(PartialEq)]
 enum Text<'m> {
     Literal(Vec<u8>),
-    /// It has command operators that are expanded.
+    /// A value with command operators, such as `%DOWNSTREAM_REMOTE_ADDRESS%`, that are expanded.
     Format(&'m [u8]),
     Template(&'m Template),
 }
@@ -30,6 +31,7 @@ enum Text<'m> {
 #[derive(Default)]
 struct Edits<'m>(BTreeMap<&'m str, Vec<Edit<'m>>>);
 
+/// The combined edits of a filter chain, for the request and for the response.
 #[derive(Default)]
 struct Messages<'m> {
     request: Edits<'m>,
@@ -37,12 +39,12 @@ struct Messages<'m> {
 }
 
 impl Comparison<'_, '_> {
-    /// `suffix` follows each statement.
+    /// Compares the header edits of two filter chains. `suffix` follows each statement, and says where the filters run.
     pub(super) fn headers(&mut self, filters: &Both<&[&Filter]>, suffix: &Both<String>) {
         let messages =
-            filters.map_with_side(|side, filters| Messages::of(filters, self.treatments.get(side)));
-        self.edits("request header", messages.map(|it| &it.request), suffix);
-        self.edits("response header", messages.map(|it| &it.response), suffix);
+            filters.map_with_side(|side, filters| Messages::new(filters, self.treatments.get(side)));
+        self.edits("request header", messages.map(|messages| &messages.request), suffix);
+        self.edits("response header", messages.map(|messages| &messages.response), suffix);
     }
 
     fn edits(&mut self, aspect: &'static str, edits: Both<&Edits<'_>>, suffix: &Both<String>) {
@@ -57,7 +59,7 @@ impl Comparison<'_, '_> {
 }
 
 impl<'m> Messages<'m> {
-    fn of(filters: &[&'m Filter], treatment: &Treatment<'_>) -> Messages<'m> {
+    fn new(filters: &[&'m Filter], treatment: &Treatment<'_>) -> Messages<'m> {
         let options = treatment.rule.and_then(|rule| rule.options.as_ref());
         let expands_operators = options.is_some_and(|options| options.expands_header_operators);
         let scheme = treatment.request.map_or("", |(_, explanation)| explanation.request.scheme);
@@ -75,6 +77,7 @@ impl<'m> Messages<'m> {
 }
 
 impl<'m> Edits<'m> {
+    /// Records an edit that makes all earlier edits of the header irrelevant.
     fn replace(&mut self, name: &'m HeaderName, edit: Edit<'m>) {
         self.0.insert(name.as_str(), vec![edit]);
     }
@@ -98,9 +101,10 @@ impl<'m> Edits<'m> {
         }
     }
 
+    /// Records headers whose values are templates. A template that is empty removes its header.
     fn apply_templates(&mut self, ProxyHeaders(headers): &'m ProxyHeaders, scheme: &str) {
         for (name, template) in headers {
-            // The proxy has set that header by then.
+            // The proxy has set `x-forwarded-proto` by then, so a template of only that header equals the scheme.
             let is_scheme = matches!(&template.0[..], [TemplatePart::Header(name)] if name.as_str() == "x-forwarded-proto");
             let edit = match template.to_text() {
                 Some(text) if text.is_empty() => Edit::Remove,

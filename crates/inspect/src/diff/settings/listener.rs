@@ -1,4 +1,4 @@
-//! The settings of a listener, and its side of the TLS handshake.
+//! Compares the settings of a listener, and its side of the TLS handshake.
 
 use std::sync::Arc;
 
@@ -9,55 +9,62 @@ use portcullis_model::{
     XdsPatch,
 };
 
-use super::{Both, Comparison};
+use super::{Both, Comparison, Side};
 use crate::diff::treatment::Treatment;
 
 /// What a listener's TLS settings are for one server name.
 #[derive(Default)]
 struct Handshake<'m> {
-    /// Several if they have the same name, as with RSA and ECDSA.
+    /// The certificates for the name. There are several if they have the same name, as with RSA and ECDSA.
     certificates: Vec<&'m Certificate>,
     options: Option<&'m TlsOptions>,
     clients: Option<&'m ClientValidation>,
 }
 
-/// A certificate, as far as it is known.
+/// What two certificates are compared by, depending on how much is known about them.
 #[derive(PartialEq)]
 enum CertificateIdentity<'m> {
-    /// In a cluster something else issues and renews it.
+    /// Only the Secret's name counts, because in a cluster something else issues and renews the certificate.
     Issued(&'m Origin),
-    /// Its Secret is a placeholder.
+    /// The Secret is a placeholder.
     Unknown(&'m Origin),
     Known(CertificateContent<'m>),
 }
 
-/// Compared without the name of its Secret.
+/// A certificate that is compared by its chain and OCSP response, without the name of its Secret.
 struct CertificateContent<'m>(&'m Certificate);
 
 impl Comparison<'_, '_> {
+    /// Compares the certificates, client validation and other settings of the sample's listener.
     pub(super) fn listener(&mut self) {
-        let handshakes = self.treatments.map(Handshake::of);
+        let handshakes = self.treatments.map(Handshake::new);
         self.certificates(&handshakes.map(|handshake| &handshake.certificates[..]));
+
         let clients = handshakes.map(|handshake| handshake.clients);
         self.compare_protection(Some(ProtectionCategory::ClientCertificate), |this| match clients.both() {
             Some(clients) => this.fields("clients", "", &clients),
             None => this.worded("clients", &clients, |_, clients| client_words(clients.mode).to_owned()),
         });
+
         // For a request that is served on one side only, the rest would bury what matters.
-        let Some(listeners) = self.treatments.map(|it| it.listener).both() else { return };
+        let Some(listeners) = self.treatments.map(|treatment| treatment.listener).both() else { return };
         if let Some(options) = handshakes.map(|handshake| handshake.options).both() {
             self.fields("TLS option", "", &options);
-            // Those have only the protocols of HTTP.
+            // The options have only the ALPN protocols of HTTP. If those are equal, the listener's whole list may still differ.
             let alpn = listeners.map(|listener| listener.parse_alpn_protocols().ok());
             if options.old.alpn == options.new.alpn {
                 self.worded("TLS option", &alpn, |_, names| format!("alpn: {names:?}"));
             }
         }
+
         let protocols = listeners.map(|listener| Some(listener.protocol.as_str()));
         self.worded("listener", &protocols, |_, protocol| format!("protocol: {protocol}"));
         self.fields("listener", "", &listeners.map(|listener| without_routes(listener)));
-        let collectors = listeners.map(|it| it.tuning.collectors(&it.access_logs).collect());
+
+        let collectors =
+            listeners.map(|listener| listener.tuning.collectors(&listener.access_logs).collect());
         self.services("listener", "a telemetry collector", &collectors);
+
         let patches = listeners.map(|listener| patches(listener));
         if patches.old != patches.new {
             self.state_hidden("changed", "the patches of Envoy's resources".to_owned());
@@ -65,51 +72,62 @@ impl Comparison<'_, '_> {
         self.add_client_identification(listeners);
     }
 
-    /// How a client's address and certificate are determined is a part of the protections that rely on them.
+    /// Counts a change in how a client's address or certificate is determined as a change of the protection that relies on it.
     fn add_client_identification(&mut self, listeners: Both<&Listener>) {
-        let addresses = listeners.map(|it| {
-            (&it.client.client_ip.source, &it.client.proxy_protocol_peers, it.client.socket.proxy_protocol)
-        });
-        if addresses.old != addresses.new && self.has_address_conditions() {
+        let Both { old, new } = listeners.map(|listener| &listener.client);
+        let is_address_determined_alike = old.client_ip.source == new.client_ip.source
+            && old.proxy_protocol_peers == new.proxy_protocol_peers
+            && old.socket.proxy_protocol == new.socket.proxy_protocol;
+        if !is_address_determined_alike && self.has_address_conditions() {
             self.changes.protections.insert(ProtectionCategory::Authorization);
         }
-        if listeners.old.client.headers.xfcc != listeners.new.client.headers.xfcc {
+        if old.headers.xfcc != new.headers.xfcc {
             self.changes.protections.insert(ProtectionCategory::ClientCertificate);
         }
     }
 
+    /// Compares the server certificates in order. The Secrets of those that differ are named as authors.
     fn certificates(&mut self, certificates: &Both<&[&Certificate]>) {
-        let is_for_cluster = self.configurations.sides().iter().any(|(_, it)| it.is_for_cluster());
         for index in 0..certificates.old.len().max(certificates.new.len()) {
             let pair = certificates.map(|certificates| certificates.get(index).copied());
-            let identities = pair.map_with_side(|side, certificate| {
-                certificate.map(|certificate| match certificate.origin() {
-                    secret if is_for_cluster => CertificateIdentity::Issued(secret),
-                    secret if self.configurations.get(side).is_assumed(secret) => {
-                        CertificateIdentity::Unknown(secret)
-                    }
-                    _ => CertificateIdentity::Known(CertificateContent(certificate)),
-                })
-            });
-            if self.differs(|this| this.worded("certificate", &identities, |_, identity| identity.words())) {
-                for (side, certificate) in pair.sides() {
-                    self.changes.authors.get_mut(side).extend(certificate.map(|it| it.origin().clone()));
+            let identities = pair.map_with_side(|side, &certificate| Some(self.identity(side, certificate?)));
+            let differs =
+                self.differs(|this| this.worded("certificate", &identities, |_, identity| identity.words()));
+            if !differs {
+                continue;
+            }
+
+            for (side, certificate) in pair.sides() {
+                if let Some(certificate) = certificate {
+                    self.changes.authors.get_mut(side).insert(certificate.origin().clone());
                 }
             }
         }
     }
+
+    fn identity<'m>(&self, side: Side, certificate: &'m Certificate) -> CertificateIdentity<'m> {
+        let secret = certificate.origin();
+        if self.configurations.old.is_for_cluster() || self.configurations.new.is_for_cluster() {
+            CertificateIdentity::Issued(secret)
+        } else if self.configurations.get(side).is_assumed(secret) {
+            CertificateIdentity::Unknown(secret)
+        } else {
+            CertificateIdentity::Known(CertificateContent(certificate))
+        }
+    }
 }
 
-/// In the order in which they apply.
+/// The listener's patches of Envoy's resources, in the order in which they apply.
 fn patches(listener: &Listener) -> Vec<&XdsPatch> {
     let mut sets: Vec<_> = listener.tuning.patches.iter().collect();
     sets.sort_by_key(|set| (set.priority, set.age, set.origin.qualified_name()));
     sets.into_iter().flat_map(|set| &set.patches).collect()
 }
 
-/// A copy that is cheap to compare.
+/// A copy of the listener that is cheap to compare, without the parts that are compared elsewhere.
 fn without_routes(listener: &Listener) -> Listener {
-    // Options are not serialized if they have the default, which they then must whatever is left out.
+    // Options that equal the default are not serialized. What is compared elsewhere is reset, so that it does not keep
+    // otherwise default options from counting as the default.
     let client = ClientOptions { effective_policy: None, ..ClientOptions::clone(&listener.client) };
     let tuning = ListenerOptions { patches: Vec::new(), ..ListenerOptions::clone(&listener.tuning) };
     Listener {
@@ -132,31 +150,48 @@ fn client_words(mode: ClientMode) -> &'static str {
 }
 
 impl<'m> Handshake<'m> {
-    fn of(treatment: &Treatment<'m>) -> Handshake<'m> {
-        let server = treatment.listener.and_then(|listener| listener.protocol.tls());
-        let Some((server, tls)) = server.zip(treatment.tls) else { return Handshake::default() };
+    /// Empty for a sample without TLS.
+    fn new(treatment: &Treatment<'m>) -> Handshake<'m> {
+        let Some(server) = treatment.listener.and_then(|listener| listener.protocol.tls()) else {
+            return Handshake::default();
+        };
+        let Some(tls) = treatment.tls else { return Handshake::default() };
         let TlsServer { certificates, options, clients, by_host: _ } = &**server;
+
+        // A host can have its own certificate and client validation.
         let name = tls.server_name.as_deref();
         let host = name.and_then(Hostname::new).map(HostPattern::Exact);
-        let own_certificate = host.as_ref().and_then(|host| server.host_certificate(host)).map(Arc::as_ref);
-        let own_clients = host.as_ref().and_then(|host| server.host_validation(host)).map(Arc::as_ref);
+        let host_certificate = host.as_ref().and_then(|host| server.host_certificate(host)).map(Arc::as_ref);
+        let host_clients = host.as_ref().and_then(|host| server.host_validation(host)).map(Arc::as_ref);
         Handshake {
-            certificates: own_certificate.map_or_else(|| closest(certificates, name), |own| vec![own]),
+            certificates: match host_certificate {
+                Some(certificate) => vec![certificate],
+                None => closest(certificates, name),
+            },
             options: Some(options),
-            clients: clients.as_deref().or(own_clients),
+            clients: clients.as_deref().or(host_clients),
         }
     }
 }
 
-/// Those with the closest name. Or else the first, which is the default, and the placeholders, whose names are not known.
+/// The certificates that match a server name best.
+///
+/// If none matches, they are the first, which is the default, and the placeholders, whose names are not known.
 fn closest<'m>(certificates: &'m [Arc<Certificate>], name: Option<&str>) -> Vec<&'m Certificate> {
     let rank = |certificate: &Certificate| certificate.rank_for(name?);
     let best = certificates.iter().filter_map(|certificate| rank(certificate)).max();
-    let is_chosen = |(index, certificate): &(usize, &Arc<Certificate>)| match best {
-        Some(_) => rank(certificate) == best,
-        None => *index == 0 || certificate.names().is_empty(),
-    };
-    certificates.iter().enumerate().filter(is_chosen).map(|(_, certificate)| &**certificate).collect()
+
+    let mut chosen = Vec::new();
+    for (index, certificate) in certificates.iter().enumerate() {
+        let is_chosen = match best {
+            Some(_) => rank(certificate) == best,
+            None => index == 0 || certificate.names().is_empty(),
+        };
+        if is_chosen {
+            chosen.push(&**certificate);
+        }
+    }
+    chosen
 }
 
 impl PartialEq for CertificateContent<'_> {

@@ -1,4 +1,4 @@
-//! The settings of an HTTP rule.
+//! Compares the settings of an HTTP rule.
 
 use std::time::Duration;
 
@@ -23,7 +23,7 @@ struct Parts<'r> {
 }
 
 impl Parts<'_> {
-    fn of(rule: &Rule) -> Parts<'_> {
+    fn new(rule: &Rule) -> Parts<'_> {
         // `id` and `matches` select the rule, and `filters` has its own module.
         let Rule { id: _, matches: _, filters: _, action, timeouts, retry, options } = rule;
         let Timeouts { request, backend_request } = *timeouts;
@@ -32,26 +32,31 @@ impl Parts<'_> {
             // Backends have their own module. The result and `final_slash` show all of a redirect or failure.
             Action::Forward(Forward { backends: _ }) | Action::Redirect(_) | Action::Fail(_) => None,
         };
-        // Ingresses have one even for their redirects, which never wait for data.
-        let idle_timeout = options.as_ref().and_then(|options| options.stream_idle_timeout);
+
+        // An Ingress has an idle timeout even for its redirects, which never wait for data.
         let forwards = matches!(action, Action::Forward(_));
+        let idle_timeout =
+            if forwards { options.as_ref().and_then(|options| options.stream_idle_timeout) } else { None };
+        let times_only_head = rule.times_only_response_head();
         Parts {
             response,
-            idle_timeout: idle_timeout.filter(|_| forwards),
+            idle_timeout,
             request_timeout: request,
-            attempt_timeout: backend_request.filter(|_| !rule.times_only_response_head()),
-            response_head_timeout: backend_request.filter(|_| rule.times_only_response_head()),
+            attempt_timeout: if times_only_head { None } else { backend_request },
+            response_head_timeout: if times_only_head { backend_request } else { None },
             retry: retry.as_deref(),
             options: options.as_deref(),
         }
     }
 }
 
-impl Comparison<'_, '_> {
+impl<'e> Comparison<'_, 'e> {
+    /// Compares everything about the sample's rule except its backends and its authorization.
     pub(super) fn rule(&mut self) {
-        let parts = self.treatments.map(|it| it.rule.map(Parts::of).unwrap_or_default());
+        let parts = self.treatments.map(|treatment| treatment.rule.map(Parts::new).unwrap_or_default());
         let no_options = RuleOptions::default();
         let options = parts.map(|parts| parts.options.unwrap_or(&no_options));
+
         for (times, meaning) in [
             (parts.map(|parts| parts.request_timeout), "in total"),
             (parts.map(|parts| parts.attempt_timeout), "per attempt"),
@@ -60,15 +65,18 @@ impl Comparison<'_, '_> {
         ] {
             self.worded("timeout", &times, |_, time| format!("{} {meaning}", duration(*time)));
         }
+
         let retries = parts.map(|parts| parts.retry);
         match retries.both() {
             Some(retries) => self.fields("retries", "", &retries),
             None => self.worded("retries", &retries, |_, retry| words::retry(&retry_view(retry))),
         }
+
         if let Some(responses) = parts.map(|parts| parts.response).both() {
             self.fields("direct response", "", &responses);
         }
         self.fields("rule", "", &options);
+
         self.extras();
         self.limit_keys();
         self.client_header();
@@ -80,53 +88,67 @@ impl Comparison<'_, '_> {
         self.policies_of_broken_rule();
     }
 
+    /// Compares the extra settings of external authorization, compression and basic authentication, where both sides have
+    /// that filter.
+    ///
     /// They are compared by their effects, since an Ingress keeps `Accept-Encoding` without asking.
     fn extras(&mut self) {
-        let with = |kind| {
-            self.treatments
-                .map(|it| it.rule.filter(|rule| rule.filters.iter().any(|filter| filter.kind() == kind)))
-        };
-        let compressing = with(FilterKind::Compression).both();
-        let authenticating = with(FilterKind::BasicAuth).both();
-        let checking = with(FilterKind::Auth).both();
-        if let Some(rules) = checking {
-            let convention = rules.map(|rule| {
-                let extras = rule.parse_extras().ok()?;
-                let is_forward_auth = rule.auths().any(|auth| extras.is_forward_auth(auth));
-                is_forward_auth.then_some("checks with GET, and allows on any 2xx")
+        if let Some(rules) = self.rules_with_filter(FilterKind::Auth) {
+            let is_forward_auth = rules.map(|rule| {
+                let Ok(extras) = rule.parse_extras() else { return false };
+                rule.auths().any(|auth| extras.is_forward_auth(auth))
             });
-            self.worded("external authorization", &convention, |_, words| (*words).to_owned());
+            self.flag("external authorization", is_forward_auth, "checks with GET, and allows on any 2xx");
         }
-        if let Some(rules) = compressing {
-            let removal = rules.map(|rule| {
-                let extras = rule.parse_extras().ok()?;
-                let is_removed = !rule.keeps_accept_encoding(&extras);
-                is_removed.then_some("removes Accept-Encoding")
-            });
-            self.worded("compression", &removal, |_, words| (*words).to_owned());
+        if let Some(rules) = self.rules_with_filter(FilterKind::Compression) {
+            let removes_header = rules
+                .map(|rule| rule.parse_extras().is_ok_and(|extras| !rule.keeps_accept_encoding(&extras)));
+            self.flag("compression", removes_header, "removes Accept-Encoding");
         }
-        if let Some(rules) = authenticating {
+        if let Some(rules) = self.rules_with_filter(FilterKind::BasicAuth) {
             self.worded("realm", &rules.map(|rule| rule.parse_extras().ok()?.realm), |_, realm| {
                 format!("{realm:?}")
             });
         }
     }
 
-    /// A limit that only one side has is described with its key. The entries of a map may be credentials, and are not shown.
+    /// The sample's rules, if both have a filter of this kind.
+    fn rules_with_filter(&self, kind: FilterKind) -> Option<Both<&'e Rule>> {
+        let rules = self.treatments.map(|treatment| treatment.rule).both()?;
+        let has_filter = rules.map(|rule| rule.filters.iter().any(|filter| filter.kind() == kind));
+        if has_filter.old && has_filter.new { Some(rules) } else { None }
+    }
+
+    /// Compares a yes-or-no setting. If only one side has it set, `words` are stated for that side.
+    fn flag(&mut self, aspect: &'static str, is_set: Both<bool>, words: &str) {
+        if is_set.old != is_set.new {
+            let side = if is_set.old { Side::Old } else { Side::New };
+            self.state(side, aspect, words.to_owned());
+        }
+    }
+
+    /// Compares the keys of the rate limits that both sides have. A limit that only one side has is described with its key
+    /// elsewhere. The entries of a key's map may be credentials, and are not shown.
     fn limit_keys(&mut self) {
         let has_limit = |rule: &&Rule| rule.filter_kinds().contains(FilterKind::ClientRateLimit);
-        let Some(rules) = self.treatments.map(|it| it.rule.filter(has_limit)).both() else { return };
+        let Some(rules) = self.treatments.map(|treatment| treatment.rule.filter(has_limit)).both() else {
+            return;
+        };
+
         let keys = rules.map(|rule| {
             let Ok(extras) = rule.parse_extras() else { return Vec::new() };
-            let key_of = |filter: &Filter| match filter {
-                Filter::ClientRateLimit(limit) => Some(match extras.limit_key(limit).cloned() {
+            let mut keys = Vec::new();
+            for filter in &rule.filters {
+                let Filter::ClientRateLimit(limit) = filter else { continue };
+                keys.push(match extras.limit_key(limit).cloned() {
                     Some(key) => (key.value, key.directives),
+                    // By default, a limit counts per client address.
                     None => (Template(vec![TemplatePart::ClientIp]), Vec::new()),
-                }),
-                _ => None,
-            };
-            rule.filters.iter().filter_map(key_of).collect::<Vec<_>>()
+                });
+            }
+            keys
         });
+
         self.compare_protection(Some(ProtectionCategory::RateLimit), |this| {
             for (old, new) in keys.old.iter().zip(&keys.new) {
                 let pair = Both { old: Some(old), new: Some(new) };
@@ -135,9 +157,11 @@ impl Comparison<'_, '_> {
         });
     }
 
+    /// Compares the header from which the client's address is read. It is part of the authorization if that uses addresses.
     fn client_header(&mut self) {
-        let headers = self.treatments.map(|it| it.rule?.parse_extras().ok()?.client_header);
-        let category = self.has_address_conditions().then_some(ProtectionCategory::Authorization);
+        let headers = self.treatments.map(|treatment| treatment.rule?.parse_extras().ok()?.client_header);
+        let category =
+            if self.has_address_conditions() { Some(ProtectionCategory::Authorization) } else { None };
         self.compare_protection(category, |this| {
             this.worded("client address", &headers, |_, header| {
                 let networks: Vec<String> = header.networks.iter().map(ToString::to_string).collect();
@@ -146,16 +170,18 @@ impl Comparison<'_, '_> {
         });
     }
 
+    /// Compares which requests may skip authentication.
     fn authentication_skip(&mut self) {
-        let skips = self.treatments.map(|it| it.rule?.parse_extras().ok()?.authentication_skip);
+        let skips = self.treatments.map(|treatment| treatment.rule?.parse_extras().ok()?.authentication_skip);
         self.compare_protection(Some(ProtectionCategory::Authentication), |this| {
             this.worded("authentication", &skips, |_, skip| describe_skip(skip));
         });
     }
 
-    /// Against a route, the idle timeout stands for the timeouts of an Ingress.
+    /// Compares the nginx-style proxy settings of an Ingress. Against a route, which has none, only body buffering is stated:
+    /// the idle timeout already stands for the timeouts.
     fn proxying(&mut self) {
-        let proxying = self.treatments.map(|it| it.rule.and_then(Rule::proxying));
+        let proxying = self.treatments.map(|treatment| treatment.rule.and_then(Rule::proxying));
         if let Some(both) = proxying.both() {
             self.fields("proxying", "", &both);
             return;
@@ -164,8 +190,9 @@ impl Comparison<'_, '_> {
         self.worded("request body", &buffering, |_, _| "buffered if it has no length".to_owned());
     }
 
+    /// Compares how the `X-Forwarded-*` headers are set for an Ingress.
     fn forwarding(&mut self) {
-        let forwarding = self.treatments.map(|it| it.rule.and_then(Rule::forwarding));
+        let forwarding = self.treatments.map(|treatment| treatment.rule.and_then(Rule::forwarding));
         match forwarding.both() {
             Some(both) => self.fields("forwarding headers", "", &both),
             None => {
@@ -174,32 +201,40 @@ impl Comparison<'_, '_> {
         }
     }
 
-    /// A broken rule has no filters, so only the fields of its policies show what it would have had.
+    /// States the policy fields of a broken old rule that the new rule lacks. A broken rule has no filters, so only those
+    /// fields show what it would have had.
     fn policies_of_broken_rule(&mut self) {
         let Both { old, new } = self.treatments;
-        let options = old.rule.and_then(|rule| rule.options.as_ref()).filter(|_| old.has_broken_rule());
-        let Some(options) = options.filter(|_| new.rule.is_some()) else { return };
+        if !old.has_broken_rule() || new.rule.is_none() {
+            return;
+        }
+        let Some(options) = old.rule.and_then(|rule| rule.options.as_ref()) else { return };
+
         for field in options.policies_of_filters().flat_map(|policy| &policy.fields) {
-            if !new.policies().flat_map(|policy| &policy.fields).any(|kept| kept.path == field.path) {
+            let is_kept = new
+                .policies()
+                .flat_map(|policy| &policy.fields)
+                .any(|new_field| new_field.path == field.path);
+            if !is_kept {
                 self.state_policy_field(Side::Old, field);
             }
         }
     }
 
-    /// The samples of a rule need not end in a slash, so their results do not show this.
+    /// Compares whether a redirect drops a final slash. The samples of a rule need not end in a slash, so their results do not
+    /// show this.
     fn final_slash(&mut self) {
-        let Some(rules) = self.treatments.map(|it| it.rule).both() else { return };
+        let Some(rules) = self.treatments.map(|treatment| treatment.rule).both() else { return };
         let is_same_result = self.treatments.old.result == self.treatments.new.result;
         // `convert` itself reports that the redirect of an HTTPRoute keeps the slash.
         if !is_same_result || rules.old.id.route.kind != rules.new.id.route.kind {
             return;
         }
-        let dropping = rules.map(|rule| drops_final_slash(rule).then_some("drops a final slash"));
-        self.worded("redirect", &dropping, |_, words| (*words).to_owned());
+        self.flag("redirect", rules.map(|rule| drops_final_slash(rule)), "drops a final slash");
     }
 }
 
-/// Whether it redirects paths that end in a slash to those without it.
+/// Whether the rule redirects paths that end in a slash to those without it.
 fn drops_final_slash(rule: &Rule) -> bool {
     matches!(&rule.action, Action::Redirect(redirect) if redirect.path == Some(PathRewrite::WithoutFinalSlash))
 }
