@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use portcullis_model::{EffectiveField, EffectivePolicy, ListenerId, Model, Origin};
+use portcullis_model::{EffectiveField, EffectivePolicy, ListenerId, Model, Origin, Route};
 use serde::Serialize;
 use serde_json::Value;
 
@@ -24,9 +24,9 @@ struct FieldView {
     /// The path below `spec`.
     path: String,
     value: Value,
-    /// The policy that set it.
+    /// The policy that set the field.
     from: Origin,
-    /// The policies whose value it replaces.
+    /// The policies whose values this one replaces.
     overrides: Vec<Origin>,
 }
 
@@ -47,28 +47,38 @@ impl PolicyView {
         (&self.policies, &self.overridden)
     }
 
-    /// The policies, and how they relate.
+    /// Names the policies, and says which are merged and which are overridden.
     fn heading(&self) -> String {
         let policies = join(&self.policies, " merged into ");
-        match self.overridden.is_empty() {
-            true => policies,
-            false => format!("{policies}, in place of {}", join(&self.overridden, ", ")),
+        if self.overridden.is_empty() {
+            policies
+        } else {
+            format!("{policies}, in place of {}", join(&self.overridden, ", "))
         }
     }
 
     /// A heading, and an indented line for each field.
     pub fn lines(&self) -> Vec<String> {
-        let line = |FieldView { path, value, from, overrides }: &FieldView| {
-            let source = (self.policies.len() > 1).then(|| format!("from {from}"));
-            let replaced = (!overrides.is_empty()).then(|| format!("overrides {}", join(overrides, ", ")));
-            let notes: Vec<String> = source.into_iter().chain(replaced).collect();
-            if notes.is_empty() {
-                format!("  {path}: {value}")
-            } else {
-                format!("  {path}: {value} ({})", notes.join("; "))
-            }
-        };
-        std::iter::once(self.heading()).chain(self.fields.iter().map(line)).collect()
+        let mut lines = vec![self.heading()];
+        lines.extend(self.fields.iter().map(|field| self.field_line(field)));
+        lines
+    }
+
+    fn field_line(&self, FieldView { path, value, from, overrides }: &FieldView) -> String {
+        let mut notes = Vec::new();
+        // With only one policy, the heading already says where the field is from.
+        if self.policies.len() > 1 {
+            notes.push(format!("from {from}"));
+        }
+        if !overrides.is_empty() {
+            notes.push(format!("overrides {}", join(overrides, ", ")));
+        }
+
+        if notes.is_empty() {
+            format!("  {path}: {value}")
+        } else {
+            format!("  {path}: {value} ({})", notes.join("; "))
+        }
     }
 }
 
@@ -79,7 +89,7 @@ fn join(objects: &[Origin], separator: &str) -> String {
 /// The result of precedence and merging among the policies of one kind.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct PolicySummary {
-    /// The rules and listeners that it applies to, in words.
+    /// The rules and listeners that the effective policy applies to, in words.
     pub scope: String,
     /// The policies, and how they relate.
     pub heading: String,
@@ -90,11 +100,11 @@ pub struct PolicySummary {
 /// A field of an effective policy.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct PolicyField {
-    /// Its path below `spec`.
+    /// The field's path below `spec`.
     pub path: String,
-    /// Its value as JSON, unless that is secret.
+    /// The field's value as JSON, with credentials redacted.
     pub value: String,
-    /// The policy that set it.
+    /// The policy that set the field.
     pub from: String,
 }
 
@@ -124,7 +134,7 @@ impl PolicyScope {
         self.listeners.contains(&listener.to_string())
     }
 
-    /// Where it applies, in words.
+    /// Where the policy applies, in words.
     pub(crate) fn place(&self) -> String {
         let listeners = self.listeners.join(", ");
         match self.rules.as_slice() {
@@ -142,41 +152,50 @@ impl PolicyScope {
 pub struct EffectivePolicies(BTreeMap<Origin, Vec<PolicyScope>>);
 
 impl EffectivePolicies {
-    /// Collects them from a model.
+    /// Collects the effective policies of all listeners and routes of a model.
     #[must_use]
     pub fn of(model: &Model) -> EffectivePolicies {
         let ports = model.ports.values().chain(model.fleets.values().flat_map(|ports| ports.values()));
+        // The map has each listener once, even if it is bound at several addresses.
         let listeners: BTreeMap<_, _> =
             ports.flat_map(|port| &port.listeners).map(|listener| (&listener.id, listener)).collect();
-        let mut found = EffectivePolicies::default();
+
+        let mut policies = EffectivePolicies::default();
         for (id, listener) in listeners {
             let id = id.declared();
             if let Some(policy) = &listener.client.effective_policy {
-                found.add(&id.owner, PolicyView::new(policy), Vec::new(), id.to_string());
+                policies.add(&id.owner, PolicyView::new(policy), Vec::new(), id.to_string());
             }
             for route in listener.protocol.l4_routes() {
                 for policy in route.effective_policies() {
                     // Only the first rule of an L4 route is served.
-                    found.add(&route.origin, PolicyView::new(policy), vec![0], id.to_string());
+                    policies.add(&route.origin, PolicyView::new(policy), vec![0], id.to_string());
                 }
             }
             for route in listener.routes.iter().chain(&listener.grpc_routes) {
-                let of_rules =
-                    route.rules.iter().filter_map(|rule| Some((rule.id.index, rule.options.as_ref()?)));
-                let mut policies: Vec<_> = of_rules
-                    .flat_map(|(index, options)| {
-                        options.effective_policies().map(move |policy| (index, policy))
-                    })
-                    .collect();
-                policies.sort_by_key(|(_, policy)| policy.policies.first().map(|first| &first.kind));
-                for same in policies.chunk_by(|(_, one), (_, next)| one == next) {
-                    let Some((_, policy)) = same.first() else { continue };
-                    let rules = same.iter().map(|(index, _)| *index).collect();
-                    found.add(&route.origin, PolicyView::new(policy), rules, id.to_string());
-                }
+                policies.add_route(route, &id);
             }
         }
-        found
+        policies
+    }
+
+    /// Records the policies of a route's rules on one listener. Consecutive rules with the same policy share one scope.
+    fn add_route(&mut self, route: &Route, listener: &ListenerId) {
+        let mut rule_policies = Vec::new();
+        for rule in &route.rules {
+            let Some(options) = &rule.options else { continue };
+            for policy in options.effective_policies() {
+                rule_policies.push((rule.id.index, policy));
+            }
+        }
+
+        // The sort is stable, so within each kind of policy the rules stay in order.
+        rule_policies.sort_by_key(|(_, policy)| policy.policies.first().map(|first| &first.kind));
+        for same_policy in rule_policies.chunk_by(|(_, one), (_, next)| one == next) {
+            let Some((_, policy)) = same_policy.first() else { continue };
+            let rules = same_policy.iter().map(|(index, _)| *index).collect();
+            self.add(&route.origin, PolicyView::new(policy), rules, listener.to_string());
+        }
     }
 
     /// Records a policy on a listener. Listeners with the same policy and rules share one scope.
@@ -194,6 +213,7 @@ impl EffectivePolicies {
         self.0.iter().flat_map(|(object, scopes)| scopes.iter().map(move |scope| (object, &scope.policy)))
     }
 
+    /// The effective policies on a Gateway, ListenerSet or route.
     pub(crate) fn on(&self, object: &portcullis_api::ObjectKey) -> &[PolicyScope] {
         self.0.get(&origin(object)).map_or(&[], Vec::as_slice)
     }

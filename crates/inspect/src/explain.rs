@@ -1,4 +1,6 @@
-//! `portcullis explain`: the trace of one request or connection, with what the model lacks, as text or JSON.
+//! `portcullis explain`: what happens to one request or connection, as text or JSON.
+//!
+//! It adds to the trace what the model lacks, such as the routes that are not served and the live state of endpoints.
 //!
 //! `report` is the entry point. `text` and `connection_text` render it.
 

@@ -12,6 +12,7 @@ use super::treatment::Treatment;
 use super::weakening::Weakenings;
 use super::{Both, ChangeKind, Configuration, Difference, Side, Source, Statement};
 
+/// Compares the two treatments of a sample. It keeps the indexes that its parts build, for later samples.
 pub(super) struct Judge<'c> {
     configurations: Both<&'c Configuration>,
     weakenings: Weakenings,
@@ -35,20 +36,28 @@ impl<'c> Judge<'c> {
         }
     }
 
-    /// `None` if nothing differs. Calls to Services expose nothing, since pods can reach each other anyway.
+    /// What differs for a sample. `None` if nothing does. `is_call` says that the sample is a call to a Service of the mesh.
     pub(super) fn verdict(&mut self, treatments: &Both<Treatment<'_>>, is_call: bool) -> Option<Verdict> {
         let mut settings = SettingChanges::between(treatments, self.configurations);
         let mut loss = self.weakenings.loss(treatments);
         self.compare_requirements(treatments, &mut settings, &mut loss);
-        let kind = match treatments.map(|it| it.result) {
-            _ if !loss.is_empty() => ChangeKind::LostProtection,
-            _ if settings.is_empty() => return None,
-            Both { new: None, .. } => ChangeKind::Removed,
-            Both { old: None, .. } => ChangeKind::Added,
-            _ => ChangeKind::Changed,
+
+        let kind = if !loss.is_empty() {
+            ChangeKind::LostProtection
+        } else if settings.is_empty() {
+            return None;
+        } else if treatments.new.result.is_none() {
+            ChangeKind::Removed
+        } else if treatments.old.result.is_none() {
+            ChangeKind::Added
+        } else {
+            ChangeKind::Changed
         };
+
+        // A call to a Service exposes nothing, since pods can reach each other anyway.
         let may_expose = !is_call && loss.is_empty();
         let exposed_backends = if may_expose { self.exposure.exposed(treatments) } else { Vec::new() };
+
         explain_failures(&treatments.new, &mut settings);
         let statements = std::mem::take(&mut settings.statements);
         let difference = Difference {
@@ -64,6 +73,7 @@ impl<'c> Judge<'c> {
         Some(Verdict { difference, settings })
     }
 
+    /// Adds the changes to what the sample's route requires, which the model does not show.
     fn compare_requirements(
         &self,
         treatments: &Both<Treatment<'_>>,
@@ -71,14 +81,15 @@ impl<'c> Judge<'c> {
         loss: &mut ProtectionLoss,
     ) {
         let required = restrictions::route_requirements(treatments, self.configurations);
-        for (side, own) in required.sides() {
-            for requirement in own.difference(required.get(side.other())) {
+        for (side, side_required) in required.sides() {
+            for requirement in side_required.difference(required.get(side.other())) {
                 settings
                     .statements
                     .get_mut(side)
                     .insert(Statement { aspect: REQUIREMENT, value: requirement.to_string() });
             }
         }
+
         if restrictions::is_any_lost(&required, &treatments.new, self.configurations.new) {
             loss.lost.push(ProtectionCategory::Requirement);
             loss.lost.sort();
@@ -90,14 +101,18 @@ impl<'c> Judge<'c> {
         self.exposure.further_requests(treatments)
     }
 
-    /// The rule on each side that has one, and the authors of what differs.
+    /// The places to look at for a change: the rule on each side, and the policies and other objects that differ. A rule that
+    /// is the same on both sides is listed once, for the new side.
     pub(super) fn sources(&self, treatments: &Both<Treatment<'_>>, verdict: &Verdict) -> Vec<Source> {
-        let rules = treatments.map(|it| it.winner.as_ref().map(|winner| (&winner.route, winner.rule)));
+        let rules =
+            treatments.map(|treatment| treatment.winner.as_ref().map(|winner| (&winner.route, winner.rule)));
+
         let mut sources = Vec::new();
         for (side, rule) in rules.sides() {
             let configuration = self.configurations.get(side);
-            if side == Side::New || rules.old != rules.new {
-                sources.extend(rule.map(|(route, index)| configuration.source(side, route, Some(index))));
+            let is_repeated = side == Side::Old && rules.old == rules.new;
+            if !is_repeated && let Some((route, index)) = *rule {
+                sources.push(configuration.source(side, route, Some(index)));
             }
             if verdict.difference.kind != ChangeKind::Removed {
                 let authors = verdict.settings.authors.get(side);
@@ -108,17 +123,19 @@ impl<'c> Judge<'c> {
     }
 }
 
-/// Of a rule that now fails, only the reason matters, and not the settings that it no longer has.
+/// If a rule newly fails, states the reason, and drops the settings that the rule no longer has, which do not matter then.
 fn explain_failures(new: &Treatment<'_>, settings: &mut SettingChanges) {
     let Some(Action::Fail(failure)) = new.rule.map(|rule| &rule.action) else { return };
-    let is_result = |statement: &Statement| statement.aspect == "result";
-    if failure.reason != FailureReason::NoRule && settings.statements.new.iter().any(is_result) {
+    let has_new_result = settings.statements.new.iter().any(|statement| statement.aspect == "result");
+    if failure.reason != FailureReason::NoRule && has_new_result {
         settings.statements.old.retain(|statement| matches!(statement.aspect, "result" | "backend"));
         settings.statements.new.insert(Statement { aspect: "reason", value: failure.message.to_string() });
     }
 }
 
-/// Those that are neither lost nor weakened. They do not matter for a request that is new, or that now reaches nothing.
+/// The protections that change without being lost or weakened.
+///
+/// Empty for a request that was not served or was denied before, or that now reaches nothing.
 fn changed_protections(
     settings: &SettingChanges,
     loss: &ProtectionLoss,
@@ -129,13 +146,15 @@ fn changed_protections(
     if old.result.is_none() || is_lost_denial || now_reaches_nothing {
         return Vec::new();
     }
+
     let mut changed = settings.protections.clone();
     changed.retain(|category| !loss.lost.contains(category) && !loss.weakened.contains(category));
-    // An Ingress fails closed for an annotation that may protect, and the model does not say whether that was mended or deleted.
+    // An Ingress fails closed for an invalid annotation that may protect. If it works again, the model does not say whether
+    // that annotation was mended or deleted.
     if old.has_ingress_rule() && old.has_broken_rule() && new.is_allowed() && changed.is_empty() {
         changed.insert(ProtectionCategory::Denial);
     }
-    // Denial by default is a form of authorization.
+    // Denial by default is a form of authorization, so its loss is not also listed as a change.
     if loss.lost.contains(&ProtectionCategory::DenialByDefault) {
         changed.remove(&ProtectionCategory::Authorization);
     }

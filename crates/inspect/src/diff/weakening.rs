@@ -1,4 +1,7 @@
-//! The protections that a request loses. The model decides that; this finds what a denial was an exception from.
+//! The protections that a request loses.
+//!
+//! The model's `ProtectionComparer` decides that. This module adds two cases that need both configurations: rules that fail,
+//! and denials that were an exception from another rule.
 
 use portcullis_model::{Action, Listener, ProtectionCategory, ProtectionComparer, ProtectionLoss, Rule};
 
@@ -12,54 +15,80 @@ pub(super) struct Weakenings {
 }
 
 impl Weakenings {
+    /// The protections that a sample loses, or has only in a weaker form.
     pub(super) fn loss(&mut self, Both { old, new }: &Both<Treatment<'_>>) -> ProtectionLoss {
         let mut loss = self.comparer.compare(&old.protections, &new.protections);
         loss.lost.extend(lost_while_failing(old, new));
         loss.lost.sort();
         loss.lost.dedup();
+
+        // A request that was denied may now pass another protection instead. That is compared with the protections of the rule
+        // from which the denial was an exception.
         let is_denial_replaced = new.is_allowed()
             && old.protections.has(ProtectionCategory::Denial)
             && !loss.lost.contains(&ProtectionCategory::Denial);
-        if is_denial_replaced && let Some(usual) = rule_without_denial(old, new) {
+        if is_denial_replaced && let Some(general_rule) = rule_without_denial(old, new) {
             let mut denial = old.protections.clone();
-            denial.set_exception_from(usual);
+            denial.set_exception_from(general_rule);
             return self.comparer.compare(&denial, &new.protections);
         }
         loss
     }
 }
 
-/// What policies no longer configure, if a side has no filters because its rule fails, as without a backend. The edit that
-/// mends the rule would otherwise open it unnoticed.
+/// The protections that policies no longer configure, if the rule fails on either side, such as for lack of a backend.
+///
+/// A failing rule has no filters to compare. Without this check, the later edit that mends it would open it unnoticed.
 fn lost_while_failing(old: &Treatment<'_>, new: &Treatment<'_>) -> Vec<ProtectionCategory> {
-    let Some((old_rule, new_rule)) = old.rule.zip(new.rule) else { return Vec::new() };
+    let (Some(old_rule), Some(new_rule)) = (old.rule, new.rule) else { return Vec::new() };
+    let is_either_broken = old.has_broken_rule() || new.has_broken_rule();
     let may_serve = new.has_broken_rule() || !new_rule.backends().is_empty();
-    if !(may_serve && (old.has_broken_rule() || new.has_broken_rule())) {
+    if !is_either_broken || !may_serve {
         return Vec::new();
     }
+
     let kept = &new_rule.configured_categories() | &new.protections.categories();
     old_rule.configured_categories().difference(&kept).copied().collect()
 }
 
-/// The old version of the rule that now gets a denied request, if the denial itself is not that version.
+/// The rule that would have served a denied request if the denial had not been there. `None` if there was no such rule.
 fn rule_without_denial<'e>(old: &Treatment<'e>, new: &Treatment<'e>) -> Option<&'e Rule> {
     let denying = old.rule?;
     let serving = new.rule?;
+
+    // A rule with other matches gets the request now, so the denial was an exception from that rule's old version.
     if denying.matches != serving.matches {
         return earlier_version(serving, new.listener?, old.listener?);
     }
-    // With `return` in its snippet, an Ingress's rule leaves out its authentication. So that may have been there.
+
+    // With `return` in its snippet, an Ingress's rule leaves out its authentication. So the authentication that the rule has
+    // now may have been there before.
     let is_return = denying.path_rank().is_some() && matches!(denying.action, Action::Respond(_));
-    (is_return && denying.id.route == serving.id.route).then_some(serving)
+    if is_return && denying.id.route == serving.id.route {
+        return Some(serving);
+    }
+    None
 }
 
-/// The rule of the old listener for the same requests, even if its route was renamed.
+/// The old listener's version of a rule of the new listener: the first that shares a host and a match with it, and does not
+/// deny every request. Its route may have had another name.
 fn earlier_version<'l>(rule: &Rule, new: &Listener, old: &'l Listener) -> Option<&'l Rule> {
-    let new_routes = new.routes.iter().chain(&new.grpc_routes);
-    let mut own_routes = new_routes.filter(|route| route.origin == rule.id.route);
-    let route = own_routes.find(|route| route.rules.iter().any(|own| **own == *rule))?;
-    let old_routes = old.routes.iter().chain(&old.grpc_routes);
-    let same_host = old_routes.filter(|old| old.hostnames.iter().any(|host| route.hostnames.contains(host)));
-    let mut rules = same_host.flat_map(|old| &old.rules).map(|old| &**old);
-    rules.find(|old| !old.denies_every_request() && old.matches.iter().any(|one| rule.matches.contains(one)))
+    let mut new_routes = new.routes.iter().chain(&new.grpc_routes);
+    let route = new_routes.find(|route| {
+        route.origin == rule.id.route && route.rules.iter().any(|candidate| **candidate == *rule)
+    })?;
+
+    for old_route in old.routes.iter().chain(&old.grpc_routes) {
+        let shares_host = old_route.hostnames.iter().any(|host| route.hostnames.contains(host));
+        if !shares_host {
+            continue;
+        }
+        for old_rule in &old_route.rules {
+            let shares_match = old_rule.matches.iter().any(|matcher| rule.matches.contains(matcher));
+            if shares_match && !old_rule.denies_every_request() {
+                return Some(old_rule);
+            }
+        }
+    }
+    None
 }

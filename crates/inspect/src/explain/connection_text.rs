@@ -12,6 +12,7 @@ pub(super) fn text(explanation: &Explanation, paint: Paint) -> String {
     let mut page = Page::new(paint);
     let view = &explanation.connection;
     page.title(&format!("{}://{}:{}", view.scheme, view.host, view.port));
+
     let message = explanation.message.as_deref().unwrap_or_default();
     let summary = match (explanation.outcome, explanation.reason) {
         (Outcome::Forward, _) => paint.good(forwarding_summary(explanation)),
@@ -20,21 +21,28 @@ pub(super) fn text(explanation: &Explanation, paint: Paint) -> String {
         (_, None) => paint.warning(message.to_owned()),
     };
     page.painted_row("result", &summary);
+
     if let Some(handshake) = &explanation.tls {
         tls(handshake, &mut page);
     }
     match &explanation.mesh {
-        Some(mesh) => page.list("mesh", mesh.lines().into_iter()),
+        Some(mesh) => page.list("mesh", mesh.lines()),
         None => page.listener(
             explanation.listener.as_ref(),
             explanation.gateway.as_ref(),
             &explanation.rival_listeners,
         ),
     }
-    explanation.route.iter().for_each(|route| page.row("route", &object(route)));
+
+    if let Some(route) = &explanation.route {
+        page.row("route", &object(route));
+    }
     page.list("policies", explanation.policies.iter().flat_map(PolicyView::lines));
-    explanation.authorization.iter().for_each(|summary| page.row("clients", summary));
+    if let Some(summary) = &explanation.authorization {
+        page.row("clients", summary);
+    }
     page.list("backends", explanation.backends.iter().flat_map(backend));
+
     let losers = explanation.losers.iter().map(|loser| format!("{}: {}", object(&loser.route), loser.detail));
     page.list("not chosen", losers);
     page.list("not served", explanation.not_served.iter().map(ToString::to_string));
@@ -51,13 +59,16 @@ fn forwarding_summary(explanation: &Explanation) -> String {
     }
 }
 
+/// A line for the backend, one for each endpoint, and one for why it fails, if it does.
 fn backend(backend: &BackendView) -> Vec<String> {
     let port = backend.port.map(|port| format!(":{port}")).unwrap_or_default();
-    let share = (backend.share * 10.0).round() / 10.0;
-    let share = if backend.fallback { "fallback".to_owned() } else { format!("{share}%") };
+    let percent = (backend.share * 10.0).round() / 10.0;
+    let share = if backend.fallback { "fallback".to_owned() } else { format!("{percent}%") };
     let mut lines = vec![format!("{share} {}{port}", object(&backend.object))];
-    let endpoints = backend.endpoints.iter();
-    lines.extend(endpoints.map(|one| format!("  {} {}{}", one.address, one.state, endpoint_note(one))));
+
+    for endpoint in &backend.endpoints {
+        lines.push(format!("  {} {}{}", endpoint.address, endpoint.state, endpoint_note(endpoint)));
+    }
     if let (Some(reason), Some(message)) = (backend.reason, &backend.message) {
         lines.push(format!("  not forwarded ({reason}): {message}"));
     }

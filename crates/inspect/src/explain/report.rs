@@ -49,6 +49,7 @@ impl Query {
         if let Some(report) = self.explain_call(offline.mesh(), live.as_ref()) {
             return Ok(report);
         }
+
         let port_offset = live.as_ref().and_then(|live| live.port_offset).map_or(0, NonZeroU16::get);
         let query = self.with_proxy_offset(port_offset, &resolved.model);
         let explainer = Explainer::new(&resolved.model).for_engine(offline.resolver.engine());
@@ -56,12 +57,14 @@ impl Query {
         Ok(query.with_diagnostics(report, &offline.store, resolved))
     }
 
-    /// Makes it a call from a pod in this namespace to the Service that its host names.
+    /// Makes the traffic a call from a pod in this namespace to the Service that its host names.
     #[must_use]
     pub fn with_client(mut self, namespace: &str) -> Query {
-        let (Query::Request(RequestQuery { client, .. })
-        | Query::Connection(l4::ConnectionQuery { client, .. })) = &mut self;
-        *client = Some(namespace.to_owned());
+        let client = Some(namespace.to_owned());
+        match &mut self {
+            Query::Request(query) => query.client = client,
+            Query::Connection(query) => query.client = client,
+        }
         self
     }
 
@@ -69,13 +72,15 @@ impl Query {
     /// rules are then evaluated for it.
     #[must_use]
     pub fn with_client_address(mut self, address: IpAddr) -> Query {
-        let (Query::Request(RequestQuery { peer, .. }) | Query::Connection(l4::ConnectionQuery { peer, .. })) =
-            &mut self;
-        *peer = Some(address);
+        match &mut self {
+            Query::Request(query) => query.peer = Some(address),
+            Query::Connection(query) => query.peer = Some(address),
+        }
         self
     }
 
-    /// `None` unless it has a client.
+    /// Explains a call from a pod to a Service of the mesh. `None` if the query has no client namespace, and so is no such
+    /// call.
     pub(crate) fn explain_call(&self, mesh: Mesh<'_>, live: Option<&EndpointsReport>) -> Option<Report> {
         let layer = match self {
             Query::Request(query) => {
@@ -86,17 +91,22 @@ impl Query {
         Some(self.report(layer, live))
     }
 
-    /// This query with the port offset of a running proxy, unless it has one already. A port that clients cannot use, but
-    /// that a listener has in its manifest, stands for that listener.
+    /// This query with the port offset of a running proxy, unless it has an offset already.
+    ///
+    /// The query's port is normally the one that clients connect to, which includes the offset. If it only makes sense as a
+    /// listener's port in the manifest, it stands for that listener, and gets no offset.
     pub(crate) fn with_proxy_offset(&self, proxy_offset: u16, model: &Model) -> Query {
         let mut query = self.clone();
         let (port, offset) = match &mut query {
             Query::Request(query) => (query.port, &mut query.port_offset),
             Query::Connection(query) => (query.port, &mut query.port_offset),
         };
+
         let has_listener = |port| model.ports.keys().any(|address| address.port == port);
-        let is_client_port =
-            port.checked_sub(proxy_offset).is_some_and(|own| has_listener(own) || !has_listener(port));
+        let is_client_port = match port.checked_sub(proxy_offset) {
+            Some(manifest_port) => has_listener(manifest_port) || !has_listener(port),
+            None => false,
+        };
         if *offset == 0 && is_client_port {
             *offset = proxy_offset;
         }
@@ -115,6 +125,7 @@ impl Query {
             }
             _ => {}
         }
+
         let tls = match &mut report.0 {
             Layer::Http(explanation) => &mut explanation.tls,
             Layer::L4(explanation) => &mut explanation.tls,
@@ -126,8 +137,8 @@ impl Query {
         report
     }
 
-    /// Traces the traffic through tables that are kept, with the endpoint states of a running proxy if there is one. It
-    /// does not list the routes of listeners that are not served.
+    /// Traces the traffic with an explainer that the caller keeps, and with the endpoint states of a running proxy if there
+    /// is one. The report does not list the routes of listeners that are not served.
     pub fn explain_with(&self, explainer: &Explainer, live: Option<&EndpointsReport>) -> Report {
         let layer = match self {
             Query::Request(query) => Layer::Http(Box::new(explainer.explain(query))),
@@ -136,7 +147,7 @@ impl Query {
         self.report(layer, live)
     }
 
-    /// The report of this query's explanation, with the endpoint states of a running proxy if there is one.
+    /// Wraps an explanation in a report. With `live`, its endpoints first get the states that the running proxy reports.
     fn report(&self, mut layer: Layer, live: Option<&EndpointsReport>) -> Report {
         match (self, &mut layer, live) {
             (_, Layer::Http(explanation), Some(live)) => explanation.overlay_endpoints(live),

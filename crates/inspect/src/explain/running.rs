@@ -16,6 +16,7 @@ impl Overview {
         if let Some(report) = query.explain_call(mesh, self.live_endpoints()) {
             return report;
         }
+
         let query = query.with_proxy_offset(self.port_offset, explainer.model());
         let report = query.explain_with(explainer, self.live_endpoints());
         query.with_diagnostics(report, &snapshot.store, &snapshot.resolved)

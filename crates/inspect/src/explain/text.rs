@@ -26,50 +26,69 @@ impl Explanation {
 pub(super) fn text(explanation: &Explanation, paint: Paint) -> String {
     let mut page = Page::new(paint);
     page.title(&request(explanation));
-    let summary = outcome(explanation);
+
+    let words = outcome(explanation);
     let summary = match explanation.outcome {
-        Outcome::Redirect => paint.good(summary),
-        Outcome::Forward if explanation.status.is_none() => paint.good(summary),
-        Outcome::Forward | Outcome::Respond | Outcome::Bypass => paint.warning(summary),
-        Outcome::Reject => paint.error(summary),
+        Outcome::Redirect => paint.good(words),
+        Outcome::Forward if explanation.status.is_none() => paint.good(words),
+        Outcome::Forward | Outcome::Respond | Outcome::Bypass => paint.warning(words),
+        Outcome::Reject => paint.error(words),
     };
     page.painted_row("result", &summary);
     page.list("not judged", explanation.unjudged.iter().map(unjudged));
-    page.list("client", explanation.client_address.iter().map(ToString::to_string));
+
+    write_listener_rows(explanation, &mut page);
+    write_rule_rows(explanation, &mut page);
+
+    page.list("not chosen", explanation.candidates.iter().map(candidate));
+    page.list("not served", explanation.not_served.iter().map(ToString::to_string));
+    page.list("nearest", explanation.nearest.iter().cloned());
+    page.text
+}
+
+/// Writes what happens before route matching: the client, the handshake, the listener and its filters.
+fn write_listener_rows(explanation: &Explanation, page: &mut Page) {
+    if let Some(address) = &explanation.client_address {
+        page.row("client", &address.to_string());
+    }
     if let Some(handshake) = &explanation.tls {
-        tls(handshake, &mut page);
+        tls(handshake, page);
     }
     match &explanation.mesh {
-        Some(mesh) => page.list("mesh", mesh.lines().into_iter()),
+        Some(mesh) => page.list("mesh", mesh.lines()),
         None => page.listener(
             explanation.listener.as_ref(),
             explanation.gateway.as_ref(),
             &explanation.rival_listeners,
         ),
     }
+
     page.list("pre-route", explanation.listener_filters.iter().map(filter));
     if !explanation.listener_filters.is_empty() {
         page.row("", "rules match the request as these filters leave it; use --granted to set their headers");
     }
-    page.list("first rule", explanation.earlier_rule_line().into_iter());
-    if let (Some(route), Some(rule), Some(matched)) =
-        (&explanation.route, &explanation.rule, &explanation.matched)
-    {
-        page.row("route", &format!("{}, {}", object(route), rule_text(rule)));
-        page.row("match", &match_text(matched));
-    } else if let Some(route) = &explanation.route {
-        page.row("route", &object(route));
+}
+
+/// Writes the rule that gets the request, and everything that this rule does with it.
+fn write_rule_rows(explanation: &Explanation, page: &mut Page) {
+    page.list("first rule", explanation.earlier_rule_line());
+    if let Some(route) = &explanation.route {
+        if let Some(rule) = &explanation.rule
+            && let Some(matched) = &explanation.matched
+        {
+            page.row("route", &format!("{}, {}", object(route), rule_text(rule)));
+            page.row("match", &match_text(matched));
+        } else {
+            page.row("route", &object(route));
+        }
     }
+
     page.list("filters", explanation.filters.iter().map(filter));
     page.list("skips", explanation.skip_authentication.iter().map(SkipView::text));
     page.list("timeouts", timeouts(explanation));
     page.list("retries", explanation.retry.iter().map(retry));
     page.list("policies", explanation.policies.iter().flat_map(PolicyView::lines));
     page.list("backends", explanation.backends.iter().flat_map(backend));
-    page.list("not chosen", explanation.candidates.iter().map(candidate));
-    page.list("not served", explanation.not_served.iter().map(ToString::to_string));
-    page.list("nearest", explanation.nearest.iter().cloned());
-    page.text
 }
 
 /// Text in two columns: a label and its value.
@@ -104,8 +123,11 @@ impl Page {
     ) {
         if let Some(listener) = listener {
             self.row("listener", &listener_text(listener));
-            let gateway = gateway.filter(|gateway| **gateway != listener.owner);
-            gateway.iter().for_each(|gateway| self.row("", &format!("of {}", object(gateway))));
+            if let Some(gateway) = gateway
+                && *gateway != listener.owner
+            {
+                self.row("", &format!("of {}", object(gateway)));
+            }
         }
         for rival in rivals {
             self.row("", &format!("not {}: {}", listener_text(&rival.listener), rival.lost));
@@ -113,13 +135,14 @@ impl Page {
     }
 
     /// Writes items, with the label on the first row only.
-    pub(super) fn list(&mut self, label: &str, items: impl Iterator<Item = String>) {
-        for (index, item) in items.enumerate() {
+    pub(super) fn list(&mut self, label: &str, items: impl IntoIterator<Item = String>) {
+        for (index, item) in items.into_iter().enumerate() {
             self.row(if index == 0 { label } else { "" }, &item);
         }
     }
 }
 
+/// Says what could not be evaluated, and which option would supply the missing input.
 fn unjudged(unjudged: &Unjudged) -> String {
     let remedy = match unjudged.cause {
         Cause::ClientAddress => "; add --client-address",
@@ -129,6 +152,7 @@ fn unjudged(unjudged: &Unjudged) -> String {
     format!("{}{remedy}", unjudged.message)
 }
 
+/// The request's method and URL.
 fn request(explanation: &Explanation) -> String {
     let request = &explanation.request;
     let port = match (request.scheme, request.port) {
@@ -139,29 +163,36 @@ fn request(explanation: &Explanation) -> String {
     format!("{} {}://{}{port}{}{query}", request.method, request.scheme, request.host, request.path)
 }
 
+/// Writes the rows of a TLS handshake: the server name, the certificate, and any ACME error.
 pub(super) fn tls(tls: &Tls, page: &mut Page) {
     let name = tls.server_name.as_deref().unwrap_or("none");
     let listener = tls.listener.as_ref().map(|listener| format!(", listener {}", listener.name));
     page.row("TLS", &format!("server name {name}{}", listener.unwrap_or_default()));
+
     if let Some(certificate) = &tls.certificate {
         let names = certificate.names.join(", ");
         let mismatch = if certificate.names_server { "" } else { ", which is not the server name" };
-        let (object, end) = (object(&certificate.object), &certificate.not_after);
-        page.row("", &format!("certificate of {object} for {names}{mismatch}, until {end}"));
+        let secret = object(&certificate.object);
+        let end = &certificate.not_after;
+        page.row("", &format!("certificate of {secret} for {names}{mismatch}, until {end}"));
         if certificate.expired {
             page.row("", "it has expired, so clients reject it");
         }
     }
-    tls.acme_error.iter().for_each(|error| page.row("", error));
+    if let Some(error) = &tls.acme_error {
+        page.row("", error);
+    }
 }
 
+/// A line for the backend, one for each of its filters and endpoints, and one for why it fails, if it does.
 fn backend(backend: &BackendView) -> Vec<String> {
     let port = backend.port.map(|port| format!(":{port}")).unwrap_or_default();
-    let share = (backend.share * 10.0).round() / 10.0;
+    let percent = (backend.share * 10.0).round() / 10.0;
+    let share = backend.fallback_label().unwrap_or_else(|| format!("{percent}%"));
     let target = format!("as {}{}", backend.host, backend.path);
-    let share = backend.fallback_label().unwrap_or_else(|| format!("{share}%"));
     let mut lines = vec![format!("{share} {}{port} {target}", object(&backend.object))];
-    lines.extend(backend.filters.iter().map(|one| format!("  {}", filter(one))));
+
+    lines.extend(backend.filters.iter().map(|view| format!("  {}", filter(view))));
     for endpoint in &backend.endpoints {
         lines.push(format!("  {} {}{}", endpoint.address, endpoint.state, endpoint_note(endpoint)));
     }
@@ -172,30 +203,39 @@ fn backend(backend: &BackendView) -> Vec<String> {
     lines
 }
 
-/// Why an endpoint gets no requests, or fewer than others.
+/// Why an endpoint gets no requests, or fewer than others. The text follows the endpoint's state, and may be empty.
 pub(super) fn endpoint_note(endpoint: &EndpointView) -> String {
-    let text = match (endpoint.ejected_for_seconds, endpoint.nearer) {
+    let note = if let Some(seconds) = endpoint.ejected_for_seconds {
+        if seconds > 0 {
+            return format!(", ejected for {seconds}s after consecutive failures");
+        }
         // Envoy does not report for how long.
-        (Some(0), _) => ", ejected after consecutive failures",
-        (Some(seconds), _) => return format!(", ejected for {seconds}s after consecutive failures"),
-        _ if endpoint.unhealthy => ", not passing its active health check",
-        _ if endpoint.consecutive_failures.is_some() => ", but the last attempt failed",
-        _ if endpoint.used && endpoint.slow_start => ", in slow start",
-        _ if endpoint.used => "",
-        (None, Some(TopologyHint::Node)) => {
-            ", not used while endpoints hinted for the proxy's node are ready"
-        }
-        (None, Some(TopologyHint::Zone)) => {
-            ", not used while endpoints hinted for the proxy's zone are ready"
-        }
-        (None, None) if endpoint.state == "ready" => {
-            ", not used while endpoints closer to the proxy are ready"
-        }
-        (None, None) => ", not used while others are ready",
+        ", ejected after consecutive failures"
+    } else if endpoint.unhealthy {
+        ", not passing its active health check"
+    } else if endpoint.consecutive_failures.is_some() {
+        ", but the last attempt failed"
+    } else if !endpoint.used {
+        unused_endpoint_note(endpoint)
+    } else if endpoint.slow_start {
+        ", in slow start"
+    } else {
+        ""
     };
-    text.to_owned()
+    note.to_owned()
 }
 
+/// Names the endpoints that are preferred to one that is not used.
+fn unused_endpoint_note(endpoint: &EndpointView) -> &'static str {
+    match endpoint.nearer {
+        Some(TopologyHint::Node) => ", not used while endpoints hinted for the proxy's node are ready",
+        Some(TopologyHint::Zone) => ", not used while endpoints hinted for the proxy's zone are ready",
+        None if endpoint.state == "ready" => ", not used while endpoints closer to the proxy are ready",
+        None => ", not used while others are ready",
+    }
+}
+
+/// A rule that was not chosen. `=` marks one that matches but lost, and `-` one that does not match.
 fn candidate(candidate: &Candidate) -> String {
     let mark = match candidate.verdict {
         CandidateVerdict::Lost => "=",
@@ -204,6 +244,7 @@ fn candidate(candidate: &Candidate) -> String {
     let shadow = candidate.shadowed_by.as_ref().map(|shadow| {
         format!(" (unreachable: shadowed by {} {})", object(&shadow.route), rule_text(&shadow.rule))
     });
-    let (route, rule) = (object(&candidate.route), rule_text(&candidate.rule));
+    let route = object(&candidate.route);
+    let rule = rule_text(&candidate.rule);
     format!("{mark} {route}, {rule}: {}{}", candidate.detail, shadow.unwrap_or_default())
 }

@@ -1,4 +1,4 @@
-//! The fields of the model that are not simply compared and shown. A field without a mark is both.
+//! The fields of the model that `diff` treats specially. A field without a mark is compared, and shown if it differs.
 //!
 //! Two types are left out wherever they occur, because they only name objects: `Origin` and `ClusterKey`. What an object
 //! contains is in the model beside its name, and `settings::backends` compares what a key stands for.
@@ -6,13 +6,13 @@
 /// How a field, or the content of a variant, is treated.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Mark {
-    /// It makes no difference to a request that has reached its rule.
+    /// The field is not compared, because it makes no difference to a request that has reached its rule.
     LeftOut,
-    /// A module of `settings` compares it.
+    /// The field is not compared here, because a module of `settings` does that.
     Separate,
     /// A list whose order makes no difference.
     Unordered,
-    /// It is compared, but a change is reported only by this name.
+    /// The field is compared, but a change is reported only by this name, without the values.
     Hidden(&'static str, Provider),
 }
 
@@ -30,9 +30,9 @@ pub(in crate::diff) enum Provider {
 use Mark::{Hidden, LeftOut, Separate, Unordered};
 use Provider::{Either, Inline, Object};
 
-/// Each with the name of a type, and the serialized name of its field or variant.
+/// Each mark with the name of a type, and the serialized name of that type's field or variant.
 pub(super) const MARKS: &[(&str, &str, Mark)] = &[
-    // They select the rule. The samples find the requests that get another.
+    // These fields only select the rule. The samples find the requests that get another rule.
     ("Listener", "hostname", LeftOut),
     ("Listener", "consumerNamespace", LeftOut),
     ("Listener", "routeOrder", LeftOut),
@@ -40,7 +40,7 @@ pub(super) const MARKS: &[(&str, &str, Mark)] = &[
     ("Listener", "grpcRoutes", LeftOut),
     ("RuleOptions", "pathRank", LeftOut),
     ("RuleOptions", "catchAll", LeftOut),
-    // They say which objects the settings come from.
+    // These fields only say which objects the settings come from.
     ("Listener", "id", LeftOut),
     ("ClientOptions", "effectivePolicy", LeftOut),
     ("RuleOptions", "effectivePolicy", LeftOut),
@@ -49,18 +49,18 @@ pub(super) const MARKS: &[(&str, &str, Mark)] = &[
     ("RateLimitRule", "index", LeftOut),
     ("LuaScript", "name", LeftOut),
     ("WasmModule", "name", LeftOut),
-    // They are derived from the name of a service, which is compared by its endpoints.
+    // These fields are derived from the name of a service, which is compared by its endpoints.
     ("ExternalAuth", "port", LeftOut),
     ("ExtAuthOptions", "authority", LeftOut),
     ("ExternalProcessor", "authority", LeftOut),
     ("EndpointPicker", "authority", LeftOut),
     ("Mirror", "port", LeftOut),
-    // It matters only with a port offset, which is an option of the process.
+    // This field matters only with a port offset, which is an option of the process.
     ("RuleOptions", "redirectHost", LeftOut),
-    // They are state of a running installation.
+    // These fields are state of a running installation.
     ("Listener", "acmeChallenge", LeftOut),
     ("OidcCookies", "key", LeftOut),
-    // Equal effects can be written in several ways, or they have words of their own.
+    // For these fields, equal effects can be written in several ways, or `settings` has better words.
     ("Listener", "protocol", Separate),
     ("Listener", "filters", Separate),
     ("RuleOptions", "streamIdleTimeout", Separate),
@@ -75,7 +75,7 @@ pub(super) const MARKS: &[(&str, &str, Mark)] = &[
     ("JwtProvider", "audiences", Unordered),
     ("Retry", "codes", Unordered),
     ("ResendPolicy", "codes", Unordered),
-    // They may hold credentials or code.
+    // These fields may hold credentials or code.
     ("BasicAuthentication", "users", Hidden("the users or their passwords", Object)),
     ("ApiKeyAuthentication", "keys", Hidden("the API keys", Object)),
     ("CredentialInjection", "credential", Hidden("the injected credential", Object)),
@@ -120,8 +120,9 @@ const DIRECTIVES: &str = "the directives";
 const PROBE_PAYLOAD: &str = "what a health check sends or expects";
 const COLLECTOR_HEADERS: &str = "the headers for a telemetry collector";
 
-/// The mark of a type's field or variant.
-pub(super) fn of(type_name: &str, name: &str) -> Option<Mark> {
-    let found = MARKS.iter().find(|(marked_type, marked, _)| *marked == name && *marked_type == type_name);
-    found.map(|(_, _, mark)| *mark)
+/// The mark of a type's field or variant. `None` if it has none.
+pub(super) fn find(type_name: &str, name: &str) -> Option<Mark> {
+    let entry =
+        MARKS.iter().find(|(marked_type, marked_name, _)| *marked_name == name && *marked_type == type_name);
+    entry.map(|(_, _, mark)| *mark)
 }

@@ -1,4 +1,7 @@
-//! Builds the tree of a value, and applies the marks.
+//! A serde `Serializer` that turns a value of the model into a `Value` tree, which `diff` compares field by field.
+//!
+//! On the way it applies the `marks`, which leave a field out, sort it, or hide its content. For a hidden field, it also
+//! records which Secrets or ConfigMaps the content comes from.
 
 use std::cell::RefCell;
 use std::collections::{BTreeMap, BTreeSet};
@@ -19,9 +22,9 @@ const DATA_KINDS: [Kind; 3] = [Kind::Secret, Kind::ConfigMap, Kind::ClusterTrust
 /// Which of the model's two serialized forms a tree has.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(in crate::diff) enum Form {
-    /// The one for programs, which is complete.
+    /// The complete form, which is meant for programs.
     Exact,
-    /// The one for people, in which credentials are redacted. Hidden values are exact here too.
+    /// The form for people, in which credentials are redacted. Hidden values are exact here too.
     Readable,
 }
 
@@ -33,14 +36,15 @@ pub(in crate::diff) fn tree(value: &impl Serialize, form: Form) -> Result<Value,
     value.serialize(Builder { form, objects: &RefCell::default() })
 }
 
+/// The serializer.
 #[derive(Clone, Copy)]
 struct Builder<'b> {
     form: Form,
-    /// The objects with data that have been named so far.
+    /// The Secrets, ConfigMaps and trust bundles whose names have been serialized so far, and that no hidden field has claimed.
     objects: &'b RefCell<Vec<Origin>>,
 }
 
-/// Builds the tree of one value.
+/// A function that builds the tree of one value, whose type it hides.
 type Serialization<'v> = dyn Fn(Builder<'_>) -> Result<Value, Error> + 'v;
 
 /// A list that is being built.
@@ -59,18 +63,20 @@ struct Fields<'b> {
     key: String,
     /// The number of a tuple's elements so far.
     length: usize,
-    /// How many objects had been named before it.
+    /// The length of `Builder::objects` when this value began. Later entries were named inside it.
     earlier_objects: usize,
 }
 
 impl<'b> Builder<'b> {
-    /// The value of a field, or the content of a variant.
+    /// The tree of a field, or of a variant's content, with its mark applied.
     ///
-    /// It is compiled for each of the model's hundreds of types, so the work is in functions that are not generic.
+    /// This function is compiled for each of the model's hundreds of types, so the work is in `with_mark`, which is not
+    /// generic.
     fn marked<T: Serialize + ?Sized>(self, type_name: &str, name: &str, value: &T) -> Result<Value, Error> {
-        self.with_mark(marks::of(type_name, name), &|builder| value.serialize(builder))
+        self.with_mark(marks::find(type_name, name), &|builder| value.serialize(builder))
     }
 
+    /// Calls `serialize` as the mark demands. An empty hidden value counts as absent.
     fn with_mark(self, mark: Option<Mark>, serialize: &Serialization<'_>) -> Result<Value, Error> {
         match mark {
             None => serialize(self),
@@ -94,6 +100,7 @@ impl<'b> Builder<'b> {
         }
     }
 
+    /// Starts a struct, tuple or map.
     fn fields(self, type_name: &'static str, variant: Option<&'static str>) -> Fields<'b> {
         let earlier_objects = self.objects.borrow().len();
         Fields {
@@ -107,6 +114,7 @@ impl<'b> Builder<'b> {
         }
     }
 
+    /// Remembers the object that a serialized `Origin` names, if its kind holds data.
     fn record_object<T: Serialize + ?Sized>(self, name: &T) -> Result<(), Error> {
         let name = serde_json::to_value(name).map_err(ser::Error::custom)?;
         let object = Origin::deserialize(StrDeserializer::<Error>::new(name.as_str().unwrap_or_default()))?;
@@ -125,6 +133,7 @@ fn quoted(value: impl Debug) -> Value {
     Value::Scalar(format!("{value:?}"))
 }
 
+/// An enum's variant: a map from its name to its content, or only its name if the content is absent.
 fn in_variant(variant: &str, content: Value) -> Value {
     match content {
         Value::Absent => plain(variant),
@@ -194,6 +203,7 @@ impl<'b> Serializer for Builder<'b> {
         name: &'static str,
         value: &T,
     ) -> Result<Value, Error> {
+        // Names of objects are left out of the tree, so that a rename is no change.
         match name {
             "Origin" => self.record_object(value).map(|()| Value::Absent),
             "ClusterKey" => Ok(Value::Absent),
@@ -262,6 +272,7 @@ impl ser::SerializeSeq for Items<'_> {
     }
 
     fn end(self) -> Result<Value, Error> {
+        // A list of nothing but names of objects is left out like each of them.
         let has_only_names = !self.items.is_empty() && self.items.iter().all(|item| *item == Value::Absent);
         Ok(if has_only_names { Value::Absent } else { Value::List(self.items) })
     }
@@ -276,31 +287,31 @@ impl Fields<'_> {
         Ok(())
     }
 
+    /// Adds a tuple's next element, as a field that is named by its position.
     fn add_element<T: Serialize + ?Sized>(&mut self, value: &T) -> Result<(), Error> {
         let position = self.length;
         self.length += 1;
         self.add(&position.to_string(), value)
     }
 
-    /// A header is a pair, or a struct that has its name beside its value.
+    /// Redacts the value if these fields are a header with a credential. A header is a pair, or a struct that has its name
+    /// beside its value.
     fn redact_credential(&mut self) {
-        for (name, value) in [("0", "1"), ("name", "value"), ("name", "values")] {
-            let pair = self.fields.get(name).zip(self.fields.get(value));
-            if pair.is_some_and(|(name, value)| has_credential(name.text(), value))
-                && let Some(value) = self.fields.get_mut(value)
-            {
-                *value = plain(REDACTED);
+        for (name_field, value_field) in [("0", "1"), ("name", "value"), ("name", "values")] {
+            let Some(name) = self.fields.get(name_field) else { continue };
+            let Some(value) = self.fields.get(value_field) else { continue };
+            if has_credential(name.text(), value) {
+                self.fields.insert(value_field.to_owned(), plain(REDACTED));
             }
         }
     }
 
-    /// A hidden field that names no object itself is read from those that the other fields name.
-    fn finish(mut self) -> Value {
-        if self.builder.form == Form::Readable {
-            self.redact_credential();
-        }
+    /// A hidden field that names no object itself is read from the objects that the other fields name, so it gets those. If
+    /// there is no such field, the objects are left for the enclosing value.
+    fn assign_named_objects(&mut self) {
         let named: BTreeSet<Origin> =
             self.builder.objects.borrow_mut().split_off(self.earlier_objects).into_iter().collect();
+
         let mut is_claimed = false;
         for value in self.fields.values_mut() {
             if let Value::Hidden(hidden) = value
@@ -310,9 +321,17 @@ impl Fields<'_> {
                 is_claimed = true;
             }
         }
+
         if !is_claimed {
             self.builder.objects.borrow_mut().extend(named);
         }
+    }
+
+    fn finish(mut self) -> Value {
+        if self.builder.form == Form::Readable {
+            self.redact_credential();
+        }
+        self.assign_named_objects();
         match self.variant {
             Some(variant) => in_variant(variant, Value::Fields(self.fields)),
             None => Value::Fields(self.fields),
@@ -378,6 +397,7 @@ impl ser::SerializeMap for Fields<'_> {
     }
 }
 
+/// Whether any scalar in the value of the header `name` is a credential.
 fn has_credential(name: &str, value: &Value) -> bool {
     match value {
         Value::Scalar(text) => is_credential(name, text),
