@@ -7,7 +7,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use portcullis_model::HostPattern;
 
 use super::entries::Entry;
-use super::exposure::{FurtherRequest, repeated_slash};
+use super::exposure::{Arrival, FurtherRequest, repeated_slash};
 use super::treatment::{RequestResult, Treatment, Winner};
 use super::undecided::UndecidedRules;
 use super::verdict::Judge;
@@ -193,9 +193,10 @@ impl<'c> Collector<'c> {
         let mut further = BTreeSet::new();
         let mut spellings = Vec::new();
         trace(sampling, sample(path), |query, sample, treatments| {
-            further = self.further_requests(sampling.entry, scheme, query, &treatments);
+            let new_arrivals = self.judge.new_arrivals(&treatments);
+            further = self.further_requests(sampling.entry, scheme, query, &treatments, &new_arrivals);
             spellings = repeated_slash::spellings(&treatments);
-            self.compare(sampling.entry, scheme, sample, treatments);
+            self.compare_with_arrivals(sampling.entry, scheme, sample, treatments, &new_arrivals);
         });
 
         for FurtherRequest { method, path } in further {
@@ -225,13 +226,14 @@ impl<'c> Collector<'c> {
         scheme: &'static str,
         query: &RequestQuery,
         treatments: &Both<Treatment<'_>>,
+        new_arrivals: &[Arrival<'_>],
     ) -> BTreeSet<FurtherRequest> {
         let key = RuleOnHost { scheme, host: query.server.clone(), rule: treatments.new.winner.clone() };
         if entry.call.is_some() || self.extended.contains(&key) {
             return BTreeSet::new();
         }
 
-        let further = self.judge.further_requests(treatments);
+        let further = self.judge.further_requests(treatments, new_arrivals);
         if !further.is_empty() {
             self.extended.insert(key);
         }
@@ -255,7 +257,20 @@ impl<'c> Collector<'c> {
         entry: &Entry,
         scheme: &'static str,
         sample: Sample,
+        treatments: Both<Treatment<'_>>,
+    ) {
+        let new_arrivals = self.judge.new_arrivals(&treatments);
+        self.compare_with_arrivals(entry, scheme, sample, treatments, &new_arrivals);
+    }
+
+    /// Like `compare`, for a sample whose new arrivals at backends are already known.
+    fn compare_with_arrivals(
+        &mut self,
+        entry: &Entry,
+        scheme: &'static str,
+        sample: Sample,
         mut treatments: Both<Treatment<'_>>,
+        new_arrivals: &[Arrival<'_>],
     ) {
         self.samples += 1;
 
@@ -266,7 +281,9 @@ impl<'c> Collector<'c> {
             }
         }
 
-        let Some(verdict) = self.judge.verdict(&treatments, entry.call.is_some()) else { return };
+        let Some(verdict) = self.judge.verdict(&treatments, new_arrivals, entry.call.is_some()) else {
+            return;
+        };
         let difference = &verdict.difference;
         let key = ChangeKey {
             scheme,

@@ -36,18 +36,22 @@ pub(super) struct FurtherRequest {
 
 /// A backend that a sample reaches, and the path that the backend gets. The path is `None` for a connection, which can
 /// carry any path.
-type Arrival<'t> = (Reference<'t>, Option<&'t str>);
+pub(super) type Arrival<'t> = (Reference<'t>, Option<&'t str>);
 
 impl<'c> Exposure<'c> {
     pub(super) fn new(configurations: Both<&'c Configuration>) -> Exposure<'c> {
         Exposure { configurations, old_access: OnceCell::new(), comparer: ProtectionComparer::default() }
     }
 
-    /// The names of the backends that a sample exposes.
-    pub(super) fn exposed(&mut self, treatments: &Both<Treatment<'_>>) -> Vec<String> {
+    /// The names of the backends that a sample exposes, among its `new_arrivals`.
+    pub(super) fn exposed(
+        &mut self,
+        treatments: &Both<Treatment<'_>>,
+        new_arrivals: &[Arrival<'_>],
+    ) -> Vec<String> {
         let mut names = Vec::new();
         let is_opened = repeated_slash::is_opened(treatments);
-        for (backend, path) in self.new_arrivals(treatments) {
+        for &(backend, path) in new_arrivals {
             if is_opened || self.is_exposed(backend, path, &treatments.new) {
                 names.push(backend.to_string());
             }
@@ -57,12 +61,16 @@ impl<'c> Exposure<'c> {
 
     /// The requests by which the new rule of a sample would bring its backends a path that used to be protected. The rule's
     /// own samples need not have those paths.
-    pub(super) fn further_requests(&self, treatments: &Both<Treatment<'_>>) -> BTreeSet<FurtherRequest> {
+    pub(super) fn further_requests(
+        &self,
+        treatments: &Both<Treatment<'_>>,
+        new_arrivals: &[Arrival<'_>],
+    ) -> BTreeSet<FurtherRequest> {
         let mut requests = BTreeSet::new();
         let Some(rule) = treatments.new.rule else { return requests };
         let Some((_, explanation)) = treatments.new.request else { return requests };
 
-        for (backend, backend_path) in self.new_arrivals(treatments) {
+        for &(backend, backend_path) in new_arrivals {
             let mapping = PathMapping::between(&explanation.request.path, backend_path.unwrap_or_default());
             for protected in self.old_access().protected_requests(backend, self.configurations.new) {
                 let Some(path) = mapping.client_path(&protected.path) else { continue };
@@ -79,7 +87,7 @@ impl<'c> Exposure<'c> {
     }
 
     /// The sample's arrivals on the new side, without those that it already had on the old side.
-    fn new_arrivals<'t>(&self, treatments: &Both<Treatment<'t>>) -> Vec<Arrival<'t>> {
+    pub(super) fn new_arrivals<'t>(&self, treatments: &Both<Treatment<'t>>) -> Vec<Arrival<'t>> {
         let Both { old, mut new } = treatments.map(Treatment::arrivals);
         new.retain(|(backend, path)| {
             !old.iter().any(|(old_backend, old_path)| {

@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 
 use portcullis_model::{Action, FailureReason, ProtectionCategory, ProtectionLoss};
 
-use super::exposure::{Exposure, FurtherRequest};
+use super::exposure::{Arrival, Exposure, FurtherRequest};
 use super::outages::Outages;
 use super::restrictions::{self, REQUIREMENT};
 use super::settings::SettingChanges;
@@ -37,7 +37,12 @@ impl<'c> Judge<'c> {
     }
 
     /// What differs for a sample. `None` if nothing does. `is_call` says that the sample is a call to a Service of the mesh.
-    pub(super) fn verdict(&mut self, treatments: &Both<Treatment<'_>>, is_call: bool) -> Option<Verdict> {
+    pub(super) fn verdict(
+        &mut self,
+        treatments: &Both<Treatment<'_>>,
+        new_arrivals: &[Arrival<'_>],
+        is_call: bool,
+    ) -> Option<Verdict> {
         let mut settings = SettingChanges::between(treatments, self.configurations);
         let mut loss = self.weakenings.loss(treatments);
         self.compare_requirements(treatments, &mut settings, &mut loss);
@@ -56,7 +61,8 @@ impl<'c> Judge<'c> {
 
         // A call to a Service exposes nothing, since pods can reach each other anyway.
         let may_expose = !is_call && loss.is_empty();
-        let exposed_backends = if may_expose { self.exposure.exposed(treatments) } else { Vec::new() };
+        let exposed_backends =
+            if may_expose { self.exposure.exposed(treatments, new_arrivals) } else { Vec::new() };
 
         explain_failures(&treatments.new, &mut settings);
         let statements = std::mem::take(&mut settings.statements);
@@ -96,9 +102,18 @@ impl<'c> Judge<'c> {
         }
     }
 
+    /// The backends and paths that a sample reaches only on the new side.
+    pub(super) fn new_arrivals<'t>(&self, treatments: &Both<Treatment<'t>>) -> Vec<Arrival<'t>> {
+        self.exposure.new_arrivals(treatments)
+    }
+
     /// See [`Exposure::further_requests`].
-    pub(super) fn further_requests(&self, treatments: &Both<Treatment<'_>>) -> BTreeSet<FurtherRequest> {
-        self.exposure.further_requests(treatments)
+    pub(super) fn further_requests(
+        &self,
+        treatments: &Both<Treatment<'_>>,
+        new_arrivals: &[Arrival<'_>],
+    ) -> BTreeSet<FurtherRequest> {
+        self.exposure.further_requests(treatments, new_arrivals)
     }
 
     /// The places to look at for a change: the rule on each side, and the policies and other objects that differ. A rule that
