@@ -43,24 +43,25 @@ pub(crate) use rules::{
 };
 pub(crate) use unused::NO_MEMBERS_HINT;
 
-/// Lints a resolved configuration. `now` is in seconds since the Unix epoch. See [`lint_ports`] for `known`.
+/// Lints a resolved configuration. `now` is in seconds since the Unix epoch. See [`lint_ports`] for `existing`.
 pub(crate) fn lint(
     store: &Store,
     resolved: &Resolved,
     now: i64,
-    known: &mut Vec<Diagnostic>,
+    existing: &mut Vec<Diagnostic>,
 ) -> Vec<Diagnostic> {
     let ports = distinct_ports(&resolved.model);
-    let mut found = lint_ports(&ports, store, now, known);
-    found.extend(lint_tenants(&ports, &resolved.model, store));
-    found.extend(host_certificates::lint(&ports, store, resolved));
-    found.extend(health_checks::lint(&resolved.model));
-    found.extend(route_annotations::lint(store));
-    found.extend(unused::lint(store, resolved));
-    found
+    let mut findings = lint_ports(&ports, store, now, existing);
+    findings.extend(lint_tenants(&ports, &resolved.model, store));
+    findings.extend(host_certificates::lint(&ports, store, resolved));
+    findings.extend(health_checks::lint(&resolved.model));
+    findings.extend(route_annotations::lint(store));
+    findings.extend(unused::lint(store, resolved));
+    findings
 }
 
-/// The warnings about namespaces that reach each other's backends or take each other's hosts, on these [distinct ports](distinct_ports).
+/// The warnings about namespaces that reach each other's backends or take each other's hosts, on these
+/// [distinct ports](distinct_ports).
 pub(crate) fn lint_tenants(ports: &[&Arc<Port>], model: &Model, store: &Store) -> Vec<Diagnostic> {
     [foreign_addresses::lint(ports, model, store), wildcard_hosts::lint(ports)].concat()
 }
@@ -72,29 +73,34 @@ pub(crate) fn lint_for_native(model: &Model) -> Vec<Diagnostic> {
 
 /// The warnings about what these [distinct ports](distinct_ports) serve.
 ///
-/// They do not repeat the `known` diagnostics of resolution, and those that one of them says more about are removed.
+/// `existing` has the diagnostics of resolution. The warnings do not repeat those, and a diagnostic that a warning says more
+/// about is removed from `existing`.
 pub(crate) fn lint_ports(
     ports: &[&Arc<Port>],
     store: &Store,
     now: i64,
-    known: &mut Vec<Diagnostic>,
+    existing: &mut Vec<Diagnostic>,
 ) -> Vec<Diagnostic> {
     let takings = taken_requests::find(ports);
-    let mut found = certificates::lint(ports, now);
-    found.extend(shadowed::lint(ports, known));
-    found.extend(open_listeners::lint(ports));
-    found.extend(auth_prefixes::lint(ports));
-    found.extend(takings.diagnostics());
-    takings.remove_superseded(known, store);
-    found
+    let mut findings = certificates::lint(ports, now);
+    findings.extend(shadowed::lint(ports, existing));
+    findings.extend(open_listeners::lint(ports));
+    findings.extend(auth_prefixes::lint(ports));
+    findings.extend(takings.diagnostics());
+    takings.remove_superseded(existing, store);
+    findings
 }
 
-/// The ports of a model and of its fleets. Those with the same listeners, at other addresses or for HTTP/3, are there once.
+/// The ports of a model and of its fleets. Ports with the same listeners, at other addresses or for HTTP/3, are listed once.
 pub(crate) fn distinct_ports(model: &Model) -> Vec<&Arc<Port>> {
     let mut ports: Vec<_> = model.ports.values().collect();
     ports.extend(model.fleets.values().flat_map(|ports| ports.values()));
+
     let mut seen = BTreeSet::new();
-    ports.retain(|&port| seen.insert(Vec::from_iter(port.listeners.iter().map(|it| (&it.id, it.port)))));
+    ports.retain(|&port| {
+        let listeners: Vec<_> = port.listeners.iter().map(|listener| (&listener.id, listener.port)).collect();
+        seen.insert(listeners)
+    });
     ports
 }
 

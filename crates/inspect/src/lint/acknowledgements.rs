@@ -1,4 +1,6 @@
-//! Lines of `portcullis.dev/acknowledge` that acknowledge nothing.
+//! Lines of the annotation `portcullis.dev/acknowledge` that acknowledge nothing.
+//!
+//! Each line of that annotation has the code of a warning that the object accepts, and a reason.
 
 use std::collections::BTreeSet;
 
@@ -12,15 +14,18 @@ use super::rules::{ACKNOWLEDGEMENT_INVALID, ACKNOWLEDGEMENT_UNUSED};
 /// The most characters of a line that a message repeats.
 const MAX_QUOTED_CHARS: usize = 40;
 
-/// `rules` has all rules, and `found` all other diagnostics of the configuration.
+/// Reports each line that is invalid, or whose object has no such warning. `rules` has all diagnostic rules, and
+/// `diagnostics` all other diagnostics of the configuration.
 pub(crate) fn lint(
     store: &Store,
     resolved: &Resolved,
     rules: &[&Rule],
-    found: &[Diagnostic],
+    diagnostics: &[Diagnostic],
 ) -> Vec<Diagnostic> {
-    let present: BTreeSet<(&ObjectKey, &str)> =
-        found.iter().filter_map(|found| Some((found.object.as_ref()?, found.rule.code))).collect();
+    let present: BTreeSet<(&ObjectKey, &str)> = diagnostics
+        .iter()
+        .filter_map(|diagnostic| Some((diagnostic.object.as_ref()?, diagnostic.rule.code)))
+        .collect();
     let path = FieldPath::of("metadata").field("annotations").key(ANNOTATION);
 
     let mut findings = Vec::new();
@@ -38,6 +43,7 @@ pub(crate) fn lint(
     findings
 }
 
+/// Says why a line is invalid. `None` if it is valid.
 fn mistake(
     line: Acknowledgement<'_>,
     object: &ObjectKey,

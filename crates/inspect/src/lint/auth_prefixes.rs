@@ -20,29 +20,32 @@ const POLICY_FIELD: &str = "extAuth.http.path";
 #[derive(PartialEq, Eq, PartialOrd, Ord)]
 struct ShortPrefix<'m> {
     object: &'m Origin,
-    /// Below `spec`.
+    /// The field's path below `spec`.
     field: &'static str,
     prefix: &'m str,
 }
 
 /// A warning for each object and prefix.
 pub(super) fn lint(ports: &[&Arc<Port>]) -> Vec<Diagnostic> {
-    let mut found = BTreeSet::new();
+    let mut prefixes = BTreeSet::new();
     for listener in ports.iter().flat_map(|port| &port.listeners) {
         if let ListenerFilters::Ask(auths) = &listener.filters {
             for prefix in auths.iter().filter_map(prefix_without_slash) {
-                found.insert(ShortPrefix { object: &listener.id.owner, field: "listeners", prefix });
+                prefixes.insert(ShortPrefix { object: &listener.id.owner, field: "listeners", prefix });
             }
         }
         for rule in listener.routes.iter().chain(&listener.grpc_routes).flat_map(|route| &route.rules) {
-            found.extend(rule.auths().filter_map(|auth| short_prefix_on_rule(rule, auth)));
+            prefixes.extend(rule.auths().filter_map(|auth| short_prefix_on_rule(rule, auth)));
         }
     }
-    found.iter().map(warning).collect()
+    prefixes.iter().map(warning).collect()
 }
 
+/// The short prefix of one of a rule's authorization services, with the route or policy that has it.
 fn short_prefix_on_rule<'m>(rule: &'m Rule, auth: &'m ExternalAuth) -> Option<ShortPrefix<'m>> {
     let prefix = prefix_without_slash(auth)?;
+
+    // Without options, the service is configured by a filter of the route. Otherwise a policy has the prefix.
     if auth.options.is_none() {
         return Some(ShortPrefix { object: &rule.id.route, field: "rules", prefix });
     }
@@ -52,11 +55,12 @@ fn short_prefix_on_rule<'m>(rule: &'m Rule, auth: &'m ExternalAuth) -> Option<Sh
     Some(ShortPrefix { object: &written.origin, field: POLICY_FIELD, prefix })
 }
 
+/// The service's path prefix, if it ends in the name of one of Authelia's endpoints, without a slash.
 fn prefix_without_slash(auth: &ExternalAuth) -> Option<&str> {
     let AuthProtocol::Http { path_prefix, .. } = &auth.protocol else { return None };
     let (_, endpoint) = path_prefix.rsplit_once(AUTHELIA_ENDPOINTS)?;
     let is_bare_name = !endpoint.is_empty() && !endpoint.contains(['/', '?']);
-    is_bare_name.then_some(path_prefix)
+    if is_bare_name { Some(path_prefix) } else { None }
 }
 
 fn warning(&ShortPrefix { object, field, prefix }: &ShortPrefix<'_>) -> Diagnostic {

@@ -13,65 +13,81 @@ use super::rules::{
     CERTIFICATE_EXPIRED, CERTIFICATE_EXPIRES_SOON, CERTIFICATE_HOSTNAME_MISMATCH, NO_VALID_CERTIFICATE,
 };
 
+/// Warns of certificates that have expired, expire soon, or do not match their listener's hostname. `now` is in seconds
+/// since the Unix epoch.
 pub(crate) fn lint(ports: &[&Arc<Port>], now: i64) -> Vec<Diagnostic> {
-    // A listener appears once for each of its addresses.
-    let (mut checked_expiry, mut checked_names) = (BTreeSet::new(), BTreeSet::new());
-    let mut found = Vec::new();
+    // A listener appears once for each of its addresses, and listeners share certificates.
+    let mut checked_names = BTreeSet::new();
+    let mut checked_expiry = BTreeSet::new();
+
+    let mut warnings = Vec::new();
     for listener in ports.iter().flat_map(|port| &port.listeners) {
         let Some(tls) = listener.protocol.tls() else { continue };
         for certificate in &tls.certificates {
             if checked_names.insert((&listener.id, certificate.origin())) {
-                found.extend(check_hostname(listener, certificate));
+                warnings.extend(check_hostname(listener, certificate));
             }
         }
+
         for certificate in tls.all_certificates() {
-            if checked_expiry.insert(certificate.origin().clone()) {
-                let expiry = check_expiry(certificate, now);
-                found.extend(if is_automatic(certificate.origin()) {
-                    expiry.and_then(|expiry| of_automatic(listener, &expiry))
-                } else {
-                    expiry
-                });
+            if !checked_expiry.insert(certificate.origin().clone()) {
+                continue;
+            }
+            let Some(expiry) = check_expiry(certificate, now) else { continue };
+            if is_automatic(certificate.origin()) {
+                warnings.extend(automatic_expiry(listener, &expiry));
+            } else {
+                warnings.push(expiry);
             }
         }
     }
-    found
+    warnings
 }
 
 /// An error for each listener whose certificates have all expired. For a running proxy that is an outage.
 pub(crate) fn listeners_without_valid_certificate(model: &Model, now: i64) -> Vec<Diagnostic> {
-    let listeners = model.ports.values().flat_map(|port| &port.listeners);
-    let listeners: BTreeMap<_, _> = listeners.map(|listener| (&listener.id, listener)).collect();
-    let errors = listeners.into_values().filter_map(|listener| {
-        let last = listener.protocol.tls()?.certificates.iter().map(|one| one.not_after()).max()?;
-        let message = || format!("listener {} has no valid certificate", listener.id.name);
-        (last <= now).then(|| about_listener(listener, &NO_VALID_CERTIFICATE, message()))
-    });
-    errors.collect()
+    // The map has each listener once, even if it is bound at several addresses.
+    let all = model.ports.values().flat_map(|port| &port.listeners);
+    let listeners: BTreeMap<_, _> = all.map(|listener| (&listener.id, listener)).collect();
+
+    let mut errors = Vec::new();
+    for listener in listeners.into_values() {
+        let Some(tls) = listener.protocol.tls() else { continue };
+        let last_expiry = tls.certificates.iter().map(|certificate| certificate.not_after()).max();
+        if last_expiry.is_some_and(|expiry| expiry <= now) {
+            let message = format!("listener {} has no valid certificate", listener.id.name);
+            errors.push(about_listener(listener, &NO_VALID_CERTIFICATE, message));
+        }
+    }
+    errors
 }
 
+/// A diagnostic on the certificate's Secret, if the certificate has expired or expires soon.
 fn check_expiry(certificate: &Certificate, now: i64) -> Option<Diagnostic> {
     let not_after_seconds = certificate.not_after();
     let remaining = not_after_seconds.saturating_sub(now);
-    let (rule, verb) = match remaining {
-        ..=0 => (&CERTIFICATE_EXPIRED, "expired"),
-        _ if remaining <= warning_period(certificate) => (&CERTIFICATE_EXPIRES_SOON, "expires"),
-        _ => return None,
+    let (rule, verb) = if remaining <= 0 {
+        (&CERTIFICATE_EXPIRED, "expired")
+    } else if remaining <= warning_period(certificate) {
+        (&CERTIFICATE_EXPIRES_SOON, "expires")
+    } else {
+        return None;
     };
     let when =
         Timestamp::from_second(not_after_seconds).map(|timestamp| timestamp.to_string()).unwrap_or_default();
     Some(about(certificate, Diagnostic::new(rule, certificate_field(), format!("{verb} at {when}"))))
 }
 
-/// An ACME certificate has no Secret, so its expiry is reported on the listener's owner. It gets no early warning: it may
-/// be short-lived, and resolution reports a failed renewal.
-fn of_automatic(listener: &Listener, expiry: &Diagnostic) -> Option<Diagnostic> {
-    (*expiry.rule == CERTIFICATE_EXPIRED).then(|| {
-        let message = format!("the ACME certificate of listener {} {}", listener.id.name, expiry.message);
-        about_listener(listener, &CERTIFICATE_EXPIRED, message).with_hint(
-            "the listener's other problems say why it was not renewed: check PATH --admin ADDR lists them",
-        )
-    })
+/// Rewrites the `expiry` diagnostic of an ACME certificate, which has no Secret, into one on the listener's owner.
+///
+/// `None` for the early warning: such a certificate may be short-lived, and resolution reports a failed renewal.
+fn automatic_expiry(listener: &Listener, expiry: &Diagnostic) -> Option<Diagnostic> {
+    if *expiry.rule != CERTIFICATE_EXPIRED {
+        return None;
+    }
+    let message = format!("the ACME certificate of listener {} {}", listener.id.name, expiry.message);
+    let hint = "the listener's other problems say why it was not renewed: check PATH --admin ADDR lists them";
+    Some(about_listener(listener, &CERTIFICATE_EXPIRED, message).with_hint(hint))
 }
 
 fn about_listener(listener: &Listener, rule: &'static Rule, message: String) -> Diagnostic {
@@ -79,19 +95,20 @@ fn about_listener(listener: &Listener, rule: &'static Rule, message: String) -> 
     Diagnostic { object: object_key(&listener.id.owner), ..Diagnostic::new(rule, path, message) }
 }
 
-/// A listener with an exact hostname presents its certificate for that name only.
+/// Warns if a certificate does not match its listener's exact hostname, the only name for which it is presented.
 fn check_hostname(listener: &Listener, certificate: &Certificate) -> Option<Diagnostic> {
     let HostPattern::Exact(name) = &listener.hostname else { return None };
-    // A copy for a host with owners has all certificates of a broader listener.
+    // The copy of a listener that is made for a host with owners has all certificates of the broader listener.
     if listener.id.listed_host().is_some() {
         return None;
     }
-    let name_matches = certificate.names().iter().any(|pattern| pattern.matches(name.as_str()));
-    (!name_matches).then(|| {
-        let message =
-            format!("{} has no name that matches {} of {}", certificate.origin(), name.as_str(), listener.id);
-        about(certificate, Diagnostic::new(&CERTIFICATE_HOSTNAME_MISMATCH, certificate_field(), message))
-    })
+    if certificate.names().iter().any(|pattern| pattern.matches(name.as_str())) {
+        return None;
+    }
+
+    let message =
+        format!("{} has no name that matches {} of {}", certificate.origin(), name.as_str(), listener.id);
+    Some(about(certificate, Diagnostic::new(&CERTIFICATE_HOSTNAME_MISMATCH, certificate_field(), message)))
 }
 
 /// The field of a Secret that holds the certificate.
@@ -99,6 +116,7 @@ fn certificate_field() -> FieldPath {
     FieldPath::of("data").key("tls.crt")
 }
 
+/// Attaches a diagnostic to the certificate's Secret.
 fn about(certificate: &Certificate, diagnostic: Diagnostic) -> Diagnostic {
     let origin = certificate.origin();
     diagnostic.about(ObjectKey::new(Kind::Secret, origin.namespace.clone(), origin.name.clone()))

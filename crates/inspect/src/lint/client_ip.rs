@@ -11,12 +11,13 @@ use super::rules::PEER_ADDRESS_ON_ENVOY;
 /// A warning for each gRPC authorization service of a Gateway that reads the client's address from a header.
 pub(crate) fn peer_address_on_envoy(model: &Model) -> Vec<Diagnostic> {
     let listeners = model.ports.values().flat_map(|port| &port.listeners);
-    let mut found = BTreeSet::new();
+    let mut services = BTreeSet::new();
     for listener in listeners.filter(|listener| listener.client.client_ip.source != ClientIpSource::Peer) {
         let over_grpc = auths(listener).filter(|auth| auth.protocol == AuthProtocol::Grpc);
-        found.extend(over_grpc.map(|auth| (&listener.id.gateway, &auth.origin)));
+        services.extend(over_grpc.map(|auth| (&listener.id.gateway, &auth.origin)));
     }
-    let diagnostics = found.into_iter().map(|(gateway, service)| {
+
+    let diagnostics = services.into_iter().map(|(gateway, service)| {
         let key = ObjectKey::new(Kind::Gateway, &gateway.namespace, Arc::clone(&gateway.name));
         let message = format!("Envoy sends {service} the load balancer's address as source.address");
         Diagnostic::new(&PEER_ADDRESS_ON_ENVOY, FieldPath::ROOT, message).about(key)
@@ -24,11 +25,12 @@ pub(crate) fn peer_address_on_envoy(model: &Model) -> Vec<Diagnostic> {
     diagnostics.collect()
 }
 
+/// The external authorization services of a listener and of its rules.
 fn auths(listener: &Listener) -> impl Iterator<Item = &ExternalAuth> {
-    let own = match &listener.filters {
+    let before_routing = match &listener.filters {
         ListenerFilters::Ask(auths) => auths.as_slice(),
         ListenerFilters::Fail(_) => &[],
     };
     let routes = listener.routes.iter().chain(&listener.grpc_routes);
-    own.iter().chain(routes.flat_map(|route| &route.rules).flat_map(|rule| rule.auths()))
+    before_routing.iter().chain(routes.flat_map(|route| &route.rules).flat_map(|rule| rule.auths()))
 }

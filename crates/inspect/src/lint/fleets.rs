@@ -1,4 +1,5 @@
-//! Settings that do not fit the objects of a fleet. They are found by generating those objects, as a controller would.
+//! Settings that do not fit the Kubernetes objects of a fleet, which is the set of proxies that the controller deploys for a
+//! Gateway. They are found by generating those objects, as the controller would.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::Display;
@@ -23,27 +24,29 @@ use super::rules::{
 /// Envoy Gateway's `controllerName`.
 const ENVOY_GATEWAY: &str = "gateway.envoyproxy.io/gatewayclass-controller";
 
-/// Finds nothing unless the engine runs in fleets. The controller's `--fleet-defaults` are not known here.
+/// Reports the settings that generation rejects, ignores or adapts. Finds nothing unless the engine runs in fleets. The
+/// controller's `--fleet-defaults` are not known here.
 pub(crate) fn lint(store: &Store, resolver: &Resolver) -> Vec<Diagnostic> {
     let inputs = pod_inputs(resolver);
-    let mut found = Vec::new();
+    let mut findings = Vec::new();
     for fleet in fleets(store, resolver).values() {
         let generated = generate(fleet, &inputs, &FleetDefaults::default());
         let (manifests, errors) = match generated.manifests {
             Ok(manifests) => (manifests, Vec::new()),
             Err(errors) => (Vec::new(), errors),
         };
+
         let by_rule = [
             (&FLEET_SETTING_INVALID, errors),
             (&FLEET_SETTING_DANGLING, generated.warnings),
             (&FLEET_SETTING_ADAPTED, generated.notes),
         ];
         for (rule, settings) in by_rule {
-            found.extend(settings.iter().map(|setting| diagnostic(store, fleet, rule, setting)));
+            findings.extend(settings.iter().map(|setting| diagnostic(store, fleet, rule, setting)));
         }
-        found.extend(unrequested_addresses(store, fleet, &manifests));
+        findings.extend(unrequested_addresses(store, fleet, &manifests));
     }
-    found
+    findings
 }
 
 /// The fleets by owner, without those whose EnvoyProxy resolution has already rejected.
@@ -60,16 +63,26 @@ fn fleets(store: &Store, resolver: &Resolver) -> BTreeMap<ObjectKey, Fleet> {
     fleets
 }
 
+/// A fleet without ports yet. The Gateway's labels, annotations and addresses only count if it owns the fleet itself.
 fn fleet(owner: ObjectKey, gateway: &Gateway, settings: Option<Arc<EnvoyProxySpec>>) -> Fleet {
-    let own_spec = Some(&gateway.spec).filter(|_| owner.kind == Kind::Gateway);
-    let infrastructure = own_spec.and_then(|spec| spec.infrastructure.as_ref());
+    let mut labels = BTreeMap::new();
+    let mut annotations = BTreeMap::new();
+    let mut addresses = Vec::new();
+    if owner.kind == Kind::Gateway {
+        if let Some(infrastructure) = &gateway.spec.infrastructure {
+            labels = to_strings(&infrastructure.labels);
+            annotations = to_strings(&infrastructure.annotations);
+        }
+        addresses.extend(gateway.spec.addresses.iter().filter_map(GatewayAddress::ip));
+    }
+
     Fleet {
         uid: "unknown".into(),
         class: gateway.spec.gateway_class_name.shared(),
         namespace: Arc::clone(&owner.namespace),
-        labels: infrastructure.map(|own| to_strings(&own.labels)).unwrap_or_default(),
-        annotations: infrastructure.map(|own| to_strings(&own.annotations)).unwrap_or_default(),
-        addresses: own_spec.iter().flat_map(|spec| &spec.addresses).filter_map(GatewayAddress::ip).collect(),
+        labels,
+        annotations,
+        addresses,
         ports: BTreeSet::new(),
         settings,
         owner,
@@ -80,7 +93,8 @@ fn to_strings<V: Display>(map: &BTreeMap<Arc<str>, V>) -> BTreeMap<String, Strin
     map.iter().map(|(name, value)| (name.to_string(), value.to_string())).collect()
 }
 
-/// Every ListenerSet counts as accepted: that may depend on labels that the files lack.
+/// The ports of a Gateway and its ListenerSets. Every ListenerSet counts as accepted, because its acceptance may depend on
+/// labels that the files lack.
 fn ports(store: &Store, resolver: &Resolver, key: &ObjectKey, gateway: &Gateway) -> BTreeSet<Port> {
     let mut ports: BTreeSet<Port> = gateway.spec.listeners.iter().flat_map(Port::of).collect();
     let mut http3_ports = resolver.http3_ports(store, key);
@@ -94,7 +108,7 @@ fn ports(store: &Store, resolver: &Resolver, key: &ObjectKey, gateway: &Gateway)
     ports
 }
 
-/// No finding depends on the images, the bootstrap or the arguments.
+/// Placeholder inputs for the pods. No finding depends on the images, the bootstrap or the arguments.
 fn pod_inputs(resolver: &Resolver) -> PodInputs {
     let image = "unknown".to_owned();
     let program = if resolver.engine().is_envoy() {
@@ -111,22 +125,13 @@ fn pod_inputs(resolver: &Resolver) -> PodInputs {
     PodInputs { program, certificates: "unknown".to_owned(), platform_uids: false }
 }
 
-/// About the most specific EnvoyProxy that has the setting. Without one, the setting is an annotation of the Gateway.
+/// The diagnostic for a setting. It is about the EnvoyProxy that has the setting, or else about the Gateway's annotations.
 fn diagnostic(store: &Store, fleet: &Fleet, rule: &'static Rule, setting: &SettingsError) -> Diagnostic {
-    let pointer = setting.path.trim_start_matches("spec").replace('.', "/");
-    let has_setting = |key: &ObjectKey| match store.get(key) {
-        Some(Object::EnvoyProxy(proxy)) => {
-            serde_json::to_value(&proxy.spec).is_ok_and(|spec| spec.pointer(&pointer).is_some())
-        }
-        _ => false,
-    };
-    let proxies = envoy_proxies(store, fleet);
-    let is_annotation = pointer.ends_with("/annotations");
-    let proxy = proxies.iter().find(|key| has_setting(key)).or(proxies.first().filter(|_| !is_annotation));
+    let proxy = proxy_with_setting(store, fleet, &setting.path);
     match proxy {
         Some(proxy) => {
             let message = format!("for {}, {}", fleet.owner, setting.message);
-            Diagnostic::new(rule, FieldPath::ROOT.fields(&setting.path), message).about(proxy.clone())
+            Diagnostic::new(rule, FieldPath::ROOT.fields(&setting.path), message).about(proxy)
         }
         None => {
             let path = FieldPath::of("spec").fields("infrastructure.annotations");
@@ -135,45 +140,80 @@ fn diagnostic(store: &Store, fleet: &Fleet, rule: &'static Rule, setting: &Setti
     }
 }
 
+/// The most specific EnvoyProxy of a fleet that has the field at `path`, or else the most specific of all.
+///
+/// `None` for annotations that no EnvoyProxy has, because those come from the Gateway.
+fn proxy_with_setting(store: &Store, fleet: &Fleet, path: &str) -> Option<ObjectKey> {
+    let pointer = path.trim_start_matches("spec").replace('.', "/");
+    let proxies = envoy_proxies(store, fleet);
+    for key in &proxies {
+        let Some(Object::EnvoyProxy(proxy)) = store.get(key) else { continue };
+        if serde_json::to_value(&proxy.spec).is_ok_and(|spec| spec.pointer(&pointer).is_some()) {
+            return Some(key.clone());
+        }
+    }
+
+    if pointer.ends_with("/annotations") {
+        return None;
+    }
+    proxies.into_iter().next()
+}
 /// The Gateway's EnvoyProxy, and then that of its class.
 fn envoy_proxies(store: &Store, fleet: &Fleet) -> Vec<ObjectKey> {
     let class = ObjectKey::new(Kind::GatewayClass, "", &*fleet.class);
     let mut proxies = Vec::new();
     for user in [&fleet.owner, &class] {
-        let is_used = |proxy: &ObjectKey| store.contains(&Bucket::referring(user.kind, proxy.clone()), user);
-        proxies.extend(store.list(Kind::EnvoyProxy).map(Object::key).filter(is_used));
+        let all = store.list(Kind::EnvoyProxy).map(Object::key);
+        proxies
+            .extend(all.filter(|proxy| store.contains(&Bucket::referring(user.kind, proxy.clone()), user)));
     }
     proxies
 }
 
-/// Envoy Gateway makes a Gateway's addresses the Service's `externalIPs`, which need no load balancer.
+/// Warns of each address of a Gateway that its Service does not get as it would under Envoy Gateway.
+///
+/// Envoy Gateway makes those addresses the Service's `externalIPs`, which need no load balancer. So only Gateways with
+/// its controller name are checked.
 fn unrequested_addresses(store: &Store, fleet: &Fleet, manifests: &[Manifest]) -> Vec<Diagnostic> {
-    let class = store.get(&ObjectKey::new(Kind::GatewayClass, "", &*fleet.class));
-    let is_envoy_gateways = matches!(class, Some(Object::GatewayClass(class)) if class.spec.controller_name.as_str() == ENVOY_GATEWAY);
-    let service = manifests.iter().find(|manifest| manifest.resource == Resource::Service);
-    let Some(service) = service.filter(|_| is_envoy_gateways) else { return Vec::new() };
-
-    let missing = fleet.addresses.iter().filter(|address| !names_address(&service.body, **address));
-    let warning = |address: &IpAddr| {
-        let message =
-            if service.body.pointer("/spec/loadBalancerIP").is_some_and(|ip| *ip == address.to_string()) {
-                format!("{address} becomes the Service's loadBalancerIP, so a load balancer must assign it")
-            } else {
-                format!("the Service does not request {address}")
-            };
-        let path = FieldPath::of("spec").field("addresses");
-        Diagnostic::new(&ADDRESS_NOT_REQUESTED, path, message).about(fleet.owner.clone())
+    let class_key = ObjectKey::new(Kind::GatewayClass, "", &*fleet.class);
+    let Some(Object::GatewayClass(class)) = store.get(&class_key) else { return Vec::new() };
+    if class.spec.controller_name.as_str() != ENVOY_GATEWAY {
+        return Vec::new();
+    }
+    let Some(service) = manifests.iter().find(|manifest| manifest.resource == Resource::Service) else {
+        return Vec::new();
     };
-    missing.map(warning).collect()
+
+    let mut warnings = Vec::new();
+    for address in fleet.addresses.iter().filter(|address| !names_address(&service.body, **address)) {
+        let is_load_balancer_ip =
+            service.body.pointer("/spec/loadBalancerIP").is_some_and(|ip| *ip == address.to_string());
+        let message = if is_load_balancer_ip {
+            format!("{address} becomes the Service's loadBalancerIP, so a load balancer must assign it")
+        } else {
+            format!("the Service does not request {address}")
+        };
+        let path = FieldPath::of("spec").field("addresses");
+        warnings.push(Diagnostic::new(&ADDRESS_NOT_REQUESTED, path, message).about(fleet.owner.clone()));
+    }
+    warnings
 }
 
 /// Whether the user has given the Service this address, by a patch or by an annotation for its load balancer.
 fn names_address(service: &Value, address: IpAddr) -> bool {
-    let lists = ["/spec/externalIPs", "/spec/clusterIPs"].into_iter();
-    let listed = lists.filter_map(|pointer| service.pointer(pointer)?.as_array()).flatten();
-    let annotations = service.pointer("/metadata/annotations").and_then(Value::as_object);
-    let annotations = annotations.into_iter().flat_map(serde_json::Map::values);
-    let texts = listed.chain(annotations).chain(service.pointer("/spec/clusterIP")).filter_map(Value::as_str);
+    let mut values: Vec<&Value> = Vec::new();
+    for pointer in ["/spec/externalIPs", "/spec/clusterIPs"] {
+        if let Some(Value::Array(list)) = service.pointer(pointer) {
+            values.extend(list);
+        }
+    }
+    if let Some(Value::Object(annotations)) = service.pointer("/metadata/annotations") {
+        values.extend(annotations.values());
+    }
+    values.extend(service.pointer("/spec/clusterIP"));
+
+    // An annotation may list several addresses.
+    let texts = values.into_iter().filter_map(Value::as_str);
     texts.flat_map(|text| text.split(',')).any(|text| text.trim().parse() == Ok(address))
 }
 

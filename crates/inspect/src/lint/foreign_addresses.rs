@@ -1,4 +1,4 @@
-//! Backends that reach another namespace's pod or Service by its address.
+//! Backends that reach another namespace's pod or Service by its address or DNS name, and so need no ReferenceGrant.
 
 use std::collections::{BTreeMap, HashMap};
 use std::net::{IpAddr, SocketAddr};
@@ -15,82 +15,95 @@ use super::rules::FOREIGN_ADDRESS;
 /// The namespaces of the Services that have an address, as their own or as that of a pod.
 type Owners = HashMap<SocketAddr, Vec<Arc<str>>>;
 
-/// A warning for each backend, on a route that has it. A Gateway's own namespace is trusted.
+/// A warning for each such backend, on the first route that has it. A Gateway's own namespace is trusted.
 pub(super) fn lint(ports: &[&Arc<Port>], model: &Model, store: &Store) -> Vec<Diagnostic> {
-    let mut authors = BTreeMap::new();
+    // The author of an address is the backend's object, or the route if the backend has no namespace.
+    let mut first_routes = BTreeMap::new();
     for listener in ports.iter().flat_map(|port| &port.listeners) {
         for (route, key) in destinations(listener) {
             let author = if key.origin.namespace.is_empty() { route } else { &key.origin };
             if author.namespace != listener.id.gateway.namespace {
-                authors.entry((author, key)).or_insert(route);
+                first_routes.entry((author, key)).or_insert(route);
             }
         }
     }
-    if authors.is_empty() {
+    if first_routes.is_empty() {
         return Vec::new();
     }
 
     let owners = owners(store);
-    let warning = |((author, key), route): ((&Origin, &EndpointsKey), &Origin)| {
-        let mut addresses = model.endpoints.get(key)?.endpoints.iter().map(|endpoint| &endpoint.address);
-        let (address, owner) = addresses.find_map(|address| {
-            Some((address, foreign_owner(address, &author.namespace, &owners, store)?))
-        })?;
+    let mut warnings = Vec::new();
+    for ((author, key), route) in first_routes {
+        let Some(endpoint_set) = model.endpoints.get(key) else { continue };
+        let first_foreign = endpoint_set.endpoints.iter().find_map(|endpoint| {
+            let owner = foreign_owner(&endpoint.address, &author.namespace, &owners, store)?;
+            Some((&endpoint.address, owner))
+        });
+        let Some((address, owner)) = first_foreign else { continue };
+        let Some(route) = object_key(route) else { continue };
+
         let message = format!("{author} leads to {address}, which is in namespace {owner}");
-        Some(Diagnostic::new(&FOREIGN_ADDRESS, FieldPath::of("spec"), message).about(object_key(route)?))
-    };
-    authors.into_iter().filter_map(warning).collect()
+        warnings.push(Diagnostic::new(&FOREIGN_ADDRESS, FieldPath::of("spec"), message).about(route));
+    }
+    warnings
 }
 
-/// The backends and mirrors of each route.
-fn destinations(listener: &Listener) -> impl Iterator<Item = (&Origin, &EndpointsKey)> {
-    let rules = listener.routes.iter().chain(&listener.grpc_routes).flat_map(|route| &route.rules);
-    let of_rules = rules.flat_map(|rule| {
+/// The backends and mirrors of a listener, each with its route.
+fn destinations(listener: &Listener) -> Vec<(&Origin, &EndpointsKey)> {
+    let mut destinations = Vec::new();
+    for rule in listener.routes.iter().chain(&listener.grpc_routes).flat_map(|route| &route.rules) {
         let backends = rule.backends().iter().filter_map(WeightedBackend::cluster);
-        backends
-            .chain(rule.mirrors().map(|mirror| &mirror.cluster))
-            .map(|key| (&rule.id.route, &key.endpoints))
-    });
-    let l4_routes = listener.protocol.l4_routes().iter();
-    of_rules.chain(l4_routes.flat_map(|route| route.clusters().map(|key| (&route.origin, &key.endpoints))))
+        let mirrors = rule.mirrors().map(|mirror| &mirror.cluster);
+        destinations.extend(backends.chain(mirrors).map(|key| (&rule.id.route, &key.endpoints)));
+    }
+    for route in listener.protocol.l4_routes() {
+        destinations.extend(route.clusters().map(|key| (&route.origin, &key.endpoints)));
+    }
+    destinations
 }
 
+/// The namespace that an address belongs to. `None` if that is `own_namespace`, or unknown.
 fn foreign_owner(
     address: &EndpointAddress,
-    own: &Arc<str>,
+    own_namespace: &Arc<str>,
     owners: &Owners,
     store: &Store,
 ) -> Option<Arc<str>> {
     if let EndpointAddress::Socket(socket) = address {
-        let canonical = SocketAddr::new(socket.ip().to_canonical(), socket.port());
-        return owners.get(&canonical).filter(|namespaces| !namespaces.contains(own))?.first().cloned();
+        let namespaces = owners.get(&SocketAddr::new(socket.ip().to_canonical(), socket.port()))?;
+        if namespaces.contains(own_namespace) {
+            return None;
+        }
+        return namespaces.first().cloned();
     }
+
     let (name, _) = address.dns_name()?;
     let labels: Vec<&str> = name.trim_end_matches('.').split('.').collect();
-    let exists = |service: &str, namespace: &str| {
-        store.get(&ObjectKey::new(Kind::Service, namespace, service)).is_some()
-    };
     let namespace = match *labels {
         [.., _, namespace, "svc"] | [.., _, namespace, "svc" | "pod", "cluster", "local"] => namespace,
-        [service, namespace] | [service, namespace, "svc", ..] if exists(service, namespace) => namespace,
+        // Such a name could also be outside the cluster, so it only counts if the Service exists.
+        [service, namespace] | [service, namespace, "svc", ..]
+            if store.get(&ObjectKey::new(Kind::Service, namespace, service)).is_some() =>
+        {
+            namespace
+        }
         _ => return None,
     };
-    (*namespace != **own).then(|| namespace.into())
+    if *namespace == **own_namespace { None } else { Some(namespace.into()) }
 }
 
+/// Indexes the cluster IPs of all Services, and the addresses of the pods that they select.
 fn owners(store: &Store) -> Owners {
     let mut owners = Owners::new();
     for object in store.list(Kind::Service) {
         let Object::Service(service) = object else { continue };
         let key = object.key();
-        let mut add = |ip: IpAddr, ports: &[i32]| {
-            for port in ports.iter().filter_map(|port| u16::try_from(*port).ok()) {
-                owners.entry(SocketAddr::new(ip, port)).or_default().push(Arc::clone(&key.namespace));
-            }
-        };
-        let ports: Vec<i32> =
-            service.spec.iter().flat_map(|spec| spec.ports.iter().flatten()).map(|port| port.port).collect();
-        cluster_ips(service).for_each(|ip| add(ip, &ports));
+
+        let declared_ports = service.spec.as_ref().and_then(|spec| spec.ports.as_deref()).unwrap_or_default();
+        let ports: Vec<i32> = declared_ports.iter().map(|port| port.port).collect();
+        for ip in cluster_ips(service) {
+            add_owner(&mut owners, ip, &ports, &key.namespace);
+        }
 
         for slice in store.bucket(&Bucket::endpoints_of(key.clone())) {
             if let Object::EndpointSlice(slice) = slice
@@ -98,9 +111,17 @@ fn owners(store: &Store) -> Owners {
             {
                 let ports: Vec<i32> = slice.ports.iter().flatten().filter_map(|port| port.port).collect();
                 let addresses = slice.endpoints.iter().flatten().flat_map(|endpoint| &endpoint.addresses);
-                addresses.filter_map(|address| address.parse().ok()).for_each(|ip| add(ip, &ports));
+                for ip in addresses.filter_map(|address| address.parse().ok()) {
+                    add_owner(&mut owners, ip, &ports, &key.namespace);
+                }
             }
         }
     }
     owners
+}
+
+fn add_owner(owners: &mut Owners, ip: IpAddr, ports: &[i32], namespace: &Arc<str>) {
+    for port in ports.iter().filter_map(|port| u16::try_from(*port).ok()) {
+        owners.entry(SocketAddr::new(ip, port)).or_default().push(Arc::clone(namespace));
+    }
 }

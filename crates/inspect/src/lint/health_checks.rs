@@ -8,7 +8,7 @@ use portcullis_model::{EndpointsKey, Model, Probe};
 
 use super::rules::PROBES_PER_HOST;
 
-/// A few hosts may well be different sites of one server.
+/// The fewest hostnames that get the note. Fewer may well be different sites of one server.
 const MIN_HOSTS: usize = 5;
 
 /// A note for each backend and path.

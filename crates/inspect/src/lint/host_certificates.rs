@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use portcullis_api::{Diagnostic, FieldPath, Object};
+use portcullis_api::{Diagnostic, FieldPath, Object, Rule};
 use portcullis_controller_core::expiry::is_automatic;
 use portcullis_controller_core::object_key;
 use portcullis_model::{HostPattern, Listener, ListenerProtocol, Port, Route, TlsServer};
@@ -20,50 +20,79 @@ const INGRESS_CERTIFICATE_UNUSABLE: &str = "PC0906";
 /// One diagnostic for each listener and host.
 pub(crate) fn lint(ports: &[&Arc<Port>], store: &Store, resolved: &Resolved) -> Vec<Diagnostic> {
     let listeners = ports.iter().flat_map(|port| &port.listeners);
-    let plaintext = listeners.filter(|listener| matches!(listener.protocol, ListenerProtocol::Http));
-    let plaintext: BTreeSet<_> = plaintext.flat_map(|it| &it.routes).map(|route| route.key()).collect();
-    // Every Ingress is attached to the HTTPS listeners, whether or not it is meant for them.
-    let needs_tls = |route: &Route| match object_key(&route.origin).and_then(|key| store.get(&key)) {
-        Some(Object::Ingress(ingress)) => !ingress.tls.is_empty() || !plaintext.contains(&route.key()),
-        _ => true,
-    };
-    let is_reported = |route: &&Route| {
-        let found = object_key(&route.origin).and_then(|key| resolved.diagnostics.get(&key));
-        found.is_some_and(|found| found.iter().any(|one| one.rule.code == INGRESS_CERTIFICATE_UNUSABLE))
-    };
-    let mut found = Vec::new();
+    let plaintext_listeners =
+        listeners.filter(|listener| matches!(listener.protocol, ListenerProtocol::Http));
+    let plaintext_routes: BTreeSet<_> =
+        plaintext_listeners.flat_map(|listener| &listener.routes).map(|route| route.key()).collect();
+
+    let mut findings = Vec::new();
     for port in ports {
-        let by_host = ListenersByHost::of(port);
+        let by_host = ListenersByHost::new(port);
         for listener in &port.listeners {
             for (host, routes) in hosts_without_certificate(listener) {
-                if by_host.instead_of(listener, host).is_some() || routes.iter().any(is_reported) {
+                let is_served_elsewhere = by_host.instead_of(listener, host).is_some();
+                if is_served_elsewhere || routes.iter().any(|route| is_already_reported(route, resolved)) {
                     continue;
                 }
-                let (rule, route) = match routes.iter().find(|route| needs_tls(route)) {
-                    Some(route) => (&HOST_WITHOUT_CERTIFICATE, Some(route)),
-                    None => (&PLAINTEXT_HOST_WITHOUT_CERTIFICATE, routes.first()),
-                };
-                let field =
-                    if route.is_some_and(|route| route.key().1.is_some()) { "rules" } else { "hostnames" };
-                let message = format!("{} has no certificate for {host}, and presents another", listener.id);
-                let object = route.and_then(|route| object_key(&route.origin));
-                found.push(Diagnostic {
-                    object,
-                    ..Diagnostic::new(rule, FieldPath::of("spec").field(field), message)
+
+                let route_for_tls = routes
+                    .iter()
+                    .find(|route| is_meant_for_tls(route, plaintext_routes.contains(&route.key()), store));
+                findings.push(match route_for_tls {
+                    Some(route) => diagnostic(&HOST_WITHOUT_CERTIFICATE, listener, host, Some(route)),
+                    None => diagnostic(
+                        &PLAINTEXT_HOST_WITHOUT_CERTIFICATE,
+                        listener,
+                        host,
+                        routes.first().copied(),
+                    ),
                 });
             }
         }
     }
-    found
+    findings
 }
 
-/// With the routes that name them. The exact hostname of a listener is left to `certificates`.
+/// Every Ingress is attached to the HTTPS listeners, so one without `tls` that is also served in plaintext may not be meant
+/// for them. Any other route is.
+fn is_meant_for_tls(route: &Route, is_served_in_plaintext: bool, store: &Store) -> bool {
+    match object_key(&route.origin).and_then(|key| store.get(&key)) {
+        Some(Object::Ingress(ingress)) => !ingress.tls.is_empty() || !is_served_in_plaintext,
+        _ => true,
+    }
+}
+
+/// Whether resolution has already warned that the route's certificate cannot be used.
+fn is_already_reported(route: &Route, resolved: &Resolved) -> bool {
+    let Some(diagnostics) = object_key(&route.origin).and_then(|key| resolved.diagnostics.get(&key)) else {
+        return false;
+    };
+    diagnostics.iter().any(|diagnostic| diagnostic.rule.code == INGRESS_CERTIFICATE_UNUSABLE)
+}
+
+fn diagnostic(
+    rule: &'static Rule,
+    listener: &Listener,
+    host: &HostPattern,
+    route: Option<&Route>,
+) -> Diagnostic {
+    // The key of a route has a host if it is one of several that are made from an Ingress, whose hosts are in its rules.
+    let has_host_in_key = route.is_some_and(|route| route.key().1.is_some());
+    let field = if has_host_in_key { "rules" } else { "hostnames" };
+    let message = format!("{} has no certificate for {host}, and presents another", listener.id);
+    let object = route.and_then(|route| object_key(&route.origin));
+    Diagnostic { object, ..Diagnostic::new(rule, FieldPath::of("spec").field(field), message) }
+}
+
+/// The exact hosts that none of a listener's certificates matches, each with the routes that name it. A listener with an
+/// exact hostname is left to the lint in `certificates`.
 fn hosts_without_certificate(listener: &Listener) -> BTreeMap<&HostPattern, Vec<&Route>> {
     let mut by_host: BTreeMap<_, Vec<&Route>> = BTreeMap::new();
     let ListenerProtocol::Https(Some(tls)) = &listener.protocol else { return by_host };
     if matches!(listener.hostname, HostPattern::Exact(_)) || !are_names_known(tls) {
         return by_host;
     }
+
     let routes = listener.routes.iter().chain(&listener.grpc_routes);
     for route in routes.filter(|route| !route.rules.iter().any(|rule| is_passed_through(rule))) {
         for host in route.hostnames.iter().filter(|host| host.intersects(&listener.hostname)) {
@@ -77,8 +106,12 @@ fn hosts_without_certificate(listener: &Listener) -> BTreeMap<&HostPattern, Vec<
     by_host
 }
 
-/// An automatic certificate may not be ordered yet, and the placeholder for a cluster's Secret has no names.
+/// Whether the names of all certificates are known. An automatic certificate may not be ordered yet, and the placeholder for
+/// a cluster's Secret has no names.
 fn are_names_known(tls: &TlsServer) -> bool {
     !tls.certificates.is_empty()
-        && tls.certificates.iter().all(|it| !it.names().is_empty() && !is_automatic(it.origin()))
+        && tls
+            .certificates
+            .iter()
+            .all(|certificate| !certificate.names().is_empty() && !is_automatic(certificate.origin()))
 }

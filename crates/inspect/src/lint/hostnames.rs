@@ -9,11 +9,14 @@ use portcullis_routing::Scheme;
 pub(super) struct ListenersByHost<'m>(BTreeMap<(Scheme, HostPattern), &'m Listener>);
 
 impl<'m> ListenersByHost<'m> {
-    pub(super) fn of(port: &'m Port) -> Self {
-        let keyed = port.listeners.iter().filter_map(|listener| {
-            Some(((Scheme::of(&listener.protocol)?, listener.hostname.clone()), &**listener))
-        });
-        ListenersByHost(keyed.collect())
+    pub(super) fn new(port: &'m Port) -> Self {
+        let mut by_host = BTreeMap::new();
+        for listener in &port.listeners {
+            if let Some(scheme) = Scheme::of(&listener.protocol) {
+                by_host.insert((scheme, listener.hostname.clone()), &**listener);
+            }
+        }
+        ListenersByHost(by_host)
     }
 
     /// The more specific listener that gets all of these hosts in place of `listener`, if there is one.

@@ -9,24 +9,25 @@ use portcullis_model::{AuthorizationAction, Filter, Listener, Port, Protections}
 
 use super::rules::OPEN_BESIDE_ALLOW_LIST;
 
+/// Warns of each L4 listener that is open to all clients, while an HTTP listener of the same owner has an allow list.
 pub(crate) fn lint(ports: &[&Arc<Port>]) -> Vec<Diagnostic> {
     let listeners = || ports.iter().flat_map(|port| &port.listeners);
     let restricted = listeners().filter(|listener| has_allow_list(listener));
-    let by_owner: BTreeMap<_, _> =
+    let restricted_by_owner: BTreeMap<_, _> =
         restricted.map(|listener| (&listener.id.owner, &listener.id.name)).collect();
 
-    let found = listeners().filter(|listener| is_open(listener)).filter_map(|open| {
-        let other = by_owner.get(&open.id.owner)?;
+    let mut warnings = Vec::new();
+    for open in listeners().filter(|listener| is_open(listener)) {
+        let Some(other) = restricted_by_owner.get(&open.id.owner) else { continue };
+        let Some(owner) = object_key(&open.id.owner) else { continue };
         let message =
             format!("the listener {} on port {} lacks the allow list of {other}", open.id.name, open.port);
-        Some(
-            Diagnostic::new(&OPEN_BESIDE_ALLOW_LIST, FieldPath::ROOT, message)
-                .about(object_key(&open.id.owner)?),
-        )
-    });
-    found.collect()
+        warnings.push(Diagnostic::new(&OPEN_BESIDE_ALLOW_LIST, FieldPath::ROOT, message).about(owner));
+    }
+    warnings
 }
 
+/// Whether the listener has an L4 route that any client may use.
 fn is_open(listener: &Listener) -> bool {
     listener
         .protocol
@@ -35,7 +36,7 @@ fn is_open(listener: &Listener) -> bool {
         .any(|route| !Protections::of_connection(listener, route).restricts_access())
 }
 
-/// Whether it forwards requests, and only for some networks.
+/// Whether the listener has rules that forward requests, and each of them has an allow list.
 fn has_allow_list(listener: &Listener) -> bool {
     let rules = listener.routes.iter().chain(&listener.grpc_routes).flat_map(|route| &route.rules);
     let mut forwarding = rules.filter(|rule| !rule.backends().is_empty()).peekable();

@@ -1,8 +1,8 @@
-//! Two URLs that reach the same path of a backend, where one lacks the access control of the other.
+//! Finds two URLs that reach the same path of a backend, where one of them, the *alias*, lacks the access control of the other.
 //!
 //! One request of each match is traced, which shows how the match rewrites paths. The path of each protected match is then
-//! requested through every other. Only [`Aliases::All`] also does the reverse, which finds a rule for a part of the
-//! protected paths.
+//! requested through every other match. [`Aliases::All`] also does the reverse, which finds an open rule that covers only a
+//! part of the protected paths.
 
 use std::collections::{BTreeMap, BTreeSet, HashSet};
 use std::fmt;
@@ -27,9 +27,9 @@ const MAX_PAIRS: usize = 50_000;
 /// Which aliases a search reports.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Aliases {
-    /// Those with another path. In a cluster, an internal host without a login is usual.
+    /// Only aliases with another path. In a cluster, an internal host without a login is usual.
     Rewritten,
-    /// Also the same path on another host, and a part of the protected paths.
+    /// Also the same path on another host, and an alias for a part of the protected paths.
     All,
 }
 
@@ -43,16 +43,18 @@ pub(crate) struct ServedUrl {
 }
 
 impl ServedUrl {
-    /// Whether it is this URL, but for a final slash.
+    /// Whether this is the given URL, apart from a final slash.
     pub(crate) fn is(&self, url: &str) -> bool {
         is_same_path(&self.url, url)
     }
 }
 
+/// An alias that reaches a protected path without its protection.
 #[derive(PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) struct Bypass {
     pub(crate) protected: ServedUrl,
     pub(crate) alias: ServedUrl,
+    /// Whether the two URLs have different paths, and not only different hosts.
     pub(crate) is_rewritten: bool,
 }
 
@@ -66,7 +68,7 @@ impl fmt::Display for Bypass {
 #[derive(Default)]
 pub(crate) struct Findings {
     pub(crate) bypasses: BTreeSet<Bypass>,
-    /// The backends beyond [`MAX_PAIRS`].
+    /// The backends that were not searched, because [`MAX_PAIRS`] was used up.
     pub(crate) unsearched: BTreeSet<Origin>,
 }
 
@@ -77,7 +79,8 @@ impl Bypass {
         diagnostic(rule, self.reported_route(), self.to_string())
     }
 
-    /// The route that gets the warning, and so may acknowledge it. Across namespaces, that is the one that suffers.
+    /// The route that gets the warning, and so may acknowledge it. Across namespaces, that is the protected route, so that the
+    /// author of the alias cannot silence it.
     fn reported_route(&self) -> &Origin {
         if self.alias.route.namespace == self.protected.route.namespace {
             &self.alias.route
@@ -91,11 +94,15 @@ impl Bypass {
 pub(crate) fn lint(model: &Model, source: &Source) -> Vec<Diagnostic> {
     let Findings { bypasses, unsearched } = find(model, Aliases::Rewritten);
 
-    let mut found = Vec::new();
+    let mut warnings = Vec::new();
     let mut reported = BTreeSet::new();
     for bypass in &bypasses {
         if reported.insert((&bypass.protected.route, &bypass.alias.route)) {
-            found.push(diagnostic(&REWRITE_BYPASSES_PROTECTION, bypass.reported_route(), bypass.to_string()));
+            warnings.push(diagnostic(
+                &REWRITE_BYPASSES_PROTECTION,
+                bypass.reported_route(),
+                bypass.to_string(),
+            ));
         }
     }
 
@@ -104,7 +111,7 @@ pub(crate) fn lint(model: &Model, source: &Source) -> Vec<Diagnostic> {
         let all = find(model, Aliases::All);
         for bypass in all.bypasses.iter().filter(|bypass| bypass.alias.gateway != bypass.protected.gateway) {
             if reported.insert((&bypass.protected.route, &bypass.alias.route)) {
-                found.push(diagnostic(
+                warnings.push(diagnostic(
                     &SITE_BYPASSES_PROTECTION,
                     bypass.reported_route(),
                     bypass.to_string(),
@@ -114,9 +121,9 @@ pub(crate) fn lint(model: &Model, source: &Source) -> Vec<Diagnostic> {
     }
 
     for backend in &unsearched {
-        found.push(diagnostic(&REWRITES_NOT_SEARCHED, backend, unsearched_message(backend)));
+        warnings.push(diagnostic(&REWRITES_NOT_SEARCHED, backend, unsearched_message(backend)));
     }
-    found
+    warnings
 }
 
 fn diagnostic(rule: &'static portcullis_api::Rule, object: &Origin, message: String) -> Diagnostic {
@@ -134,6 +141,7 @@ pub(crate) fn unsearched_message(backend: &Origin) -> String {
     format!("too many rules lead to {backend} to tell whether one bypasses the protection of another")
 }
 
+/// Searches the model for bypasses.
 pub(crate) fn find(model: &Model, aliases: Aliases) -> Findings {
     if aliases == Aliases::Rewritten && !has_rewrite(model) {
         return Findings::default();
@@ -159,12 +167,13 @@ pub(crate) fn find(model: &Model, aliases: Aliases) -> Findings {
     findings
 }
 
-/// Backends that share an address, and the rules that lead to them.
+/// Backends that share an address, and so are the same application, and the rules that lead to them.
 struct Application<'m> {
     backends: BTreeSet<&'m EndpointsKey>,
     rules: Vec<HostRule<'m>>,
 }
 
+/// A rule on one of its hosts.
 #[derive(Clone, Copy)]
 struct HostRule<'m> {
     host: VirtualHost<'m>,
@@ -176,17 +185,19 @@ struct HostRule<'m> {
 #[derive(PartialEq, Eq, PartialOrd, Ord)]
 enum Destination<'m> {
     Address(ApplicationAddress<'m>),
-    /// Its addresses are not known.
+    /// A backend whose addresses are not known.
     Backend(&'m EndpointsKey),
 }
 
+/// Groups the backends by their addresses. A backend with several addresses can be in several applications.
 fn applications(model: &Model) -> Vec<Application<'_>> {
     let rules = rules_by_backend(model);
 
     let mut by_destination: BTreeMap<Destination<'_>, BTreeSet<&EndpointsKey>> = BTreeMap::new();
     for &key in rules.keys() {
-        let endpoints = model.endpoints.get(key).into_iter().flat_map(|known| known.endpoints.iter());
-        let addresses = endpoints.filter_map(|it| ApplicationAddress::new(&it.address));
+        let endpoints =
+            model.endpoints.get(key).map(|endpoint_set| &endpoint_set.endpoints[..]).unwrap_or_default();
+        let addresses = endpoints.iter().filter_map(|endpoint| ApplicationAddress::new(&endpoint.address));
         let mut destinations: Vec<_> = addresses.map(Destination::Address).collect();
         if destinations.is_empty() {
             destinations.push(Destination::Backend(key));
@@ -196,8 +207,10 @@ fn applications(model: &Model) -> Vec<Application<'_>> {
         }
     }
 
+    // Addresses with the same backends are one application.
+    let distinct_groups: BTreeSet<_> = by_destination.into_values().collect();
     let mut applications = Vec::new();
-    for backends in by_destination.into_values().collect::<BTreeSet<_>>() {
+    for backends in distinct_groups {
         let rules = backends.iter().filter_map(|key| rules.get(key)).flatten().copied().collect();
         applications.push(Application { backends, rules });
     }
@@ -205,6 +218,7 @@ fn applications(model: &Model) -> Vec<Application<'_>> {
 }
 
 fn rules_by_backend(model: &Model) -> BTreeMap<&EndpointsKey, Vec<HostRule<'_>>> {
+    // Each listener is taken once for each port number, even if it is bound at several addresses.
     let mut listeners = BTreeMap::new();
     for (address, port) in gateway_ports(model).filter(|(address, _)| address.transport == Transport::Tcp) {
         listeners.extend(port.listeners.iter().map(|listener| ((&listener.id, address.port), &**listener)));
@@ -228,38 +242,49 @@ fn rules_by_backend(model: &Model) -> BTreeMap<&EndpointsKey, Vec<HostRule<'_>>>
     rules
 }
 
-/// `None` if it gets no requests.
+/// The key of a backend's endpoints. `None` if the backend gets no requests.
 fn endpoints_key(backend: &WeightedBackend) -> Option<&EndpointsKey> {
-    backend.cluster().filter(|_| backend.weight > 0).map(|cluster| &cluster.endpoints)
+    if backend.weight == 0 {
+        return None;
+    }
+    backend.cluster().map(|cluster| &cluster.endpoints)
 }
 
 impl<'m> Application<'m> {
+    /// Whether the application is worth searching for these aliases.
     fn may_have(&self, aliases: Aliases) -> bool {
-        let is_protected =
-            |it: &HostRule<'_>| Protections::of_request(it.listener, it.rule).restricts_access();
-        self.pairs() > 0
-            && (aliases == Aliases::All || self.rules.iter().any(|it| may_rewrite(it.rule)))
-            && self.rules.iter().any(is_protected)
+        if self.pairs() == 0 {
+            return false;
+        }
+        if aliases == Aliases::Rewritten && !self.rules.iter().any(|host_rule| may_rewrite(host_rule.rule)) {
+            return false;
+        }
+        self.rules
+            .iter()
+            .any(|host_rule| Protections::of_request(host_rule.listener, host_rule.rule).restricts_access())
     }
 
+    /// The number of ordered pairs of matches, which is the cost of a search.
     fn pairs(&self) -> usize {
-        let matches: usize = self.rules.iter().map(|it| it.rule.matches.len()).sum();
+        let matches: usize = self.rules.iter().map(|host_rule| host_rule.rule.matches.len()).sum();
         matches.saturating_mul(matches.saturating_sub(1))
     }
 
     fn bypasses(&self, explainer: &Explainer, aliases: Aliases) -> Vec<Bypass> {
         let samples = self.samples(explainer);
-        let entrances: BTreeSet<Entrance<'m>> =
-            samples.iter().map(|it| (it.host, PathMapping::between(&it.path, &it.backend_path))).collect();
+        let entrances: BTreeSet<Entrance<'m>> = samples
+            .iter()
+            .map(|sample| (sample.host, PathMapping::between(&sample.path, &sample.backend_path)))
+            .collect();
         let mut search =
-            Search { explainer, comparer: ProtectionComparer::default(), found: BTreeMap::new() };
+            Search { explainer, comparer: ProtectionComparer::default(), bypasses: BTreeMap::new() };
 
         for protected in samples.iter().filter(|sample| sample.protections.restricts_access()) {
             for alias in self.equivalents(protected, &entrances, explainer, aliases) {
                 search.compare(protected, &alias);
             }
         }
-        // Second, so that a pair of rules is reported by the protected one's own path if possible.
+        // The reverse search comes second, so that a pair of rules is reported by the protected rule's own path if possible.
         if aliases == Aliases::All {
             for alias in &samples {
                 for protected in self.equivalents(alias, &entrances, explainer, aliases) {
@@ -269,17 +294,17 @@ impl<'m> Application<'m> {
                 }
             }
         }
-        search.found.into_values().flatten().collect()
+        search.bypasses.into_values().flatten().collect()
     }
 
-    /// A request for each match.
+    /// A traced request for each match, if that reaches this application.
     fn samples(&self, explainer: &Explainer) -> Vec<TracedRequest<'m>> {
         let mut samples = Vec::new();
         for HostRule { host, rule, .. } in &self.rules {
             for matched in &rule.matches {
                 let method = matched.method.as_deref().unwrap_or("GET");
-                samples
-                    .extend(sample_path(matched).and_then(|path| self.trace(explainer, *host, method, path)));
+                let Some(path) = sample_path(matched) else { continue };
+                samples.extend(self.trace(explainer, *host, method, path));
             }
         }
         samples
@@ -296,17 +321,23 @@ impl<'m> Application<'m> {
         let mut equivalents = Vec::new();
         for (host, mapping) in entrances {
             let Some(path) = mapping.client_path(&request.backend_path) else { continue };
+
+            // The same path on the same host is the request itself.
             let is_rewritten = !is_same_path(&path, &request.path);
-            if !is_rewritten && (aliases == Aliases::Rewritten || *host == request.host) {
+            let is_wanted = is_rewritten || (aliases == Aliases::All && *host != request.host);
+            if !is_wanted {
                 continue;
             }
-            let other = self.trace(explainer, *host, request.method, path);
-            equivalents.extend(other.filter(|it| is_same_path(&it.backend_path, &request.backend_path)));
+
+            let Some(other) = self.trace(explainer, *host, request.method, path) else { continue };
+            if is_same_path(&other.backend_path, &request.backend_path) {
+                equivalents.push(other);
+            }
         }
         equivalents
     }
 
-    /// `None` unless the request reaches this application.
+    /// Traces a request. `None` unless it reaches this application.
     fn trace(
         &self,
         explainer: &Explainer,
@@ -316,9 +347,12 @@ impl<'m> Application<'m> {
     ) -> Option<TracedRequest<'m>> {
         let explanation = explainer.explain_in(&host.query(method, &path)?, Detail::Outcome);
         let (listener, rule) = explanation.served_by?;
-        let is_own = |backend| endpoints_key(backend).is_some_and(|key| self.backends.contains(key));
-        let backend = explanation.backends.get(rule.backends().iter().position(is_own)?)?;
-        let backend_path = backend.path.split('?').next()?.to_owned();
+
+        let index = rule
+            .backends()
+            .iter()
+            .position(|backend| endpoints_key(backend).is_some_and(|key| self.backends.contains(key)))?;
+        let backend_path = explanation.backends.get(index)?.path.split('?').next()?.to_owned();
         let protections = Protections::of_request(&listener, &rule).with_host(&listener, host.host);
         Some(TracedRequest { host, method, path, backend_path, rule, protections })
     }
@@ -338,20 +372,22 @@ fn rule_pair<'m>(protected: &TracedRequest<'m>, alias: &TracedRequest<'m>) -> Ru
 struct Search<'m, 'e> {
     explainer: &'e Explainer,
     comparer: ProtectionComparer,
-    found: BTreeMap<RulePair<'m>, Vec<Bypass>>,
+    bypasses: BTreeMap<RulePair<'m>, Vec<Bypass>>,
 }
 
 impl<'m> Search<'m, '_> {
     /// Whether the rule of either request is known to bypass that of the other.
     fn has_pair(&self, one: &TracedRequest<'m>, other: &TracedRequest<'m>) -> bool {
-        self.found.contains_key(&rule_pair(one, other)) || self.found.contains_key(&rule_pair(other, one))
+        self.bypasses.contains_key(&rule_pair(one, other))
+            || self.bypasses.contains_key(&rule_pair(other, one))
     }
 
+    /// Records a bypass if the alias admits clients that the protected request does not.
     fn compare(&mut self, protected: &TracedRequest<'m>, alias: &TracedRequest<'m>) {
         let is_bypass = is_wider(&mut self.comparer, &protected.protections, &alias.protections)
             || alias.admits_other_users(protected, self.explainer);
         if is_bypass {
-            self.found.entry(rule_pair(protected, alias)).or_default().push(Bypass {
+            self.bypasses.entry(rule_pair(protected, alias)).or_default().push(Bypass {
                 protected: protected.served_url(),
                 alias: alias.served_url(),
                 is_rewritten: !is_same_path(&alias.path, &protected.path),
@@ -371,18 +407,20 @@ fn has_rewrite(model: &Model) -> bool {
 }
 
 fn may_rewrite(rule: &Rule) -> bool {
-    let of_backends = rule.backends().iter().flat_map(|backend| &backend.filters);
-    let mut filters = rule.filters.iter().chain(of_backends);
+    let backend_filters = rule.backends().iter().flat_map(|backend| &backend.filters);
+    let mut filters = rule.filters.iter().chain(backend_filters);
     filters.any(|filter| matches!(filter, Filter::Rewrite(_) | Filter::DynamicRewrite(_)))
 }
 
+/// A path that satisfies the match, if one can be found.
 fn sample_path(matched: &Match) -> Option<String> {
     let paths = Paths::of(&matched.path);
-    // That spares most expressions a search.
+    // Most regular expressions match their own literal prefix, which saves the search for a sample.
     let stem = paths.stem();
     if stem.starts_with('/') && matched.path.matches(&stem) { Some(stem) } else { paths.sample() }
 }
 
+/// A request that reaches an application, with the rule that takes it.
 struct TracedRequest<'m> {
     host: VirtualHost<'m>,
     method: &'m str,
@@ -402,23 +440,26 @@ impl TracedRequest<'_> {
         }
     }
 
-    /// Whether its password admits someone whom that of `protected` does not. Another host may have other users on purpose,
-    /// unless only `protected` has a password for just its path.
+    /// Whether this request's basic authentication admits someone whom that of `protected` does not.
+    ///
+    /// Another host may have other users on purpose. So there it only counts if `protected` has a password just for its path,
+    /// while this request has the same password as its parent path.
     fn admits_other_users(&self, protected: &TracedRequest<'_>, explainer: &Explainer) -> bool {
-        let Some((own, required)) = basic_auth(&self.rule).zip(basic_auth(&protected.rule)) else {
-            return false;
-        };
-        if own.secret == required.secret || users(own).is_subset(&users(required)) {
+        let Some(alias_auth) = basic_auth(&self.rule) else { return false };
+        let Some(protected_auth) = basic_auth(&protected.rule) else { return false };
+        if alias_auth.secret == protected_auth.secret || users(alias_auth).is_subset(&users(protected_auth)) {
             return false;
         }
         if self.host == protected.host {
             return true;
         }
+
         let parent = self.path.trim_end_matches('/').rsplit_once('/').map_or("", |(parent, _)| parent);
         self.shares_password_with(&format!("{parent}/"), explainer)
             && !protected.shares_password_with("/", explainer)
     }
 
+    /// Whether another path of this host has the same basic authentication as this request.
     fn shares_password_with(&self, path: &str, explainer: &Explainer) -> bool {
         let query = self.host.query(self.method, path);
         let served_by = query.and_then(|query| explainer.explain_in(&query, Detail::Outcome).served_by);

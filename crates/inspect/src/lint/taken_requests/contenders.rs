@@ -106,7 +106,7 @@ impl<'m> Indexed<'m> for Contender<'m> {
 
 /// Leaves out the listeners on which no request can lose a protection.
 pub(super) fn of_port(port: &Port) -> Vec<ListenerContenders<'_>> {
-    let listeners = ListenersByHost::of(port);
+    let listeners = ListenersByHost::new(port);
     let mut by_listener: BTreeMap<&ListenerId, (&Listener, Vec<Contender<'_>>)> = BTreeMap::new();
     for listener in &port.listeners {
         for mut contender in attached_to(listener) {
