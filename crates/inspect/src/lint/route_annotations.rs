@@ -1,4 +1,4 @@
-//! The annotations of routes and policies where they have no effect: misspelt, on another kind, or as labels.
+//! Portcullis's own annotations where they have no effect: misspelt, on another kind, or written as labels.
 
 use portcullis_api::gateway::{ADDRESS_NAMESPACES_ANNOTATION, REQUIRE_ANNOTATION, REQUIRE_EXCEPT_ANNOTATION};
 use portcullis_api::http_route::{
@@ -45,40 +45,41 @@ pub(super) fn lint(store: &Store) -> Vec<Diagnostic> {
 
 fn lint_object(object: &Object) -> Vec<Diagnostic> {
     let metadata = object.metadata();
-    let mut found = Vec::new();
+    let mut warnings = Vec::new();
     for (field, entries) in [("annotations", &metadata.annotations), ("labels", &metadata.labels)] {
-        for (key, _) in entries.iter().flatten() {
-            let path = || FieldPath::of("metadata").field(field).key(key.as_str());
-            if is_misplaced_acknowledgement(field, key) {
-                let message =
-                    format!("{key} does not belong here: the annotation is {ACKNOWLEDGE_ANNOTATION}");
-                found.push(Diagnostic::new(&ANNOTATION_WITHOUT_EFFECT, path(), message).about(object.key()));
-                continue;
+        let Some(entries) = entries else { continue };
+        for key in entries.keys() {
+            if let Some(message) = mistake(object.kind(), field, key) {
+                let path = FieldPath::of("metadata").field(field).key(key.as_str());
+                warnings.push(Diagnostic::new(&ANNOTATION_WITHOUT_EFFECT, path, message).about(object.key()));
             }
-
-            let nearest = nearest_annotation(key);
-            let Some((meant, kinds)) = ANNOTATIONS.into_iter().find(|(name, _)| Some(*name) == nearest)
-            else {
-                continue;
-            };
-            // A mistake in these blocks traffic, and resolution says so.
-            let is_checked = [REQUIRE_ANNOTATION, ADDRESS_NAMESPACES_ANNOTATION].contains(&meant);
-            if kinds.contains(&object.kind()) && (is_checked || (field == "annotations" && key == meant)) {
-                continue;
-            }
-            let kinds: Vec<&str> = kinds.iter().map(|kind| kind.as_str()).collect();
-            let message =
-                format!("{key} does not belong here: {meant} is an annotation for {}", kinds.join(", "));
-            found.push(Diagnostic::new(&ANNOTATION_WITHOUT_EFFECT, path(), message).about(object.key()));
         }
     }
-    found
+    warnings
 }
 
-/// Objects of every kind may have that annotation.
-fn is_misplaced_acknowledgement(field: &str, key: &str) -> bool {
-    let is_correct = field == "annotations" && key == ACKNOWLEDGE_ANNOTATION;
-    key.starts_with("portcullis.dev/ack") && !is_correct
+/// Says why a key has no effect in this `field` of an object's metadata. `None` if it is correct, or is not meant for
+/// Portcullis.
+fn mistake(kind: Kind, field: &str, key: &str) -> Option<String> {
+    let is_annotation = field == "annotations";
+
+    // Objects of every kind may acknowledge warnings.
+    let is_correct_acknowledgement = is_annotation && key == ACKNOWLEDGE_ANNOTATION;
+    if key.starts_with("portcullis.dev/ack") && !is_correct_acknowledgement {
+        return Some(format!("{key} does not belong here: the annotation is {ACKNOWLEDGE_ANNOTATION}"));
+    }
+
+    let nearest = nearest_annotation(key)?;
+    let (meant, kinds) = ANNOTATIONS.into_iter().find(|(name, _)| *name == nearest)?;
+    let is_written_correctly = is_annotation && key == meant;
+    // A misspelling of these two blocks traffic, and resolution already says so.
+    let is_checked_by_resolution = [REQUIRE_ANNOTATION, ADDRESS_NAMESPACES_ANNOTATION].contains(&meant);
+    if kinds.contains(&kind) && (is_written_correctly || is_checked_by_resolution) {
+        return None;
+    }
+
+    let kind_names: Vec<&str> = kinds.iter().map(|kind| kind.as_str()).collect();
+    Some(format!("{key} does not belong here: {meant} is an annotation for {}", kind_names.join(", ")))
 }
 
 /// The annotation that a key is, or was meant to be.

@@ -10,33 +10,51 @@ use portcullis_routing::shadowed;
 
 use super::rules::TAKEN_BY_NAMESPACE_CODE;
 
-/// A match is reported only if it is shadowed on every listener that its route is attached to, and no `known`
-/// warning says that another namespace takes its requests.
-pub(super) fn lint(ports: &[&Arc<Port>], known: &[Diagnostic]) -> Vec<Diagnostic> {
+/// How a match is shadowed.
+struct Shadowing {
+    /// On how many listeners.
+    listeners: usize,
+    /// The rule that shadows the match on the first of them.
+    by: RuleId,
+}
+
+/// Reports each match that is shadowed on every listener that its route is attached to, unless one of the `existing`
+/// diagnostics already says that it loses its requests.
+pub(super) fn lint(ports: &[&Arc<Port>], existing: &[Diagnostic]) -> Vec<Diagnostic> {
     let mut listeners: Vec<_> = ports.iter().flat_map(|port| &port.listeners).collect();
     listeners.sort_by_key(|listener| (listener.id.clone(), listener.port));
     listeners.dedup_by(|one, other| Arc::ptr_eq(one, other));
+
     let mut listener_counts: BTreeMap<&RuleId, usize> = BTreeMap::new();
-    // By rule and match index: the number of listeners on which the match is shadowed, and a rule that shadows it.
-    let mut found: BTreeMap<(RuleId, usize), (usize, RuleId)> = BTreeMap::new();
+    // The key is a rule and the index of its match.
+    let mut shadowings: BTreeMap<(RuleId, usize), Shadowing> = BTreeMap::new();
     for listener in &listeners {
         for rule in listener.routes.iter().flat_map(|route| &route.rules) {
             *listener_counts.entry(&rule.id).or_default() += 1;
         }
-        // Resolution covers the ranked rules.
+        // Resolution itself reports the rules with a path rank, which are those of Ingresses.
         for shadow in shadowed(listener).into_iter().filter(|shadow| shadow.rule.path_rank().is_none()) {
-            let entry = found.entry((shadow.rule.id.clone(), shadow.match_index));
-            entry.or_insert_with(|| (0, shadow.by.id.clone())).0 += 1;
+            let entry = shadowings.entry((shadow.rule.id.clone(), shadow.match_index));
+            entry.or_insert_with(|| Shadowing { listeners: 0, by: shadow.by.id.clone() }).listeners += 1;
         }
     }
-    let everywhere =
-        found.into_iter().filter(|((rule, _), (times, _))| listener_counts.get(rule) == Some(times));
-    let is_loss =
-        |found: &&Diagnostic| [SHADOWED_RULE.code, TAKEN_BY_NAMESPACE_CODE].contains(&found.rule.code);
-    let reported: BTreeSet<_> =
-        known.iter().filter(is_loss).map(|found| (&found.object, &found.path)).collect();
-    let findings = everywhere.filter_map(|((rule, index), (_, by))| finding(&rule, index, &by));
-    findings.filter(|found| !reported.contains(&(&found.object, &found.path))).collect()
+
+    let losses = existing
+        .iter()
+        .filter(|diagnostic| [SHADOWED_RULE.code, TAKEN_BY_NAMESPACE_CODE].contains(&diagnostic.rule.code));
+    let reported: BTreeSet<_> = losses.map(|diagnostic| (&diagnostic.object, &diagnostic.path)).collect();
+
+    let mut warnings = Vec::new();
+    for ((rule, match_index), shadowing) in shadowings {
+        let is_shadowed_everywhere = listener_counts.get(&rule) == Some(&shadowing.listeners);
+        if is_shadowed_everywhere
+            && let Some(warning) = finding(&rule, match_index, &shadowing.by)
+            && !reported.contains(&(&warning.object, &warning.path))
+        {
+            warnings.push(warning);
+        }
+    }
+    warnings
 }
 
 fn finding(rule: &RuleId, match_index: usize, by: &RuleId) -> Option<Diagnostic> {

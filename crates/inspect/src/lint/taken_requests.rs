@@ -16,11 +16,11 @@ use portcullis_model::Port;
 
 pub(super) use findings::Findings;
 
-/// Each port must be there once, however many addresses it has.
+/// Searches all listeners of these ports. Each port must be listed once, however many addresses it has.
 pub(super) fn find<'m>(ports: &[&'m Arc<Port>]) -> Findings<'m> {
     let mut findings = Findings::default();
     for port in ports {
-        for listener in contenders::of_port(port) {
+        for listener in contenders::on_port(port) {
             search::examine(&listener, &mut findings);
         }
         for listener in &port.listeners {

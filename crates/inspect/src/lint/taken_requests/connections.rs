@@ -8,30 +8,39 @@ use portcullis_model::{HostPattern, L4Route, Listener, ListenerProtocol, Protect
 use super::findings::{Findings, Party, Taking};
 use crate::samples;
 
+/// A route under one of its hostnames, which competes for the connections to that name.
 struct Contender<'m> {
     route: &'m L4Route,
-    /// The route's own.
+    /// The hostname as the route has it, before its intersection with the listener's.
     hostname: &'m HostPattern,
     protections: Protections,
 }
 
+/// For each hostname of a listener, records the first route whose protections the winning route lacks.
 pub(super) fn examine<'m>(listener: &'m Listener, findings: &mut Findings<'m>) {
     let by_host = contenders(listener);
     let mut comparer = ProtectionComparer::default();
-    for (pattern, own) in &by_host {
-        let Some(winner) = own.first() else { continue };
-        let others = pattern.covering().filter_map(|pattern| by_host.get(&pattern)).flatten().skip(1);
-        let mut losses =
-            others.map(|other| (other, comparer.compare(&other.protections, &winner.protections)));
-        let Some((protected, loss)) = losses.find(|(_, loss)| !loss.is_empty()) else { continue };
-        let host = samples::host_among(pattern, &by_host);
-        let sample = format!("{}://{host}:{}", scheme(&listener.protocol), listener.port);
-        let taking = Taking { is_deliberate: false, loss, sample };
-        findings.add(Party::whole(&protected.route.origin), Party::whole(&winner.route.origin), taking);
+    for (pattern, host_contenders) in &by_host {
+        let Some(winner) = host_contenders.first() else { continue };
+
+        // The covering patterns begin with the pattern itself, so the first of their contenders is the winner.
+        let losers = pattern.covering().filter_map(|pattern| by_host.get(&pattern)).flatten().skip(1);
+        for loser in losers {
+            let loss = comparer.compare(&loser.protections, &winner.protections);
+            if loss.is_empty() {
+                continue;
+            }
+
+            let host = samples::host_among(pattern, &by_host);
+            let sample = format!("{}://{host}:{}", scheme(&listener.protocol), listener.port);
+            let taking = Taking { is_deliberate: false, loss, sample };
+            findings.add(Party::whole(&loser.route.origin), Party::whole(&winner.route.origin), taking);
+            break;
+        }
     }
 }
 
-/// For each hostname the winner, and then the routes with protections of their own.
+/// For each hostname, the route that wins it, followed by the other routes that have a protection.
 fn contenders(listener: &Listener) -> BTreeMap<HostPattern, Vec<Contender<'_>>> {
     let mut all = Vec::new();
     for route in listener.protocol.l4_routes() {
@@ -39,14 +48,18 @@ fn contenders(listener: &Listener) -> BTreeMap<HostPattern, Vec<Contender<'_>>> 
             all.push(Contender { route, hostname, protections: Protections::of_connection(listener, route) });
         }
     }
+
+    // The most specific hostname wins, and among equals the oldest route. The second sort is stable.
     all.sort_by(|one, other| one.route.seniority(other.route));
     all.sort_by_key(|contender| Reverse(contender.hostname.rank()));
+
     let mut by_host: BTreeMap<HostPattern, Vec<Contender<'_>>> = BTreeMap::new();
     for contender in all {
         let Some(hosts) = contender.hostname.meet(&listener.hostname) else { continue };
-        let earlier = by_host.entry(hosts.clone()).or_default();
-        if earlier.is_empty() || !contender.protections.categories().is_empty() {
-            earlier.push(contender);
+        let host_contenders = by_host.entry(hosts.clone()).or_default();
+        let is_winner = host_contenders.is_empty();
+        if is_winner || !contender.protections.categories().is_empty() {
+            host_contenders.push(contender);
         }
     }
     by_host

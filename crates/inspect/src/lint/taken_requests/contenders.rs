@@ -1,4 +1,4 @@
-//! The matches that compete for the requests of a listener, in the order of their precedence.
+//! The *contenders* of a listener: the matches that compete for its requests, in the order of their precedence.
 
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
@@ -17,19 +17,21 @@ use crate::samples::{ByHost, Indexed, Paths};
 pub(super) struct ListenerContenders<'m> {
     pub(super) listener: &'m Listener,
     pub(super) by_host: ByHost<'m, Contender<'m>>,
+    /// The number of contenders, including those that the index leaves out as repetitions.
     pub(super) count: usize,
 }
 
 /// A match under one hostname of its route.
 pub(super) struct Contender<'m> {
     pub(super) ordered: Ordered<'m>,
-    /// The route's own.
+    /// The hostname as the route has it.
     pub(super) hostname: &'m HostPattern,
-    /// Its intersection with the listener's.
+    /// The intersection of `hostname` with the listener's.
     pub(super) hosts: &'m HostPattern,
-    /// The smaller wins.
+    /// The contender's position in the order of precedence. The smaller wins.
     pub(super) precedence: usize,
-    /// Whether its route is attached to a broader listener, and so gets none of these requests.
+    /// Whether the route is attached to a broader listener than the one that gets these hosts, and so gets none of their
+    /// requests (listener isolation).
     pub(super) is_isolated: bool,
     pub(super) access: Rc<MatchAccess>,
 }
@@ -38,18 +40,19 @@ pub(super) struct Contender<'m> {
 pub(super) struct MatchAccess {
     pub(super) protections: Protections,
     categories: BTreeSet<ProtectionCategory>,
-    /// Whether a request that goes elsewhere can lose a protection.
+    /// Whether a request can lose a protection if another rule takes it from this match.
     pub(super) is_protected: bool,
-    /// Whether it can expose anything. A redirect or an error cannot.
+    /// Whether the match can expose anything. A redirect or an error cannot.
     pub(super) serves: bool,
 }
 
 impl MatchAccess {
-    fn of(listener: &Listener, ordered: &Ordered<'_>) -> MatchAccess {
+    fn new(listener: &Listener, ordered: &Ordered<'_>) -> MatchAccess {
         let protections = Protections::of_request(listener, ordered.rule);
         let categories = protections.categories();
         let is_closed = protections.access() == Access::Closed;
         let serves = !is_closed && matches!(ordered.rule.action, Action::Forward(_) | Action::Respond(_));
+
         let is_protected = if serves {
             !categories.is_empty()
         } else if is_closed {
@@ -71,7 +74,7 @@ fn matches_everything(matched: &Match) -> bool {
 }
 
 impl Contender<'_> {
-    /// Whether both have the very same protections, as under one policy. This spares comparing them.
+    /// Whether two contenders have the very same protections, as under one policy. That saves comparing them in detail.
     pub(super) fn is_protected_like(&self, other: &Contender<'_>) -> bool {
         self.is_isolated == other.is_isolated
             && self.access.serves == other.access.serves
@@ -79,15 +82,18 @@ impl Contender<'_> {
             && self.ordered.rule.conditional_protections().eq(other.ordered.rule.conditional_protections())
     }
 
-    /// Whether only the ranks of their matches decide between both.
+    /// Whether two contenders are in the same routing table, so that only the ranks of their matches decide between them.
     pub(super) fn shares_table_with(&self, other: &Contender<'_>) -> bool {
-        let is_call = |one: &Contender<'_>| matches!(one.ordered.matched.path, PathMatch::Call(_));
         self.is_isolated == other.is_isolated
             && self.hostname == other.hostname
-            && is_call(self) == is_call(other)
+            && self.is_grpc_call() == other.is_grpc_call()
     }
 
-    /// Whether it adds nothing to an earlier one, like the 404 that each Ingress has for its host.
+    fn is_grpc_call(&self) -> bool {
+        matches!(self.ordered.matched.path, PathMatch::Call(_))
+    }
+
+    /// Whether this contender adds nothing to an earlier one, like the 404 that each Ingress has for its host.
     fn repeats(&self, earlier: &Contender<'_>) -> bool {
         self.ordered.matched == earlier.ordered.matched
             && (!self.access.is_protected || self.is_protected_like(earlier))
@@ -104,33 +110,40 @@ impl<'m> Indexed<'m> for Contender<'m> {
     }
 }
 
-/// Leaves out the listeners on which no request can lose a protection.
-pub(super) fn of_port(port: &Port) -> Vec<ListenerContenders<'_>> {
+/// The contenders of each listener of a port. Listeners on which no request can lose a protection are left out.
+pub(super) fn on_port(port: &Port) -> Vec<ListenerContenders<'_>> {
+    // A match contends on the listener that gets its hosts, which may be more specific than the one it is attached to.
     let listeners = ListenersByHost::new(port);
     let mut by_listener: BTreeMap<&ListenerId, (&Listener, Vec<Contender<'_>>)> = BTreeMap::new();
     for listener in &port.listeners {
         for mut contender in attached_to(listener) {
-            let other = listeners.instead_of(listener, contender.hosts);
-            contender.is_isolated = other.is_some();
-            let receiver = other.unwrap_or(listener);
-            by_listener.entry(&receiver.id).or_insert_with(|| (receiver, Vec::new())).1.push(contender);
+            let more_specific = listeners.instead_of(listener, contender.hosts);
+            contender.is_isolated = more_specific.is_some();
+            let receiver = more_specific.unwrap_or(listener);
+            let (_, contenders) = by_listener.entry(&receiver.id).or_insert_with(|| (receiver, Vec::new()));
+            contenders.push(contender);
         }
     }
-    let indexed = by_listener.into_values().filter_map(|(listener, mut contenders)| {
-        // The sort is stable, so this keeps the order within a hostname.
+
+    let mut indexed = Vec::new();
+    for (listener, mut contenders) in by_listener.into_values() {
+        // Isolated matches come last. Before them, gRPC calls precede other matches, and specific hostnames precede broad
+        // ones. The sort is stable, so this keeps the order within a hostname.
         contenders.sort_by_key(|contender| {
-            let is_call = matches!(contender.ordered.matched.path, PathMatch::Call(_));
-            (contender.is_isolated, Reverse(is_call), Reverse(contender.hostname.rank()))
+            (contender.is_isolated, Reverse(contender.is_grpc_call()), Reverse(contender.hostname.rank()))
         });
-        may_lose_protection(&contenders).then(|| index(listener, contenders))
-    });
-    indexed.collect()
+        if may_lose_protection(&contenders) {
+            indexed.push(index(listener, contenders));
+        }
+    }
+    indexed
 }
 
+/// A contender for each match and hostname of a listener's routes. The callers set `precedence` and `is_isolated`.
 fn attached_to(listener: &Listener) -> Vec<Contender<'_>> {
     let mut contenders = Vec::new();
     for ordered in in_order(listener.route_order, listener.routes.iter().chain(&listener.grpc_routes)) {
-        let access = Rc::new(MatchAccess::of(listener, &ordered));
+        let access = Rc::new(MatchAccess::new(listener, &ordered));
         for hostname in &ordered.route.hostnames {
             let Some(hosts) = hostname.meet(&listener.hostname) else { continue };
             let access = Rc::clone(&access);
@@ -147,6 +160,7 @@ fn attached_to(listener: &Listener) -> Vec<Contender<'_>> {
     contenders
 }
 
+/// Numbers sorted contenders by their precedence, and indexes them by host.
 fn index<'m>(listener: &'m Listener, contenders: Vec<Contender<'m>>) -> ListenerContenders<'m> {
     let count = contenders.len();
     let mut by_host = ByHost::new();
@@ -157,20 +171,24 @@ fn index<'m>(listener: &'m Listener, contenders: Vec<Contender<'m>>) -> Listener
     ListenerContenders { listener, by_host, count }
 }
 
-/// Whether, of contenders in the order of precedence, one that serves precedes a protected one with other protections.
+/// A cheap test of whether any request can lose a protection among these contenders, which are in the order of precedence.
+///
+/// That needs a protected contender, and before it a serving one with other protections.
 pub(super) fn may_lose_protection<'c, 'm: 'c>(
     contenders: impl IntoIterator<Item = &'c Contender<'m>>,
 ) -> bool {
     let mut first_serving: Option<&Contender<'_>> = None;
-    let mut serving_differ = false;
+    // Once two serving contenders differ, any protected one differs from at least one of them.
+    let mut has_mixed_serving = false;
+
     for contender in contenders {
-        let differs = first_serving.is_some_and(|first| !first.is_protected_like(contender));
-        if contender.access.is_protected && (differs || serving_differ) {
+        let differs_from_first = first_serving.is_some_and(|first| !first.is_protected_like(contender));
+        if contender.access.is_protected && (differs_from_first || has_mixed_serving) {
             return true;
         }
         if contender.access.serves {
             first_serving.get_or_insert(contender);
-            serving_differ |= differs;
+            has_mixed_serving |= differs_from_first;
         }
     }
     false

@@ -14,7 +14,7 @@ use portcullis_store::Store;
 use super::contenders::Contender;
 use crate::lint::rules::{PATH_EXEMPTED, REQUESTS_NOT_SEARCHED, REQUESTS_TAKEN, TAKEN_BY_NAMESPACE_CODE};
 
-/// A rule, as its author knows it.
+/// A rule that takes or loses requests, named as its author wrote it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) struct Party<'m> {
     route: &'m Origin,
@@ -26,8 +26,8 @@ enum Part<'m> {
     /// An L4 route.
     Whole,
     Rule(usize),
-    /// The rules of an Ingress are not those that are written, and differ between HTTP and HTTPS. The path is empty for
-    /// a default backend or a snippet.
+    /// A host and a path of an Ingress. Its rules in the model are not those that are written, and differ between HTTP and
+    /// HTTPS. The path is empty for a default backend or a snippet.
     IngressPath(&'m HostPattern, &'m str),
 }
 
@@ -36,10 +36,10 @@ impl<'m> Party<'m> {
         Party { route, part: Part::Whole }
     }
 
-    pub(super) fn of(contender: &Contender<'m>) -> Party<'m> {
+    pub(super) fn for_contender(contender: &Contender<'m>) -> Party<'m> {
         let rule = contender.ordered.rule;
         let route = contender.ordered.route;
-        // An alias repeats the findings of its host.
+        // An Ingress is named by its own host, because an alias would only repeat the findings of that host.
         let host = route.key().1.unwrap_or(contender.hostname);
         let part = match rule.path_rank().map(|rank| &rank.source) {
             None => Part::Rule(rule.id.index),
@@ -49,6 +49,7 @@ impl<'m> Party<'m> {
         Party { route: &route.origin, part }
     }
 
+    /// The field that a diagnostic about this party points to.
     fn field(&self) -> FieldPath {
         match self.part {
             Part::Whole => FieldPath::of("spec"),
@@ -57,7 +58,8 @@ impl<'m> Party<'m> {
         }
     }
 
-    /// The field that has no other party in it. `route` is its object.
+    /// The field of the manifest that has only this party in it. `route` is the party's object. `None` if there is no such
+    /// field.
     fn written_field(&self, route: Option<&Object>) -> Option<FieldPath> {
         match (self.part, route?) {
             (Part::IngressPath(_, ""), _) => None,
@@ -83,8 +85,9 @@ impl fmt::Display for Party<'_> {
     }
 }
 
-/// What one request loses.
+/// What a request loses because another rule takes it.
 pub(super) struct Taking {
+    /// Whether the taker looks meant to exempt these requests, which makes it a note instead of a warning.
     pub(super) is_deliberate: bool,
     pub(super) loss: ProtectionLoss,
     /// The request, in words.
@@ -92,10 +95,12 @@ pub(super) struct Taking {
 }
 
 impl Taking {
-    /// The greater is the one to report.
+    /// Orders takings by how serious they are: an accident before a deliberate one, and then a loss of access control before
+    /// any other loss.
     fn gravity(&self) -> (bool, bool) {
         let mut categories = self.loss.lost.iter().chain(&self.loss.weakened);
-        (!self.is_deliberate, categories.any(|category| category.decides_access()))
+        let concerns_access = categories.any(|category| category.decides_access());
+        (!self.is_deliberate, concerns_access)
     }
 
     fn loss_text(&self) -> String {
@@ -110,18 +115,23 @@ impl Taking {
     }
 }
 
+/// The names of the categories, joined by "and".
 fn names(categories: &[ProtectionCategory]) -> String {
-    // Without authorization there is no default of it either.
-    let is_implied = |category: &&ProtectionCategory| {
-        **category == ProtectionCategory::DenialByDefault
-            && categories.contains(&ProtectionCategory::Authorization)
-    };
-    let names: Vec<&str> = categories.iter().filter(|it| !is_implied(it)).map(|it| it.as_str()).collect();
+    let has_authorization = categories.contains(&ProtectionCategory::Authorization);
+    let mut names = Vec::new();
+    for category in categories {
+        // Denial by default is a part of authorization, so it is not named beside it.
+        let is_implied = has_authorization && *category == ProtectionCategory::DenialByDefault;
+        if !is_implied {
+            names.push(category.as_str());
+        }
+    }
     names.join(" and ")
 }
 
 /// A host whose requests were not all judged.
 struct Undecided<'m> {
+    /// The first protected rule that may lose such requests.
     protected: Party<'m>,
     /// Whether the listener's further hosts were left out too.
     is_exhausted: bool,
@@ -130,7 +140,7 @@ struct Undecided<'m> {
 /// What the search has found.
 #[derive(Default)]
 pub(in crate::lint) struct Findings<'m> {
-    /// By the protected rule, and the one that takes its requests.
+    /// The most serious taking for each pair of a protected rule and the rule that takes its requests.
     takings: BTreeMap<(Party<'m>, Party<'m>), Taking>,
     undecided: BTreeMap<HostPattern, Undecided<'m>>,
 }
@@ -138,7 +148,9 @@ pub(in crate::lint) struct Findings<'m> {
 impl<'m> Findings<'m> {
     pub(super) fn add(&mut self, protected: Party<'m>, taker: Party<'m>, taking: Taking) {
         match self.takings.entry((protected, taker)) {
-            Entry::Vacant(entry) => drop(entry.insert(taking)),
+            Entry::Vacant(entry) => {
+                entry.insert(taking);
+            }
             Entry::Occupied(mut entry) if taking.gravity() > entry.get().gravity() => {
                 entry.insert(taking);
             }
@@ -161,45 +173,52 @@ impl<'m> Findings<'m> {
         }
     }
 
-    /// Removes resolution's warnings that a rule loses requests, where one of these says so and names the protections.
-    pub(in crate::lint) fn remove_superseded(&self, known: &mut Vec<Diagnostic>, store: &Store) {
+    /// Removes from `existing` resolution's warnings that a rule loses requests, where one of these findings says the same and
+    /// also names the protections.
+    pub(in crate::lint) fn remove_superseded(&self, existing: &mut Vec<Diagnostic>, store: &Store) {
+        // For each object and code, the fields within which such a warning is superseded.
         let mut superseded: BTreeMap<(ObjectKey, &str), BTreeSet<FieldPath>> = BTreeMap::new();
         for ((protected, taker), _) in self.takings.iter().filter(|(_, taking)| !taking.is_deliberate) {
             let Some(key) = object_key(protected.route) else { continue };
             let Some(field) = protected.written_field(store.get(&key)) else { continue };
-            let mut supersede =
-                |code| superseded.entry((key.clone(), code)).or_default().insert(field.clone());
-            if taker.route.namespace != protected.route.namespace {
-                supersede(TAKEN_BY_NAMESPACE_CODE);
-                supersede(SHADOWED_RULE.code);
+            let codes: &[&str] = if taker.route.namespace != protected.route.namespace {
+                &[TAKEN_BY_NAMESPACE_CODE, SHADOWED_RULE.code]
             } else if key.kind == Kind::Ingress {
-                supersede(SHADOWED_RULE.code);
+                &[SHADOWED_RULE.code]
+            } else {
+                &[]
+            };
+            for &code in codes {
+                superseded.entry((key.clone(), code)).or_default().insert(field.clone());
             }
         }
-        known.retain(|found| {
-            let fields = found.object.clone().and_then(|key| superseded.get(&(key, found.rule.code)));
-            !fields.is_some_and(|fields| fields.iter().any(|field| found.path.is_within(field)))
+
+        existing.retain(|diagnostic| {
+            let Some(key) = diagnostic.object.clone() else { return true };
+            let Some(fields) = superseded.get(&(key, diagnostic.rule.code)) else { return true };
+            !fields.iter().any(|field| diagnostic.path.is_within(field))
         });
     }
 
     pub(in crate::lint) fn diagnostics(&self) -> Vec<Diagnostic> {
-        let mut found = Vec::new();
+        let mut diagnostics = Vec::new();
         for ((protected, taker), taking) in &self.takings {
             let rule = if taking.is_deliberate { &PATH_EXEMPTED } else { &REQUESTS_TAKEN };
             let traffic = if protected.part == Part::Whole { "connections" } else { "requests" };
             let loss = taking.loss_text();
             let message =
                 format!("{taker} takes {traffic} from {protected} {loss}, such as {}", taking.sample);
-            found.push(protected.diagnostic(rule, message));
+            diagnostics.push(protected.diagnostic(rule, message));
         }
+
         for (host, Undecided { protected, is_exhausted }) in &self.undecided {
             let further = if *is_exhausted { " and further hosts of its listener" } else { "" };
             let message = format!(
                 "not all requests for {host}{further} could be examined, so a rule may take some from {protected} \
                  or from another protected rule"
             );
-            found.push(protected.diagnostic(&REQUESTS_NOT_SEARCHED, message));
+            diagnostics.push(protected.diagnostic(&REQUESTS_NOT_SEARCHED, message));
         }
-        found
+        diagnostics
     }
 }

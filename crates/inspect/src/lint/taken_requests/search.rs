@@ -1,4 +1,8 @@
-//! Sends samples to the contenders of a listener, and compares the winner with those that match too.
+//! Sends sample requests to the contenders of a listener, which are the matches that compete for its requests. The contender
+//! that wins a request is compared with those that match it too, to see whether it lacks their protections.
+//!
+//! The paths of a host are searched region by region. A region is the paths that start with one *stem*, the literal text with
+//! which a match begins.
 
 use std::collections::HashMap;
 
@@ -12,12 +16,15 @@ use super::contenders::{Contender, ListenerContenders, may_lose_protection};
 use super::findings::{Findings, Party, Taking};
 use crate::samples::{self, HostSamples, PathGroup, Paths, RequestParts};
 
-/// How often the matches of a listener may be looked at, in all and for each of them. This keeps the time linear.
+/// The budget of a listener's search: how often it may look at a match, as a base amount and an amount for each match. This
+/// keeps the time linear.
 const BASE_STEPS: usize = 2_000_000;
 const STEPS_PER_MATCH: usize = 256;
 
+/// The contenders that have the same path match.
 type Group<'m> = PathGroup<'m, Contender<'m>>;
 
+/// Searches one listener. Hosts that cannot be searched completely are recorded as undecided.
 pub(super) fn examine<'m>(contenders: &ListenerContenders<'m>, findings: &mut Findings<'m>) {
     let mut search = Search {
         listener: contenders.listener,
@@ -26,21 +33,25 @@ pub(super) fn examine<'m>(contenders: &ListenerContenders<'m>, findings: &mut Fi
         steps_left: BASE_STEPS + STEPS_PER_MATCH * contenders.count,
         named_parts: HashMap::new(),
     };
-    for (pattern, own) in &contenders.by_host {
+
+    for (pattern, host_contenders) in &contenders.by_host {
         let host = samples::host_among(pattern, &contenders.by_host);
-        let samples = HostSamples::among(pattern, own, &contenders.by_host);
+        let samples = HostSamples::among(pattern, host_contenders, &contenders.by_host);
         for stem in samples.regions() {
-            if search.region(&samples, &host, stem) {
+            let is_complete = search.search_region(&samples, &host, stem);
+            if is_complete {
                 continue;
             }
-            let mut along = samples.along(stem).flat_map(|group| &group.items);
+
+            let mut in_region = samples.along(stem).flat_map(|group| &group.items);
             if !search.findings.is_undecided(pattern)
-                && let Some(protected) = along.find(|contender| contender.access.is_protected)
+                && let Some(protected) = in_region.find(|contender| contender.access.is_protected)
             {
-                search.findings.add_undecided(pattern, Party::of(protected));
+                search.findings.add_undecided(pattern, Party::for_contender(protected));
             }
             if search.steps_left == 0 {
-                return search.findings.set_exhausted(pattern);
+                search.findings.set_exhausted(pattern);
+                return;
             }
         }
     }
@@ -51,7 +62,7 @@ struct Search<'s, 'm> {
     findings: &'s mut Findings<'m>,
     comparer: ProtectionComparer,
     steps_left: usize,
-    /// The results of [`names_part_of`], by the precedence of both contenders.
+    /// The cached results of [`names_part_of`], by the precedence of both contenders.
     named_parts: HashMap<(usize, usize), bool>,
 }
 
@@ -63,8 +74,13 @@ struct Sample<'s> {
 }
 
 impl<'m> Search<'_, 'm> {
-    /// Returns whether every request of the region was judged.
-    fn region(&mut self, samples: &HostSamples<'_, 'm, Contender<'m>>, host: &str, stem: &str) -> bool {
+    /// Judges the requests whose paths start with `stem`. Returns whether every one of them was judged.
+    fn search_region(
+        &mut self,
+        samples: &HostSamples<'_, 'm, Contender<'m>>,
+        host: &str,
+        stem: &str,
+    ) -> bool {
         let groups: Vec<&Group<'m>> = samples.along(stem).collect();
         let contenders = by_precedence(&groups);
         if !self.spend(contenders.len()) {
@@ -73,75 +89,95 @@ impl<'m> Search<'_, 'm> {
         if !may_lose_protection(contenders) {
             return true;
         }
+
         let paths = samples.paths_in(stem);
         let mut is_complete = paths.is_complete && groups.iter().all(|group| group.is_searchable());
         for path in &paths.samples {
-            is_complete &= self.path(samples, host, path);
+            is_complete &= self.search_path(samples, host, path);
         }
         is_complete
     }
 
-    /// Returns whether every request for the path was judged.
-    fn path(&mut self, samples: &HostSamples<'_, 'm, Contender<'m>>, host: &str, path: &str) -> bool {
+    /// Judges the requests for one path, with each relevant method, header and query. Returns whether every one was judged.
+    fn search_path(&mut self, samples: &HostSamples<'_, 'm, Contender<'m>>, host: &str, path: &str) -> bool {
         // The proxy rejects a path without a canonical form.
         let Ok(path) = &canonical_path(path) else { return true };
+
         let mut groups: Vec<&Group<'m>> = samples.along(path).collect();
         if !self.spend(groups.len()) {
             return false;
         }
+
         groups.retain(|group| group.matches(path));
         let contenders = by_precedence(&groups);
         if !may_lose_protection(contenders.iter().copied()) {
             return self.spend(contenders.len());
         }
-        let fields = samples::fields_of(&groups);
-        for fields in &fields.samples {
+
+        let variants = samples::fields_of(&groups);
+        for fields in &variants.samples {
             if !self.spend(contenders.len()) {
                 return false;
             }
-            self.request(&Sample { host, path, parts: RequestParts::of(fields) }, &contenders);
+            self.judge_request(&Sample { host, path, parts: RequestParts::of(fields) }, &contenders);
         }
-        fields.is_complete
+        variants.is_complete
     }
 
-    /// Reports the first contender whose protections the winner lacks.
-    fn request(&mut self, sample: &Sample<'_>, contenders: &[&Contender<'m>]) {
+    /// Records the contenders that match a request, and whose protections its winner lacks. It stops after the first loss that
+    /// does not look deliberate.
+    fn judge_request(&mut self, sample: &Sample<'_>, contenders: &[&Contender<'m>]) {
         let headers = sample.headers();
         let RequestParts { method, query, .. } = &sample.parts;
         let request = Request::new(sample.host, sample.path, query, method, headers.as_slice());
         let mut matching: Vec<&Contender<'m>> =
             contenders.iter().copied().filter(|contender| contender.ordered.matches(&request)).collect();
         put_winner_first(self.listener, &mut matching);
-        let Some(winner) = matching.first().filter(|winner| !winner.is_isolated) else { return };
-        for (position, protected) in matching.iter().enumerate().skip(1) {
+
+        let Some((winner, losers)) = matching.split_first() else { return };
+        // Isolated contenders come last, so no rule gets the request.
+        if winner.is_isolated {
+            return;
+        }
+
+        for (position, protected) in losers.iter().enumerate() {
             let Some(loss) = self.loss(protected, winner) else { continue };
             if loss.lost == [ProtectionCategory::HttpsRedirect] && sample.was_https() {
                 continue;
             }
+
             // What a rule in between has opened on purpose is not the protected rule's any more.
-            let mut between = matching.iter().take(position).skip(1);
-            if between
-                .any(|other| self.loss(protected, other).is_some_and(|it| self.opens(other, protected, &it)))
-            {
+            let mut between = losers.iter().take(position);
+            if between.any(|other| self.takes_deliberately(other, protected)) {
                 continue;
             }
+
             let is_deliberate = self.opens(winner, protected, &loss);
             let taking = Taking { is_deliberate, loss, sample: sample.text(self.listener) };
-            self.findings.add(Party::of(protected), Party::of(winner), taking);
+            self.findings.add(Party::for_contender(protected), Party::for_contender(winner), taking);
             if !is_deliberate {
                 return;
             }
         }
     }
 
+    /// What a request loses if `taker` gets it instead of `protected`. `None` if it loses nothing.
     fn loss(&mut self, protected: &Contender<'m>, taker: &Contender<'m>) -> Option<ProtectionLoss> {
         // A route on two listeners takes nothing from itself.
-        let is_own = protected.is_isolated && protected.ordered.route.origin == taker.ordered.route.origin;
-        if !protected.access.is_protected || is_own || taker.is_protected_like(protected) {
+        let is_same_route =
+            protected.is_isolated && protected.ordered.route.origin == taker.ordered.route.origin;
+        if !protected.access.is_protected || is_same_route || taker.is_protected_like(protected) {
             return None;
         }
+
         let loss = self.comparer.compare(&protected.access.protections, &taker.access.protections);
-        (!loss.is_empty()).then_some(loss)
+        if loss.is_empty() { None } else { Some(loss) }
+    }
+
+    /// Whether `taker` lacks a protection of `protected`, and looks meant to.
+    fn takes_deliberately(&mut self, taker: &Contender<'m>, protected: &Contender<'m>) -> bool {
+        let Some(loss) = self.loss(protected, taker) else { return false };
+        self.opens(taker, protected, &loss)
     }
 
     /// Whether a rule looks meant to exempt a part of the protected paths.
@@ -153,22 +189,35 @@ impl<'m> Search<'_, 'm> {
         *entry.or_insert_with(|| names_part_of(&taker.ordered.matched.path, &protected.ordered.matched.path))
     }
 
+    /// Takes steps from the budget. Returns false if that is used up.
     fn spend(&mut self, steps: usize) -> bool {
         self.steps_left = self.steps_left.saturating_sub(steps);
         self.steps_left > 0
     }
 }
 
-/// The first of the contenders that match a request gets it, unless it is a catch-all and another namespace has a match.
-fn put_winner_first(listener: &Listener, matching: &mut [&Contender<'_>]) -> Option<()> {
-    let first = *matching.first().filter(|first| first.ordered.rule.catch_all().is_some())?;
-    let rivals = matching.iter().take_while(|other| other.shares_table_with(first));
-    let rivals: Vec<_> = rivals.map(|rival| rival.ordered).collect();
-    let deciding = rivals.get(*order_between_namespaces(listener.route_order, &rivals).first()?)?;
-    let namespace = &deciding.route.origin.namespace;
-    let winner = rivals.iter().position(|rival| rival.route.origin.namespace == *namespace)?;
-    matching.get_mut(..=winner)?.rotate_right(1);
-    Some(())
+/// Moves the contender that gets a request to the front of those that match it, and keeps the order of the others.
+fn put_winner_first(listener: &Listener, matching: &mut [&Contender<'_>]) {
+    if let Some(winner) = winner_over_catch_all(listener, matching)
+        && let Some(up_to_winner) = matching.get_mut(..=winner)
+    {
+        up_to_winner.rotate_right(1);
+    }
+}
+
+/// The index of the winner, if the first matching contender is a catch-all. Otherwise `None`: the first one wins.
+///
+/// A catch-all can lose to another namespace's match. The order between namespaces picks a namespace, whose first contender
+/// then wins.
+fn winner_over_catch_all(listener: &Listener, matching: &[&Contender<'_>]) -> Option<usize> {
+    let first = *matching.first()?;
+    first.ordered.rule.catch_all()?;
+
+    let same_table = matching.iter().take_while(|other| other.shares_table_with(first));
+    let rivals: Vec<_> = same_table.map(|rival| rival.ordered).collect();
+    let deciding_index = *order_between_namespaces(listener.route_order, &rivals).first()?;
+    let namespace = &rivals.get(deciding_index)?.route.origin.namespace;
+    rivals.iter().position(|rival| rival.route.origin.namespace == *namespace)
 }
 
 fn by_precedence<'g, 'm>(groups: &[&'g Group<'m>]) -> Vec<&'g Contender<'m>> {
@@ -177,15 +226,16 @@ fn by_precedence<'g, 'm>(groups: &[&'g Group<'m>]) -> Vec<&'g Contender<'m>> {
     contenders
 }
 
-/// Whether the taker admits only known clients, by access control of its own in place of what it lacks. Its author then
-/// wants less access, not more, and probably expects both to apply. A protection that both have, as from the Gateway,
-/// shows nothing.
+/// Whether the taker admits only known clients, by access control of its own in place of what it lacks.
+///
+/// Its author then wants less access, not more, and probably expects both to apply. A protection that both rules have, such
+/// as one from the Gateway, does not count as the taker's own.
 fn replaces_access_control(taker: &Protections, protected: &Protections, loss: &ProtectionLoss) -> bool {
     let lacks_access_control =
         loss.lost.iter().chain(&loss.weakened).any(|category| category.decides_access());
-    let mut own = &taker.categories() - &protected.categories();
-    own.retain(|category| category.decides_access());
-    lacks_access_control && !own.is_empty() && taker.access() >= Access::KnownClients
+    let taker_only = &taker.categories() - &protected.categories();
+    let has_own_access_control = taker_only.iter().any(|category| category.decides_access());
+    lacks_access_control && has_own_access_control && taker.access() >= Access::KnownClients
 }
 
 /// Whether `inner` starts with more literal text than `outer`, and stays within it.
@@ -194,6 +244,7 @@ fn names_part_of(inner: &PathMatch, outer: &PathMatch) -> bool {
     let outer = Paths::of(outer);
     let inner_stem = inner.stem();
     let outer_stem = outer.stem();
+
     // `/admin/.*\.js` names no more than `/admin`, whereas the one path `/` does name a part of the prefix `/`.
     let named = if matches!(inner, Paths::Exact(_)) { &inner_stem } else { inner_stem.trim_end_matches('/') };
     let is_longer = named.len() > outer_stem.trim_end_matches('/').len();
@@ -201,12 +252,13 @@ fn names_part_of(inner: &PathMatch, outer: &PathMatch) -> bool {
 }
 
 impl Sample<'_> {
-    /// Whether a load balancer says so. A rule for that is the usual exception from a redirect to HTTPS.
+    /// Whether a load balancer says that the request came by HTTPS. A rule for such requests is the usual exception from a
+    /// redirect to HTTPS.
     fn was_https(&self) -> bool {
         self.parts.headers.iter().any(|(name, value)| name == "x-forwarded-proto" && value == "https")
     }
 
-    /// With `host`, unless a match requires another.
+    /// The request's headers. `host` is added, unless a match has required another value for it.
     fn headers(&self) -> Vec<(HeaderName, HeaderValue)> {
         let mut headers: Vec<(&str, &str)> =
             self.parts.headers.iter().map(|(name, value)| (name.as_str(), value.as_str())).collect();
@@ -218,7 +270,7 @@ impl Sample<'_> {
         headers.into_iter().filter_map(parsed).collect()
     }
 
-    /// Like the arguments of `explain`.
+    /// The request in the form of the arguments of `explain`.
     fn text(&self, listener: &Listener) -> String {
         let RequestParts { method, headers, query } = &self.parts;
         let scheme = Scheme::of(&listener.protocol).unwrap_or(Scheme::Http);
