@@ -44,7 +44,7 @@ pub(crate) const ACME_CODES: std::ops::RangeInclusive<&str> = "PC0620"..="PC0626
 pub struct Offline {
     /// The objects.
     pub(crate) store: Store,
-    /// Their positions in files.
+    /// The positions of the objects in their files.
     pub(crate) sources: SourceMap,
     /// Parse and admission diagnostics.
     pub admission: Vec<Diagnostic>,
@@ -86,7 +86,8 @@ impl Offline {
         cluster::read(source, options)
     }
 
-    /// Adds ConfigMaps of a cluster that no object refers to, as far as they exist.
+    /// Reads these ConfigMaps from a cluster and adds those that exist. The snapshot of a cluster has only the ConfigMaps that
+    /// some object refers to.
     ///
     /// # Errors
     /// If the cluster cannot be read.
@@ -103,7 +104,7 @@ impl Offline {
         Self::new(portcullis_files::load(paths), envoy, options)
     }
 
-    /// The same for what has been loaded.
+    /// Resolves loaded files, for Envoy if `envoy` is set or a GatewayClass selects it.
     #[doc(hidden)]
     pub fn new(loaded: LoadResult, envoy: bool, options: ServingOptions) -> Self {
         let engine = |store: &Store| if envoy { bootstrap::engine() } else { selected_engine(store) };
@@ -132,6 +133,7 @@ impl Offline {
         Self { store, sources: SourceMap::default(), admission: Vec::new(), resolver }
     }
 
+    /// Resolves loaded files. `engine` chooses the engine once the objects are in the store.
     pub(crate) fn from_loaded(
         mut loaded: LoadResult,
         options: ServingOptions,
@@ -151,13 +153,12 @@ impl Offline {
         (Self::read(&[file.path().to_owned()], false, ServingOptions::default()), file.path().to_owned())
     }
 
-    /// The number of accepted objects that are defined in files, which excludes implicit Namespaces, and Pods unless
-    /// there is a pool.
+    /// The number of accepted objects that are defined in files. Implicit Namespaces do not count, and Pods only count if
+    /// there is an InferencePool, because nothing else reads them.
     pub(crate) fn defined_object_count(&self) -> usize {
-        let place = |object: &Object| self.sources.locate(&object.key(), &FieldPath::ROOT);
         let has_pools = self.store.list(Kind::InferencePool).next().is_some();
         let read = self.store.objects().filter(|object| has_pools || !matches!(object, Object::Pod(_)));
-        read.filter(|object| place(object).is_some()).count()
+        read.filter(|object| self.sources.locate(&object.key(), &FieldPath::ROOT).is_some()).count()
     }
 
     /// All diagnostics with their positions; see [`diagnostics`].
@@ -174,25 +175,21 @@ impl Offline {
     /// The warnings about protections and other settings that no status has a condition for, and the errors of Ingresses.
     pub fn warnings_without_conditions(&self) -> Vec<Diagnostic> {
         let resolved = self.resolver.resolved();
-        let has_reason = |found: &Diagnostic| {
-            CAUSES.iter().any(|cause| cause.rule == *found.rule && !cause.reason.is_empty())
-        };
-        let hidden = resolved.diagnostics.iter().flat_map(|(key, found)| {
-            found.iter().filter(move |found| !(has_reason(found) && resolved.statuses.contains_key(key)))
-        });
-        let is_shown = |found: &Diagnostic| match found.severity() {
-            Severity::Error => found
-                .object
-                .as_ref()
-                .is_some_and(|key| matches!(key.kind, Kind::Ingress | Kind::IngressClass | Kind::ConfigMap)),
-            severity => severity == Severity::Warning,
-        };
-        // Those about ACME are in `acme_warnings`.
-        let warnings = hidden.filter(|found| is_shown(found) && !ACME_CODES.contains(&found.rule.code));
-        let warnings = warnings.filter(|found| !self.acknowledges(found));
-        portcullis_files::cap_diagnostics(
-            warnings.map(|found| self.sources.with_position(found.clone())).collect(),
-        )
+        let mut warnings = Vec::new();
+        for (key, diagnostics) in &resolved.diagnostics {
+            for diagnostic in diagnostics.iter() {
+                let is_in_status = has_condition_reason(diagnostic) && resolved.statuses.contains_key(key);
+                // Those about ACME are in `acme_warnings`.
+                let is_about_acme = ACME_CODES.contains(&diagnostic.rule.code);
+                if is_in_status || is_about_acme || !is_warning_or_ingress_error(diagnostic) {
+                    continue;
+                }
+                if !self.acknowledges(diagnostic) {
+                    warnings.push(self.sources.with_position(diagnostic.clone()));
+                }
+            }
+        }
+        portcullis_files::cap_diagnostics(warnings)
     }
 
     /// Whether a warning's object acknowledges it.
@@ -202,7 +199,7 @@ impl Offline {
 
     /// Whether the files define any object twice.
     pub fn has_duplicates(&self) -> bool {
-        self.admission.iter().any(|found| *found.rule == portcullis_files::rules::DUPLICATE)
+        self.admission.iter().any(|diagnostic| *diagnostic.rule == portcullis_files::rules::DUPLICATE)
     }
 
     pub(crate) fn mesh(&self) -> Mesh<'_> {
@@ -223,6 +220,21 @@ impl Offline {
     }
 }
 
+/// Whether a diagnostic has a reason under which a status condition reports it.
+fn has_condition_reason(diagnostic: &Diagnostic) -> bool {
+    CAUSES.iter().any(|cause| cause.rule == *diagnostic.rule && !cause.reason.is_empty())
+}
+
+/// Whether a diagnostic is a warning, or an error of an Ingress, its class or a ConfigMap, which have no conditions.
+fn is_warning_or_ingress_error(diagnostic: &Diagnostic) -> bool {
+    match diagnostic.severity() {
+        Severity::Error => diagnostic
+            .object
+            .as_ref()
+            .is_some_and(|key| matches!(key.kind, Kind::Ingress | Kind::IngressClass | Kind::ConfigMap)),
+        severity => severity == Severity::Warning,
+    }
+}
 /// All diagnostics with their positions: parsing and admission first, then resolution. Those caused by another
 /// diagnostic are omitted.
 pub(crate) fn diagnostics(
@@ -233,20 +245,28 @@ pub(crate) fn diagnostics(
     engine: &Engine,
 ) -> Vec<Diagnostic> {
     let references = References::new(store, admission);
-    let found = resolved.diagnostics.values().flat_map(|found| found.iter().cloned());
-    let mut found = without_consequences(found.collect(), store);
+    let all = resolved.diagnostics.values().flat_map(|diagnostics| diagnostics.iter().cloned());
+    let mut resolution = without_consequences(all.collect(), store);
     if engine.is_envoy() {
-        found.extend(over_limit::diagnostics(&resolved.model));
+        resolution.extend(over_limit::diagnostics(&resolved.model));
     }
-    // A spelling suggestion reads every object of a kind, so it is only computed for diagnostics under the cap.
-    let mut explained: HashMap<_, usize> = HashMap::new();
-    let found = found.into_iter().map(|found| sources.with_position(found)).map(|found| {
-        let file = found.position.as_ref().map(|position| Arc::clone(&position.file));
-        let count = explained.entry((file, found.rule.code)).or_default();
+
+    // A spelling suggestion reads every object of a kind, so it is only computed for diagnostics under the cap, which applies
+    // to each file and code.
+    let mut counts: HashMap<_, usize> = HashMap::new();
+    let mut diagnostics = admission.to_vec();
+    for diagnostic in resolution {
+        let diagnostic = sources.with_position(diagnostic);
+        let file = diagnostic.position.as_ref().map(|position| Arc::clone(&position.file));
+        let count = counts.entry((file, diagnostic.rule.code)).or_default();
         *count += 1;
-        if *count <= MAX_DIAGNOSTICS_PER_RULE { references.explain(found) } else { found }
-    });
-    admission.iter().cloned().chain(found).collect()
+        if *count <= MAX_DIAGNOSTICS_PER_RULE {
+            diagnostics.push(references.explain(diagnostic));
+        } else {
+            diagnostics.push(diagnostic);
+        }
+    }
+    diagnostics
 }
 
 /// Resolves a store as a process with these options would, and adds the reports of the patches that do not apply.
@@ -254,6 +274,7 @@ fn resolve(engine: Engine, options: ServingOptions, store: &mut Store) -> Resolv
     let ServingOptions { rate_limit_service, applies_patches, refuses_lua_and_wasm, mesh } = options;
     let engine = Engine { rate_limit_service, applies_patches, refuses_lua_and_wasm, mesh, ..engine };
     let mut resolver = Resolver::new(engine.assuming_bound(), store);
+
     let has_patches = store.list(Kind::EnvoyPatchPolicy).next().is_some();
     if has_patches && applies_patches && resolver.engine().has(Capability::Patches) {
         let changes = store.apply(patches::reports(&resolver.resolved().model));

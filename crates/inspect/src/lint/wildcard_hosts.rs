@@ -1,4 +1,7 @@
-//! Namespaces that take hosts from another's wildcard. The Gateway's own namespace may do so, and its wildcards are meant to be overridden.
+//! Namespaces that take hosts from another namespace's wildcard.
+//!
+//! Only tenants count, which are the namespaces other than the Gateway's. The Gateway's own namespace may take hosts, and its
+//! wildcards are meant to be overridden.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -9,51 +12,72 @@ use portcullis_model::{HostPattern, Listener, Origin, Port};
 
 use super::rules::WILDCARD_HOST_TAKEN;
 
+/// The first message for each route that loses hosts, and each namespace that takes them.
+type Takings<'m> = BTreeMap<(&'m Origin, &'m str), String>;
+
 /// One warning for each route and each namespace that takes hosts from it.
 pub(super) fn lint(ports: &[&Arc<Port>]) -> Vec<Diagnostic> {
-    let mut found = BTreeMap::new();
+    let mut takings = Takings::new();
     for port in ports {
-        let listed: BTreeSet<&HostPattern> = port
-            .listeners
-            .iter()
-            .filter(|listener| listener.id.listed_host().is_some())
-            .map(|listener| &listener.hostname)
-            .collect();
-        let claims: Vec<_> = port.listeners.iter().flat_map(|listener| tenants_hosts(listener)).collect();
-        let mut wildcards: BTreeMap<HostPattern, BTreeMap<&str, &Origin>> = BTreeMap::new();
-        for (hosts, route) in claims.iter().filter(|(hosts, _)| matches!(hosts, HostPattern::Suffix(_))) {
-            wildcards.entry((*hosts).clone()).or_default().entry(&route.namespace).or_insert(route);
-        }
+        add_takings(port, &mut takings);
+    }
 
-        for (hosts, taker) in claims {
-            let Some((wildcard, routes)) =
-                hosts.covering().skip(1).find_map(|wider| wildcards.get_key_value(&wider))
-            else {
-                continue;
-            };
-            if routes.contains_key(&*taker.namespace) || hosts.covering().any(|name| listed.contains(&name)) {
-                continue;
-            }
-            for route in routes.values() {
-                let message =
-                    || format!("{taker} takes {hosts} from {wildcard} of namespace {}", route.namespace);
-                found.entry((*route, &taker.namespace)).or_insert_with(message);
-            }
+    let mut warnings = Vec::new();
+    for ((route, _), message) in takings {
+        if let Some(route) = object_key(route) {
+            warnings.push(Diagnostic::new(&WILDCARD_HOST_TAKEN, FieldPath::of("spec"), message).about(route));
         }
     }
-    let warning = |((route, _), message): ((&Origin, _), String)| {
-        Some(Diagnostic::new(&WILDCARD_HOST_TAKEN, FieldPath::of("spec"), message).about(object_key(route)?))
-    };
-    found.into_iter().filter_map(warning).collect()
+    warnings
 }
 
-/// The hosts that each route of another namespace than the Gateway's serves on a listener.
-fn tenants_hosts(listener: &Listener) -> impl Iterator<Item = (&HostPattern, &Origin)> {
+fn add_takings<'m>(port: &'m Port, takings: &mut Takings<'m>) {
+    // The Gateway's list of host owners already decides who may serve these hosts.
+    let hosts_with_owners: BTreeSet<&HostPattern> = port
+        .listeners
+        .iter()
+        .filter(|listener| listener.id.listed_host().is_some())
+        .map(|listener| &listener.hostname)
+        .collect();
+    let claims: Vec<_> = port.listeners.iter().flat_map(|listener| tenant_hosts(listener)).collect();
+
+    // For each wildcard, the first route of each namespace that serves it.
+    let mut wildcards: BTreeMap<HostPattern, BTreeMap<&str, &Origin>> = BTreeMap::new();
+    for (hosts, route) in claims.iter().filter(|(hosts, _)| matches!(hosts, HostPattern::Suffix(_))) {
+        wildcards.entry((*hosts).clone()).or_default().entry(&route.namespace).or_insert(route);
+    }
+
+    for (hosts, taker) in claims {
+        // The first covering pattern is `hosts` itself.
+        let nearest_wildcard = hosts.covering().skip(1).find_map(|wider| wildcards.get_key_value(&wider));
+        let Some((wildcard, routes)) = nearest_wildcard else { continue };
+
+        let serves_wildcard_too = routes.contains_key(&*taker.namespace);
+        if serves_wildcard_too || hosts.covering().any(|name| hosts_with_owners.contains(&name)) {
+            continue;
+        }
+        for route in routes.values() {
+            let message =
+                || format!("{taker} takes {hosts} from {wildcard} of namespace {}", route.namespace);
+            takings.entry((*route, &*taker.namespace)).or_insert_with(message);
+        }
+    }
+}
+
+/// The hosts that tenants serve on a listener, each with its route.
+fn tenant_hosts(listener: &Listener) -> Vec<(&HostPattern, &Origin)> {
     let http =
         listener.routes.iter().chain(&listener.grpc_routes).map(|route| (&route.hostnames, &route.origin));
     let l4 = listener.protocol.l4_routes().iter().map(|route| (&route.hostnames, &route.origin));
-    let of_tenants = http.chain(l4).filter(|(_, route)| route.namespace != listener.id.gateway.namespace);
-    of_tenants.flat_map(move |(hostnames, route)| {
-        hostnames.iter().filter_map(move |own| Some((own.meet(&listener.hostname)?, route)))
-    })
+
+    let mut claims = Vec::new();
+    for (hostnames, route) in http.chain(l4) {
+        if route.namespace == listener.id.gateway.namespace {
+            continue;
+        }
+        for hosts in hostnames.iter().filter_map(|hostname| hostname.meet(&listener.hostname)) {
+            claims.push((hosts, route));
+        }
+    }
+    claims
 }

@@ -32,12 +32,13 @@ pub struct ClusterSource {
     pub controller_names: Vec<Arc<str>>,
     /// The installation.
     pub installation: Installation,
-    /// Whether it runs Envoy. This counts only if it has a name of its own, since a built-in name tells the engine.
+    /// Whether the installation runs Envoy. This counts only if it has a controller name of its own, since a built-in name
+    /// tells the engine.
     pub envoy: bool,
 }
 
 impl ClusterSource {
-    /// The view of an installation that has the built-in names, and also serves these.
+    /// The view of an installation that has the built-in controller names, and also serves `controller_names`.
     #[must_use]
     pub fn new(access: &ConnectOptions, controller_names: &[Arc<str>]) -> Self {
         Self {
@@ -54,6 +55,7 @@ impl ClusterSource {
         let scope = UpstreamScope::Network { allowed: [].into(), unix: false };
         let own_name = self.installation.own_controller_name.as_ref();
         let is_envoy = if own_name.is_some() { self.envoy } else { selects_envoy(store) };
+
         let engine = if is_envoy {
             Engine {
                 source: Source::Cluster(vec![NATIVE_CONTROLLER.into(), ENVOY_CONTROLLER.into()]),
@@ -77,7 +79,7 @@ pub(super) fn read(source: &ClusterSource, options: ServingOptions) -> Result<Of
     Ok(Offline { store, sources: SourceMap::default(), admission: Vec::new(), resolver })
 }
 
-/// Also reads the ConfigMaps that they refer to.
+/// Reads these ConfigMaps into the store, and also the ConfigMaps that they refer to.
 pub(super) fn add_config_maps(
     access: &ConnectOptions,
     mut keys: Vec<portcullis_api::ObjectKey>,
@@ -89,11 +91,15 @@ pub(super) fn add_config_maps(
             if !store.is_watched(&key.namespace) {
                 continue;
             }
-            let read = portcullis_cluster::read_config_map(&client, &key).await;
-            let read = read.map_err(|error| FatalError::new(format!("cannot read {key}: {error}")))?;
-            if let Some(object) =
-                read.filter(|_| store.get(&key).is_none()).and_then(|value| admit(value).object)
-            {
+
+            let manifest = portcullis_cluster::read_config_map(&client, &key)
+                .await
+                .map_err(|error| FatalError::new(format!("cannot read {key}: {error}")))?;
+            // Skipping what the store has also ends a cycle of references.
+            if store.get(&key).is_some() {
+                continue;
+            }
+            if let Some(object) = manifest.and_then(|manifest| admit(manifest).object) {
                 each_target(&object, &mut |target| keys.push(target));
                 store.apply([Change::Put(object)]);
             }
@@ -108,6 +114,8 @@ async fn initial_sync(source: &ClusterSource) -> Result<Batch, FatalError> {
     let mut watcher =
         ClusterWatcher::spawn(client, WatchOptions::default().scope(source.installation.namespaces.clone()))
             .for_snapshot();
+
+    // The problems that are still open. One without a message has ended.
     let mut problems: BTreeMap<ProblemSubject, String> = BTreeMap::new();
     let synced = async {
         loop {
@@ -126,6 +134,7 @@ async fn initial_sync(source: &ClusterSource) -> Result<Batch, FatalError> {
     if let Ok(batch) = timeout(SYNC_TIMEOUT, synced).await {
         return Ok(batch);
     }
+
     let causes: Vec<String> =
         problems.iter().map(|(subject, message)| format!("{subject}: {message}")).collect();
     let causes =
@@ -134,10 +143,17 @@ async fn initial_sync(source: &ClusterSource) -> Result<Batch, FatalError> {
         .hint("check your access with `kubectl get gateways -A`, using the same kubeconfig and context"))
 }
 
-/// The addresses in a Gateway's status, which the controller allocated.
+/// The report of the addresses in a Gateway's status, which the controller allocated. `None` for other kinds, and without
+/// addresses.
 fn allocated_addresses(seen: &Observation) -> Option<Change> {
-    let addresses = status_addresses(seen.held.as_ref().filter(|_| seen.key.kind == Kind::Gateway));
-    (!addresses.is_empty()).then(|| Change::Report(Report::Allotted(seen.key.clone(), addresses.into())))
+    if seen.key.kind != Kind::Gateway {
+        return None;
+    }
+    let addresses = status_addresses(seen.held.as_ref());
+    if addresses.is_empty() {
+        return None;
+    }
+    Some(Change::Report(Report::Allotted(seen.key.clone(), addresses.into())))
 }
 
 #[cfg(test)]

@@ -21,9 +21,9 @@ const ROUTE_NOT_ALLOWED: &str = "PC0402";
 const LISTENER_PROTOCOL: &str = "PC0320";
 
 /// Removes the diagnostics that are caused by others.
-pub(crate) fn without_consequences(found: Vec<Diagnostic>, store: &Store) -> Vec<Diagnostic> {
-    let causes = Causes::of(&found, store);
-    found.into_iter().filter(|finding| !causes.is_consequence(finding)).collect()
+pub(crate) fn without_consequences(diagnostics: Vec<Diagnostic>, store: &Store) -> Vec<Diagnostic> {
+    let causes = Causes::new(&diagnostics, store);
+    diagnostics.into_iter().filter(|finding| !causes.is_consequence(finding)).collect()
 }
 
 /// The errors that can cause other diagnostics.
@@ -38,12 +38,13 @@ struct Causes<'a> {
 }
 
 impl<'a> Causes<'a> {
-    fn of(found: &[Diagnostic], store: &'a Store) -> Self {
-        let (listeners, objects, unserved) = (BTreeSet::new(), BTreeSet::new(), BTreeSet::new());
-        let mut causes = Self { store, listeners, objects, unserved };
-        for finding in found.iter().filter(|finding| finding.is_error()) {
+    fn new(diagnostics: &[Diagnostic], store: &'a Store) -> Self {
+        let mut causes =
+            Self { store, listeners: BTreeSet::new(), objects: BTreeSet::new(), unserved: BTreeSet::new() };
+        for finding in diagnostics.iter().filter(|finding| finding.is_error()) {
             let Some(object) = finding.object.clone() else { continue };
             causes.objects.insert(object.clone());
+
             let Some(index) = listener_index(&finding.path) else { continue };
             if finding.rule.code == LISTENER_PROTOCOL {
                 causes.unserved.insert((object.clone(), index));
@@ -65,6 +66,7 @@ impl<'a> Causes<'a> {
         }
     }
 
+    /// The Gateway that a ListenerSet attaches to. `None` for any other object.
     fn parent_of_set(&self, set: &ObjectKey) -> Option<ObjectKey> {
         let Object::ListenerSet(object) = self.store.get(set)? else { return None };
         let parent = &object.spec.parent_ref;
@@ -74,10 +76,9 @@ impl<'a> Causes<'a> {
 
     /// Whether all listeners that a route's parentRef selects have an unsupported protocol.
     fn is_unserved(&self, finding: &Diagnostic) -> bool {
-        named_listeners(self.store, finding).is_some_and(|(parent, named)| {
-            !named.is_empty()
-                && named.iter().all(|(index, _)| self.unserved.contains(&(parent.clone(), *index)))
-        })
+        let Some((parent, listeners)) = named_listeners(self.store, finding) else { return false };
+        !listeners.is_empty()
+            && listeners.iter().all(|(index, _)| self.unserved.contains(&(parent.clone(), *index)))
     }
 }
 

@@ -26,7 +26,7 @@ use portcullis_store::{Change, Store};
 use super::parents::named_listeners;
 use super::{Offline, ServingOptions, resolve, selects_envoy};
 use crate::lint::EXTERNAL_OBJECT;
-use external::External;
+use external::{CertificateNames, External};
 
 /// The parent of a ListenerSet or of a route does not exist.
 const PARENT_MISSING: [&str; 2] = ["PC0344", "PC0404"];
@@ -54,21 +54,22 @@ pub(crate) struct ForCluster {
     external: External,
     /// One diagnostic for each object that is referenced but missing.
     absent: Vec<Diagnostic>,
+    /// The fields whose values are unknown, because variables or patches set them.
     pub(crate) unknown: UnknownFields,
 }
 
 /// Valid objects in place of those that the store refers to and lacks.
 pub(crate) fn placeholders(store: &Store) -> Result<Vec<Object>, FatalError> {
-    External::find(store).placeholders(false)
+    External::find(store).placeholders(CertificateNames::None)
 }
 
-/// The same, and each certificate has the names that Ingresses use it for.
+/// Like `placeholders`, but each certificate has the names that Ingresses use it for.
 pub(crate) fn placeholders_for_hosts(store: &Store) -> Result<Vec<Object>, FatalError> {
-    External::find(store).placeholders(true)
+    External::find(store).placeholders(CertificateNames::IngressHosts)
 }
 
 impl ForCluster {
-    /// Resolves what has nothing left to render, for Envoy if `envoy` is set or a GatewayClass selects it.
+    /// Resolves manifests that are fully rendered, for Envoy if `envoy` is set or a GatewayClass selects it.
     pub(crate) fn of_rendered(
         loaded: LoadResult,
         envoy: bool,
@@ -77,7 +78,7 @@ impl ForCluster {
         Self::new((loaded, UnknownFields::new()), envoy, options)
     }
 
-    /// The same for a checkout, which may have unknown fields.
+    /// Resolves manifests that may have unknown fields, for Envoy if `envoy` is set or a GatewayClass selects it.
     pub(crate) fn new(
         (loaded, unknown): (LoadResult, UnknownFields),
         envoy: bool,
@@ -85,10 +86,13 @@ impl ForCluster {
     ) -> Result<Self, FatalError> {
         let mut store = Store::new();
         store.apply(loaded.objects.into_iter().map(Change::Put));
+
+        // These come before the placeholders, which would hide what is missing.
         let external = External::find(&store);
         let absent = external.findings(&store, &loaded.diagnostics);
         let engine = engine(envoy || selects_envoy(&store));
-        let placeholders = external.placeholders(true)?;
+
+        let placeholders = external.placeholders(CertificateNames::IngressHosts)?;
         store.apply(placeholders.into_iter().map(Change::Put));
         store.apply(addresses::reports(&store));
         let resolver = resolve(engine, options, &mut store);
@@ -102,20 +106,24 @@ impl ForCluster {
     }
 
     /// Keeps the diagnostics that apply in a cluster, and adds those about missing objects.
-    pub(crate) fn adjust(&self, found: Vec<Diagnostic>) -> Vec<Diagnostic> {
-        let kept = found.into_iter().filter(|finding| !self.is_irrelevant(finding));
+    pub(crate) fn adjust(&self, diagnostics: Vec<Diagnostic>) -> Vec<Diagnostic> {
+        let relevant = diagnostics.into_iter().filter(|finding| !self.is_irrelevant(finding));
         let mut kept: Vec<Diagnostic> =
-            kept.map(|finding| noise::reworded(self.downgrade_if_labels_unknown(finding))).collect();
+            relevant.map(|finding| noise::reworded(self.downgrade_if_labels_unknown(finding))).collect();
+
+        // The objects whose acceptance depends on labels that the files do not have.
         let undecided: BTreeSet<ObjectKey> = kept
             .iter()
-            .filter(|one| one.rule == &EXTERNAL_OBJECT)
-            .filter_map(|one| one.object.clone())
+            .filter(|finding| finding.rule == &EXTERNAL_OBJECT)
+            .filter_map(|finding| finding.object.clone())
             .collect();
         kept.retain(|finding| !self.follows_from_set(finding, &undecided));
+
         kept.extend(self.absent.iter().cloned().map(|finding| self.offline.sources.with_position(finding)));
         kept.into_iter().map(|finding| self.downgrade_if_unrendered(finding)).collect()
     }
 
+    /// Turns an error or warning into "not checked" if it depends on a field whose value is unknown.
     fn downgrade_if_unrendered(&self, finding: Diagnostic) -> Diagnostic {
         if finding.severity() == Severity::Info
             || is_from_loading(&finding)
@@ -123,26 +131,39 @@ impl ForCluster {
         {
             return finding;
         }
+
         let message =
             format!("it depends on a variable, a patch or an overlay; as written, {}", finding.message);
-        not_checked(Diagnostic { message, ..finding }, false)
+        let is_protection = false;
+        not_checked(Diagnostic { message, ..finding }, is_protection)
     }
 
     /// Whether a diagnostic is about a placeholder or otherwise does not apply in a cluster.
     fn is_irrelevant(&self, finding: &Diagnostic) -> bool {
-        let code = finding.rule.code;
-        let is_placeholder = |key: &ObjectKey| self.external.contains(key);
-        // A placeholder lacks what a policy reads from its Secret or ConfigMap.
-        let is_about_content = code == POLICY_INVALID || code == INGRESS_CERTIFICATE_UNUSABLE;
-        noise::is_noise(finding, &self.offline.store)
-            || !is_from_loading(finding) && finding.object.as_ref().is_some_and(is_placeholder)
-            || (code == POLICY_TARGET_MISSING || is_about_content)
-                && self.external.is_policy_target_of(finding, &self.offline.store)
-            || code == HOST_OWNERS_EMPTY && self.host_list_of(finding).as_ref().is_some_and(is_placeholder)
-            || (PARENT_MISSING.contains(&code) || code == KEY_EXCLUDED)
-                && self.external.is_target_of(finding, &self.offline.store)
+        let store = &self.offline.store;
+        if noise::is_noise(finding, store) {
+            return true;
+        }
+        let is_about_placeholder = finding.object.as_ref().is_some_and(|key| self.external.contains(key));
+        if is_about_placeholder && !is_from_loading(finding) {
+            return true;
+        }
+
+        // These diagnostics do not apply if their cause is a missing object. A placeholder may lack what a policy reads from
+        // its Secret or ConfigMap.
+        match finding.rule.code {
+            POLICY_TARGET_MISSING | POLICY_INVALID | INGRESS_CERTIFICATE_UNUSABLE => {
+                self.external.is_policy_target_of(finding, store)
+            }
+            HOST_OWNERS_EMPTY => self.host_list_of(finding).is_some_and(|list| self.external.contains(&list)),
+            code if PARENT_MISSING.contains(&code) || code == KEY_EXCLUDED => {
+                self.external.is_target_of(finding, store)
+            }
+            _ => false,
+        }
     }
 
+    /// The ConfigMap of host owners that the diagnostic's Gateway names.
     fn host_list_of(&self, finding: &Diagnostic) -> Option<ObjectKey> {
         let Object::Gateway(gateway) = self.offline.store.get(finding.object.as_ref()?)? else { return None };
         gateway.host_owners()
@@ -151,41 +172,49 @@ impl ForCluster {
     /// Turns a "not allowed by the selector" error into a note if the files do not define the object's namespace,
     /// since its labels are then unknown.
     fn downgrade_if_labels_unknown(&self, finding: Diagnostic) -> Diagnostic {
-        let Some(object) = finding.object.as_ref().filter(|_| self.depends_on_labels(&finding)) else {
+        let Some(object) = &finding.object else { return finding };
+        if !self.depends_on_labels(&finding) {
             return finding;
-        };
+        }
         let namespace = ObjectKey::new(Kind::Namespace, "", &*object.namespace);
         if self.offline.sources.locate(&namespace, &FieldPath::ROOT).is_some() {
             return finding;
         }
+
         let message = format!(
             "{namespace} is not in these files; its labels must match the parent's namespace selector"
         );
         Diagnostic { rule: &EXTERNAL_OBJECT, message, hint: None, ..finding }
     }
 
+    /// Whether a diagnostic says that a route or ListenerSet is not allowed, and its parent selects namespaces by labels.
     fn depends_on_labels(&self, finding: &Diagnostic) -> bool {
-        let store = &self.offline.store;
         match finding.rule.code {
-            ROUTE_NOT_ALLOWED => named_listeners(store, finding).is_some_and(|(_, listeners)| {
+            ROUTE_NOT_ALLOWED => {
+                let Some((_, listeners)) = named_listeners(&self.offline.store, finding) else {
+                    return false;
+                };
                 listeners
                     .iter()
                     .any(|(_, listener)| listener.allowed_routes.namespaces.from == FromNamespaces::Selector)
-            }),
+            }
             SET_NOT_ALLOWED => {
-                let gateway = || {
-                    let set = finding.object.as_ref()?;
-                    let Object::ListenerSet(object) = store.get(set)? else { return None };
-                    let parent = &object.spec.parent_ref;
-                    let namespace = parent.namespace.as_deref().unwrap_or(&set.namespace);
-                    store.get(&ObjectKey::new(Kind::Gateway, namespace, parent.name.as_str()))
-                };
-                let Some(Object::Gateway(gateway)) = gateway() else { return false };
+                let Some(Object::Gateway(gateway)) = self.parent_of_set(finding) else { return false };
                 let allowed = gateway.spec.allowed_listeners.as_ref();
                 allowed.is_some_and(|allowed| allowed.namespaces.from == FromNamespaces::Selector)
             }
             _ => false,
         }
+    }
+
+    /// The Gateway that the diagnostic's ListenerSet attaches to.
+    fn parent_of_set(&self, finding: &Diagnostic) -> Option<&Object> {
+        let store = &self.offline.store;
+        let key = finding.object.as_ref()?;
+        let Object::ListenerSet(set) = store.get(key)? else { return None };
+        let parent = &set.spec.parent_ref;
+        let namespace = parent.namespace.as_deref().unwrap_or(&key.namespace);
+        store.get(&ObjectKey::new(Kind::Gateway, namespace, parent.name.as_str()))
     }
 
     /// Whether a route's diagnostic is caused by a ListenerSet whose acceptance cannot be determined.
@@ -196,6 +225,7 @@ impl ForCluster {
     }
 }
 
+/// Whether a diagnostic comes from reading files (`PC01xx`) or from admission (`PC02xx`).
 fn is_from_loading(finding: &Diagnostic) -> bool {
     finding.rule.code.starts_with("PC01") || finding.rule.code.starts_with("PC02")
 }

@@ -12,6 +12,7 @@ const ASSIGNED: [IpAddr; 2] =
     [IpAddr::V4(Ipv4Addr::new(192, 0, 2, 1)), IpAddr::V6(Ipv6Addr::new(0x2001, 0xdb8, 0, 0, 0, 0, 0, 1))];
 /// A cluster is assumed to be dual-stack if a Gateway requests an IPv6 address.
 const DUAL_STACK: [IpAddr; 2] = [IpAddr::V4(Ipv4Addr::UNSPECIFIED), IpAddr::V6(Ipv6Addr::UNSPECIFIED)];
+/// The name that is assumed for a requested address of type Hostname without a value.
 const ASSIGNED_NAME: &str = "gateway.invalid";
 
 /// What the controller would report once every Gateway has its Service.
@@ -22,21 +23,23 @@ pub(super) fn reports(store: &Store) -> Vec<Change> {
         let Object::Gateway(gateway) = object else { continue };
         let addresses = &gateway.spec.addresses;
         let ips: Vec<IpAddr> = addresses.iter().filter_map(GatewayAddress::ip).chain(ASSIGNED).collect();
-        let names = addresses.iter().filter(|address| address.address_type == AddressType::Hostname);
-        let names = names.map(|address| {
-            PublishedAddress::Hostname(address.value.as_deref().unwrap_or(ASSIGNED_NAME).into())
-        });
-        let published: Vec<_> = ips.iter().copied().map(PublishedAddress::Ip).chain(names).collect();
-        // With mergeGateways, the fleet belongs to the class.
+        let mut published: Vec<_> = ips.iter().copied().map(PublishedAddress::Ip).collect();
+        for address in addresses.iter().filter(|address| address.address_type == AddressType::Hostname) {
+            published
+                .push(PublishedAddress::Hostname(address.value.as_deref().unwrap_or(ASSIGNED_NAME).into()));
+        }
+        let requests_ipv6 = addresses.iter().filter_map(GatewayAddress::ip).any(|ip| ip.is_ipv6());
+        // With mergeGateways the fleet belongs to the class, so both possible owners get the addresses.
         let class = ObjectKey::new(Kind::GatewayClass, "", gateway.spec.gateway_class_name.as_str());
         for fleet in [object.key(), class] {
-            if addresses.iter().filter_map(GatewayAddress::ip).any(|ip| ip.is_ipv6()) {
+            if requests_ipv6 {
                 reports.push(Report::FleetWildcards(fleet.clone(), DUAL_STACK.into()));
             }
             fleets.entry(fleet).or_default().extend(published.iter().cloned());
         }
         reports.push(Report::InCluster(object.key(), ips.into()));
     }
+
     reports
         .extend(fleets.into_iter().map(|(fleet, addresses)| Report::FleetAddresses(fleet, addresses.into())));
     reports.into_iter().map(Change::Report).collect()

@@ -5,7 +5,7 @@ use std::sync::LazyLock;
 
 use portcullis_api::field_path::Step;
 use portcullis_api::gateway::HOST_OWNERS_ANNOTATION;
-use portcullis_api::ingress::{BackendPort, CONFIG_MAP_ANNOTATION, Ingress, IngressTls};
+use portcullis_api::ingress::{BackendPort, CONFIG_MAP_ANNOTATION, Ingress};
 use portcullis_api::{Diagnostic, FieldPath, Kind, Object, ObjectKey, admit};
 use portcullis_controller_core::FatalError;
 use portcullis_resolve::NATIVE_CONTROLLER;
@@ -33,47 +33,51 @@ static CERTIFICATE: LazyLock<Result<(String, String), rcgen::Error>> = LazyLock:
 /// The missing objects and their references.
 pub(super) struct External(BTreeMap<ObjectKey, Uses>);
 
+/// Which names a placeholder certificate has.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum CertificateNames {
+    None,
+    /// The hosts that Ingresses use it for, as one that a cluster issues would have.
+    IngressHosts,
+}
+
 /// How the manifests refer to one missing object.
 struct Uses {
-    /// The first reference.
+    /// The object with the first reference.
     referrer: ObjectKey,
+    /// The field of the first reference.
     path: FieldPath,
-    /// For a Service: the port numbers and names that the references use.
+    /// For a Service: the port numbers that the references use.
     ports: BTreeSet<u64>,
+    /// For a Service: the port names that the references use.
     sections: BTreeSet<String>,
     /// For a Secret: the hosts that Ingresses use it for.
     hosts: BTreeSet<String>,
-    /// The SecurityPolicies that target it, each with the field that does.
+    /// The SecurityPolicies that target the object, each with the field that does.
     security_policies: Vec<(ObjectKey, FieldPath)>,
-    /// Whether a route, a ListenerSet or an IngressClass refers to it too, so that its name is not just a policy's.
+    /// Whether a route, a ListenerSet or an IngressClass refers to the object too, so that not only a policy has its name.
     is_parent: bool,
-    /// Whether a Gateway names it as its list of host owners.
+    /// Whether a Gateway names the object as its list of host owners.
     has_host_owners: bool,
 }
 
 impl External {
     /// Collects the targets of all references that the store lacks, or holds only as an empty Secret or ConfigMap.
     pub(super) fn find(store: &Store) -> Self {
-        let mut absent = BTreeMap::<ObjectKey, Uses>::new();
+        // Sorted, so that the first reference is always the same.
         let mut objects: Vec<&Object> = store.objects().filter(|object| !is_foreign(store, object)).collect();
         objects.sort_by_cached_key(|object| object.key());
+
+        let mut absent = BTreeMap::<ObjectKey, Uses>::new();
         for object in objects {
-            let mut targets = BTreeSet::new();
-            each_target(object, &mut |target| targets.extend([target]));
-            if let Object::Gateway(gateway) = object {
-                targets.insert(ObjectKey::new(
-                    Kind::GatewayClass,
-                    "",
-                    gateway.spec.gateway_class_name.as_str(),
-                ));
-            }
-            targets.retain(|target| store.get(target).is_none_or(is_filled_in_later));
+            let targets = missing_targets(object, store);
             let object_json = if targets.is_empty() { None } else { json(object) };
             for target in targets {
                 let mut references = Vec::new();
                 if let Some(spec) = object_json.as_ref().and_then(|object_json| object_json.get("spec")) {
                     find_references(spec, &FieldPath::of("spec"), &target, &mut references);
                 }
+
                 let uses = absent.entry(target.clone()).or_insert_with(|| Uses::new(object, &references));
                 uses.add(object, &references);
                 if let Object::Gateway(gateway) = object {
@@ -117,71 +121,80 @@ impl External {
     pub(super) fn findings(&self, store: &Store, rejections: &[Diagnostic]) -> Vec<Diagnostic> {
         let errors = rejections.iter().filter(|finding| finding.is_error());
         let rejected: BTreeSet<&ObjectKey> = errors.filter_map(|finding| finding.object.as_ref()).collect();
-        let absent = self.0.iter().filter(|(key, _)| !rejected.contains(key));
-        let mut found = Vec::new();
-        for (key, uses) in absent {
+
+        let mut findings = Vec::new();
+        for (key, uses) in self.0.iter().filter(|(key, _)| !rejected.contains(key)) {
             let first = finding(store, key, uses).about(uses.referrer.clone());
-            let orphans = if uses.is_parent { &[][..] } else { &uses.security_policies };
-            // A warning about a typo has the better hint.
-            let is_typo = first.rule == &OBJECT_PROBABLY_MISSING;
-            let others = orphans.iter().filter(|(policy, _)| !is_typo || *policy != uses.referrer);
-            found.extend(others.map(|(policy, path)| orphaned(key, path.clone()).about(policy.clone())));
-            if is_typo || orphans.is_empty() {
-                found.push(first);
+            let is_probable_mistake = first.rule == &OBJECT_PROBABLY_MISSING;
+
+            let orphaned_policies = if uses.is_parent { &[][..] } else { &uses.security_policies };
+            for (policy, path) in orphaned_policies {
+                // The first referrer keeps the warning about a typo, which has the better hint.
+                let has_better_warning = is_probable_mistake && *policy == uses.referrer;
+                if !has_better_warning {
+                    findings.push(orphaned(key, path.clone()).about(policy.clone()));
+                }
+            }
+            if is_probable_mistake || orphaned_policies.is_empty() {
+                findings.push(first);
             }
         }
-        found
+        findings
     }
 
     /// Valid placeholders for the missing objects. Gateways and ListenerSets get none, since their listeners cannot
-    /// be guessed. With `has_hosts`, a certificate has the names that Ingresses use it for, as one that a cluster issues would.
-    pub(super) fn placeholders(&self, has_hosts: bool) -> Result<Vec<Object>, FatalError> {
+    /// be guessed.
+    pub(super) fn placeholders(&self, names: CertificateNames) -> Result<Vec<Object>, FatalError> {
         let (certificate, private_key) = CERTIFICATE.as_ref().map_err(|error| {
             FatalError::new(format!("cannot generate a placeholder certificate: {error}"))
         })?;
-        let placeholders = self.0.iter().filter_map(|(key, uses)| {
-            let for_hosts = has_hosts.then(|| certificate_for(&uses.hosts, private_key)).flatten();
+
+        let mut placeholders = Vec::new();
+        for (key, uses) in &self.0 {
             let (field, content) = match key.kind {
                 Kind::Service => ("spec", json!({"ports": uses.service_ports()})),
-                // Each entry would be read as a key, which must be unique and fit in a header.
-                Kind::Secret if uses.path.to_string().starts_with("spec.apiKeyAuth") => {
-                    ("stringData", json!({format!("{}.{}", key.namespace, key.name): key.to_string()}))
-                }
-                Kind::Secret => (
-                    "stringData",
-                    json!({
-                        "tls.crt": for_hosts.as_ref().unwrap_or(certificate), "tls.key": private_key, "ca.crt": certificate, ".htpasswd": HTPASSWD,
-                        "client-id": "id", "client-secret": "secret", "credential": "credential", "auth": HTPASSWD,
-                    }),
-                ),
-                Kind::ConfigMap if uses.has_host_owners => ("data", json!({})),
-                // Its keys would be read as settings or headers.
-                Kind::ConfigMap if matches!(uses.referrer.kind, Kind::Ingress | Kind::IngressClass | Kind::ConfigMap) => {
-                    ("data", json!({}))
-                }
-                Kind::ConfigMap => ("data", json!({"ca.crt": certificate, "lua": SCRIPT, "jwks": KEY_SET, "response.body": "body"})),
+                Kind::Secret => ("stringData", uses.secret_data(key, names, certificate, private_key)),
+                Kind::ConfigMap => ("data", uses.config_map_data(certificate)),
                 Kind::ClusterTrustBundle => ("spec", json!({"trustBundle": certificate})),
                 Kind::GatewayClass => ("spec", json!({"controllerName": NATIVE_CONTROLLER})),
                 Kind::EnvoyProxy => ("spec", json!({})),
                 Kind::Backend => {
                     ("spec", json!({"endpoints": [{"fqdn": {"hostname": "backend.invalid", "port": 80}}]}))
                 }
-                _ => return None,
+                _ => continue,
             };
+
             let metadata = json!({"name": &*key.name, "namespace": &*key.namespace});
-            let (api_version, kind) = (key.kind.api_version(), key.kind.as_str());
-            admit(json!({"apiVersion": api_version, "kind": kind, "metadata": metadata, field: content}))
-                .object
-        });
-        Ok(placeholders.collect())
+            let api_version = key.kind.api_version();
+            let manifest = json!({"apiVersion": api_version, "kind": key.kind.as_str(), "metadata": metadata, field: content});
+            placeholders.extend(admit(manifest).object);
+        }
+        Ok(placeholders)
     }
 }
 
-/// In PEM. `None` without hosts, or if one is no valid name.
+/// The objects that this one refers to, and that the store lacks or holds only empty.
+fn missing_targets(object: &Object, store: &Store) -> BTreeSet<ObjectKey> {
+    let mut targets = BTreeSet::new();
+    each_target(object, &mut |target| {
+        targets.insert(target);
+    });
+    if let Object::Gateway(gateway) = object {
+        targets.insert(ObjectKey::new(Kind::GatewayClass, "", gateway.spec.gateway_class_name.as_str()));
+    }
+
+    targets.retain(|target| store.get(target).is_none_or(is_filled_in_later));
+    targets
+}
+
+/// A self-signed certificate for these hosts, in PEM. `None` without hosts, or if one is no valid name.
 fn certificate_for(hosts: &BTreeSet<String>, private_key: &str) -> Option<String> {
-    hosts.first()?;
+    if hosts.is_empty() {
+        return None;
+    }
     let parameters = rcgen::CertificateParams::new(Vec::from_iter(hosts.iter().cloned())).ok()?;
-    Some(parameters.self_signed(&rcgen::KeyPair::from_pem(private_key).ok()?).ok()?.pem())
+    let key_pair = rcgen::KeyPair::from_pem(private_key).ok()?;
+    Some(parameters.self_signed(&key_pair).ok()?.pem())
 }
 
 impl Uses {
@@ -199,28 +212,36 @@ impl Uses {
         }
     }
 
+    /// Records an object's references to the missing one.
     fn add(&mut self, referrer: &Object, references: &[(FieldPath, &Value)]) {
         let kind = referrer.kind();
         self.is_parent |= kind.is_route() || matches!(kind, Kind::ListenerSet | Kind::IngressClass);
         for (path, reference) in references {
-            let is_within = |field| path.is_within(&FieldPath::of("spec").field(field));
-            if kind == Kind::SecurityPolicy && (is_within("targetRef") || is_within("targetRefs")) {
+            let is_policy_target = ["targetRef", "targetRefs"]
+                .iter()
+                .any(|field| path.is_within(&FieldPath::of("spec").field(field)));
+            if kind == Kind::SecurityPolicy && is_policy_target {
                 self.security_policies.push((referrer.key(), path.clone()));
             }
+
             // A pool's reference to its picker has the number in an object.
-            self.ports
-                .extend(reference.pointer("/port/number").or(reference.get("port")).and_then(Value::as_u64));
+            let port = reference.pointer("/port/number").or(reference.get("port"));
+            self.ports.extend(port.and_then(Value::as_u64));
             self.sections.extend(reference.get("sectionName").and_then(Value::as_str).map(str::to_owned));
         }
     }
 
+    /// Records the hosts for which an Ingress uses `target` as its certificate.
     fn add_hosts(&mut self, ingress: &Ingress, target: &ObjectKey) {
-        let is_named =
-            |tls: &&IngressTls| target.kind == Kind::Secret && tls.secret_name.as_ref() == Some(&target.name);
-        let hosts = ingress.tls.iter().filter(is_named).flat_map(|tls| &tls.hosts);
-        self.hosts.extend(hosts.map(ToString::to_string));
+        if target.kind != Kind::Secret {
+            return;
+        }
+        for tls in ingress.tls.iter().filter(|tls| tls.secret_name.as_ref() == Some(&target.name)) {
+            self.hosts.extend(tls.hosts.iter().map(ToString::to_string));
+        }
     }
 
+    /// Records the ports of a Service that an Ingress uses.
     fn add_ports(&mut self, ingress: &Ingress, service: &str) {
         for (_, port) in ingress.services().filter(|(name, _)| ***name == *service) {
             match port {
@@ -230,22 +251,69 @@ impl Uses {
         }
     }
 
-    /// Every port that is referred to, over TCP and UDP, and one for each port name.
+    /// The ports of a placeholder Service: each number that is referred to, over TCP and UDP, and one for each port name.
     fn service_ports(&self) -> Vec<Value> {
-        let port = |name: &str, number: u64, protocol: &str| json!({"name": name, "port": number, "protocol": protocol});
-        let numbered = self.ports.iter().flat_map(|number| {
-            [
-                port(&format!("any-tcp-{number}"), *number, "TCP"),
-                port(&format!("any-udp-{number}"), *number, "UDP"),
-            ]
-        });
-        let unused = (1..).filter(|number| !self.ports.contains(number));
+        let mut ports = Vec::new();
+        for &number in &self.ports {
+            ports.push(service_port(&format!("any-tcp-{number}"), number, "TCP"));
+            ports.push(service_port(&format!("any-udp-{number}"), number, "UDP"));
+        }
+
+        // The extra name gives the Service a port even if no reference names one.
         let names = self.sections.iter().map(String::as_str).chain(["any-other"]);
-        numbered.chain(names.zip(unused).map(|(name, number)| port(name, number, "TCP"))).collect()
+        let unused_numbers = (1..).filter(|number| !self.ports.contains(number));
+        for (name, number) in names.zip(unused_numbers) {
+            ports.push(service_port(name, number, "TCP"));
+        }
+        ports
+    }
+
+    /// The content of a placeholder Secret: a valid value under each key that listeners and policies read.
+    fn secret_data(
+        &self,
+        key: &ObjectKey,
+        names: CertificateNames,
+        certificate: &str,
+        private_key: &str,
+    ) -> Value {
+        // Each entry would be read as an API key, which must be unique and fit in a header.
+        if self.path.to_string().starts_with("spec.apiKeyAuth") {
+            return json!({format!("{}.{}", key.namespace, key.name): key.to_string()});
+        }
+
+        let for_hosts = match names {
+            CertificateNames::IngressHosts => certificate_for(&self.hosts, private_key),
+            CertificateNames::None => None,
+        };
+        json!({
+            "tls.crt": for_hosts.as_deref().unwrap_or(certificate),
+            "tls.key": private_key,
+            "ca.crt": certificate,
+            ".htpasswd": HTPASSWD,
+            "client-id": "id",
+            "client-secret": "secret",
+            "credential": "credential",
+            "auth": HTPASSWD,
+        })
+    }
+
+    /// The content of a placeholder ConfigMap: a valid value under each key that policies read.
+    fn config_map_data(&self, certificate: &str) -> Value {
+        // Any key would be read as a host, a setting or a header.
+        let is_for_ingress =
+            matches!(self.referrer.kind, Kind::Ingress | Kind::IngressClass | Kind::ConfigMap);
+        if self.has_host_owners || is_for_ingress {
+            return json!({});
+        }
+        json!({"ca.crt": certificate, "lua": SCRIPT, "jwks": KEY_SET, "response.body": "body"})
     }
 }
 
-/// An empty Secret or ConfigMap, which a controller is expected to fill in.
+fn service_port(name: &str, number: u64, protocol: &str) -> Value {
+    json!({"name": name, "port": number, "protocol": protocol})
+}
+
+/// Whether an object is an empty Secret or ConfigMap, which a controller is expected to fill in.
 fn is_filled_in_later(object: &Object) -> bool {
     match object {
         Object::Secret(secret) => secret.data.keys().all(|key| secret.get(key).is_none_or(<[u8]>::is_empty)),
@@ -262,23 +330,25 @@ pub(super) fn find_references<'a>(
     value: &'a Value,
     path: &FieldPath,
     target: &ObjectKey,
-    found: &mut Vec<(FieldPath, &'a Value)>,
+    references: &mut Vec<(FieldPath, &'a Value)>,
 ) {
     let has = |field: &str, text: &str| value.get(field).and_then(Value::as_str) == Some(text);
     if has("name", &target.name) && has("kind", target.kind.as_str()) {
-        found.push((path.clone(), value));
+        references.push((path.clone(), value));
     } else if target.kind == Kind::GatewayClass && has("gatewayClassName", &target.name) {
-        found.push((path.field("gatewayClassName"), value));
+        references.push((path.field("gatewayClassName"), value));
     }
+
     for (name, field) in value.as_object().into_iter().flatten() {
-        find_references(field, &path.field(name), target, found);
+        find_references(field, &path.field(name), target, references);
     }
     for (index, item) in value.as_array().into_iter().flatten().enumerate() {
-        find_references(item, &path.clone().then(Step::Index(index)), target, found);
+        find_references(item, &path.clone().then(Step::Index(index)), target, references);
     }
 }
 
-/// A renamed target leaves its policy behind, and is then served without it.
+/// The warning for a SecurityPolicy whose target is missing. A renamed target leaves its policy behind, and is then served
+/// without it.
 fn orphaned(target: &ObjectKey, path: FieldPath) -> Diagnostic {
     let message = format!("{target} is not in these files, so the policy may protect nothing");
     Diagnostic::new(&OBJECT_PROBABLY_MISSING, path, message).with_hint(
@@ -293,6 +363,7 @@ fn finding(store: &Store, key: &ObjectKey, uses: &Uses) -> Diagnostic {
     if store.get(key).is_some() {
         return Diagnostic::new(&EXTERNAL_OBJECT, path, format!("{key} is empty in these files"));
     }
+
     let message = format!("{key} is not in these files");
     if (uses.referrer.kind, key.kind) == (Kind::IngressClass, Kind::ConfigMap) {
         let path = FieldPath::of("metadata").field("annotations").key(CONFIG_MAP_ANNOTATION);
@@ -308,6 +379,7 @@ fn finding(store: &Store, key: &ObjectKey, uses: &Uses) -> Diagnostic {
             "add it to the input, or correct its name: if it does not exist, the Gateway serves only its own namespace",
         );
     }
+
     let bucket = if key.kind.is_namespaced() {
         Bucket::in_namespace(key.kind, &*key.namespace)
     } else {
@@ -321,6 +393,7 @@ fn finding(store: &Store, key: &ObjectKey, uses: &Uses) -> Diagnostic {
         return Diagnostic::new(&OBJECT_PROBABLY_MISSING, path, message)
             .with_hint(format!("did you mean {}?", near.name));
     }
+
     if store.get(&ObjectKey::new(key.kind, "default", &*key.name)).is_some() {
         let hint = "there is one in namespace default or without a namespace: if a tool sets it, check the rendered output";
         return Diagnostic::new(&EXTERNAL_OBJECT, path, message).with_hint(hint);

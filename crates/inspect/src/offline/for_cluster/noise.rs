@@ -11,12 +11,14 @@ use crate::lint::NO_ENDPOINTS;
 /// The name that repositories give a Namespace which kustomize renames.
 const RENAMED_NAMESPACE: &str = "_";
 
+/// Whether a diagnostic is of no use to someone who checks manifests for a cluster.
 pub(super) fn is_noise(finding: &Diagnostic, store: &Store) -> bool {
     // Another controller may serve an Ingress, Kubernetes creates endpoints, and the deployment tool decrypts
     // Secrets.
     if [&INGRESS_NOT_READ, &NO_ENDPOINTS, &ENCRYPTED_SECRET].contains(&finding.rule) {
         return true;
     }
+
     let Some(object) = &finding.object else { return false };
     let is_file_layout_issue = [&DUPLICATE, &PLACEHOLDER].contains(&finding.rule);
     match object.kind {
@@ -32,9 +34,8 @@ pub(super) fn is_noise(finding: &Diagnostic, store: &Store) -> bool {
 fn is_referred_to(object: &ObjectKey, store: &Store) -> bool {
     let mut kinds = Kind::ALL.iter().filter(|kind| **kind != Kind::EndpointSlice);
     kinds.any(|kind| {
-        store.count(&Bucket::referring(*kind, object.clone()))
-            + store.count(&Bucket::attached(*kind, object.clone()))
-            > 0
+        store.count(&Bucket::referring(*kind, object.clone())) > 0
+            || store.count(&Bucket::attached(*kind, object.clone())) > 0
     })
 }
 
@@ -44,7 +45,8 @@ pub(super) fn reworded(mut finding: Diagnostic) -> Diagnostic {
     if finding.rule == &KUSTOMIZATION && finding.omitted == 0 {
         finding.message = "a kustomization that has not been built: only its namespace is applied".to_owned();
     }
-    // Only from files is an EnvoyProxy's field for the other engine ignored.
+    // An EnvoyProxy's field for the other engine is only ignored (PC0351) when running from files. In a cluster it is an
+    // error (PC0350).
     if finding.rule.code == "PC0351"
         && let Some(cause) = CAUSES.iter().find(|cause| cause.rule.code == "PC0350")
     {
@@ -52,6 +54,7 @@ pub(super) fn reworded(mut finding: Diagnostic) -> Diagnostic {
         finding.message =
             format!("{} is not supported by this engine, so its Gateways serve nothing", finding.path);
     }
+
     match finding.hint().split_once("portcullis check -") {
         Some((before, after)) if !after.starts_with('-') => {
             let hint = format!("{before}portcullis check --for cluster -{after}");
