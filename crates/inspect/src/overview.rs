@@ -60,17 +60,17 @@ pub use traffic::{READING_INTERVAL, TrafficProblem};
 pub struct Overview {
     /// `native` or `Envoy`.
     pub engine: &'static str,
-    /// How it runs.
+    /// How the process runs.
     pub mode: Mode,
     /// Added to the port of every listener.
     pub port_offset: u16,
     /// Whether endpoint states come from a proxy. Otherwise they are those of the configuration.
     pub has_live_health: bool,
-    /// When it was taken.
+    /// When the overview was taken.
     pub taken_at: Timestamp,
     /// The Gateways that are managed here, sorted.
     pub gateways: Arc<[GatewaySummary]>,
-    /// Their routes, sorted. The same allocation while the configuration is unchanged.
+    /// The routes of those Gateways, sorted. The allocation stays the same while the configuration is unchanged.
     pub routes: Arc<[RouteSummary]>,
     /// The backends, sorted.
     pub backends: Vec<BackendSummary>,
@@ -81,6 +81,7 @@ pub struct Overview {
     /// The objects that are not healthy.
     unhealthy: HashMap<Origin, Health>,
     configuration: Arc<Configuration>,
+    /// The endpoint states that a proxy reports.
     live: Option<EndpointsReport>,
     traffic_problems: Vec<TrafficProblem>,
     traffic_coverage: Option<TrafficCoverage>,
@@ -92,7 +93,7 @@ pub struct Overview {
 }
 
 impl Overview {
-    /// Where [`Self::endpoints_report`] is on the admin address.
+    /// The path of [`Self::endpoints_report`] on the admin address.
     pub const ENDPOINTS_PATH: &str = admin::DASHBOARD_ENDPOINTS_PATH;
 
     /// The overview of manifests, as if every port could be bound and every endpoint reached.
@@ -111,16 +112,19 @@ impl Overview {
     /// # Errors
     /// If the admin endpoint cannot be queried.
     pub fn of_running(offline: &Offline, admin: SocketAddr) -> Result<Overview, FatalError> {
-        let overview =
-            Overview::with_endpoints(offline, admin::known_endpoints(admin)?, &admin::endpoint_faults(admin));
+        let live = admin::known_endpoints(admin)?;
+        let faults = admin::endpoint_faults(admin);
+        let overview = Overview::with_endpoints(offline, live, &faults);
         Ok(overview.with_traffic(traffic::fetch(admin), None))
     }
 
     fn with_endpoints(offline: &Offline, live: Option<EndpointsReport>, faults: &EndpointFaults) -> Overview {
         let now = Timestamp::now();
-        Overview::new(Arc::new(Configuration::new(Arc::new(offline.snapshot()), now)), live, faults, now)
+        let configuration = Configuration::new(Arc::new(offline.snapshot()), now);
+        Overview::new(Arc::new(configuration), live, faults, now)
     }
 
+    /// An overview with the health of endpoints, but without what traffic shows. `with_traffic` adds that.
     fn new(
         configuration: Arc<Configuration>,
         live: Option<EndpointsReport>,
@@ -130,10 +134,11 @@ impl Overview {
         let snapshot = &configuration.snapshot;
         let backends =
             backends::summaries(&snapshot.resolved.model, &configuration.backend_uses, live.as_ref());
-        let of_backends =
+        let backend_findings =
             backends::findings(&backends, &configuration.backend_uses, faults, &snapshot.sources);
         let problems =
-            problems::sorted(of_backends.iter().map(Problem::of).chain(configuration.problems.clone()));
+            problems::sorted(backend_findings.iter().map(Problem::of).chain(configuration.problems.clone()));
+
         let mut overview = Overview {
             engine: if snapshot.engine.is_envoy() { "Envoy" } else { "native" },
             mode: mode(&snapshot.engine),
@@ -159,21 +164,29 @@ impl Overview {
         overview
     }
 
-    fn with_traffic(mut self, found: Vec<TrafficProblem>, coverage: Option<TrafficCoverage>) -> Overview {
+    /// Adds the problems that traffic shows, and updates the health of the objects and backends that they concern.
+    fn with_traffic(
+        mut self,
+        traffic_problems: Vec<TrafficProblem>,
+        coverage: Option<TrafficCoverage>,
+    ) -> Overview {
         self.traffic_coverage = coverage;
-        if !found.is_empty() {
-            problems::clear_serving_backends(&mut self, &found);
-            problems::refine_hints(&mut self.problems, &found);
-            let added = found.iter().map(|found| found.problem.clone());
-            self.problems = problems::sorted(std::mem::take(&mut self.problems).into_iter().chain(added));
-            self.traffic_problems = found;
-            self.unhealthy = problems::unhealthy_objects(&self);
-            self.backends_by_traffic = problems::backends_by_traffic(&self);
+        if traffic_problems.is_empty() {
+            return self;
         }
+
+        problems::clear_serving_backends(&mut self, &traffic_problems);
+        problems::refine_hints(&mut self.problems, &traffic_problems);
+        let added = traffic_problems.iter().map(|traffic_problem| traffic_problem.problem.clone());
+        self.problems = problems::sorted(std::mem::take(&mut self.problems).into_iter().chain(added));
+        self.traffic_problems = traffic_problems;
+
+        self.unhealthy = problems::unhealthy_objects(&self);
+        self.backends_by_traffic = problems::backends_by_traffic(&self);
         self
     }
 
-    /// Those of [`Self::problems`] that traffic shows, with more about each.
+    /// The entries of [`Self::problems`] that traffic shows, with more detail about each.
     pub fn traffic_problems(&self) -> &[TrafficProblem] {
         &self.traffic_problems
     }
@@ -183,12 +196,12 @@ impl Overview {
         &self.configuration.acknowledged
     }
 
-    /// What its traffic figures include. `None` without any.
+    /// What the traffic figures include. `None` if there are no figures.
     pub fn traffic_coverage(&self) -> Option<&TrafficCoverage> {
         self.traffic_coverage.as_ref()
     }
 
-    /// The kinds of faults that some of its proxies cannot show.
+    /// The kinds of faults that some of the gateway's proxies cannot show.
     pub fn unobserved(&self) -> impl Iterator<Item = Unobserved> {
         self.unobserved.iter().copied()
     }
@@ -203,7 +216,7 @@ impl Overview {
         self.backends_by_traffic.get(&backend.id).map_or(backend.health, |health| backend.health.max(*health))
     }
 
-    /// The health of any object. That of a route includes its backends, and that of a Gateway its listeners.
+    /// The health of any object. A route's health includes its backends, and a Gateway's includes its listeners.
     pub fn health(&self, object: &Origin) -> Health {
         self.unhealthy.get(object).copied().unwrap_or(Health::Healthy)
     }
@@ -220,8 +233,8 @@ impl Overview {
 
     /// The problems, worst first, with those of certificates repeated for the Gateways and ListenerSets that serve them.
     pub(crate) fn problems_with_certificate_users(&self) -> Vec<Problem> {
-        let of_users = self.certificates.iter().flat_map(problems::of_certificate_users);
-        problems::sorted(self.problems.iter().cloned().chain(of_users))
+        let for_users = self.certificates.iter().flat_map(problems::of_certificate_users);
+        problems::sorted(self.problems.iter().cloned().chain(for_users))
     }
 
     /// The health of a route's worst rule, and the reason in words. `None` for a healthy route, and for other objects.
@@ -229,12 +242,12 @@ impl Overview {
         problems::worst_rule(self.route(&origin(object))?, self)
     }
 
-    /// The state of its automatic certificates.
+    /// The state of the automatic certificates.
     pub fn acme_report(&self) -> AcmeReport {
         AcmeReport::from_snapshot(&self.configuration.snapshot)
     }
 
-    /// The ports that it cannot bind.
+    /// The ports that the process cannot bind.
     pub fn ports_report(&self) -> PortsReport {
         PortsReport::of(&self.configuration.snapshot)
     }
@@ -247,12 +260,14 @@ impl Overview {
 
     /// A route, if it is managed here.
     pub fn route(&self, object: &Origin) -> Option<&RouteSummary> {
-        self.routes.get(self.routes.binary_search_by(|route| route.object.cmp(object)).ok()?)
+        let index = self.routes.binary_search_by(|route| route.object.cmp(object)).ok()?;
+        self.routes.get(index)
     }
 
     /// A backend. `None` for one that cannot be used, such as a Service that does not exist.
     pub fn backend(&self, id: &BackendId) -> Option<&BackendSummary> {
-        self.backends.get(self.backends.binary_search_by(|backend| backend.id.cmp(id)).ok()?)
+        let index = self.backends.binary_search_by(|backend| backend.id.cmp(id)).ok()?;
+        self.backends.get(index)
     }
 
     /// The policies, sorted.
@@ -262,25 +277,21 @@ impl Overview {
 
     /// What a policy's `spec` names as its targets, in words.
     pub fn targets_of(&self, policy: &Origin) -> Vec<String> {
-        let object =
-            object_key(policy).and_then(|key| references::json(self.configuration.snapshot.store.get(&key)?));
-        let field = |name| object.as_ref().and_then(|object| object.get("spec")?.get(name));
-        let items = |name| field(name).and_then(Value::as_array).into_iter().flatten();
-        let describe = |target: &Value| {
-            let text = |name| target.get(name).and_then(Value::as_str);
-            let section = text("sectionName").map(|name| format!(", section {name}")).unwrap_or_default();
-            format!(
-                "{} {}{section}",
-                text("kind").unwrap_or_default(),
-                text("name").unwrap_or("by its labels")
-            )
+        let Some(key) = object_key(policy) else { return Vec::new() };
+        let Some(manifest) = self.configuration.snapshot.store.get(&key).and_then(references::json) else {
+            return Vec::new();
         };
-        field("targetRef")
-            .into_iter()
-            .chain(items("targetRefs"))
-            .chain(items("targetSelectors"))
-            .map(describe)
-            .collect()
+
+        let mut targets = Vec::new();
+        if let Some(target) = manifest.pointer("/spec/targetRef") {
+            targets.push(describe_target(target));
+        }
+        for list in ["/spec/targetRefs", "/spec/targetSelectors"] {
+            if let Some(Value::Array(items)) = manifest.pointer(list) {
+                targets.extend(items.iter().map(describe_target));
+            }
+        }
+        targets
     }
 
     /// The diagnostics of the files, and of the process's other reads and writes.
@@ -310,7 +321,7 @@ impl Overview {
     }
 }
 
-/// Omits the configuration that it was made from, which has Secrets.
+/// Omits the configuration that the overview was made from, which has Secrets.
 impl fmt::Debug for Overview {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.debug_struct("Overview")
@@ -323,6 +334,14 @@ impl fmt::Debug for Overview {
     }
 }
 
+/// A policy's target reference or selector, in words.
+fn describe_target(target: &Value) -> String {
+    let text = |field| target.get(field).and_then(Value::as_str);
+    let kind = text("kind").unwrap_or_default();
+    let name = text("name").unwrap_or("by its labels");
+    let section = text("sectionName").map(|name| format!(", section {name}")).unwrap_or_default();
+    format!("{kind} {name}{section}")
+}
 fn mode(engine: &Engine) -> Mode {
     match (&engine.source, &engine.placement) {
         (Source::Files, _) => Mode::Files,

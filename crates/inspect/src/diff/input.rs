@@ -196,7 +196,7 @@ impl Configuration {
             is_cluster: self.is_cluster,
             checkout: self.checkout.clone(),
             assumed: self.assumed.clone(),
-            ..Self::for_cluster(ForCluster::of_rendered(loaded, engine.is_envoy(), options)?)
+            ..Self::for_cluster(ForCluster::from_rendered(loaded, engine.is_envoy(), options)?)
         })
     }
 

@@ -70,7 +70,7 @@ pub(crate) fn placeholders_for_hosts(store: &Store) -> Result<Vec<Object>, Fatal
 
 impl ForCluster {
     /// Resolves manifests that are fully rendered, for Envoy if `envoy` is set or a GatewayClass selects it.
-    pub(crate) fn of_rendered(
+    pub(crate) fn from_rendered(
         loaded: LoadResult,
         envoy: bool,
         options: ServingOptions,
@@ -134,8 +134,8 @@ impl ForCluster {
 
         let message =
             format!("it depends on a variable, a patch or an overlay; as written, {}", finding.message);
-        let is_protection = false;
-        not_checked(Diagnostic { message, ..finding }, is_protection)
+        let may_protect = false;
+        not_checked(Diagnostic { message, ..finding }, may_protect)
     }
 
     /// Whether a diagnostic is about a placeholder or otherwise does not apply in a cluster.

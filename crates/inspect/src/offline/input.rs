@@ -99,14 +99,14 @@ impl<'a> ManifestInput<'a> {
 
         let cluster = match source {
             Source::Rendered(rendered) => {
-                ForCluster::of_rendered(rendered.load(&loader, true), envoy, serving)?
+                ForCluster::from_rendered(rendered.load(&loader, true), envoy, serving)?
             }
             Source::Paths(paths) if target == ManifestTarget::Checkout => {
                 ForCluster::new(loader.load_checkout(paths), envoy, serving)?
             }
             Source::Paths(paths) => {
                 let loaded = loader.with_kustomize_namespaces().load(paths);
-                ForCluster::of_rendered(loaded, envoy, serving)?
+                ForCluster::from_rendered(loaded, envoy, serving)?
             }
         };
         Ok(ResolvedInput::Cluster(Box::new(cluster)))

@@ -36,30 +36,47 @@ pub(crate) fn unserved_routes(
     host: &str,
     port: Option<u16>,
 ) -> Vec<UnservedRoute> {
-    let matches_host = |hostname: &str| HostPattern::parse(hostname).matches(host);
-    let is_addressed = |(_, listener): &(usize, &Listener)| {
-        Some(listener.port.get()) == port && listener.hostname.as_deref().is_none_or(matches_host)
-    };
-    let findings = resolved.diagnostics.values().flat_map(|found| found.iter());
-    let permitted = routes_of_listed_host(&resolved.model, host, port);
-    let is_excluded = |finding: &Diagnostic| {
-        let routes = permitted.as_ref().zip(finding.object.as_ref());
-        finding.rule.code == HOSTS_EXCLUDED
-            && routes.is_some_and(|(permitted, route)| !permitted.contains(&origin(route)))
-    };
-    let unserved = findings.filter(|finding| NOT_SERVED.contains(&finding.rule.code) || is_excluded(finding));
-    let routes = unserved.filter_map(|finding| {
-        let route = finding.object.as_ref()?;
-        let hostnames = store.get(route)?.route_hostnames();
-        let is_for_host = hostnames.is_empty() || hostnames.iter().any(|hostname| matches_host(hostname));
-        let (_, listeners) = named_listeners(store, finding)?;
-        (is_for_host && listeners.iter().any(is_addressed))
-            .then(|| UnservedRoute { route: route.to_string(), message: finding.message.clone() })
-    });
-    routes.take(MAX_LISTED_ROUTES).collect()
+    let permitted_routes = routes_of_listed_host(&resolved.model, host, port);
+
+    let mut routes = Vec::new();
+    for finding in resolved.diagnostics.values().flat_map(|diagnostics| diagnostics.iter()) {
+        let Some(route) = &finding.object else { continue };
+        let is_excluded_from_host = finding.rule.code == HOSTS_EXCLUDED
+            && permitted_routes.as_ref().is_some_and(|permitted| !permitted.contains(&origin(route)));
+        let is_unserved = NOT_SERVED.contains(&finding.rule.code) || is_excluded_from_host;
+
+        if is_unserved && is_meant_for(store, route, finding, host, port) {
+            routes.push(UnservedRoute { route: route.to_string(), message: finding.message.clone() });
+            if routes.len() == MAX_LISTED_ROUTES {
+                break;
+            }
+        }
+    }
+    routes
 }
 
-/// The routes on the copies of listeners that serve a host with owners. `None` if there is no such copy.
+/// Whether a route would serve this host and port through the `parentRef` that the finding is about.
+fn is_meant_for(
+    store: &Store,
+    route: &ObjectKey,
+    finding: &Diagnostic,
+    host: &str,
+    port: Option<u16>,
+) -> bool {
+    let Some(route) = store.get(route) else { return false };
+    let Some((_, listeners)) = named_listeners(store, finding) else { return false };
+    let matches_host = |hostname: &str| HostPattern::parse(hostname).matches(host);
+
+    let hostnames = route.route_hostnames();
+    let route_matches = hostnames.is_empty() || hostnames.iter().any(|hostname| matches_host(hostname));
+    let listener_matches = listeners.iter().any(|(_, listener)| {
+        Some(listener.port.get()) == port && listener.hostname.as_deref().is_none_or(matches_host)
+    });
+    route_matches && listener_matches
+}
+
+/// The routes that may serve a host with owners. Such a host gets its own copy of a listener, with only its owners' routes.
+/// `None` if there is no such copy.
 fn routes_of_listed_host<'m>(
     model: &'m Model,
     host: &str,
@@ -70,6 +87,8 @@ fn routes_of_listed_host<'m>(
     let for_host =
         listeners.filter(|listener| Some(listener.port) == port && listener.hostname.matches(host));
     let copies: Vec<_> = for_host.filter(|listener| listener.id.listed_host().is_some()).collect();
+
+    // Only the copies with the most specific hostname get the host.
     let best = copies.iter().map(|listener| listener.hostname.rank()).max()?;
     let mut routes = BTreeSet::new();
     for listener in copies.into_iter().filter(|listener| listener.hostname.rank() == best) {
@@ -87,6 +106,7 @@ pub(super) fn named_listeners<'a>(
     let route = finding.object.as_ref()?;
     let Some(Step::Index(index)) = finding.path.steps().last() else { return None };
     let reference = store.get(route)?.route_parents()?.get(*index)?;
+
     let kind = Kind::of(reference.group.as_str(), reference.kind.as_str())?;
     let namespace = reference.namespace.as_ref().map_or(&*route.namespace, |namespace| namespace.as_str());
     let parent = ObjectKey::new(kind, namespace, reference.name.as_str());
@@ -95,6 +115,7 @@ pub(super) fn named_listeners<'a>(
         Object::ListenerSet(set) => &set.spec.listeners,
         _ => return None,
     };
+
     let named = listeners.iter().enumerate().filter(|(_, listener)| {
         reference.section_name.as_ref().is_none_or(|section| *section == listener.name)
             && reference.port.is_none_or(|port| port == listener.port)
@@ -104,27 +125,32 @@ pub(super) fn named_listeners<'a>(
 
 /// Drops the findings about other controllers' Gateways, and all those of the routes that have no other parent.
 pub(crate) fn remove_those_of_other_controllers(store: &Store, findings: &mut Vec<Diagnostic>) {
+    // For each object, the fields that name a class or parent of another controller.
     let mut foreign_parents: BTreeMap<ObjectKey, BTreeSet<FieldPath>> = BTreeMap::new();
     findings.retain(|finding| {
-        let Some(key) = finding.object.as_ref().filter(|_| is_of_another_controller(store, finding)) else {
+        let Some(key) = &finding.object else { return true };
+        if !is_of_another_controller(store, finding) {
             return true;
-        };
+        }
         foreign_parents.entry(key.clone()).or_default().insert(finding.path.clone());
         false
     });
 
-    let is_foreign_route = |key: &ObjectKey| {
-        let parents = store.get(key).and_then(Object::route_parents);
-        foreign_parents.get(key).zip(parents).is_some_and(|(foreign, all)| foreign.len() == all.len())
-    };
-    findings.retain(|finding| !finding.object.as_ref().is_some_and(is_foreign_route));
+    findings.retain(|finding| {
+        let Some(key) = &finding.object else { return true };
+        let Some(foreign) = foreign_parents.get(key) else { return true };
+        let Some(parents) = store.get(key).and_then(Object::route_parents) else { return true };
+        let has_only_foreign_parents = foreign.len() == parents.len();
+        !has_only_foreign_parents
+    });
 }
 
 /// Whether a finding only says that an object's class or parent, which exists, is not managed here.
 fn is_of_another_controller(store: &Store, finding: &Diagnostic) -> bool {
-    let Some(key) = finding.object.as_ref().filter(|_| NOT_MANAGED.contains(&finding.rule.code)) else {
+    let Some(key) = &finding.object else { return false };
+    if !NOT_MANAGED.contains(&finding.rule.code) {
         return false;
-    };
+    }
     // A class that does not exist is reported once, on its Gateway.
     match store.get(key) {
         Some(Object::Gateway(gateway)) => store

@@ -38,7 +38,7 @@ struct Reference {
 }
 
 impl<'a> References<'a> {
-    /// `admission` are the admission diagnostics.
+    /// `admission` has the diagnostics of loading and admission, which tell the rejected objects.
     pub(crate) fn new(store: &'a Store, admission: &'a [Diagnostic]) -> Self {
         let mut rejected = BTreeMap::new();
         for diagnostic in admission.iter().filter(|diagnostic| diagnostic.is_error()) {
@@ -60,10 +60,11 @@ impl<'a> References<'a> {
             let message = format!("{target} was rejected, see {place}");
             return Diagnostic { message, ..finding }.with_hint("fix the error there");
         }
+
         let hint = match self.store.get(target) {
             None => self.suggest_similar(target),
             // The parent exists, so the `sectionName` may be what is wrong.
-            Some(found) if finding.rule.code == "PC0401" => section_hint(found, section.as_deref()),
+            Some(parent) if finding.rule.code == "PC0401" => section_hint(parent, section.as_deref()),
             Some(Object::Service(service)) if port.is_some() && finding.rule.code == "PC0501" => {
                 ports_hint(service)
             }
@@ -89,6 +90,7 @@ impl<'a> References<'a> {
     }
 }
 
+/// The reference at a diagnostic's field. `None` unless the diagnostic has one of `REFERENCE_CODES`.
 fn reference(store: &Store, finding: &Diagnostic) -> Option<Reference> {
     let (_, kind) = REFERENCE_CODES.iter().find(|(code, _)| *code == finding.rule.code)?;
     let owner = finding.object.as_ref()?;
@@ -136,11 +138,13 @@ fn value_at<'a>(object: &'a Value, path: &FieldPath) -> Option<&'a Value> {
     })
 }
 
-/// `kind` and the namespace of `owner` are the defaults. A bare string, like `gatewayClassName`, has no namespace.
+/// Parses a reference. `kind` and the namespace of `owner` are the defaults. A bare string, like `gatewayClassName`, has no
+/// namespace.
 fn parse_reference(reference_json: &Value, kind: Kind, owner: &ObjectKey) -> Option<Reference> {
     if let Some(name) = reference_json.as_str() {
         return Some(Reference { target: ObjectKey::new(kind, "", name), section: None, port: None });
     }
+
     let text = |field: &str| reference_json.get(field).and_then(Value::as_str);
     let kind = match text("kind") {
         None => kind,
@@ -154,7 +158,7 @@ fn parse_reference(reference_json: &Value, kind: Kind, owner: &ObjectKey) -> Opt
     })
 }
 
-/// Suggests a listener name.
+/// Suggests a listener name, if the parent has no listener named `section`.
 fn section_hint(parent: &Object, section: Option<&str>) -> Option<String> {
     let listeners: Vec<&str> = match parent {
         Object::Gateway(gateway) => gateway.spec.listeners.iter().map(|entry| entry.name.as_str()).collect(),

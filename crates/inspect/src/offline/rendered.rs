@@ -8,7 +8,7 @@ use portcullis_controller_core::FatalError;
 use portcullis_files::limits::MAX_FILE_BYTES;
 use portcullis_files::{LoadResult, Loader};
 
-/// What positions call the output of a command.
+/// The file name that positions in a command's output have.
 const OUTPUT_NAME: &str = "(rendered)";
 
 /// The manifests that a command such as `kustomize build` has printed.
@@ -18,32 +18,38 @@ pub struct Rendered {
 }
 
 impl Rendered {
-    /// Runs a command with `sh` in a directory. Its standard error is ours.
+    /// Runs a command with `sh` in a directory. The command inherits standard error.
     ///
     /// # Errors
-    /// A usage error if it cannot be run, fails, prints nothing, or prints more than a file may have.
+    /// A usage error if the command cannot be run, fails, prints nothing, or prints more than a file may have.
     pub fn by_command(command: &str, directory: &Path) -> Result<Rendered, FatalError> {
         let failure = |problem: String| FatalError::usage(format!("the command of --render {problem}"));
         let cannot_run = |error: io::Error| failure(format!("cannot be run: {error}"));
+
         let mut shell = Command::new("sh");
         shell.args(["-c", command]).current_dir(directory).stdin(Stdio::null()).stdout(Stdio::piped());
         let mut child = shell.spawn().map_err(cannot_run)?;
-        // This closes the pipe, which ends a command that prints too much.
+
+        // Reading takes the pipe and then closes it, which ends a command that prints too much.
         let read = child.stdout.take().map(|output| Rendered::read(OUTPUT_NAME.as_ref(), output));
         let status = child.wait().map_err(cannot_run)?;
+        let output = read.transpose().map_err(cannot_run)?;
 
-        match read.transpose().map_err(cannot_run)? {
-            Some(output) if output.bytes.len() as u64 > MAX_FILE_BYTES => {
-                Err(failure(format!("printed more than {} MiB", MAX_FILE_BYTES >> 20)))
-            }
-            _ if !status.success() => Err(failure(format!("failed with {status}"))),
+        // The size comes first, because the closed pipe makes such a command fail.
+        if output.as_ref().is_some_and(|output| output.bytes.len() as u64 > MAX_FILE_BYTES) {
+            return Err(failure(format!("printed more than {} MiB", MAX_FILE_BYTES >> 20)));
+        }
+        if !status.success() {
+            return Err(failure(format!("failed with {status}")));
+        }
+        // A pipeline has the status of its last command alone, so empty output may be a failure too.
+        match output {
             Some(output) if !output.bytes.trim_ascii().is_empty() => Ok(output),
-            // A pipeline has the status of its last command alone.
             _ => Err(failure("printed nothing".to_owned())),
         }
     }
 
-    /// Stops one byte past the size limit of a file.
+    /// Reads a stream. It stops one byte past the size limit of a file, so that an excess can be told from a full file.
     pub(crate) fn read(name: &Path, stream: impl Read) -> io::Result<Rendered> {
         let mut bytes = Vec::new();
         stream.take(MAX_FILE_BYTES + 1).read_to_end(&mut bytes)?;

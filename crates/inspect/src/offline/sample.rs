@@ -21,7 +21,7 @@ spec:
     )
 }
 
-/// That Gateway on port 80, the IngressClass `nginx` for it, the Service `app`, and the Secret `users` with a password.
+/// The Gateway `web` on port 80, the IngressClass `nginx` for it, the Service `app`, and the Secret `users` with a password.
 pub(crate) fn shop() -> String {
     gateway("{name: http, protocol: HTTP, port: 80}")
         + "\
@@ -69,7 +69,7 @@ spec:
     )
 }
 
-/// That Gateway on port 80, with a route to the InferencePool `pool`, which has one member and a picker.
+/// The Gateway `web` on port 80, with a route to the InferencePool `pool`, which has one member and a picker.
 pub(crate) fn pool() -> String {
     gateway("{name: http, protocol: HTTP, port: 80}")
         + "\

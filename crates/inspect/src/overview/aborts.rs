@@ -6,7 +6,7 @@ use portcullis_model::{AbortStatus, FaultAbort, Filter, Origin, ResponseSource, 
 
 use super::configuration::ServedListeners;
 
-const STATUS: u16 = 503;
+const MAINTENANCE_STATUS: u16 = 503;
 
 /// Why a route aborts requests.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -16,32 +16,34 @@ pub(super) enum AbortPurpose {
     FaultInjection,
 }
 
+/// The routes that have a rule which aborts requests. The last such rule of a route gives its purpose.
 pub(super) fn by_route(listeners: &ServedListeners<'_>) -> HashMap<Origin, AbortPurpose> {
     let routes = listeners.values().flat_map(|listener| listener.routes.iter().chain(&listener.grpc_routes));
     let rules = routes.flat_map(|route| &route.rules);
     rules.filter_map(|rule| Some((rule.id.route.clone(), purpose(rule)?))).collect()
 }
 
+/// Why a rule aborts requests. `None` if it does not.
 fn purpose(rule: &Rule) -> Option<AbortPurpose> {
     let FaultAbort { status, share } = rule.filters.iter().find_map(|filter| match filter {
         Filter::Fault(fault) => fault.abort,
         _ => None,
     })?;
     let aborts_all = share.percent() >= SamplingFraction::ALL.percent();
-    if aborts_all && status == AbortStatus::Http(STATUS) && has_page(rule) {
+    if aborts_all && status == AbortStatus::Http(MAINTENANCE_STATUS) && has_page(rule) {
         Some(AbortPurpose::Maintenance)
     } else {
         Some(AbortPurpose::FaultInjection)
     }
 }
 
-/// A site's ordinary error pages are only for the proxy's own responses.
+/// Whether the rule has a maintenance page: one for status 503 from any source. A site's ordinary error pages are only for
+/// the proxy's own responses.
 fn has_page(rule: &Rule) -> bool {
     rule.filters.iter().any(|filter| {
         let Filter::ResponseOverride(overrides) = filter else { return false };
-        overrides
-            .rules
-            .iter()
-            .any(|page| page.source == ResponseSource::All && page.statuses == [STATUS..=STATUS])
+        overrides.rules.iter().any(|page| {
+            page.source == ResponseSource::All && page.statuses == [MAINTENANCE_STATUS..=MAINTENANCE_STATUS]
+        })
     })
 }

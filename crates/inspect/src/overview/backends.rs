@@ -19,7 +19,7 @@ use crate::lint::{BACKEND_DEGRADED, BACKEND_DOWN, BACKEND_UNKNOWN, CHECK_FAILS_A
 /// The most endpoints that a message names.
 const MAX_LISTED: usize = 3;
 
-/// How long a failed attempt says that an endpoint is failing, in seconds.
+/// For how many seconds a failed attempt counts as a sign that the endpoint is failing. After that, its state is unknown.
 const FAILURE_LIFETIME: u64 = 60;
 
 const NO_ENDPOINTS_HINT: &str = "in a cluster, check that the Service selects pods that are ready; with files, add an \
@@ -41,38 +41,63 @@ pub(super) struct BackendUse {
 /// The backends that routes refer to. Others are used by listeners or telemetry.
 pub(super) type BackendUses = HashMap<BackendId, BackendUse>;
 
+/// How the routes of these listeners use each backend, as a destination or through a filter.
 pub(super) fn uses(listeners: &ServedListeners<'_>) -> BackendUses {
-    let mut found: HashMap<BackendId, (BTreeSet<Origin>, bool)> = HashMap::new();
-    let mut add = |route: &Origin, cluster: &ClusterKey, backends: &[WeightedBackend]| {
-        let (routes, has_traffic) = found.entry(BackendId::from(&cluster.endpoints)).or_default();
-        routes.insert(route.clone());
-        // A cluster that is none of the backends belongs to a filter.
-        let weights = backends.iter().filter(|one| one.cluster() == Some(cluster)).map(|one| one.weight);
-        *has_traffic |= weights.max() != Some(0);
-    };
+    let mut references: HashMap<BackendId, References> = HashMap::new();
     for listener in listeners.values() {
         for rule in listener.routes.iter().chain(&listener.grpc_routes).flat_map(|route| &route.rules) {
-            rule.clusters().for_each(|cluster| add(&rule.id.route, cluster, rule.backends()));
+            for cluster in rule.clusters() {
+                let id = BackendId::from(&cluster.endpoints);
+                references.entry(id).or_default().add(&rule.id.route, cluster, rule.backends());
+            }
         }
         for route in listener.protocol.l4_routes() {
-            route.clusters().for_each(|cluster| add(&route.origin, cluster, &route.backends));
+            for cluster in route.clusters() {
+                let id = BackendId::from(&cluster.endpoints);
+                references.entry(id).or_default().add(&route.origin, cluster, &route.backends);
+            }
         }
     }
-    let uses = found.into_iter().map(|(id, (routes, has_traffic))| {
+
+    let uses = references.into_iter().map(|(id, References { routes, has_traffic })| {
         (id, BackendUse { routes: routes.into_iter().collect(), is_idle: !has_traffic })
     });
     uses.collect()
 }
 
+/// The references to one backend, while they are being collected.
+#[derive(Default)]
+struct References {
+    routes: BTreeSet<Origin>,
+    has_traffic: bool,
+}
+
+impl References {
+    /// Records that a route uses a cluster of the backend. `backends` are those of the rule that has the reference.
+    fn add(&mut self, route: &Origin, cluster: &ClusterKey, backends: &[WeightedBackend]) {
+        self.routes.insert(route.clone());
+
+        // A cluster that is none of the backends belongs to a filter, and so gets traffic without a weight.
+        let weights = backends
+            .iter()
+            .filter(|backend| backend.cluster() == Some(cluster))
+            .map(|backend| backend.weight);
+        self.has_traffic |= weights.max().is_none_or(|weight| weight > 0);
+    }
+}
+
 /// The endpoint pickers without which a pool's requests fail, by pool.
 pub(super) fn required_pickers(listeners: &ServedListeners<'_>) -> HashMap<BackendId, BackendId> {
     let routes = listeners.values().flat_map(|listener| listener.routes.iter().chain(&listener.grpc_routes));
-    let backends = routes.flat_map(|route| &route.rules).flat_map(|rule| rule.backends());
-    let with_picker = |backend: &WeightedBackend| {
-        let picker = backend.required_picker()?;
-        Some((BackendId::from(&backend.cluster()?.endpoints), BackendId::from(&picker.cluster.endpoints)))
-    };
-    backends.filter_map(with_picker).collect()
+    let mut pickers = HashMap::new();
+    for backend in routes.flat_map(|route| &route.rules).flat_map(|rule| rule.backends()) {
+        if let Some(picker) = backend.required_picker()
+            && let Some(pool) = backend.cluster()
+        {
+            pickers.insert(BackendId::from(&pool.endpoints), BackendId::from(&picker.cluster.endpoints));
+        }
+    }
+    pickers
 }
 
 /// The backends of a model, sorted. A backend's TCP and UDP endpoints are merged.
@@ -82,23 +107,33 @@ pub(super) fn summaries(
     live: Option<&EndpointsReport>,
 ) -> Vec<BackendSummary> {
     let mut reported: HashMap<BackendId, Vec<&ReportedEndpoint>> = HashMap::new();
-    for backend in live.iter().flat_map(|report| &report.backends) {
-        reported.entry(reported_id(backend)).or_default().extend(&backend.endpoints);
+    if let Some(report) = live {
+        for backend in &report.backends {
+            reported.entry(reported_id(backend)).or_default().extend(&backend.endpoints);
+        }
     }
+
     let mut configured: BTreeMap<BackendId, Vec<&Endpoint>> = BTreeMap::new();
     for endpoints in model.endpoints.values() {
         configured.entry(BackendId::from(&endpoints.key)).or_default().extend(&endpoints.endpoints);
     }
+
     // A forward proxy needs no endpoints.
-    let dynamic = model.clusters.values().filter(|cluster| cluster.is_dynamic_resolver);
-    let dynamic: HashSet<BackendId> =
-        dynamic.map(|cluster| BackendId::from(&cluster.key.endpoints)).collect();
+    let dynamic_clusters = model.clusters.values().filter(|cluster| cluster.is_dynamic_resolver);
+    let forward_proxies: HashSet<BackendId> =
+        dynamic_clusters.map(|cluster| BackendId::from(&cluster.key.endpoints)).collect();
+
     let summaries = configured.into_iter().map(|(id, configured)| {
+        // What the proxy reports replaces what is configured.
         let endpoints = match reported.get(&id).filter(|reported| !reported.is_empty()) {
-            Some(reported) => merged(reported.iter().map(|one| (one.address.clone(), live_state(one)))),
-            None => merged(configured.iter().map(|one| (one.address.to_string(), configured_state(one)))),
+            Some(reported) => {
+                merged(reported.iter().map(|endpoint| (endpoint.address.clone(), live_state(endpoint))))
+            }
+            None => merged(
+                configured.iter().map(|endpoint| (endpoint.address.to_string(), configured_state(endpoint))),
+            ),
         };
-        let health = if dynamic.contains(&id) { Health::Healthy } else { health(&endpoints) };
+        let health = if forward_proxies.contains(&id) { Health::Healthy } else { health(&endpoints) };
         let routes = uses.get(&id).map(|used| Arc::clone(&used.routes)).unwrap_or_default();
         BackendSummary { id, health, endpoints, routes }
     });
@@ -115,7 +150,7 @@ fn reported_id(backend: &ReportedBackend) -> BackendId {
 fn merged(states: impl Iterator<Item = (String, EndpointHealth)>) -> Vec<EndpointSummary> {
     let mut worst: BTreeMap<String, EndpointHealth> = BTreeMap::new();
     for (address, state) in states {
-        worst.entry(address).and_modify(|known| *known = state.max(*known)).or_insert(state);
+        worst.entry(address).and_modify(|earlier| *earlier = state.max(*earlier)).or_insert(state);
     }
     worst.into_iter().map(|(address, state)| EndpointSummary { address, state }).collect()
 }
@@ -139,13 +174,14 @@ fn live_state(endpoint: &ReportedEndpoint) -> EndpointHealth {
     }
 }
 
-/// A backend is down if no endpoint is healthy, and at least one is known not to be.
+/// A backend's health. It is failing if it has no endpoint, or if none is healthy and at least one is known to fail.
 fn health(endpoints: &[EndpointSummary]) -> Health {
     let worst = endpoints.iter().map(|endpoint| endpoint.state.health()).max().unwrap_or(Health::Failing);
-    if failing(endpoints).count() == endpoints.len() { worst } else { worst.min(Health::Degraded) }
+    let has_healthy_endpoint = failing(endpoints).count() < endpoints.len();
+    if has_healthy_endpoint { worst.min(Health::Degraded) } else { worst }
 }
 
-/// Including those that were failing when they were last tried.
+/// The endpoints that are not healthy, including those that were failing when they were last tried.
 fn failing(endpoints: &[EndpointSummary]) -> impl Iterator<Item = &EndpointSummary> {
     endpoints.iter().filter(|endpoint| endpoint.state.health() != Health::Healthy)
 }
@@ -155,18 +191,19 @@ pub(crate) fn diagnostics(
     offline: &Offline,
     live: &EndpointsReport,
     faults: &EndpointFaults,
-    of_traffic: &[Diagnostic],
+    traffic_diagnostics: &[Diagnostic],
 ) -> Vec<Diagnostic> {
     let model = &offline.resolver.resolved().model;
     let listeners = model.ports.values().flat_map(|port| &port.listeners);
     let uses = uses(&listeners.map(|listener| (&listener.id, listener)).collect());
-    let mut found = findings(&summaries(model, &uses, Some(live)), &uses, faults, &offline.sources);
+    let mut diagnostics = findings(&summaries(model, &uses, Some(live)), &uses, faults, &offline.sources);
 
     // A backend whose requests succeed is not down, whatever its health check says.
-    for serving in of_traffic.iter().filter(|diagnostic| *diagnostic.rule == CHECK_FAILS_ALONE) {
-        found.retain(|diagnostic| *diagnostic.rule != BACKEND_DOWN || diagnostic.object != serving.object);
+    for serving in traffic_diagnostics.iter().filter(|diagnostic| *diagnostic.rule == CHECK_FAILS_ALONE) {
+        diagnostics
+            .retain(|diagnostic| *diagnostic.rule != BACKEND_DOWN || diagnostic.object != serving.object);
     }
-    found
+    diagnostics
 }
 
 /// A diagnostic for each backend that should get traffic and is not healthy.
@@ -176,21 +213,25 @@ pub(super) fn findings(
     faults: &EndpointFaults,
     sources: &SourceMap,
 ) -> Vec<Diagnostic> {
-    let is_used = |backend: &&BackendSummary| uses.get(&backend.id).is_none_or(|used| !used.is_idle);
-    let unhealthy = backends.iter().filter(|backend| backend.health != Health::Healthy).filter(is_used);
     let causes = causes(faults);
-    let diagnostics = unhealthy.map(|backend| {
-        let mut diagnostic = Diagnostic { object: object_key(&backend.id.object), ..finding(backend) };
-        match causes.get(&backend.id) {
-            Some(Cause { words, advice }) => {
-                diagnostic.message = format!("{}; {words}", diagnostic.message);
-                diagnostic.with_hint(*advice)
-            }
-            None if fails_only_checks(backend) => diagnostic.with_hint(FAILED_CHECK_HINT),
-            None => diagnostic,
+
+    let mut diagnostics = Vec::new();
+    for backend in backends {
+        let is_idle = uses.get(&backend.id).is_some_and(|used| used.is_idle);
+        if backend.health == Health::Healthy || is_idle {
+            continue;
         }
-    });
-    diagnostics.map(|diagnostic| sources.with_position(diagnostic)).collect()
+
+        let mut diagnostic = Diagnostic { object: object_key(&backend.id.object), ..finding(backend) };
+        if let Some(Cause { words, advice }) = causes.get(&backend.id) {
+            diagnostic.message = format!("{}; {words}", diagnostic.message);
+            diagnostic = diagnostic.with_hint(*advice);
+        } else if fails_only_checks(backend) {
+            diagnostic = diagnostic.with_hint(FAILED_CHECK_HINT);
+        }
+        diagnostics.push(sources.with_position(diagnostic));
+    }
+    diagnostics
 }
 
 /// Whether every endpoint of a backend is out because of its active health check.
@@ -206,14 +247,20 @@ pub(super) struct Cause {
     advice: &'static str,
 }
 
+/// The cause of each backend's last listed fault.
 pub(super) fn causes(faults: &EndpointFaults) -> HashMap<BackendId, Cause> {
-    let with_backend = |(key, fault): &(SeriesKey, EndpointFault)| {
-        let (object, port) = key.backend.clone()?;
-        Some((BackendId { object, port }, cause(fault)?))
-    };
-    faults.iter().filter_map(with_backend).collect()
+    let mut causes = HashMap::new();
+    for (key, fault) in faults {
+        if let Some((object, port)) = key.backend.clone()
+            && let Some(cause) = cause(fault)
+        {
+            causes.insert(BackendId { object, port }, cause);
+        }
+    }
+    causes
 }
 
+/// A fault in words. `None` for a kind of fault or a reason code that is not known here.
 fn cause(fault: &EndpointFault) -> Option<Cause> {
     let (reason, error) = match fault {
         EndpointFault::Unreachable { reason, cause } => (reason, cause),
@@ -239,6 +286,7 @@ fn cause(fault: &EndpointFault) -> Option<Cause> {
     Some(Cause { words: format!("the last error was: {error}"), advice: outcome.advice() })
 }
 
+/// The diagnostic for a backend that is not healthy. It names some failing endpoints, and the routes that use the backend.
 fn finding(backend: &BackendSummary) -> Diagnostic {
     let BackendSummary { id, health, endpoints, routes } = backend;
     let users = match &**routes {
@@ -252,19 +300,29 @@ fn finding(backend: &BackendSummary) -> Diagnostic {
         let hint = if is_pool { NO_MEMBERS_HINT } else { NO_ENDPOINTS_HINT };
         return Diagnostic::new(&BACKEND_DOWN, FieldPath::ROOT, message).with_hint(hint);
     }
-    let listed = failing(endpoints).take(MAX_LISTED).map(|one| match one.state {
-        EndpointHealth::Unhealthy => format!("{} does not pass its health check", one.address),
-        state => format!("{} is {}", one.address, state.as_str()),
-    });
-    let (listed, failing) = (listed.collect::<Vec<_>>().join(", "), failing(endpoints).count());
-    let more =
-        if failing > MAX_LISTED { format!(", and {} more", failing - MAX_LISTED) } else { String::new() };
-    let (rule, verdict) = match health {
-        Health::Failing => (&BACKEND_DOWN, "has no healthy endpoint".to_owned()),
-        _ if backend.is_unknown() => (&BACKEND_UNKNOWN, "has had no request since it failed".to_owned()),
-        Health::Degraded | Health::Healthy => {
-            (&BACKEND_DEGRADED, format!("has lost {failing} of {} endpoints", endpoints.len()))
-        }
+
+    let failing_count = failing(endpoints).count();
+    let descriptions: Vec<String> = failing(endpoints).take(MAX_LISTED).map(describe_failing).collect();
+    let listed = descriptions.join(", ");
+    let more = if failing_count > MAX_LISTED {
+        format!(", and {} more", failing_count - MAX_LISTED)
+    } else {
+        String::new()
+    };
+
+    let (rule, verdict) = if *health == Health::Failing {
+        (&BACKEND_DOWN, "has no healthy endpoint".to_owned())
+    } else if backend.is_unknown() {
+        (&BACKEND_UNKNOWN, "has had no request since it failed".to_owned())
+    } else {
+        (&BACKEND_DEGRADED, format!("has lost {failing_count} of {} endpoints", endpoints.len()))
     };
     Diagnostic::new(rule, FieldPath::ROOT, format!("{id} {verdict}: {listed}{more}{users}"))
+}
+
+fn describe_failing(endpoint: &EndpointSummary) -> String {
+    match endpoint.state {
+        EndpointHealth::Unhealthy => format!("{} does not pass its health check", endpoint.address),
+        state => format!("{} is {}", endpoint.address, state.as_str()),
+    }
 }

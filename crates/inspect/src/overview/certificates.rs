@@ -13,18 +13,20 @@ use super::{CertificateSummary, Health};
 
 /// Each certificate once, the first to expire first.
 pub(super) fn summaries(listeners: &ServedListeners<'_>, now: Timestamp) -> Vec<CertificateSummary> {
-    let mut found = BTreeMap::new();
+    let mut by_expiry = BTreeMap::new();
     for listener in listeners.values() {
         for certificate in served_by(listener) {
             let key = (certificate.not_after(), certificate.origin(), certificate.names());
-            let users = &mut found.entry(key).or_insert_with(|| summary(certificate, now)).listeners;
-            // The copies of a listener for hosts with owners are shown as that listener.
-            if listener.id.listed_host().is_none() || !users.contains(&listener.id.declared()) {
+            let users = &mut by_expiry.entry(key).or_insert_with(|| summary(certificate, now)).listeners;
+
+            // The copies of a listener for hosts with owners are shown as that listener, and so only once.
+            let is_copy = listener.id.listed_host().is_some();
+            if !(is_copy && users.contains(&listener.id.declared())) {
                 users.push(listener.id.declared());
             }
         }
     }
-    found.into_values().collect()
+    by_expiry.into_values().collect()
 }
 
 pub(super) fn served_by(listener: &Listener) -> impl Iterator<Item = &Arc<Certificate>> {

@@ -5,8 +5,9 @@ use std::ops::Range;
 use std::sync::{Arc, OnceLock};
 
 use jiff::Timestamp;
+use portcullis_api::Diagnostic;
 use portcullis_controller_core::Snapshot;
-use portcullis_model::{Listener, ListenerId, Origin, Port};
+use portcullis_model::{Listener, ListenerId, Origin};
 use portcullis_resolve::Source;
 
 use super::aborts::{self, AbortPurpose};
@@ -43,19 +44,19 @@ impl AcknowledgedWarning {
     }
 }
 
-/// What follows from one snapshot.
+/// Everything in an overview that follows from one snapshot of the configuration.
 pub(super) struct Configuration {
     pub(super) snapshot: Arc<Snapshot>,
     pub(super) gateways: Arc<[GatewaySummary]>,
     pub(super) routes: Arc<[RouteSummary]>,
     pub(super) policies: Vec<PolicyUse>,
     pub(super) backend_uses: BackendUses,
-    /// By their pools.
+    /// For each InferencePool, the endpoint picker without which its requests fail.
     pub(super) required_pickers: HashMap<BackendId, BackendId>,
     pub(super) needed_services: NeededServices,
     pub(super) aborting_routes: HashMap<Origin, AbortPurpose>,
     pub(super) certificates: Vec<CertificateSummary>,
-    /// While their health stays, in seconds since the Unix epoch.
+    /// The period in which no certificate's health changes, in seconds since the Unix epoch.
     stable_period: Range<i64>,
     /// What `check` reports, and what only a running engine does, such as a port that cannot be bound.
     pub(super) problems: Vec<Problem>,
@@ -67,27 +68,18 @@ pub(super) struct Configuration {
 
 impl Configuration {
     pub(super) fn new(snapshot: Arc<Snapshot>, now: Timestamp) -> Configuration {
-        let Snapshot { store, sources, admission, resolved, engine, .. } = &*snapshot;
-        let model = &resolved.model;
-        let ports: Vec<&Arc<Port>> =
-            model.ports.values().chain(model.fleets.values().flat_map(|ports| ports.values())).collect();
+        let model = &snapshot.resolved.model;
+        let ports = model.ports.values().chain(model.fleets.values().flat_map(|ports| ports.values()));
         let listeners: ServedListeners<'_> =
-            ports.iter().flat_map(|port| &port.listeners).map(|listener| (&listener.id, listener)).collect();
-        let mut found = offline::diagnostics(store, sources, admission, resolved, engine);
-        let distinct_ports = lint::distinct_ports(model);
-        let mut warnings = lint::lint_ports(&distinct_ports, store, now.as_second(), &mut found);
-        warnings.extend(lint::lint_host_certificates(&distinct_ports, store, resolved));
-        warnings.extend(lint::lint_tenants(&distinct_ports, model, store));
-        warnings.extend(lint::path_aliases::lint(model, &engine.source));
-        found.extend(warnings.into_iter().map(|warning| sources.with_position(warning)));
-        if engine.source != Source::Files {
-            offline::remove_those_of_other_controllers(store, &mut found);
-        }
-        let acknowledged = acknowledged::take(&mut found, store, resolved);
-        let mut problems = problems::of(&found);
-        if engine.source == Source::Files {
+            ports.flat_map(|port| &port.listeners).map(|listener| (&listener.id, listener)).collect();
+
+        let mut diagnostics = diagnostics(&snapshot, now);
+        let acknowledged = acknowledged::take(&mut diagnostics, &snapshot.store, &snapshot.resolved);
+        let mut problems = problems::of(&diagnostics);
+        if snapshot.engine.source == Source::Files {
             problems::mark_missing_classes(&mut problems);
         }
+
         let policies = EffectivePolicies::of(model);
         Configuration {
             gateways: gateways::summaries(&snapshot, &listeners, &policies, now).into(),
@@ -101,14 +93,34 @@ impl Configuration {
             stable_period: certificates::stable_period(&listeners, now),
             problems,
             acknowledged: acknowledged.iter().map(AcknowledgedWarning::new).collect(),
-            explainer: Explainer::new(model).for_engine(engine),
+            explainer: Explainer::new(model).for_engine(&snapshot.engine),
             hosts: OnceLock::new(),
             snapshot,
         }
     }
 
-    /// Whether [`Self::new`] would give the same.
+    /// Whether [`Self::new`] would give the same result for this snapshot and time, so that this one can be kept.
     pub(super) fn is_current(&self, snapshot: &Arc<Snapshot>, now: Timestamp) -> bool {
         Arc::ptr_eq(&self.snapshot, snapshot) && self.stable_period.contains(&now.as_second())
     }
+}
+
+/// The diagnostics of loading and resolution, and the warnings of the lints that matter to a running gateway.
+fn diagnostics(snapshot: &Snapshot, now: Timestamp) -> Vec<Diagnostic> {
+    let Snapshot { store, sources, admission, resolved, engine, .. } = snapshot;
+    let model = &resolved.model;
+    let mut diagnostics = offline::diagnostics(store, sources, admission, resolved, engine);
+
+    let distinct_ports = lint::distinct_ports(model);
+    let mut warnings = lint::lint_ports(&distinct_ports, store, now.as_second(), &mut diagnostics);
+    warnings.extend(lint::lint_host_certificates(&distinct_ports, store, resolved));
+    warnings.extend(lint::lint_tenants(&distinct_ports, model, store));
+    warnings.extend(lint::path_aliases::lint(model, &engine.source));
+    diagnostics.extend(warnings.into_iter().map(|warning| sources.with_position(warning)));
+
+    // A cluster may have Gateways of other controllers, which are no problem of this one.
+    if engine.source != Source::Files {
+        offline::remove_those_of_other_controllers(store, &mut diagnostics);
+    }
+    diagnostics
 }

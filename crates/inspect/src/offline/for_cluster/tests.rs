@@ -17,7 +17,7 @@ fn check(documents: &[&str]) -> Vec<String> {
 
 fn check_path(path: &std::path::Path) -> Vec<String> {
     let loaded = portcullis_files::Loader::default().with_kustomize_namespaces().load(&[path.to_owned()]);
-    let cluster = ForCluster::of_rendered(loaded, false, ServingOptions::default()).unwrap();
+    let cluster = ForCluster::from_rendered(loaded, false, ServingOptions::default()).unwrap();
     let mut found = cluster.offline.diagnostics();
     let warnings = lint(&cluster.offline.store, cluster.offline.resolver.resolved(), 0, &mut found);
     found.extend(warnings);
