@@ -25,15 +25,12 @@ pub(super) fn summaries(
     now: Timestamp,
 ) -> Vec<GatewaySummary> {
     let context = ListenerContext { served, policies, now };
-    let managed = |kind| {
-        snapshot.store.list(kind).filter_map(|object| {
-            let (key, status) = snapshot.resolved.statuses.get_key_value(&object.key())?;
-            Some((key, object, &**status))
-        })
-    };
+
     let mut gateways = BTreeMap::new();
-    for (key, object, status) in managed(Kind::Gateway).chain(managed(Kind::ListenerSet)) {
-        match (object, status) {
+    // Gateways come first, so that each ListenerSet finds its parent.
+    for object in snapshot.store.list(Kind::Gateway).chain(snapshot.store.list(Kind::ListenerSet)) {
+        let Some((key, status)) = snapshot.resolved.statuses.get_key_value(&object.key()) else { continue };
+        match (object, &**status) {
             (Object::Gateway(gateway), Status::Gateway(status)) => {
                 let object = origin(key);
                 let addresses = status.addresses.iter().map(|address| address.value.to_string()).collect();
@@ -68,38 +65,56 @@ impl ListenerContext<'_> {
         listeners: &[Listener],
         statuses: &[ListenerStatus],
     ) -> Vec<ListenerSummary> {
-        let summary = |listener: &Listener| {
-            let id = ListenerId {
-                gateway: gateway.clone(),
-                owner: origin(owner),
-                name: listener.name.as_str().into(),
-            };
+        let mut summaries = Vec::new();
+        for listener in listeners {
             let status = statuses.iter().find(|status| status.name == listener.name);
-            let served =
-                || self.served.get(&id).into_iter().flat_map(|served| certificates::served_by(served));
-            let by_conditions = status.map_or(Health::Failing, |status| health(&status.conditions));
-            let by_certificates = served().map(|certificate| certificates::health(certificate, self.now));
-            let policies = self.policies.on(owner).iter().filter(|scope| scope.covers(&id));
-            ListenerSummary {
-                protocol: listener.protocol.as_str().to_owned(),
-                port: listener.port.get(),
-                hostname: listener.hostname.as_deref().map(str::to_owned),
-                attached_routes: status
-                    .and_then(|status| status.attached_routes.try_into().ok())
-                    .unwrap_or(0),
-                health: by_certificates.fold(by_conditions, Health::max),
-                certificates: served().map(|certificate| certificate.origin().clone()).collect(),
-                policies: policies.map(PolicyScope::summary).collect(),
-                id: id.clone(),
-            }
+            summaries.push(self.summary(gateway, owner, listener, status));
+        }
+        summaries
+    }
+
+    fn summary(
+        &self,
+        gateway: &Origin,
+        owner: &ObjectKey,
+        listener: &Listener,
+        status: Option<&ListenerStatus>,
+    ) -> ListenerSummary {
+        let id = ListenerId {
+            gateway: gateway.clone(),
+            owner: origin(owner),
+            name: listener.name.as_str().into(),
         };
-        listeners.iter().map(summary).collect()
+
+        // A listener is as healthy as the worst of its conditions and certificates.
+        let mut worst = status.map_or(Health::Failing, |status| health(&status.conditions));
+        let mut certificate_objects = Vec::new();
+        if let Some(served) = self.served.get(&id) {
+            for certificate in certificates::served_by(served) {
+                worst = worst.max(certificates::health(certificate, self.now));
+                certificate_objects.push(certificate.origin().clone());
+            }
+        }
+
+        let policies = self.policies.on(owner).iter().filter(|scope| scope.covers(&id));
+        ListenerSummary {
+            protocol: listener.protocol.as_str().to_owned(),
+            port: listener.port.get(),
+            hostname: listener.hostname.as_deref().map(str::to_owned),
+            attached_routes: status.and_then(|status| status.attached_routes.try_into().ok()).unwrap_or(0),
+            health: worst,
+            certificates: certificate_objects,
+            policies: policies.map(PolicyScope::summary).collect(),
+            id,
+        }
     }
 }
 
-/// A listener fails if it is not programmed.
+/// A listener's health by its conditions: failing if it is not accepted or not programmed, and degraded by any other problem.
 pub(super) fn health(conditions: &[Condition]) -> Health {
-    let unhealthy = conditions.iter().filter(|one| is_problem(&one.condition_type, one.status.as_str()));
+    let unhealthy = conditions
+        .iter()
+        .filter(|condition| is_problem(&condition.condition_type, condition.status.as_str()));
     let health = unhealthy.map(|condition| match &*condition.condition_type {
         "Accepted" | "Programmed" => Health::Failing,
         _ => Health::Degraded,

@@ -1,7 +1,8 @@
 //! The gateway by hostname: what serves each host, what protects it, and how healthy it is.
 //!
 //! A host has the listeners on which a route or the listener itself names it. On each of them the host has its own rules, and
-//! those of broader hostnames that its remaining requests fall through to.
+//! those of broader hostnames that its remaining requests fall through to. The rules for one hostname on one listener are
+//! called a *group*.
 //!
 //! Read in this order: `index` (which hosts there are), `rules`, `protections` and `certificate` (what each has), `health`.
 
@@ -26,7 +27,7 @@ pub use protections::{HostProtection, ProtectionExtent};
 pub use rules::LocalResponse;
 use rules::RuleGroup;
 
-/// What clients ask for.
+/// Identifies a host by what its clients ask for.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum HostName {
     /// A hostname, or a wildcard such as `*.example.com`.
@@ -58,15 +59,15 @@ pub struct HostListener {
     pub is_served: bool,
     /// The index in the owner's `spec.listeners`.
     index: usize,
-    /// By its conditions.
+    /// The listener's health by its status conditions alone.
     health: Health,
 }
 
-/// What a host has until the configuration changes.
+/// The parts of a host that stay the same until the configuration changes.
 #[derive(Debug, Default)]
 struct Host {
     listeners: Vec<HostListener>,
-    /// By their positions in [`HostIndex::groups`].
+    /// The host's groups of rules, by their positions in [`HostIndex::groups`].
     groups: BTreeMap<usize, GroupRole>,
     /// The routes that name the host, and that no listener serves.
     unserved_routes: Vec<Origin>,
@@ -76,8 +77,9 @@ struct Host {
 /// Which requests of a host a group of rules gets.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum GroupRole {
+    /// The group of the most specific hostname, which sees every request first.
     First,
-    /// Those that no rule of a more specific hostname matches.
+    /// The group gets only the requests that no rule of a more specific hostname matches.
     Fallback,
 }
 
@@ -95,21 +97,21 @@ pub struct HostSummary<'o> {
 /// The other hosts whose traffic is counted together with a host's.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum SharedWith<'o> {
-    /// The traffic is the host's own.
+    /// No other host: the traffic is the host's own.
     Nobody,
-    /// This host.
+    /// Exactly one other host.
     One(&'o HostName),
-    /// More than one host.
+    /// More than one other host.
     Several,
 }
 
 impl<'o> SharedWith<'o> {
-    /// The hosts of both.
+    /// The hosts that are in either value.
     #[must_use]
     pub fn union(self, other: SharedWith<'o>) -> SharedWith<'o> {
         match (self, other) {
             (SharedWith::Nobody, hosts) | (hosts, SharedWith::Nobody) => hosts,
-            _ if self == other => self,
+            (one, other) if one == other => one,
             _ => SharedWith::Several,
         }
     }
@@ -162,7 +164,7 @@ impl<'o> HostSummary<'o> {
         &self.host.listeners
     }
 
-    /// The certificate that clients get. Of several, the worst.
+    /// The certificate that the host's clients get. If its listeners present several, this is the worst.
     pub fn certificate(&self) -> &'o HostCertificate {
         &self.host.certificate
     }
@@ -177,28 +179,36 @@ impl<'o> HostSummary<'o> {
         &self.host.unserved_routes
     }
 
-    /// Whose the requests are that were counted for one of the host's routes and a backend. `None` if none is this host's.
+    /// The other hosts whose requests are counted together with this host's, under this route and backend. `None` if none of
+    /// the requests counted there can be this host's.
     pub fn shared_with(&self, route: &Origin, backend: Option<&BackendId>) -> Option<SharedWith<'o>> {
         let source = self.index.source(route, backend);
         if !self.groups().any(|group| group.sources.contains(&source)) {
             return None;
         }
-        let others = self.index.hosts_by_source.get(&source)?.iter().filter(|name| *name != self.name);
-        Some(others.map(SharedWith::One).fold(SharedWith::Nobody, SharedWith::union))
+
+        let mut shared_with = SharedWith::Nobody;
+        for name in self.index.hosts_by_source.get(&source)? {
+            if name != self.name {
+                shared_with = shared_with.union(SharedWith::One(name));
+            }
+        }
+        Some(shared_with)
     }
 
     /// One reference to each backend that gets the host's traffic.
     pub fn backends(&self) -> Vec<&'o BackendShare> {
         let shares = self.groups().flat_map(RuleGroup::backends);
-        shares.map(|share| (&share.backend, share)).collect::<BTreeMap<_, _>>().into_values().collect()
+        let by_backend: BTreeMap<_, _> = shares.map(|share| (&share.backend, share)).collect();
+        by_backend.into_values().collect()
     }
 
-    /// From files, the address of a backend that has only one, as it is written.
+    /// The address of a backend that has only one, as it is written. Always `None` unless the gateway runs from files.
     pub fn address(&self, backend: &BackendId) -> Option<&'o str> {
         self.index.addresses.get(backend).map(String::as_str)
     }
 
-    /// What the proxy itself responds with, in place of a backend.
+    /// The responses that the proxy itself gives for this host, in place of a backend.
     pub fn local_responses(&self) -> BTreeSet<&'o LocalResponse> {
         self.groups().flat_map(|group| &group.local_responses).collect()
     }

@@ -32,6 +32,7 @@ pub enum HostCertificate {
 }
 
 impl HostCertificate {
+    /// What a listener presents to the clients of a host.
     pub(super) fn new(listener: &Listener, host: &HostPattern, now: Timestamp) -> HostCertificate {
         let tls = match &listener.protocol {
             ListenerProtocol::Http | ListenerProtocol::Tcp(_) | ListenerProtocol::Udp(_) => {
@@ -59,28 +60,36 @@ impl HostCertificate {
         }
     }
 
-    /// Of the certificates on a host's listeners, the one with the greatest urgency is shown.
+    /// Orders certificates by how much attention they need. Of those on a host's listeners, the most urgent is shown. Among
+    /// served certificates of one level, the first to expire is the most urgent.
     pub(super) fn urgency(&self) -> impl Ord + use<> {
         match self {
-            HostCertificate::Plaintext => (0, None),
-            HostCertificate::Passthrough => (1, None),
+            HostCertificate::Missing => (5, None),
             HostCertificate::Served { not_after, health: Health::Failing, .. } => {
                 (4, Some(Reverse(*not_after)))
             }
-            HostCertificate::Served { not_after, .. } => (2, Some(Reverse(*not_after))),
             HostCertificate::OtherName(_) => (3, None),
-            HostCertificate::Missing => (5, None),
+            HostCertificate::Served { not_after, .. } => (2, Some(Reverse(*not_after))),
+            HostCertificate::Passthrough => (1, None),
+            HostCertificate::Plaintext => (0, None),
         }
     }
 }
 
-/// The hosts of a wildcard may get different certificates. Without one for the wildcard itself, the first is the default.
+/// The certificate that a listener presents for a host: the host's own, or else the first that matches best.
+///
+/// The hosts under a wildcard may get different certificates. Without one for the wildcard itself, the first is taken, which
+/// is the default.
 fn presented<'t>(tls: &'t TlsServer, host: &HostPattern) -> Option<&'t Arc<Certificate>> {
+    if let Some(certificate) = tls.host_certificate(host) {
+        return Some(certificate);
+    }
+
     let rank = |certificate: &Certificate| match host {
         HostPattern::Exact(name) => certificate.rank_for(name.as_str()),
         wildcard if certificate.names().contains(wildcard) => Some(wildcard.rank()),
         _ => None,
     };
-    let closest = || tls.certificates.iter().min_by_key(|certificate| Reverse(rank(certificate)));
-    tls.host_certificate(host).or_else(closest)
+    // Unlike `max_by_key`, this gives the first among equals.
+    tls.certificates.iter().min_by_key(|certificate| Reverse(rank(certificate)))
 }

@@ -1,7 +1,7 @@
 //! The health of hosts, from the problems of the objects that serve them.
 //!
-//! One object may serve many hosts. So a problem counts only for the hosts of the listener, certificate, backend or Ingress rule
-//! that it is about, and where those are not known it makes none of them fail.
+//! One object may serve many hosts. So a problem counts only for the hosts of the listener, certificate, backend or Ingress
+//! rule that it is about. Where those hosts are not known, the problem degrades them all, but makes none of them fail.
 
 use std::collections::{BTreeSet, HashMap};
 
@@ -17,7 +17,7 @@ use crate::lint::{
     TRAFFIC_UNMATCHED,
 };
 use crate::overview::problems::action_health;
-use crate::overview::{Health, Overview, Problem, RuleAction, TrafficProblem, services};
+use crate::overview::{BackendId, Health, Overview, Problem, RuleAction, TrafficProblem, services};
 
 const LISTENERS_FIELD: &str = "spec.listeners";
 const RULES_FIELD: &str = "spec.rules";
@@ -27,7 +27,7 @@ const INGRESS_TLS_FIELD: &str = "spec.tls";
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct HostFault<'o> {
-    /// What the fault makes of the host. A problem that concerns only a part of the host may be worse.
+    /// The health that the fault gives the host. The problem itself may be worse, if it concerns only a part of the host.
     pub health: Health,
     /// The fault in a few words.
     pub summary: &'o str,
@@ -41,12 +41,16 @@ struct WorstFault<'o>(Option<HostFault<'o>>);
 
 impl<'o> WorstFault<'o> {
     fn add(&mut self, fault: HostFault<'o>) {
+        if fault.health == Health::Healthy {
+            return;
+        }
         let rank = |fault: &HostFault<'_>| (fault.health, fault.problem.is_some());
-        if fault.health != Health::Healthy && self.0.as_ref().is_none_or(|worst| rank(&fault) > rank(worst)) {
+        if self.0.as_ref().is_none_or(|worst| rank(&fault) > rank(worst)) {
             self.0 = Some(fault);
         }
     }
 
+    /// Adds a problem, whose effect on the host is limited to `at_worst`.
     fn add_problem(&mut self, problem: &'o Problem, at_worst: Health) {
         self.add(HostFault {
             health: problem.health.min(at_worst),
@@ -55,25 +59,26 @@ impl<'o> WorstFault<'o> {
         });
     }
 
+    /// Adds a fault that no problem describes.
     fn add_state(&mut self, health: Health, summary: &'o str) {
         self.add(HostFault { health, summary, problem: None });
     }
 }
 
-/// The problems of an overview, arranged so that a host's cost does not grow with their number.
+/// The problems of an overview, indexed so that the time to judge a host does not grow with their number.
 pub(super) struct FaultFinder<'o> {
     overview: &'o Overview,
     index: &'o HostIndex,
-    /// The problems that traffic does not show, and that are about no single listener.
+    /// The problems that do not come from traffic and are about no single listener, by their objects.
     by_object: HashMap<&'o Origin, Vec<&'o Problem>>,
-    /// By the listener's owner and its index there.
+    /// The problems of single listeners, by the listener's owner and its index there.
     by_listener: HashMap<(&'o Origin, usize), Vec<&'o Problem>>,
-    /// The key is `None` for a port that Gateways share.
-    of_traffic: HashMap<Option<&'o Origin>, Vec<&'o TrafficProblem>>,
+    /// The problems that traffic shows, by their objects. The key is `None` for a port that Gateways share.
+    traffic_by_object: HashMap<Option<&'o Origin>, Vec<&'o TrafficProblem>>,
     /// The policies that have problems, by the routes and backends on which they are in effect.
     policies: HashMap<&'o Origin, Vec<&'o Origin>>,
-    /// In the order of [`HostIndex::groups`].
-    of_groups: Vec<Option<HostFault<'o>>>,
+    /// The worst fault of each group of rules, in the order of [`HostIndex::groups`].
+    group_faults: Vec<Option<HostFault<'o>>>,
     hosts_per_gateway: HashMap<&'o Origin, usize>,
 }
 
@@ -84,17 +89,25 @@ impl<'o> FaultFinder<'o> {
             index,
             by_object: HashMap::new(),
             by_listener: HashMap::new(),
-            of_traffic: HashMap::new(),
+            traffic_by_object: HashMap::new(),
             policies: HashMap::new(),
-            of_groups: Vec::new(),
+            group_faults: Vec::new(),
             hosts_per_gateway: HashMap::new(),
         };
-        for found in overview.traffic_problems() {
-            finder.of_traffic.entry(found.problem.object.as_ref()).or_default().push(found);
+
+        for traffic_problem in overview.traffic_problems() {
+            finder
+                .traffic_by_object
+                .entry(traffic_problem.problem.object.as_ref())
+                .or_default()
+                .push(traffic_problem);
         }
         for problem in &overview.problems {
             let Some(object) = &problem.object else { continue };
-            if finder.traffic_problems(Some(object)).any(|found| found.problem == *problem) {
+            let comes_from_traffic = finder
+                .traffic_problems(Some(object))
+                .any(|traffic_problem| traffic_problem.problem == *problem);
+            if comes_from_traffic {
                 continue;
             }
             match field_index(problem, LISTENERS_FIELD) {
@@ -110,13 +123,15 @@ impl<'o> FaultFinder<'o> {
                 finder.policies.entry(target).or_default().push(&policy.object);
             }
         }
+
         for gateway in index.hosts.values().flat_map(gateways) {
             *finder.hosts_per_gateway.entry(gateway).or_default() += 1;
         }
-        finder.of_groups = index.groups.iter().map(|group| finder.worst_of_group(group)).collect();
+        finder.group_faults = index.groups.iter().map(|group| finder.worst_of_group(group)).collect();
         finder
     }
 
+    /// The worst fault of a host. `None` if it is healthy.
     pub(super) fn worst(&self, name: &HostName, host: &'o Host) -> Option<HostFault<'o>> {
         let mut worst = WorstFault::default();
         self.add_certificate(host, &mut worst);
@@ -124,16 +139,21 @@ impl<'o> FaultFinder<'o> {
             self.add_listener(listener, &mut worst);
             self.add_connections(name, listener, &mut worst);
         }
+
         for (position, role) in &host.groups {
-            let Some(Some(fault)) = self.of_groups.get(*position) else { continue };
+            let Some(Some(fault)) = self.group_faults.get(*position) else { continue };
+            // A fallback group gets only a part of the host's requests.
             let at_worst = if *role == GroupRole::First { Health::Failing } else { Health::Degraded };
             worst.add(HostFault { health: fault.health.min(at_worst), ..fault.clone() });
         }
-        for gateway in gateways(host).into_iter().map(Some).chain([None]) {
-            self.add_unrouted_requests(name, gateway, &mut worst);
-        }
 
-        // Anyone can write a route that names a host, which does not harm the routes that serve it.
+        for gateway in gateways(host) {
+            self.add_unrouted_requests(name, Some(gateway), &mut worst);
+        }
+        self.add_unrouted_requests(name, None, &mut worst);
+
+        // An unserved route only fails a host that has no other rules. Anyone can write a route that names a host, which
+        // does not harm the routes that serve it.
         let health = if host.groups.is_empty() { Health::Failing } else { Health::Degraded };
         for problem in host.unserved_routes.iter().flat_map(|route| self.problems(route)) {
             worst.add(HostFault { health, summary: problem.summary, problem: Some(problem) });
@@ -146,35 +166,42 @@ impl<'o> FaultFinder<'o> {
     }
 
     fn traffic_problems(&self, object: Option<&'o Origin>) -> impl Iterator<Item = &'o TrafficProblem> {
-        self.of_traffic.get(&object).into_iter().flatten().copied()
+        self.traffic_by_object.get(&object).into_iter().flatten().copied()
     }
 
     fn policy_problems(&self, target: &'o Origin) -> impl Iterator<Item = &'o Problem> {
         self.policies.get(target).into_iter().flatten().flat_map(|policy| self.problems(policy))
     }
 
+    /// Adds the faults of the certificate that the host's clients get.
     fn add_certificate(&self, host: &'o Host, worst: &mut WorstFault<'o>) {
-        let is_mismatch = |problem: &&Problem| problem.code == CERTIFICATE_HOSTNAME_MISMATCH.code;
         match &host.certificate {
-            HostCertificate::Plaintext | HostCertificate::Passthrough => return,
+            HostCertificate::Plaintext | HostCertificate::Passthrough => {}
             HostCertificate::Served { object, health, .. } => {
-                for problem in self.problems(object).filter(|problem| !is_mismatch(problem)) {
+                // The certificate has this host's name, so a mismatch concerns another host.
+                for problem in self.problems(object).filter(|problem| !is_name_mismatch(problem)) {
                     worst.add_problem(problem, Health::Failing);
                 }
                 // An automatic certificate has no object that a problem could name.
                 let rule =
                     if *health == Health::Failing { &CERTIFICATE_EXPIRED } else { &CERTIFICATE_EXPIRES_SOON };
                 worst.add_state(*health, rule.summary);
-                return;
             }
             HostCertificate::OtherName(object) => {
-                for problem in self.problems(object).filter(is_mismatch) {
+                for problem in self.problems(object).filter(|problem| is_name_mismatch(problem)) {
                     worst.add_problem(problem, Health::Failing);
                 }
+                self.add_certificate_problems_of_routes(host, worst);
             }
-            HostCertificate::Missing => worst.add_state(Health::Degraded, "no usable certificate"),
+            HostCertificate::Missing => {
+                worst.add_state(Health::Degraded, "no usable certificate");
+                self.add_certificate_problems_of_routes(host, worst);
+            }
         }
+    }
 
+    /// Adds the problems in which the host's routes say that a host lacks its certificate.
+    fn add_certificate_problems_of_routes(&self, host: &'o Host, worst: &mut WorstFault<'o>) {
         let groups = host.groups.keys().filter_map(|position| self.index.groups.get(*position));
         let problems = groups.flat_map(|group| &group.routes).flat_map(|route| self.problems(route));
         for problem in problems.filter(|problem| is_about_host_certificate(problem)) {
@@ -182,76 +209,92 @@ impl<'o> FaultFinder<'o> {
         }
     }
 
+    /// Adds the problems of one of the host's listeners, of its owner and of its Gateway.
     fn add_listener(&self, listener: &'o HostListener, worst: &mut WorstFault<'o>) {
         let at_worst = listener.health.max(Health::Degraded);
         for problem in self.by_listener.get(&(&listener.id.owner, listener.index)).into_iter().flatten() {
             worst.add_problem(problem, at_worst);
         }
+
         for problem in self.problems(&listener.id.owner).chain(self.problems(&listener.id.gateway)) {
-            // Such a problem is about some listener, as the expiry of an automatic certificate is.
+            // A problem at the whole list is about some unknown listener, as the expiry of an automatic certificate is.
             if problem.field.as_deref() != Some(LISTENERS_FIELD) {
                 worst.add_problem(problem, Health::Failing);
             }
         }
+
         if !listener.is_served || listener.health == Health::Failing {
             worst.add_state(at_worst, "a listener is not served");
         }
     }
 
-    /// Adds the problems of the requests that end before they have a route.
+    /// Adds the problems of a Gateway's requests that end before they have a route. `gateway` is `None` for shared ports.
     fn add_unrouted_requests(
         &self,
         name: &HostName,
         gateway: Option<&'o Origin>,
         worst: &mut WorstFault<'o>,
     ) {
-        for found in self.traffic_problems(gateway).filter(|found| !is_about_connections(found)) {
-            if found.problem.code == TRAFFIC_UNMATCHED.code {
-                if found.tap_filter.iter().any(|(parameter, value)| *parameter == "host" && name.is(value)) {
-                    worst.add_problem(&found.problem, Health::Failing);
+        for traffic_problem in self.traffic_problems(gateway).filter(|problem| !is_about_connections(problem))
+        {
+            let TrafficProblem { problem, tap_filter, .. } = traffic_problem;
+            if problem.code == TRAFFIC_UNMATCHED.code {
+                let names_this_host =
+                    tap_filter.iter().any(|(parameter, value)| *parameter == "host" && name.is(value));
+                if names_this_host {
+                    worst.add_problem(problem, Health::Failing);
                 }
             } else if gateway.is_some() {
-                worst.add_problem(&found.problem, self.worst_if_unnamed(gateway));
+                worst.add_problem(problem, self.worst_if_unnamed(gateway));
             }
         }
     }
 
+    /// Adds the problem of failing connections on the listener's port, if they may be this host's.
     fn add_connections(&self, name: &HostName, listener: &'o HostListener, worst: &mut WorstFault<'o>) {
-        let own_gateway = &listener.id.gateway;
+        let listener_gateway = &listener.id.gateway;
         for port in &self.overview.troubled_ports {
-            if self.overview.client_port(listener.port) != Some(port.port)
-                || port.gateway.as_ref().is_some_and(|gateway| gateway != own_gateway)
-            {
+            let is_same_port = self.overview.client_port(listener.port) == Some(port.port);
+            let is_other_gateway = port.gateway.as_ref().is_some_and(|gateway| gateway != listener_gateway);
+            if !is_same_port || is_other_gateway {
                 continue;
             }
+
             let at_worst = match &port.host {
-                Some(asked) if name.is(asked) => Health::Failing,
-                Some(asked) if !self.is_named(asked) && name.pattern().matches(asked) => Health::Degraded,
+                Some(requested) if name.is(requested) => Health::Failing,
+                // The failing name is one of many under this wildcard.
+                Some(requested) if !self.is_named(requested) && name.pattern().matches(requested) => {
+                    Health::Degraded
+                }
                 Some(_) => continue,
                 None => self.worst_if_unnamed(port.gateway.as_ref()),
             };
 
-            let mut found =
-                self.traffic_problems(Some(own_gateway)).find(|found| is_about_connections(found));
-            if found.is_none() && port.gateway.is_none() {
-                found = self.overview.traffic_problems().iter().find(|found| is_about_connections(found));
+            // The problem of a shared port need not be filed under this Gateway.
+            let mut traffic_problem =
+                self.traffic_problems(Some(listener_gateway)).find(|problem| is_about_connections(problem));
+            if traffic_problem.is_none() && port.gateway.is_none() {
+                traffic_problem =
+                    self.overview.traffic_problems().iter().find(|problem| is_about_connections(problem));
             }
-            if let Some(found) = found {
-                worst.add_problem(&found.problem, at_worst);
+            if let Some(traffic_problem) = traffic_problem {
+                worst.add_problem(&traffic_problem.problem, at_worst);
             }
         }
     }
 
-    /// The worst that a Gateway's problem can make of a host that it does not name.
+    /// The worst health that a Gateway's problem can give a host that it does not name. Only a Gateway's sole host can fail.
     fn worst_if_unnamed(&self, gateway: Option<&Origin>) -> Health {
         let is_only_host = gateway.is_some_and(|gateway| self.hosts_per_gateway.get(gateway) == Some(&1));
         if is_only_host { Health::Failing } else { Health::Degraded }
     }
 
+    /// Whether a hostname is a host of its own, and not only covered by a wildcard.
     fn is_named(&self, host: &str) -> bool {
         self.index.hosts.contains_key(&HostName::Name(host.to_owned()))
     }
 
+    /// The worst fault of a group of rules: of their actions, their backends and their routes.
     fn worst_of_group(&self, group: &'o RuleGroup) -> Option<HostFault<'o>> {
         let mut worst = WorstFault::default();
         let mut by_rules = Health::Healthy;
@@ -268,23 +311,9 @@ impl<'o> FaultFinder<'o> {
             worst.add_state(Health::Degraded, "requests are aborted on purpose");
         }
 
+        let at_worst = by_rules.max(Health::Degraded);
         for share in group.backends() {
-            let object = &share.backend.object;
-            // A problem names a Service without its port.
-            let is_up = self.overview.backend(&share.backend).is_some_and(|it| it.health == Health::Healthy);
-            for problem in self.problems(object).chain(self.policy_problems(object)) {
-                if !is_up
-                    || ![BACKEND_DOWN.code, BACKEND_DEGRADED.code, BACKEND_UNKNOWN.code]
-                        .contains(&problem.code)
-                {
-                    worst.add_problem(problem, by_rules.max(Health::Degraded));
-                }
-            }
-            for found in self.traffic_problems(Some(object)) {
-                if found.backend.as_ref() == Some(&share.backend) {
-                    worst.add_problem(&found.problem, Health::Degraded);
-                }
-            }
+            self.add_backend(&share.backend, at_worst, &mut worst);
         }
 
         for route in &group.routes {
@@ -293,6 +322,28 @@ impl<'o> FaultFinder<'o> {
         worst.0
     }
 
+    /// Adds the problems of a backend, of its policies and of its traffic.
+    fn add_backend(&self, backend: &'o BackendId, at_worst: Health, worst: &mut WorstFault<'o>) {
+        let object = &backend.object;
+
+        // A problem names a Service without its port. If this port is up, a problem with endpoints is about another.
+        let is_up = self.overview.backend(backend).is_some_and(|summary| summary.health == Health::Healthy);
+        for problem in self.problems(object).chain(self.policy_problems(object)) {
+            let is_about_endpoints =
+                [BACKEND_DOWN.code, BACKEND_DEGRADED.code, BACKEND_UNKNOWN.code].contains(&problem.code);
+            if !(is_up && is_about_endpoints) {
+                worst.add_problem(problem, at_worst);
+            }
+        }
+
+        for traffic_problem in self.traffic_problems(Some(object)) {
+            if traffic_problem.backend.as_ref() == Some(backend) {
+                worst.add_problem(&traffic_problem.problem, Health::Degraded);
+            }
+        }
+    }
+
+    /// Adds the problems of a route, of its policies and of its traffic, as far as they concern this group's hostname.
     fn add_route(&self, route: &'o Origin, group: &RuleGroup, worst: &mut WorstFault<'o>) {
         if let Some((health, service)) = services::worst(route, self.overview) {
             let problem = self.problems(&service.object).next();
@@ -302,16 +353,20 @@ impl<'o> FaultFinder<'o> {
                 problem,
             });
         }
+
         for problem in self.problems(route).chain(self.policy_problems(route)) {
-            let is_of_other_host = self.ingress_host(problem).is_some_and(|host| host != group.hostname);
-            if !is_of_other_host && !is_about_host_certificate(problem) {
+            let is_about_other_host = self.ingress_host(problem).is_some_and(|host| host != group.hostname);
+            if !is_about_other_host && !is_about_host_certificate(problem) {
                 worst.add_problem(problem, Health::Failing);
             }
         }
 
         for TrafficProblem { problem, backend, .. } in self.traffic_problems(Some(route)) {
             match backend {
+                // The backend serves other hosts of the route, but not this one.
                 Some(backend) if !group.sources.contains(&self.index.source(route, Some(backend))) => {}
+
+                // Without a backend, it is not known which of the route's hosts the problem concerns.
                 None if self.has_rules_by_host(route) => worst.add_problem(problem, Health::Degraded),
                 _ => worst.add_problem(problem, Health::Failing),
             }
@@ -338,12 +393,16 @@ fn gateways(host: &Host) -> BTreeSet<&Origin> {
 }
 
 /// Whether a problem is about the connections of a port, as opposed to requests or to the connections of an L4 route.
-fn is_about_connections(found: &TrafficProblem) -> bool {
-    let Problem { code, object, .. } = &found.problem;
+fn is_about_connections(traffic_problem: &TrafficProblem) -> bool {
+    let Problem { code, object, .. } = &traffic_problem.problem;
     // The tap shows rejected requests, but no rejected connections.
-    let is_of_connections =
-        *code == CONNECTIONS_FAIL.code || (*code == TRAFFIC_REJECTED.code && found.tap_filter.is_empty());
-    is_of_connections && object.as_ref().is_none_or(|object| *object.kind == *Kind::Gateway.as_str())
+    let rejects_connections = *code == TRAFFIC_REJECTED.code && traffic_problem.tap_filter.is_empty();
+    let concerns_connections = *code == CONNECTIONS_FAIL.code || rejects_connections;
+    concerns_connections && object.as_ref().is_none_or(|object| *object.kind == *Kind::Gateway.as_str())
+}
+
+fn is_name_mismatch(problem: &Problem) -> bool {
+    problem.code == CERTIFICATE_HOSTNAME_MISMATCH.code
 }
 
 /// Whether a problem of a route concerns only those of its hosts that lack a certificate.
@@ -351,7 +410,8 @@ fn is_about_host_certificate(problem: &Problem) -> bool {
     problem.code == HOST_WITHOUT_CERTIFICATE.code || field_index(problem, INGRESS_TLS_FIELD).is_some()
 }
 
-/// The item of a list that a problem's field is in.
+/// The index of the list item that a problem's field is in, such as 2 for the list `spec.rules` and the field
+/// `spec.rules[2].host`.
 fn field_index(problem: &Problem, list: &str) -> Option<usize> {
     let rest = problem.field.as_deref()?.strip_prefix(list)?.strip_prefix('[')?;
     rest.split_once(']')?.0.parse().ok()

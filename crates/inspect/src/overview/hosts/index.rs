@@ -14,21 +14,24 @@ use crate::overview::{BackendId, Health, ListenerSummary, Mode, Overview, gatewa
 
 /// Resolution's note about a route that is attached to a listener which is not served.
 const SOME_LISTENERS_UNSERVED: &str = "PC0406";
-/// Enough hosts of a source to tell whether it has no other host, one, or several.
+/// How many hosts are kept for each traffic source. That is enough to tell whether a host shares it with no other host, with
+/// one, or with several.
 const HOSTS_PER_SOURCE: usize = 3;
 
 /// The hosts of one configuration.
 #[derive(Debug, Default)]
 pub(in crate::overview) struct HostIndex {
     pub(super) hosts: BTreeMap<HostName, Host>,
-    /// Many hosts may fall through to one group, so they refer to it by its position.
+    /// The groups of rules. Many hosts may fall through to one group, so they refer to it by its position.
     pub(super) groups: Vec<RuleGroup>,
-    /// At most [`HOSTS_PER_SOURCE`] for each source.
+    /// The hosts whose requests are counted under each source, at most [`HOSTS_PER_SOURCE`] of them.
     pub(super) hosts_by_source: HashMap<TrafficSource, BTreeSet<HostName>>,
+    /// The address of each backend that has only one. Empty unless the gateway runs from files.
     pub(super) addresses: HashMap<BackendId, String>,
 }
 
-/// What the proxies count requests by. The backend tells the hosts of an Ingress apart, unless they share it too.
+/// A route and a backend, by which the proxies count requests. The backend tells the hosts of an Ingress apart, unless they
+/// share it too.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub(super) struct TrafficSource {
     pub(super) route: Origin,
@@ -73,7 +76,8 @@ impl HostIndex {
         index
     }
 
-    /// A backend that the route no longer has may have been that of any of its hosts.
+    /// The source under which the requests of a route and a backend count. A backend that the route no longer has may have
+    /// served any of its hosts, so its requests count under the route alone.
     pub(super) fn source(&self, route: &Origin, backend: Option<&BackendId>) -> TrafficSource {
         let source = TrafficSource { route: route.clone(), backend: backend.cloned() };
         if self.hosts_by_source.contains_key(&source) {
@@ -83,6 +87,7 @@ impl HostIndex {
         }
     }
 
+    /// Adds a listener's groups of rules, and adds the listener to each host that it serves.
     fn add_listener(
         &mut self,
         listener: &Arc<Listener>,
@@ -96,12 +101,15 @@ impl HostIndex {
             self.groups.push(group);
         }
 
-        let of_routes = positions.keys().filter_map(|(_, hostname)| hostname.meet(&listener.hostname));
-        let mut patterns: BTreeSet<&HostPattern> = of_routes.collect();
-        // A wildcard without a route is only a place for routes to attach to.
+        let route_hostnames = positions.keys().filter_map(|(_, hostname)| hostname.meet(&listener.hostname));
+        let mut patterns: BTreeSet<&HostPattern> = route_hostnames.collect();
+
+        // A listener with an exact hostname, or a TCP or UDP port, is a host even without a route. A wildcard without a route
+        // is only a place for routes to attach to.
         let class = ListenerClass::new(&listener.protocol);
-        let is_exact = matches!(listener.hostname, HostPattern::Exact(_));
-        if class == ListenerClass::WithoutHosts || (is_exact && listener.id.listed_host().is_none()) {
+        let declares_exact_host =
+            matches!(listener.hostname, HostPattern::Exact(_)) && listener.id.listed_host().is_none();
+        if class == ListenerClass::WithoutHosts || declares_exact_host {
             patterns.insert(&listener.hostname);
         }
 
@@ -119,7 +127,10 @@ impl HostIndex {
         }
     }
 
-    /// The model has no routes for such a listener, so its hosts are those that other listeners of its Gateway serve.
+    /// Adds a listener that is declared, but not served, to the hosts that miss it.
+    ///
+    /// The model has no routes for such a listener. So the hosts of a wildcard are taken from the other listeners of its
+    /// Gateway. If there are none, the listener becomes a host of its own.
     fn add_unserved_listener(&mut self, position: usize, summary: &ListenerSummary, overview: &Overview) {
         let entry = HostListener::new(position, summary, false, overview);
         let hostname = HostPattern::parse(summary.hostname.as_deref().unwrap_or_default());
@@ -131,12 +142,14 @@ impl HostIndex {
         if !has_one_host {
             for (name, host) in &mut self.hosts {
                 let is_in_gateway = host.listeners.iter().any(|other| other.id.gateway == entry.id.gateway);
+                let is_covered = name.pattern().covering().any(|covering| covering == hostname);
+                if !is_in_gateway || !is_covered {
+                    continue;
+                }
+
                 let groups = host.groups.keys().filter_map(|position| self.groups.get(*position));
                 let mut routes = groups.flat_map(|group| &group.routes);
-                if is_in_gateway
-                    && name.pattern().covering().any(|covering| covering == hostname)
-                    && routes.any(|route| may_lack_listener(route, &entry, overview))
-                {
+                if routes.any(|route| may_lack_listener(route, &entry, overview)) {
                     host.add_listener(&entry);
                     has_host = true;
                 }
@@ -147,11 +160,13 @@ impl HostIndex {
         }
     }
 
-    /// A route without a listener and without a problem belongs to the mesh.
+    /// Adds each route without a listener to the hosts that it names. One that has no problem either belongs to the mesh, and
+    /// is left out.
     fn add_unserved_routes(&mut self, overview: &Overview) {
         let problems = overview.configuration.problems.iter();
         let with_problems: BTreeSet<&Origin> =
             problems.filter_map(|problem| problem.object.as_ref()).collect();
+
         for route in overview.routes.iter() {
             if !route.listeners.is_empty() || !with_problems.contains(&route.object) {
                 continue;
@@ -165,6 +180,7 @@ impl HostIndex {
         }
     }
 
+    /// Fills `hosts_by_source`.
     fn find_hosts_of_sources(&mut self) {
         let mut hosts_by_group: BTreeMap<usize, Vec<&HostName>> = BTreeMap::new();
         for (name, host) in &self.hosts {
@@ -174,7 +190,8 @@ impl HostIndex {
         }
 
         for (position, names) in hosts_by_group {
-            for source in self.groups.get(position).into_iter().flat_map(|group| &group.sources) {
+            let Some(group) = self.groups.get(position) else { continue };
+            for source in &group.sources {
                 let hosts = self.hosts_by_source.entry(source.clone()).or_default();
                 for name in names.iter().take(HOSTS_PER_SOURCE) {
                     if hosts.len() < HOSTS_PER_SOURCE {
@@ -188,11 +205,12 @@ impl HostIndex {
 
 impl Host {
     fn add_listener(&mut self, listener: &HostListener) {
-        if !self.listeners.iter().any(|known| known.id == listener.id) {
+        if !self.listeners.iter().any(|existing| existing.id == listener.id) {
             self.listeners.push(listener.clone());
         }
     }
 
+    /// Keeps the more urgent of the host's certificate and this one.
     fn add_certificate(&mut self, certificate: HostCertificate) {
         if certificate.urgency() > self.certificate.urgency() {
             self.certificate = certificate;
@@ -242,7 +260,7 @@ impl HostListener {
     }
 }
 
-/// The listeners of a port that compete for a host.
+/// The listeners of a port compete for a host only within their class.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 enum ListenerClass {
     Http,
@@ -267,7 +285,8 @@ fn listener_hostnames(port: &Port) -> BTreeSet<(ListenerClass, HostPattern)> {
     listeners.map(|listener| (ListenerClass::new(&listener.protocol), listener.hostname.clone())).collect()
 }
 
-/// A listener without a usable certificate is in the model only to keep its hosts from broader listeners.
+/// Whether a listener of the model takes traffic. One without a usable certificate is in the model only to keep its hosts
+/// from broader listeners.
 fn is_served(listener: &Listener) -> bool {
     !matches!(
         listener.protocol,
@@ -277,7 +296,8 @@ fn is_served(listener: &Listener) -> bool {
     )
 }
 
-/// A listener's summary has the health of all its certificates too, of which a host gets only one.
+/// A listener's health by its conditions alone. Its summary also has the health of all its certificates, of which a host gets
+/// only one.
 fn health_by_conditions(id: &ListenerId, overview: &Overview) -> Health {
     let status = object_key(&id.owner).and_then(|key| overview.resolved().statuses.get(&key));
     let listeners = match status.map(|status| &**status) {
@@ -292,8 +312,8 @@ fn health_by_conditions(id: &ListenerId, overview: &Overview) -> Health {
 fn declared_listeners(overview: &Overview) -> DeclaredListeners<'_> {
     let mut declared = DeclaredListeners::new();
     for gateway in overview.configuration.gateways.iter() {
-        for of_owner in gateway.listeners.chunk_by(|one, next| one.id.owner == next.id.owner) {
-            for (index, listener) in of_owner.iter().enumerate() {
+        for same_owner in gateway.listeners.chunk_by(|one, next| one.id.owner == next.id.owner) {
+            for (index, listener) in same_owner.iter().enumerate() {
                 declared.insert(&listener.id, (index, listener));
             }
         }
@@ -306,8 +326,11 @@ fn may_lack_listener(route: &Origin, listener: &HostListener, overview: &Overvie
     if *route.kind == *Kind::Ingress.as_str() {
         return matches!(listener.protocol.as_str(), "HTTP" | "HTTPS");
     }
-    let found = object_key(route).and_then(|key| overview.resolved().diagnostics.get(&key));
-    found.is_some_and(|found| found.iter().any(|diagnostic| diagnostic.rule.code == SOME_LISTENERS_UNSERVED))
+    let Some(diagnostics) = object_key(route).and_then(|key| overview.resolved().diagnostics.get(&key))
+    else {
+        return false;
+    };
+    diagnostics.iter().any(|diagnostic| diagnostic.rule.code == SOME_LISTENERS_UNSERVED)
 }
 
 fn single_addresses(overview: &Overview) -> HashMap<BackendId, String> {

@@ -17,18 +17,18 @@ const MAX_NAMED_PATHS: usize = 2;
 pub struct HostProtection {
     /// The category.
     pub category: ProtectionCategory,
-    /// Which traffic must pass it.
+    /// Which traffic must pass the protection.
     pub extent: ProtectionExtent,
 }
 
 /// The traffic that a protection covers.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum ProtectionExtent {
-    /// All that leads to content.
+    /// All traffic that leads to content.
     Whole,
-    /// All but that of these paths.
+    /// All traffic except that for these paths.
     Except(Vec<String>),
-    /// None but that of these paths.
+    /// Only the traffic for these paths.
     Only(Vec<String>),
     /// A part that no short list of paths describes.
     Part,
@@ -50,6 +50,7 @@ enum Strength {
 }
 
 impl RuleProtections {
+    /// `matches` are the rule's matches that some request reaches.
     pub(super) fn for_requests(listener: &Listener, rule: &Rule, matches: &[&Match]) -> RuleProtections {
         let clients = listener.protocol.tls().and_then(|tls| tls.clients.as_deref());
         let guaranteed = rule.guaranteed_categories(&ListenerGuards::new(&listener.filters, clients));
@@ -71,6 +72,7 @@ impl RuleProtections {
     }
 }
 
+/// Whether every request of a rule must pass this category. `guaranteed` has the categories that the model says it must.
 fn strength(
     category: ProtectionCategory,
     guaranteed: &BTreeSet<ProtectionCategory>,
@@ -82,10 +84,10 @@ fn strength(
             !is_guaranteed || rule.parse_extras().is_ok_and(|extras| extras.authentication_skip.is_some())
         }
         ProtectionCategory::ClientCertificate => !is_guaranteed,
-        ProtectionCategory::Authorization if guaranteed.contains(&ProtectionCategory::DenialByDefault) => {
-            false
+        ProtectionCategory::Authorization => {
+            let denies_by_default = guaranteed.contains(&ProtectionCategory::DenialByDefault);
+            !denies_by_default && (!is_guaranteed || authorizes_by_path_or_method(rule))
         }
-        ProtectionCategory::Authorization => !is_guaranteed || authorizes_by_path_or_method(rule),
         ProtectionCategory::RateLimit => limits_some_paths(rule),
         _ => false,
     };
@@ -94,9 +96,10 @@ fn strength(
 
 fn authorizes_by_path_or_method(rule: &Rule) -> bool {
     let mut rules = rule.authorization().into_iter().flat_map(|authorization| &authorization.rules);
-    rules.any(|rule| rule.path.is_some() || !rule.methods.is_empty())
+    rules.any(|access_rule| access_rule.path.is_some() || !access_rule.methods.is_empty())
 }
 
+/// Whether a rule has rate limits, and each of them applies only to some paths.
 fn limits_some_paths(rule: &Rule) -> bool {
     let mut has_limit_for_paths = false;
     for protection in rule.protections() {
@@ -109,6 +112,7 @@ fn limits_some_paths(rule: &Rule) -> bool {
     has_limit_for_paths
 }
 
+/// The path that describes a match. `None` if the match has further conditions, is for the root, or has no simple path.
 fn plain_path(matched: &Match) -> Option<String> {
     if has_further_conditions(matched) {
         return None;
@@ -135,12 +139,13 @@ pub(super) fn combined(rules: &[&RuleProtections]) -> Option<Vec<HostProtection>
         return None;
     }
     let mut categories: BTreeSet<_> = rules.iter().flat_map(|rule| rule.categories.keys().copied()).collect();
-    // It only says what kind of authorization there is.
+    // Denial by default only says what kind of authorization there is, so it is not listed.
     categories.remove(&ProtectionCategory::DenialByDefault);
     let protection = |category| HostProtection { category, extent: extent(category, rules) };
     Some(categories.into_iter().map(protection).collect())
 }
 
+/// Which of a host's traffic must pass a category of protection.
 fn extent(category: ProtectionCategory, rules: &[&RuleProtections]) -> ProtectionExtent {
     let mut covered = BTreeSet::new();
     let mut open = BTreeSet::new();

@@ -38,30 +38,31 @@ pub(super) enum RuleTable {
 /// The rules of all routes that have one hostname on one listener.
 #[derive(Debug)]
 pub(super) struct RuleGroup {
-    /// As the routes have it, which may be broader than the listener's.
+    /// The hostname as the routes have it, which may be broader than the listener's.
     pub(super) hostname: HostPattern,
     pub(super) routes: BTreeSet<Origin>,
-    /// Each of the routes alone, and with each of its backends.
+    /// The traffic sources of the group: each route alone, and each route with each of its backends.
     pub(super) sources: BTreeSet<TrafficSource>,
     pub(super) actions: Vec<RuleAction>,
     pub(super) local_responses: BTreeSet<LocalResponse>,
-    /// One for each rule that leads to content.
+    /// The protections of each rule that leads to content.
     pub(super) protections: Vec<RuleProtections>,
     /// Whether no request falls through to a broader hostname.
     pub(super) matches_everything: bool,
 }
 
+/// Groups the rules and L4 routes of a listener by their table and hostname.
 pub(super) fn groups(
     listener: &Arc<Listener>,
     overview: &Overview,
 ) -> BTreeMap<(RuleTable, HostPattern), RuleGroup> {
     let mut groups = BTreeMap::new();
-    let shadowed = portcullis_routing::shadowed(listener);
+    let shadows = portcullis_routing::shadowed(listener);
     let shadowed: BTreeSet<(&RuleId, usize)> =
-        shadowed.iter().map(|one| (&one.rule.id, one.match_index)).collect();
+        shadows.iter().map(|shadow| (&shadow.rule.id, shadow.match_index)).collect();
 
     for (table, routes) in [(RuleTable::Calls, &listener.grpc_routes), (RuleTable::Main, &listener.routes)] {
-        // The proxy adds routes of its own, as for ACME challenges.
+        // The routes that the proxy adds itself, as for ACME challenges, have no summary and are left out.
         for route in routes.iter().filter(|route| overview.route(&route.origin).is_some()) {
             for hostname in route.hostnames.iter().filter(|hostname| hostname.intersects(&listener.hostname))
             {
@@ -122,31 +123,41 @@ impl RuleGroup {
         self.actions.push(action);
     }
 
+    /// Adds a rule. `shadowed` has the matches that no request reaches, each as a rule and the match's index.
     fn add_rule(&mut self, listener: &Listener, rule: &Rule, shadowed: &BTreeSet<(&RuleId, usize)>) {
         self.add_route(&rule.id.route);
         let is_not_found =
             matches!(&rule.action, Action::Fail(failure) if failure.reason == FailureReason::NoRule);
         self.matches_everything |= is_not_found || rule.matches.iter().any(matches_everything);
-        if is_not_found || rule.path_rank().is_some_and(|rank| rank.source == PathSource::Implied) {
+
+        // Nobody wrote these rules, so they are not shown.
+        let is_implied = rule.path_rank().is_some_and(|rank| rank.source == PathSource::Implied);
+        if is_not_found || is_implied {
             return;
         }
 
-        // The rules of an Ingress for several hosts may share an ID, so a finding about one says nothing about another.
-        let is_reached = |index: usize| rule.proxying().is_some() || !shadowed.contains(&(&rule.id, index));
-        let reached = rule.matches.iter().enumerate().filter(|(index, _)| is_reached(*index));
-        let reached: Vec<&Match> = reached.map(|(_, matched)| matched).collect();
+        // The rules of an Ingress for several hosts may share an ID, so a shadowed one says nothing about another.
+        let may_share_id = rule.proxying().is_some();
+        let mut reached = Vec::new();
+        for (index, matched) in rule.matches.iter().enumerate() {
+            if may_share_id || !shadowed.contains(&(&rule.id, index)) {
+                reached.push(matched);
+            }
+        }
         if reached.is_empty() {
             return;
         }
 
         self.add_action(&rule.id.route, routes::action(rule));
         self.local_responses.extend(local_response(rule));
-        if matches!(rule.action, Action::Forward(_) | Action::Respond(_)) && !rule.denies_every_request() {
+        let leads_to_content =
+            matches!(rule.action, Action::Forward(_) | Action::Respond(_)) && !rule.denies_every_request();
+        if leads_to_content {
             self.protections.push(RuleProtections::for_requests(listener, rule, &reached));
         }
     }
 
-    /// The references that have a weight.
+    /// The group's references to backends that have a weight.
     pub(super) fn backends(&self) -> impl Iterator<Item = &BackendShare> {
         let shares = self.actions.iter().flat_map(|action| match action {
             RuleAction::Forward(shares) => shares.as_slice(),
@@ -165,6 +176,7 @@ fn matches_everything(matched: &Match) -> bool {
     has_any_path && !has_further_conditions(matched)
 }
 
+/// Whether a match has any condition besides its path.
 pub(super) fn has_further_conditions(matched: &Match) -> bool {
     matched.method.is_some()
         || !matched.headers.is_empty()
@@ -172,6 +184,7 @@ pub(super) fn has_further_conditions(matched: &Match) -> bool {
         || !matched.cookies.is_empty()
 }
 
+/// What the proxy itself responds to a rule's requests. `None` if it forwards them.
 fn local_response(rule: &Rule) -> Option<LocalResponse> {
     let response = match &rule.action {
         Action::Forward(_) => LocalResponse::Abort(rule.filters.iter().find_map(certain_abort)?),
