@@ -136,8 +136,9 @@ impl Overview {
             backends::summaries(&snapshot.resolved.model, &configuration.backend_uses, live.as_ref());
         let backend_findings =
             backends::findings(&backends, &configuration.backend_uses, faults, &snapshot.sources);
-        let problems =
-            problems::sorted(backend_findings.iter().map(Problem::of).chain(configuration.problems.clone()));
+        let problems = problems::sorted(
+            backend_findings.iter().map(Problem::from_diagnostic).chain(configuration.problems.clone()),
+        );
 
         let mut overview = Overview {
             engine: if snapshot.engine.is_envoy() { "Envoy" } else { "native" },
@@ -233,7 +234,7 @@ impl Overview {
 
     /// The problems, worst first, with those of certificates repeated for the Gateways and ListenerSets that serve them.
     pub(crate) fn problems_with_certificate_users(&self) -> Vec<Problem> {
-        let for_users = self.certificates.iter().flat_map(problems::of_certificate_users);
+        let for_users = self.certificates.iter().flat_map(problems::for_certificate_users);
         problems::sorted(self.problems.iter().cloned().chain(for_users))
     }
 

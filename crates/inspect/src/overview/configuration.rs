@@ -38,7 +38,7 @@ pub struct AcknowledgedWarning {
 impl AcknowledgedWarning {
     fn new(acknowledged: &Acknowledged) -> AcknowledgedWarning {
         AcknowledgedWarning {
-            warning: Problem::of(&acknowledged.warning),
+            warning: Problem::from_diagnostic(&acknowledged.warning),
             reason: acknowledged.reason.clone(),
         }
     }
@@ -75,7 +75,7 @@ impl Configuration {
 
         let mut diagnostics = diagnostics(&snapshot, now);
         let acknowledged = acknowledged::take(&mut diagnostics, &snapshot.store, &snapshot.resolved);
-        let mut problems = problems::of(&diagnostics);
+        let mut problems = problems::from_diagnostics(&diagnostics);
         if snapshot.engine.source == Source::Files {
             problems::mark_missing_classes(&mut problems);
         }

@@ -1,4 +1,4 @@
-//! Takes overviews of the running process. It has no thread or timer of its own.
+//! Takes overviews of the running process, on request. The observer has no thread or timer of its own.
 
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
@@ -65,23 +65,29 @@ impl Observer {
     /// A recent overview, or `None` until the first configuration is loaded. It blocks, so it must not be called on an async
     /// runtime's own threads.
     pub fn overview(&self) -> Option<Arc<Overview>> {
-        // A panic leaves the previous overview.
+        // After a panic the state still has the previous overview, so a poisoned lock is harmless.
         let mut state = self.state.lock().unwrap_or_else(PoisonError::into_inner);
         let started = Instant::now();
-        if let Some((overview, _)) = state.latest.as_ref().filter(|(_, until)| started < *until) {
+        if let Some((overview, reused_until)) = &state.latest
+            && started < *reused_until
+        {
             return Some(Arc::clone(overview));
         }
+
         let faults = self.monitor().endpoints.clone();
         let overview = Arc::new(self.add_traffic(state.take_overview(&faults)?));
+
         let lifetime = MIN_LIFETIME.max(started.elapsed() * LIFETIME_PER_COST);
         state.latest = Some((Arc::clone(&overview), Instant::now() + lifetime));
         Some(overview)
     }
 
+    /// Adds what the readings of traffic show, if the process has any proxies to read.
     fn add_traffic(&self, mut overview: Overview) -> Overview {
         if self.reports.is_none() {
             return overview;
         }
+
         let monitor = self.monitor();
         let mut problems = monitor.problems(&overview.configuration);
         problems.extend(monitor.misleading_checks(&overview.backends, &overview.configuration));
@@ -96,7 +102,7 @@ impl Observer {
     /// call it every [`READING_INTERVAL`](super::READING_INTERVAL). It blocks, as [`Self::overview`] does.
     pub fn read_traffic(&self) -> Option<TrafficReport> {
         let reports = self.reports.as_ref()?;
-        // Locked first, so that readings are recorded in their order.
+        // The monitor is locked before the reading, so that concurrent readings are recorded in their order.
         let mut monitor = self.monitor();
         let report = reports.read_outcomes();
         let changes = self.changes.read();
@@ -126,13 +132,15 @@ impl Observer {
         self.traffic.clone()
     }
 
-    /// Whether `/tap` streams requests, which it does if they pass through this process.
+    /// Whether `/tap` streams requests. It does if the requests pass through this process.
     pub fn has_tap(&self) -> bool {
         self.traffic.is_some()
     }
 }
 
 impl ObserverState {
+    /// A new overview, without traffic. It reuses the previous one's configuration if that is still current. `None` until the
+    /// first configuration is loaded.
     fn take_overview(&mut self, faults: &EndpointFaults) -> Option<Overview> {
         let (live, snapshot) = match &mut self.source {
             SnapshotSource::Process(process) => {
@@ -141,6 +149,7 @@ impl ObserverState {
             }
             SnapshotSource::Offline(snapshot) => (None, Arc::clone(snapshot)),
         };
+
         let now = Timestamp::now();
         let configuration = match self.latest.as_ref().map(|(overview, _)| &overview.configuration) {
             Some(kept) if kept.is_current(&snapshot, now) => Arc::clone(kept),

@@ -15,29 +15,37 @@ pub(super) fn summaries(
     effective: &EffectivePolicies,
 ) -> Vec<PolicyUse> {
     let keys = resolved.statuses.keys().chain(resolved.diagnostics.keys()).filter(|key| key.kind.is_policy());
-    let unused = |object: Origin| {
-        (object.clone(), PolicyUse { object, applies_to: BTreeSet::new(), overridden_on: BTreeSet::new() })
-    };
-    let mut uses: BTreeMap<Origin, PolicyUse> = keys.map(origin).map(unused).collect();
+    let mut uses: BTreeMap<Origin, PolicyUse> = BTreeMap::new();
+    for object in keys.map(origin) {
+        uses.insert(
+            object.clone(),
+            PolicyUse { object, applies_to: BTreeSet::new(), overridden_on: BTreeSet::new() },
+        );
+    }
+
     for (object, view) in effective.iter() {
         let (applied, overridden) = view.authors();
         for policy in applied {
-            uses.entry(policy.clone()).and_modify(|found| {
-                found.applies_to.insert(object.clone());
-            });
+            if let Some(policy_use) = uses.get_mut(policy) {
+                policy_use.applies_to.insert(object.clone());
+            }
         }
-        for (policy, winner) in overridden.iter().filter_map(|policy| Some((policy, applied.first()?))) {
-            uses.entry(policy.clone()).and_modify(|found| {
-                found.overridden_on.insert((object.clone(), winner.clone()));
-            });
+
+        let Some(winner) = applied.first() else { continue };
+        for policy in overridden {
+            if let Some(policy_use) = uses.get_mut(policy) {
+                policy_use.overridden_on.insert((object.clone(), winner.clone()));
+            }
         }
     }
-    for (key, tls) in
-        resolved.model.clusters.iter().filter_map(|(key, cluster)| Some((key, cluster.tls.as_ref()?)))
-    {
-        uses.entry(tls.origin.clone()).and_modify(|found| {
-            found.applies_to.insert(key.endpoints.origin.clone());
-        });
+
+    // A policy for backend TLS is not among the effective policies, but the clusters record it.
+    for (key, cluster) in resolved.model.clusters.iter() {
+        if let Some(tls) = &cluster.tls
+            && let Some(policy_use) = uses.get_mut(&tls.origin)
+        {
+            policy_use.applies_to.insert(key.endpoints.origin.clone());
+        }
     }
     uses.into_values().collect()
 }

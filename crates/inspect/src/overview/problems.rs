@@ -20,7 +20,7 @@ use crate::origin::origin;
 const CLASS_MISSING: &str = "PC0303";
 
 impl Problem {
-    pub(super) fn of(diagnostic: &Diagnostic) -> Problem {
+    pub(super) fn from_diagnostic(diagnostic: &Diagnostic) -> Problem {
         // An expired certificate is only a warning for `check`, since it is still served, but clients reject it.
         let is_failing = diagnostic.is_error() || *diagnostic.rule == CERTIFICATE_EXPIRED;
         Problem {
@@ -30,18 +30,23 @@ impl Problem {
             message: diagnostic.message.clone(),
             hint: diagnostic.hint().to_owned(),
             object: diagnostic.object.as_ref().map(origin),
-            field: (!diagnostic.path.is_root()).then(|| diagnostic.path.to_string()),
+            field: if diagnostic.path.is_root() { None } else { Some(diagnostic.path.to_string()) },
             position: diagnostic.position.as_ref().map(ToString::to_string),
         }
     }
 }
 
-/// The errors and warnings. Notes need no action.
-pub(super) fn of(diagnostics: &[Diagnostic]) -> Vec<Problem> {
-    diagnostics.iter().filter(|diagnostic| diagnostic.severity() > Severity::Info).map(Problem::of).collect()
+/// The errors and warnings as problems. Notes are left out, because they need no action.
+pub(super) fn from_diagnostics(diagnostics: &[Diagnostic]) -> Vec<Problem> {
+    diagnostics
+        .iter()
+        .filter(|diagnostic| diagnostic.severity() > Severity::Info)
+        .map(Problem::from_diagnostic)
+        .collect()
 }
 
-/// From files no other controller can serve a Gateway whose class is missing, so that is an outage.
+/// Makes a Gateway's missing class a failure. That is only right when running from files, where no other controller can serve
+/// the Gateway.
 pub(super) fn mark_missing_classes(problems: &mut [Problem]) {
     for problem in problems.iter_mut().filter(|problem| problem.code == CLASS_MISSING) {
         problem.health = Health::Failing;
@@ -49,22 +54,26 @@ pub(super) fn mark_missing_classes(problems: &mut [Problem]) {
 }
 
 /// A certificate's expiry, as a problem of each Gateway and ListenerSet that serves it.
-pub(super) fn of_certificate_users(certificate: &CertificateSummary) -> Vec<Problem> {
+pub(super) fn for_certificate_users(certificate: &CertificateSummary) -> Vec<Problem> {
     let CertificateSummary { object, not_after, health, listeners, .. } = certificate;
     let (rule, verb) = match health {
         Health::Healthy => return Vec::new(),
         Health::Degraded => (&CERTIFICATE_EXPIRES_SOON, "expires"),
         Health::Failing => (&CERTIFICATE_EXPIRED, "expired"),
     };
+
     let mut problems = Vec::new();
     for listener in listeners {
         let message = format!("listener {} serves {object}, which {verb} at {not_after}", listener.name);
-        let problem = Problem::of(&Diagnostic::new(rule, FieldPath::ROOT, message));
+        let problem = Problem::from_diagnostic(&Diagnostic::new(rule, FieldPath::ROOT, message));
+
         // The lint has reported an ACME certificate on the owner already.
-        let owner = Some(&listener.owner).filter(|_| !is_automatic(object));
-        let gateway = Some(&listener.gateway).filter(|gateway| **gateway != listener.owner);
-        let users = owner.into_iter().chain(gateway);
-        problems.extend(users.map(|user| Problem { object: Some(user.clone()), ..problem.clone() }));
+        if !is_automatic(object) {
+            problems.push(Problem { object: Some(listener.owner.clone()), ..problem.clone() });
+        }
+        if listener.gateway != listener.owner {
+            problems.push(Problem { object: Some(listener.gateway.clone()), ..problem });
+        }
     }
     problems
 }

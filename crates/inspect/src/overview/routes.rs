@@ -1,12 +1,11 @@
 //! Routes and their rules.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::sync::Arc;
 
 use portcullis_api::{FieldPath, Kind, Object};
 use portcullis_controller_core::Snapshot;
 use portcullis_model::{
-    Action, HostPattern, Listener, Origin, PathSource, ProtectionCategory, Protections, Rule, Target,
+    Action, HostPattern, Listener, Origin, PathSource, ProtectionCategory, Protections, Route, Rule, Target,
     WeightedBackend,
 };
 
@@ -41,14 +40,20 @@ pub(super) fn summaries(
             policies: policies.on(key).iter().map(PolicyScope::summary).collect(),
         });
     }
+
     for listener in listeners.values() {
         attach(&mut routes, listener);
         add_protections(&mut routes, listener);
     }
-    // An Ingress with `ssl-passthrough` has this rule beside those for plaintext.
+
+    // An L4 route may be on several listeners, and gets its rule once. An Ingress with `ssl-passthrough` has this rule beside
+    // those for plaintext.
     let l4_routes = listeners.values().flat_map(|listener| listener.protocol.l4_routes());
-    for (origin, route) in l4_routes.map(|route| (&route.origin, route)).collect::<BTreeMap<_, _>>() {
-        routes.get_mut(origin).into_iter().for_each(|summary| summary.rules.push(l4_rule(&route.backends)));
+    let distinct_l4_routes: BTreeMap<_, _> = l4_routes.map(|route| (&route.origin, route)).collect();
+    for (origin, route) in distinct_l4_routes {
+        if let Some(summary) = routes.get_mut(origin) {
+            summary.rules.push(l4_rule(&route.backends));
+        }
     }
     routes.into_values().collect()
 }
@@ -62,70 +67,96 @@ fn hostnames(route: &Object) -> Vec<String> {
     }
 }
 
-/// Adds a listener to its routes. The first listener of a route supplies its HTTP rules, but for an Ingress one with TLS
-/// does, since the others may only redirect.
+/// Adds a listener to its routes.
+///
+/// The first listener of a route supplies its HTTP rules. For an Ingress, a listener with TLS replaces them, since the others
+/// may only redirect.
 fn attach(routes: &mut BTreeMap<Origin, RouteSummary>, listener: &Listener) {
-    let mut attach = |route: &Origin, rules: &dyn Fn() -> Vec<RuleSummary>| {
-        let Some(summary) = routes.get_mut(route) else { return };
-        if summary.rules.is_empty()
-            || (*route.kind == *Kind::Ingress.as_str() && listener.protocol.tls().is_some())
-        {
-            let rules = rules();
+    // An Ingress is one route in the model for each of its hosts, and those are adjacent.
+    let all: Vec<&Route> =
+        listener.routes.iter().chain(&listener.grpc_routes).map(|route| &**route).collect();
+    for same_object in all.chunk_by(|one, next| one.origin == next.origin) {
+        let Some(summary) = same_object.first().and_then(|route| routes.get_mut(&route.origin)) else {
+            continue;
+        };
+
+        let is_ingress_with_tls =
+            *summary.object.kind == *Kind::Ingress.as_str() && listener.protocol.tls().is_some();
+        if summary.rules.is_empty() || is_ingress_with_tls {
+            let rules = written_rules(same_object);
             if !rules.is_empty() {
                 summary.rules = rules;
             }
         }
-        // The copies of a listener for hosts with owners are shown as that listener.
-        let declared = listener.id.declared();
-        let is_new = !summary.listeners.contains(&declared);
-        if is_new {
-            summary.listeners.push(declared);
-        }
-        if is_new && summary.hostnames.is_empty() && listener.hostname != HostPattern::Any {
-            summary.inherited_hostnames.insert(listener.hostname.to_string());
-        }
-    };
-    let is_written = |rule: &&Arc<Rule>| {
-        rule.path_rank().is_none_or(|rank| rank.source != PathSource::Implied) && !is_passed_through(rule)
-    };
-    let all: Vec<_> = listener.routes.iter().chain(&listener.grpc_routes).collect();
-    for hosts in all.chunk_by(|one, next| one.origin == next.origin) {
-        let rules = || {
-            hosts
-                .iter()
-                .flat_map(|route| &route.rules)
-                .filter(is_written)
-                .map(|rule| http_rule(rule))
-                .collect()
-        };
-        hosts.first().into_iter().for_each(|route| attach(&route.origin, &rules));
+        add_listener(summary, listener);
     }
+
     for route in listener.protocol.l4_routes() {
-        attach(&route.origin, &Vec::new);
+        if let Some(summary) = routes.get_mut(&route.origin) {
+            add_listener(summary, listener);
+        }
     }
 }
 
-fn add_protections(routes: &mut BTreeMap<Origin, RouteSummary>, listener: &Listener) {
-    let mut add = |route: &Origin, protections: Protections, origins: BTreeSet<Origin>| {
-        let Some(RouteSummary { protection, .. }) = routes.get_mut(route) else { return };
-        protection.rules += 1;
-        protection.guards.extend(origins);
-        for category in protections.categories() {
-            if category != ProtectionCategory::DenialByDefault {
-                *protection.kinds.entry(category.as_str()).or_default() += 1;
-            }
-        }
-    };
-    let rules = listener.routes.iter().chain(&listener.grpc_routes).flat_map(|route| &route.rules);
-    for rule in rules.filter(|rule| matches!(rule.action, Action::Forward(_) | Action::Respond(_))) {
-        if !rule.denies_every_request() {
-            let origins = protected_by(listener, rule, false).into_iter().flatten();
-            let origins = origins.chain(request_check_policies(rule)).collect();
-            add(&rule.id.route, Protections::of_request(listener, rule), origins);
+/// The rules that a user has written, without those that the translation of an Ingress adds.
+fn written_rules(routes: &[&Route]) -> Vec<RuleSummary> {
+    let mut rules = Vec::new();
+    for rule in routes.iter().flat_map(|route| &route.rules) {
+        let is_implied = rule.path_rank().is_some_and(|rank| rank.source == PathSource::Implied);
+        if !is_implied && !is_passed_through(rule) {
+            rules.push(http_rule(rule));
         }
     }
+    rules
+}
+
+/// Records that a listener serves a route. A route without hostnames inherits the listener's.
+fn add_listener(summary: &mut RouteSummary, listener: &Listener) {
+    // The copies of a listener for hosts with owners are shown as that listener.
+    let declared = listener.id.declared();
+    if summary.listeners.contains(&declared) {
+        return;
+    }
+
+    summary.listeners.push(declared);
+    if summary.hostnames.is_empty() && listener.hostname != HostPattern::Any {
+        summary.inherited_hostnames.insert(listener.hostname.to_string());
+    }
+}
+
+/// Counts the protections of a listener's L4 routes, and of its rules that let requests pass.
+fn add_protections(routes: &mut BTreeMap<Origin, RouteSummary>, listener: &Listener) {
+    for rule in listener.routes.iter().chain(&listener.grpc_routes).flat_map(|route| &route.rules) {
+        let lets_requests_pass =
+            matches!(rule.action, Action::Forward(_) | Action::Respond(_)) && !rule.denies_every_request();
+        if lets_requests_pass && let Some(summary) = routes.get_mut(&rule.id.route) {
+            let mut guards: BTreeSet<Origin> =
+                protected_by(listener, rule, false).into_iter().flatten().collect();
+            guards.extend(request_check_policies(rule));
+            count_rule(&mut summary.protection, &Protections::of_request(listener, rule), guards);
+        }
+    }
+
     for route in listener.protocol.l4_routes() {
-        add(&route.origin, Protections::of_connection(listener, route), l4_protected_by(route));
+        if let Some(summary) = routes.get_mut(&route.origin) {
+            count_rule(
+                &mut summary.protection,
+                &Protections::of_connection(listener, route),
+                l4_protected_by(route),
+            );
+        }
+    }
+}
+
+/// Adds one rule to the summary of a route's protections. `guards` are the objects that protect it.
+fn count_rule(summary: &mut ProtectionSummary, protections: &Protections, guards: BTreeSet<Origin>) {
+    summary.rules += 1;
+    summary.guards.extend(guards);
+    for category in protections.categories() {
+        // Denial by default only says what kind of authorization there is.
+        if category != ProtectionCategory::DenialByDefault {
+            *summary.kinds.entry(category.as_str()).or_default() += 1;
+        }
     }
 }
 
@@ -151,7 +182,7 @@ pub(super) fn action(rule: &Rule) -> RuleAction {
     }
 }
 
-/// Only the first rule of an L4 route is served.
+/// The summary of an L4 route's first rule, which is the only one that is served.
 fn l4_rule(backends: &[WeightedBackend]) -> RuleSummary {
     RuleSummary {
         index: 0,
@@ -163,15 +194,19 @@ fn l4_rule(backends: &[WeightedBackend]) -> RuleSummary {
 }
 
 pub(super) fn forward_to(backends: &[WeightedBackend]) -> RuleAction {
-    let share = |backend: &WeightedBackend| {
-        let (id, error) = match &backend.target {
-            Target::Cluster(key) => (BackendId::from(&key.endpoints), None),
-            Target::Fail(failure) => (
-                BackendId { object: backend.origin.clone(), port: backend.port },
-                Some(failure.message.to_string()),
-            ),
-        };
-        BackendShare { backend: id, weight: backend.weight, error }
-    };
-    RuleAction::Forward(backends.iter().map(share).collect())
+    RuleAction::Forward(backends.iter().map(backend_share).collect())
+}
+
+fn backend_share(backend: &WeightedBackend) -> BackendShare {
+    let weight = backend.weight;
+    match &backend.target {
+        Target::Cluster(key) => {
+            BackendShare { backend: BackendId::from(&key.endpoints), weight, error: None }
+        }
+        Target::Fail(failure) => BackendShare {
+            backend: BackendId { object: backend.origin.clone(), port: backend.port },
+            weight,
+            error: Some(failure.message.to_string()),
+        },
+    }
 }

@@ -14,28 +14,30 @@ pub(super) type NeededServices = HashMap<Origin, BTreeMap<BackendId, Dependency>
 /// What becomes of a route while a service is down.
 pub(super) struct Dependency {
     health: Health,
-    /// How its requests then end.
+    /// The outcomes with which the route's requests then end.
     outcomes: Vec<Outcome>,
 }
 
+/// The services that each route needs, through the filters of its listeners, its rules and its backends.
 pub(super) fn needed(listeners: &ServedListeners<'_>) -> NeededServices {
     let mut needed = NeededServices::new();
     for listener in listeners.values() {
-        let of_listener: Vec<Filter> = match &listener.filters {
+        let listener_filters: Vec<Filter> = match &listener.filters {
             ListenerFilters::Ask(auths) => auths.iter().cloned().map(Filter::Auth).collect(),
             ListenerFilters::Fail(_) => Vec::new(),
         };
         for rule in listener.routes.iter().chain(&listener.grpc_routes).flat_map(|route| &route.rules) {
-            let of_backends = rule
+            let backend_filters = rule
                 .backends()
                 .iter()
                 .filter(|backend| backend.weight > 0)
                 .flat_map(|backend| &backend.filters);
-            for filter in of_listener.iter().chain(&rule.filters).chain(of_backends) {
+            for filter in listener_filters.iter().chain(&rule.filters).chain(backend_filters) {
                 for cluster in filter.clusters() {
                     let services = needed.entry(rule.id.route.clone()).or_default();
-                    let known = services.entry(BackendId::from(&cluster.endpoints));
-                    known.or_insert(Dependency::NONE).add(Dependency::of(filter));
+                    let dependency =
+                        services.entry(BackendId::from(&cluster.endpoints)).or_insert(Dependency::NONE);
+                    dependency.add(Dependency::for_filter(filter));
                 }
             }
         }
@@ -46,7 +48,8 @@ pub(super) fn needed(listeners: &ServedListeners<'_>) -> NeededServices {
 impl Dependency {
     const NONE: Dependency = Dependency { health: Health::Healthy, outcomes: Vec::new() };
 
-    fn of(filter: &Filter) -> Dependency {
+    /// What becomes of a route while the service of this filter is down.
+    fn for_filter(filter: &Filter) -> Dependency {
         use Filter::*;
         let fails = |reasons: &[Reason]| Dependency::new(Health::Failing, reasons);
         let degrades = |reasons: &[Reason]| Dependency::new(Health::Degraded, reasons);
@@ -54,6 +57,7 @@ impl Dependency {
             health: Health::Degraded,
             outcomes: Vec::from_iter(Outcome::of_skipped(filter.kind())),
         };
+
         match filter {
             Auth(auth) if auth.options.as_ref().is_some_and(|options| options.fail_open) => fails_open,
             Auth(_) | ForwardAuth(_) => Dependency {
@@ -67,9 +71,9 @@ impl Dependency {
             GlobalRateLimit(limit) if limit.fail_closed => fails(&[]),
             GlobalRateLimit(_) => degrades(&[]),
             EndpointPicker(picker) if picker.fail_open => fails_open,
-            // It counts with its pool's weight.
+            // The picker's failure only degrades the route here, because it already counts with its pool's weight.
             EndpointPicker(_) => degrades(&[Reason::PickerFailed, Reason::PickerTimeout]),
-            // They serve with the keys and sessions that they have.
+            // These filters keep serving with the keys and sessions that they have.
             Jwt(_) => degrades(&[Reason::JwksUnavailable]),
             Oidc(_) => degrades(&[Reason::OidcProviderFailed]),
             ErrorPages(_) => degrades(&[]),
@@ -109,7 +113,7 @@ impl Dependency {
         Dependency { health, outcomes: reasons.iter().copied().map(Outcome::Reason).collect() }
     }
 
-    /// Adds that of another filter on the same service.
+    /// Merges in the dependency of another filter on the same service.
     fn add(&mut self, other: Dependency) {
         self.health = self.health.max(other.health);
         for outcome in other.outcomes {
@@ -130,9 +134,10 @@ pub(super) fn causing<'n>(
     services.filter(|(_, dependency)| dependency.outcomes.contains(&outcome)).map(|(id, _)| id).collect()
 }
 
-/// The health that a route has from its worst service, and that service. `None` if that is healthy.
+/// The worst health that any of a route's services gives it, and that service. `None` if none of them harms the route.
 pub(super) fn worst<'o>(route: &Origin, overview: &'o Overview) -> Option<(Health, &'o BackendId)> {
     let services = overview.configuration.needed_services.get(route)?.iter();
+    // A service harms a route no more than its dependency allows, however unhealthy it is.
     let healths = services.filter_map(|(service, if_down)| {
         Some((overview.backend(service)?.health.min(if_down.health), service))
     });

@@ -15,7 +15,7 @@ use crate::effective_policies::PolicySummary;
 pub enum Health {
     /// Nothing is known to be wrong.
     Healthy,
-    /// It serves, but needs attention.
+    /// Traffic is served, but something needs attention.
     Degraded,
     /// Traffic fails, or configuration is rejected.
     Failing,
@@ -35,97 +35,98 @@ pub enum Mode {
 /// A Gateway.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct GatewaySummary {
-    /// Which one.
+    /// The Gateway's name.
     pub object: Origin,
-    /// The addresses in its status.
+    /// The addresses in the Gateway's status.
     pub addresses: Vec<String>,
-    /// Its listeners, then those of its ListenerSets, whether or not they are served.
+    /// The Gateway's listeners, then those of its ListenerSets, whether or not they are served.
     pub listeners: Vec<ListenerSummary>,
 }
 
 /// A listener.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ListenerSummary {
-    /// Which one.
+    /// The listener's name and owner.
     pub id: ListenerId,
-    /// Its protocol, as written.
+    /// The protocol, as written.
     pub protocol: String,
-    /// Its port, without the port offset.
+    /// The port, without the port offset.
     pub port: u16,
-    /// Its hostname, if it has one.
+    /// The listener's hostname, if it has one.
     pub hostname: Option<String>,
-    /// The number of routes in its status.
+    /// The number of routes in the listener's status.
     pub attached_routes: usize,
-    /// By its conditions and its certificates.
+    /// The worst health among the listener's conditions and certificates.
     pub health: Health,
-    /// The certificates that it serves.
+    /// The certificates that the listener serves.
     pub certificates: Vec<Origin>,
-    /// The policies in effect on its connections.
+    /// The policies in effect on the listener's connections.
     pub policies: Vec<PolicySummary>,
 }
 
 /// A route of any kind.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct RouteSummary {
-    /// Which one.
+    /// The route's kind and name.
     pub object: Origin,
-    /// `file:line:column`, if it is from a file.
+    /// `file:line:column`, if the route is from a file.
     pub position: Option<String>,
-    /// Its hostnames; empty for any.
+    /// The route's hostnames. Empty if it matches any.
     pub hostnames: Vec<String>,
-    /// If it has none: those of its listeners.
+    /// The hostnames of the route's listeners, if the route has none of its own.
     pub inherited_hostnames: BTreeSet<String>,
-    /// What its traffic must pass.
+    /// What the route's traffic must pass.
     pub protection: ProtectionSummary,
-    /// The listeners that serve it; empty if none does.
+    /// The listeners that serve the route. Empty if none does.
     pub listeners: Vec<ListenerId>,
-    /// Its rules, as the first of those listeners serves them.
+    /// The route's rules, as the first of its listeners serves them.
     pub rules: Vec<RuleSummary>,
-    /// The policies in effect on it.
+    /// The policies in effect on the route.
     pub policies: Vec<PolicySummary>,
 }
 
 /// What protects a route, over all of its listeners and the rules that let requests pass.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct ProtectionSummary {
-    /// Each kind, such as `authentication`, and how many of those rules have it.
+    /// Each kind of protection, such as `authentication`, and how many of the counted rules have it.
     pub kinds: BTreeMap<&'static str, usize>,
-    /// How many there are, each counted on each listener.
+    /// The number of rules that let requests pass. A rule counts once for each listener.
     pub rules: usize,
-    /// The policies that can deny or limit requests; the route itself for an Ingress's annotations; and the services of ExternalAuth filters.
+    /// The objects that protect the route: policies that can deny or limit requests, the services of ExternalAuth filters,
+    /// and an Ingress itself for its annotations.
     pub guards: BTreeSet<Origin>,
 }
 
 /// A policy, and where it has its effect.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct PolicyUse {
-    /// Which one.
+    /// The policy's kind and name.
     pub object: Origin,
-    /// The Gateways, routes and backends on which it is in effect.
+    /// The Gateways, routes and backends on which the policy is in effect.
     pub applies_to: BTreeSet<Origin>,
-    /// The objects on which another policy takes its place, each with that policy.
+    /// The objects on which another policy takes this one's place, each with that other policy.
     pub overridden_on: BTreeSet<(Origin, Origin)>,
 }
 
 /// A rule of a route.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct RuleSummary {
-    /// Its index in `spec.rules`, from 0.
+    /// The rule's index in `spec.rules`, from 0.
     pub index: usize,
-    /// Its name, if it has one.
+    /// The rule's name, if it has one.
     pub name: Option<String>,
     /// Each match in words. Empty for L4 routes.
     pub matches: Vec<String>,
-    /// The kinds of its filters. Their settings may be secret.
+    /// The kinds of the rule's filters. Their settings are left out, because they may be secret.
     pub filters: Vec<String>,
-    /// What it does.
+    /// What the rule does with its traffic.
     pub action: RuleAction,
 }
 
 /// What a rule does with its traffic.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum RuleAction {
-    /// Forwards it to these backends.
+    /// Forwards the traffic to these backends.
     Forward(Vec<BackendShare>),
     /// Responds with a redirect.
     Redirect {
@@ -141,7 +142,7 @@ pub enum RuleAction {
     Fail {
         /// The HTTP status.
         status: u16,
-        /// Why.
+        /// Why the rule cannot be served.
         message: String,
     },
 }
@@ -149,9 +150,9 @@ pub enum RuleAction {
 /// A backend of a rule.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct BackendShare {
-    /// Which one.
+    /// The backend that the rule refers to.
     pub backend: BackendId,
-    /// Its weight.
+    /// The backend's weight in the rule.
     pub weight: u32,
     /// Why the reference cannot be used, if it cannot.
     pub error: Option<String>,
@@ -162,33 +163,36 @@ pub struct BackendShare {
 pub struct BackendId {
     /// The Service, Backend or XBackend.
     pub object: Origin,
-    /// Its port; none for a Backend, whose endpoints have their own.
+    /// The port. `None` for a Backend, whose endpoints have their own.
     pub port: Option<u16>,
 }
 
 impl From<&EndpointsKey> for BackendId {
     fn from(key: &EndpointsKey) -> Self {
-        BackendId { object: key.origin.clone(), port: (key.port != 0).then_some(key.port) }
+        BackendId { object: key.origin.clone(), port: if key.port == 0 { None } else { Some(key.port) } }
     }
 }
 
 impl fmt::Display for BackendId {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "{}", self.object)?;
-        self.port.map_or(Ok(()), |port| write!(f, ":{port}"))
+        if let Some(port) = self.port {
+            write!(f, ":{port}")?;
+        }
+        Ok(())
     }
 }
 
 /// A backend.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct BackendSummary {
-    /// Which one.
+    /// The backend's object and port.
     pub id: BackendId,
     /// Failing if no endpoint is healthy, degraded if some are not.
     pub health: Health,
-    /// Its endpoints, sorted by address.
+    /// The backend's endpoints, sorted by address.
     pub endpoints: Vec<EndpointSummary>,
-    /// The routes that use it, sorted.
+    /// The routes that use the backend, sorted.
     pub routes: Arc<[Origin]>,
 }
 
@@ -204,7 +208,7 @@ impl BackendSummary {
 pub struct EndpointSummary {
     /// An address or name with a port, or `unix:` and a path.
     pub address: String,
-    /// Its state.
+    /// The endpoint's state.
     pub state: EndpointHealth,
 }
 
@@ -213,22 +217,22 @@ pub struct EndpointSummary {
 pub enum EndpointHealth {
     /// Nothing is known to be wrong.
     Ready,
-    /// It is new or has returned, and gets a growing share.
+    /// The endpoint is new or has returned, and gets a growing share.
     SlowStart,
-    /// It is terminating, but still serves.
+    /// The endpoint is terminating, but still serves.
     Draining,
-    /// The last attempt to reach it failed, but that was long ago.
+    /// The last attempt to reach the endpoint failed, but that was long ago.
     Unknown,
-    /// The last attempt to connect to it, or to get a response from it, failed. It still gets requests.
+    /// The last attempt to connect to the endpoint, or to get a response from it, failed. It still gets requests.
     Unreachable,
-    /// Outlier detection has ejected it.
+    /// Outlier detection has ejected the endpoint.
     Ejected,
-    /// It fails its active health check, or waits for its first.
+    /// The endpoint fails its active health check, or waits for its first.
     Unhealthy,
 }
 
 impl EndpointHealth {
-    /// Its name for people.
+    /// The state's name for people.
     pub const fn as_str(self) -> &'static str {
         match self {
             Self::Ready => "ready",
@@ -241,7 +245,7 @@ impl EndpointHealth {
         }
     }
 
-    /// Whether it can serve.
+    /// How well an endpoint in this state can serve.
     pub const fn health(self) -> Health {
         match self {
             Self::Ready | Self::SlowStart | Self::Draining => Health::Healthy,
@@ -254,15 +258,15 @@ impl EndpointHealth {
 /// A certificate that listeners serve.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct CertificateSummary {
-    /// Where it comes from.
+    /// The object that the certificate comes from.
     pub object: Origin,
-    /// Its DNS names.
+    /// The certificate's DNS names.
     pub names: Vec<String>,
-    /// The earliest expiry in its chain.
+    /// The earliest expiry in the certificate's chain.
     pub not_after: Timestamp,
-    /// Failing once it has expired, degraded shortly before.
+    /// Failing once the certificate has expired, degraded shortly before.
     pub health: Health,
-    /// The listeners that serve it.
+    /// The listeners that serve the certificate.
     pub listeners: Vec<ListenerId>,
 }
 
@@ -271,7 +275,7 @@ pub struct CertificateSummary {
 pub struct Problem {
     /// Failing or degraded.
     pub health: Health,
-    /// Its diagnostic code, such as `PC0701`.
+    /// The diagnostic code, such as `PC0701`.
     pub code: &'static str,
     /// What that code means.
     pub summary: &'static str,
@@ -279,10 +283,10 @@ pub struct Problem {
     pub message: String,
     /// What to do.
     pub hint: String,
-    /// The object that it is about, if that is known.
+    /// The object that the problem is about, if that is known.
     pub object: Option<Origin>,
-    /// The field, unless it is about the whole object.
+    /// The field, unless the problem is about the whole object.
     pub field: Option<String>,
-    /// `file:line:column`, if it is from a file.
+    /// `file:line:column`, if the object is from a file.
     pub position: Option<String>,
 }

@@ -1,7 +1,10 @@
 //! Problems that only traffic shows: one kind for each class of outcomes, and long waits.
 //!
+//! The proxies' counters are read at a fixed interval, and summed by *subject*, such as a route, a backend or a port. A
+//! *symptom* is something that is wrong with enough requests of a subject. Symptoms become the overview's problems.
+//!
 //! Read in this order: `thresholds`, `intervals` (what happened between two readings), `history` (the last minute of one
-//! route or backend, and its symptoms), `outage` (nothing succeeds), `latency` and `rejections` (what is usual for it),
+//! subject, and its symptoms), `outage` (nothing succeeds), `latency` and `rejections` (what is usual for a subject),
 //! `changed_hosts`, `problems` and `words`, `reported` (for `status`).
 
 mod changed_hosts;
@@ -67,7 +70,7 @@ enum Subject {
 }
 
 impl Subject {
-    /// Whether it counts connections rather than requests.
+    /// Whether the subject counts connections rather than requests.
     fn has_connections(&self) -> bool {
         matches!(self, Subject::Port { .. } | Subject::L4Route(_))
     }
@@ -93,18 +96,20 @@ pub(super) struct TrafficMonitor {
     histories: HashMap<Subject, History>,
     coverage: TrafficCoverage,
     pub(super) unobserved: BTreeSet<Unobserved>,
+    /// The faults of endpoints in the latest reading, by their backends.
     pub(super) endpoints: Vec<(SeriesKey, EndpointFault)>,
-    /// When each of their backends was first reported.
+    /// When each backend in `endpoints` was first reported with a fault.
     endpoints_since: HashMap<SeriesKey, Timestamp>,
     changed_hosts: ChangedHosts,
 }
 
 impl TrafficMonitor {
-    /// `changes` has the newest first.
+    /// Notes the hosts that recent changes to the configuration concern. `changes` has the newest first.
     pub(super) fn read_changes(&mut self, changes: &[Arc<ConfigurationChange>]) {
         self.changed_hosts.read(changes);
     }
 
+    /// Adds a reading to the history of each subject. `last_change` is when the configuration last changed.
     pub(super) fn record(&mut self, report: &OutcomeReport, now: Moment, last_change: Option<Timestamp>) {
         self.changed_hosts.forget_old(now.timestamp);
         self.coverage.clone_from(&report.traffic.coverage);
@@ -121,6 +126,8 @@ impl TrafficMonitor {
                 self.histories.insert(subject.clone(), History::default());
             }
         }
+
+        // A subject without new traffic gets an empty interval, so that its symptoms can end.
         self.histories.retain(|subject, history| {
             history.record(subject, period, counts.remove(subject).unwrap_or_default());
             history.is_worth_keeping(subject, now)
@@ -133,28 +140,32 @@ impl TrafficMonitor {
 
     /// The symptoms that last, each only for the narrowest subject that shows it.
     fn symptoms(&self) -> BTreeMap<&Subject, Vec<&Symptom>> {
-        let all = self.histories.iter().filter(|(subject, _)| **subject != Subject::All);
         let mut symptoms: BTreeMap<&Subject, Vec<&Symptom>> = BTreeMap::new();
-        for (subject, history) in all {
+        for (subject, history) in self.histories.iter().filter(|(subject, _)| **subject != Subject::All) {
             for symptom in history.symptoms() {
                 symptoms.entry(subject).or_default().push(symptom);
             }
         }
+
+        // The symptoms of broader subjects that a narrower subject explains.
         let mut explained = Vec::new();
-        for (subject, own) in &symptoms {
+        for (subject, subject_symptoms) in &symptoms {
+            // One host's symptom explains the rejections of its whole port.
             if let Subject::Port { gateway, port, host: Some(_) } = subject {
                 for gateway in [gateway.clone(), None] {
                     explained
                         .push((Subject::Port { gateway, port: *port, host: None }, SymptomKind::Rejected));
                 }
             }
+            // A symptom of one route on one backend explains the same symptom of that route and of that backend.
             if let Subject::RouteBackend(route, backend) = subject {
-                for kind in own.iter().map(|symptom| symptom.kind) {
+                for kind in subject_symptoms.iter().map(|symptom| symptom.kind) {
                     explained.push((Subject::Route(route.clone()), kind));
                     explained.push((Subject::Backend(backend.clone()), kind));
                 }
             }
         }
+
         for (subject, kind) in explained {
             if let Some(broader) = symptoms.get_mut(&subject) {
                 broader.retain(|symptom| symptom.kind != kind);
@@ -163,7 +174,7 @@ impl TrafficMonitor {
         symptoms
     }
 
-    /// The overdue requests that cannot yet be told from long polls.
+    /// How many overdue requests cannot yet be told from long polls. Subjects overlap, so this is the most of any one.
     pub(super) fn undecided_requests(&self) -> u64 {
         let narrowest = self.histories.iter().filter(|(subject, _)| **subject != Subject::All);
         narrowest.map(|(_, history)| history.undecided()).max().unwrap_or_default()

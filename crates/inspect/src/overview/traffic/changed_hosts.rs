@@ -19,18 +19,24 @@ pub(super) struct ChangedHosts {
     hosts: HashMap<HostPattern, Timestamp>,
     /// When a route or a listener last changed, with or without a hostname.
     last_change: Option<Timestamp>,
+    /// The newest change that has been read.
     latest_read: Option<Arc<ConfigurationChange>>,
 }
 
 impl ChangedHosts {
-    /// `changes` has the newest first.
+    /// Records the hostnames in the changes that have not been read yet. `changes` has the newest first.
     pub(super) fn read(&mut self, changes: &[Arc<ConfigurationChange>]) {
-        // Further edits may have joined the change that was read last, which makes it another allocation.
         let latest_read = std::mem::replace(&mut self.latest_read, changes.first().cloned());
-        let is_unread = |change: &&Arc<ConfigurationChange>| {
-            latest_read.as_ref().is_none_or(|read| change.number >= read.number && !Arc::ptr_eq(change, read))
-        };
-        for change in changes.iter().take_while(is_unread) {
+        for change in changes {
+            // Further edits may have joined the change that was read last. It then has the same number, but is another
+            // allocation, and is read again.
+            let was_read = latest_read
+                .as_ref()
+                .is_some_and(|read| change.number < read.number || Arc::ptr_eq(change, read));
+            if was_read {
+                break;
+            }
+
             for hosts in change.edits.values().filter_map(|edit| hostnames(edit.previous()?)) {
                 self.add(hosts, change.time);
             }
@@ -60,21 +66,23 @@ impl ChangedHosts {
     }
 }
 
-/// `None` for the kinds that do not decide which hosts are served.
-fn hostnames(object: &Object) -> Option<Vec<HostPattern>> {
-    let spec_items = |field: &str| -> Option<Vec<Value>> {
-        let json = references::json(object)?;
-        Some(json.get("spec")?.get(field).and_then(Value::as_array).cloned().unwrap_or_default())
-    };
-    let pattern = |name: &Value| name.as_str().map(HostPattern::parse);
+/// The items of a list in an object's `spec`. Empty if the list is not set.
+fn spec_items(object: &Object, field: &str) -> Option<Vec<Value>> {
+    let json = references::json(object)?;
+    Some(json.get("spec")?.get(field).and_then(Value::as_array).cloned().unwrap_or_default())
+}
 
+/// The hostnames that an object names. `None` for the kinds that do not decide which hosts are served.
+fn hostnames(object: &Object) -> Option<Vec<HostPattern>> {
+    let pattern = |name: &Value| name.as_str().map(HostPattern::parse);
     match object {
         Object::Gateway(_) | Object::ListenerSet(_) => {
-            let listeners = spec_items("listeners")?;
+            let listeners = spec_items(object, "listeners")?;
             Some(listeners.iter().filter_map(|listener| pattern(listener.get("hostname")?)).collect())
         }
         Object::HttpRoute(_) | Object::GrpcRoute(_) | Object::TlsRoute(_) => {
-            let names: Vec<HostPattern> = spec_items("hostnames")?.iter().filter_map(pattern).collect();
+            let names: Vec<HostPattern> =
+                spec_items(object, "hostnames")?.iter().filter_map(pattern).collect();
             Some(if names.is_empty() { vec![HostPattern::Any] } else { names })
         }
         Object::Ingress(ingress) => {

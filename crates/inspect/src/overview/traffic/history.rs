@@ -1,4 +1,4 @@
-//! The last minute of one subject, and the symptoms that it shows.
+//! The last minute of one subject, such as a route or a backend, and the symptoms that it shows.
 
 use std::collections::VecDeque;
 use std::time::{Duration, Instant};
@@ -22,24 +22,25 @@ use super::{Moment, Subject};
 pub(super) enum SymptomKind {
     Errors,
     Refusals,
-    /// They are waiting now.
+    /// Requests are waiting for a response now.
     Hanging,
-    /// Their clients left before a response.
+    /// Clients left before a response.
     Abandoned,
-    /// They ended well, but late.
+    /// Requests ended well, but late.
     Slow,
     Unmatched,
-    /// They passed a filter that failed open.
+    /// Requests passed a filter that failed open.
     Unchecked,
-    /// Nearly all are rejected.
+    /// Nearly all requests are rejected.
     Rejected,
-    /// Their responses have stopped, and they are waiting now.
+    /// Responses have begun and stopped, and their clients are waiting now.
     Stalled,
 }
 
 impl SymptomKind {
-    /// Those of finished requests, each with the percentage that makes it a symptom. Which requests the unmatched ones are a
-    /// share of depends on the configuration.
+    /// The symptoms that are counted from finished requests, each with the percentage of requests that it must reach.
+    ///
+    /// Unmatched requests have no percentage here, because it depends on the configuration which requests they are a share of.
     const COUNTED: [(SymptomKind, u64); 7] = [
         (SymptomKind::Errors, ERROR_PERCENT),
         (SymptomKind::Refusals, REFUSAL_PERCENT),
@@ -59,11 +60,11 @@ pub(super) struct Symptom {
     /// Where the counts start: at `since`, or later once that has left the window.
     pub(super) counted_from: Timestamp,
     pub(super) affected: u64,
-    /// Including the affected ones.
+    /// All requests since `counted_from`, including the affected ones.
     pub(super) requests: u64,
     /// The most frequent reason code.
     pub(super) reason: Option<String>,
-    /// The longest wait if they hang, and the latest median if they are slow.
+    /// The longest wait if the requests hang, and the latest median if they are slow.
     pub(super) duration: Duration,
     /// The usual median.
     pub(super) usual: Option<Duration>,
@@ -84,16 +85,17 @@ struct Step {
     requests: u64,
     errors: Reasons,
     refusals: Reasons,
-    /// Only if they have taken the place of successes.
+    /// Empty unless the rejections have taken the place of successes.
     rejections: Reasons,
     unchecked: Reasons,
     abandoned: u64,
     unmatched: u64,
-    /// Their median, if that is far above the usual one.
+    /// The median duration of the requests, if that is far above the usual one.
     slow_median: Option<Duration>,
 }
 
 impl Step {
+    /// How many of the step's requests show this symptom.
     fn affected(&self, kind: SymptomKind) -> u64 {
         match kind {
             SymptomKind::Errors => total(&self.errors),
@@ -108,9 +110,10 @@ impl Step {
     }
 }
 
+/// The recent traffic of one subject.
 #[derive(Default)]
 pub(super) struct History {
-    /// Oldest first.
+    /// The intervals of the last minute that had finished requests, oldest first.
     steps: VecDeque<Step>,
     last_request: Option<Instant>,
     latency: UsualLatency,
@@ -118,38 +121,53 @@ pub(super) struct History {
     rejections: RejectionWatch,
     outage: OutageWatch,
     is_succeeding: bool,
-    /// The time since its first request.
+    /// The time since the subject's first request.
     age: Duration,
-    /// The overdue requests that may be its first long polls.
+    /// The number of overdue requests that may be the subject's first long polls.
     undecided: u64,
     symptoms: Vec<Symptom>,
 }
 
 impl History {
+    /// Adds an interval, and determines the symptoms again.
     pub(super) fn record(&mut self, subject: &Subject, period: Period, counts: Counts) {
         self.age += period.length;
         let stalled = counts.stalled;
         let now = period.end;
+
+        // Not every proxy reports how long its open requests have waited.
         let estimate = self.waits.next(period, &counts);
         let open = if period.has_waits { counts.open } else { estimate };
         if counts.requests() > 0 || open.in_flight > 0 {
             self.last_request = Some(now.instant);
         }
+
         self.outage.record(subject, period, &counts);
         self.is_succeeding = self.outage.is_succeeding(now);
         self.add_step(period, counts);
         self.steps.retain(|step| now.instant.saturating_duration_since(step.end) < WINDOW);
 
-        let counted = SymptomKind::COUNTED.into_iter().map(|(kind, percent)| match (kind, subject) {
-            (SymptomKind::Errors, Subject::Port { .. }) => (kind, CONNECTION_PERCENT),
-            _ => (kind, percent),
-        });
-        let mut symptoms: Vec<Symptom> =
-            counted.filter_map(|(kind, percent)| self.counted(kind, percent, now)).collect();
-        let mut hanging = self.hanging(open, now);
-        self.undecided =
-            hanging.take_if(|hanging| self.may_be_long_polls(hanging)).map_or(0, |polls| polls.affected);
-        symptoms.extend(hanging);
+        self.update_symptoms(subject, period, open, stalled);
+    }
+
+    fn update_symptoms(&mut self, subject: &Subject, period: Period, open: OpenRequests, stalled: u64) {
+        let now = period.end;
+        let mut symptoms = Vec::new();
+        for (kind, usual_percent) in SymptomKind::COUNTED {
+            let is_connection_error = kind == SymptomKind::Errors && matches!(subject, Subject::Port { .. });
+            let percent = if is_connection_error { CONNECTION_PERCENT } else { usual_percent };
+            symptoms.extend(self.counted(kind, percent, now));
+        }
+
+        self.undecided = 0;
+        if let Some(hanging) = self.hanging(open, now) {
+            if self.may_be_long_polls(&hanging) {
+                self.undecided = hanging.affected;
+            } else {
+                symptoms.push(hanging);
+            }
+        }
+
         symptoms.extend(self.stalled(stalled, period));
         if let Some(outage) = self.outage.symptom(subject, period)
             && symptoms.iter().all(|symptom| symptom.kind != outage.kind)
@@ -157,24 +175,31 @@ impl History {
             symptoms.push(outage);
         }
 
+        // A symptom that lasts keeps the time at which it began.
         for symptom in &mut symptoms {
-            if let Some(lasting) = self.symptoms.iter().find(|known| known.kind == symptom.kind) {
+            if let Some(lasting) = self.symptoms.iter().find(|earlier| earlier.kind == symptom.kind) {
                 symptom.since = lasting.since;
             }
         }
         self.symptoms = symptoms;
     }
 
+    /// Learns what is usual from an interval, and keeps it as a step if any request finished in it.
     fn add_step(&mut self, period: Period, mut counts: Counts) {
-        if !self.rejections.next(period, &counts) {
+        let rejections_replace_successes = self.rejections.next(period, &counts);
+        if !rejections_replace_successes {
             counts.rejections.clear();
         }
+        // The first class counts the requests that ended without a response.
         let [abandoned, ..] = counts.finished.responses;
-        // Timeouts are slow too, but they are a symptom already.
+
+        // Timeouts are slow too, but they are a symptom already. The interval is judged before it becomes part of the usual.
         let went_well = counts.unsuccessful() <= counts.requests() / 2;
         let median = counts.finished.durations.quantile(0.5);
-        let slow_median = median.filter(|median| went_well && self.latency.is_slow(*median));
+        let slow_median =
+            if went_well { median.filter(|median| self.latency.is_slow(*median)) } else { None };
         self.latency.learn(period, &counts);
+
         let requests = counts.requests();
         if requests == 0 {
             return;
@@ -194,17 +219,18 @@ impl History {
         });
     }
 
+    /// The symptom of this kind, if it affects at least `percent` of the requests and has not ended.
+    ///
     /// The counts start at the first affected interval, so that earlier traffic does not hide an outage.
     fn counted(&self, kind: SymptomKind, percent: u64, now: Moment) -> Option<Symptom> {
         let steps: Vec<&Step> = self.steps.iter().skip_while(|step| step.affected(kind) == 0).collect();
         let counted_from = steps.first()?.start;
         let affected = sum(steps.iter().map(|step| step.affected(kind)));
         let requests = sum(steps.iter().map(|step| step.requests));
+
         // One request without its check is already too many.
-        if (affected < MIN_AFFECTED && kind != SymptomKind::Unchecked)
-            || !reaches(affected, requests, percent)
-            || has_recovered(&steps, kind, now)
-        {
+        let has_enough_requests = affected >= MIN_AFFECTED || kind == SymptomKind::Unchecked;
+        if !has_enough_requests || !reaches(affected, requests, percent) || has_recovered(&steps, kind, now) {
             return None;
         }
         Some(Symptom {
@@ -220,13 +246,15 @@ impl History {
         })
     }
 
+    /// The symptom of open requests that have waited far longer than usual.
     fn hanging(&self, open: OpenRequests, now: Moment) -> Option<Symptom> {
         if !self.latency.is_hanging(open) {
             return None;
         }
+
         let since = now.timestamp.checked_sub(open.longest_wait).unwrap_or(now.timestamp);
-        let is_meanwhile = |step: &&Step| step.start >= since;
-        let responses = self.steps.iter().filter(is_meanwhile).map(|step| step.requests - step.abandoned);
+        let steps_meanwhile = self.steps.iter().filter(|step| step.start >= since);
+        let responses = steps_meanwhile.map(|step| step.requests - step.abandoned);
         Some(Symptom {
             kind: SymptomKind::Hanging,
             since,
@@ -240,8 +268,9 @@ impl History {
         })
     }
 
-    /// Long polls look like a backend that hangs until the first ones end. So in a subject's first minute, waiting requests are a
-    /// symptom only if responses had been coming and have stopped.
+    /// Whether hanging requests may be long polls, which look the same until the first ones end.
+    ///
+    /// In a subject's first minute, waiting requests are therefore a symptom only if responses had been coming and have stopped.
     fn may_be_long_polls(&self, hanging: &Symptom) -> bool {
         let has_stopped = self.latency.median().is_some() && hanging.requests == hanging.affected;
         self.age.max(hanging.duration) < LONG_POLL && !has_stopped
@@ -251,9 +280,14 @@ impl History {
         self.undecided
     }
 
+    /// The symptom of responses whose bodies have stopped, if there are enough of them.
     fn stalled(&self, stalled: u64, period: Period) -> Option<Symptom> {
+        if stalled < MIN_OVERDUE {
+            return None;
+        }
+
         let since = period.start.checked_sub(OpenRequests::OVERDUE_AFTER).unwrap_or(period.start);
-        (stalled >= MIN_OVERDUE).then(|| Symptom {
+        Some(Symptom {
             kind: SymptomKind::Stalled,
             since,
             counted_from: period.start,
@@ -266,11 +300,14 @@ impl History {
         })
     }
 
-    /// Requests that are abandoned while others hang are the same trouble.
+    /// The symptoms to report. While requests hang, abandoned and slow ones are the same trouble, and are left out.
     pub(super) fn symptoms(&self) -> impl Iterator<Item = &Symptom> {
         let is_hanging = self.symptoms.iter().any(|symptom| symptom.kind == SymptomKind::Hanging);
-        let is_implied = |kind| matches!(kind, SymptomKind::Abandoned | SymptomKind::Slow);
-        self.symptoms.iter().filter(move |symptom| !(is_hanging && is_implied(symptom.kind)))
+        self.symptoms.iter().filter(move |symptom| {
+            let follows_from_hanging =
+                is_hanging && matches!(symptom.kind, SymptomKind::Abandoned | SymptomKind::Slow);
+            !follows_from_hanging
+        })
     }
 
     /// Whether a request has succeeded of late, and none has failed since.
@@ -282,7 +319,8 @@ impl History {
         sum(self.steps.iter().filter(|step| step.start >= since).map(|step| step.requests))
     }
 
-    /// A route is remembered for its usual latency. Hosts are chosen by clients, and have none.
+    /// Whether the history is still of use. A route is remembered for long, because of its usual latency. An unmatched host
+    /// has none, and clients choose such hosts freely, so it is forgotten soon.
     pub(super) fn is_worth_keeping(&self, subject: &Subject, now: Moment) -> bool {
         if self.outage.has_failures() {
             return true;
@@ -292,21 +330,25 @@ impl History {
     }
 }
 
+/// Whether a symptom has ended: it has not been seen for a while, and enough requests have gone well since.
 fn has_recovered(steps: &[&Step], kind: SymptomKind, now: Moment) -> bool {
     let Some(last_affected) = steps.iter().rfind(|step| step.affected(kind) > 0) else { return true };
     let quiet = now.instant.saturating_duration_since(last_affected.end);
     if quiet < RECOVERY {
         return false;
     }
+
     // The history of an unmatched host has none of its other requests, so the rate so far stands for them.
     if kind == SymptomKind::Unmatched {
         let unmatched = sum(steps.iter().map(|step| step.unmatched));
         return unmatched.saturating_mul(quiet.as_secs()) / WINDOW.as_secs() >= MIN_AFFECTED;
     }
+
     let later = steps.iter().filter(|step| step.end > last_affected.end);
     sum(later.map(|step| step.requests)) >= MIN_AFFECTED
 }
 
+/// The most frequent reason code of a symptom in these steps. `None` for the kinds that have no reason.
 fn main_reason(steps: &[&Step], kind: SymptomKind) -> Option<String> {
     let mut reasons = Reasons::new();
     for step in steps {

@@ -307,7 +307,7 @@ fn positioned(
 ) -> Problem {
     let diagnostic =
         Diagnostic { object: object.and_then(object_key), ..Diagnostic::new(rule, FieldPath::ROOT, message) };
-    Problem::of(&configuration.snapshot.sources.with_position(diagnostic))
+    Problem::from_diagnostic(&configuration.snapshot.sources.with_position(diagnostic))
 }
 
 /// The services of filters that can be the cause of a symptom.

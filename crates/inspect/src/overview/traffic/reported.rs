@@ -54,7 +54,7 @@ impl ReportedProblem {
             health: if self.failing { Health::Failing } else { Health::Degraded },
             object: self.object.as_deref().and_then(parse_origin),
             hint: self.hint,
-            ..Problem::of(&Diagnostic::new(rule, FieldPath::ROOT, self.message))
+            ..Problem::from_diagnostic(&Diagnostic::new(rule, FieldPath::ROOT, self.message))
         };
         let advice = problem.hint.clone();
         Some(TrafficProblem { problem, advice, since: self.since, backend: None, tap_filter: Vec::new() })
