@@ -317,12 +317,12 @@ mod tests {
                 site,
                 root,
                 directory,
-                known_ca: None,
+                existing_ca: None,
                 files: vec![],
                 warnings: vec![],
                 may_bind,
             };
-            let commands = next.steps().into_iter().flat_map(|(_, commands)| commands);
+            let commands = next.steps().into_iter().flat_map(|step| step.commands);
             assert_eq!(commands.take(expected.len()).collect::<Vec<_>>(), expected);
         }
     }

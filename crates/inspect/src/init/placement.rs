@@ -271,8 +271,8 @@ mod tests {
             ("app", "app-2"),
             ("1.test", "site-1-test"),
         ] {
-            assert_eq!(prefix(host, &keys), expected);
+            assert_eq!(free_prefix(host, &keys), expected);
         }
-        assert_eq!(prefix(&format!("{}.{}", "a".repeat(57), "b".repeat(60)), &[]), "a".repeat(57));
+        assert_eq!(free_prefix(&format!("{}.{}", "a".repeat(57), "b".repeat(60)), &[]), "a".repeat(57));
     }
 }

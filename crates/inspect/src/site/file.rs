@@ -11,37 +11,45 @@ use super::yaml_edit::{line_ending, parse};
 
 const BOM: &str = "\u{feff}";
 
+/// A file as it was read, and with the changes so far.
 pub(super) struct File {
     pub(super) path: PathBuf,
-    /// `None` if it is new.
+    /// The bytes that were read. `None` if the file is new.
     pub(super) original: Option<Vec<u8>>,
-    /// Whether only its owner may read it, if it is new.
+    /// For a new file, whether only its owner may read it.
     pub(super) is_private: bool,
     pub(super) documents: Vec<Document>,
     /// The objects that have no text of their own, such as the items of a List. They cannot be changed.
     read_only: Vec<Manifest>,
+    /// Whether `documents` may differ from `original`. An untouched file keeps its exact bytes.
     is_edited: bool,
 }
 
+/// One YAML document of a file.
 pub(super) struct Document {
-    /// The line with `---` before it, or nothing.
+    /// The line with `---` before the document. Empty if there is none.
     separator: String,
     pub(super) text: String,
-    /// `None` if it has only comments, or the file is not YAML.
+    /// The document's object. `None` if it has only comments, or the file is not YAML.
     pub(super) manifest: Option<Manifest>,
 }
 
 impl File {
+    /// A file that was read from the disk, with these bytes.
     pub(super) fn existing(path: &Path, bytes: Vec<u8>) -> File {
         let documents = split(path, &decode_text(&bytes).unwrap_or_default());
+
+        // The loader's own parser also finds the objects that are not a whole YAML document.
         let mut read_only = Vec::new();
         for document in parse_documents(path, &bytes).unwrap_or_default() {
             collect_objects(path, document.to_json(), &mut read_only);
         }
         read_only.retain(|object| !documents.iter().any(|document| document.defines(&object.id)));
+
         File { original: Some(bytes), documents, read_only, is_edited: false, ..File::new(path) }
     }
 
+    /// An empty file that does not exist yet.
     pub(super) fn new(path: &Path) -> File {
         File {
             path: path.to_owned(),
@@ -53,22 +61,24 @@ impl File {
         }
     }
 
+    /// All objects of the file, including those that cannot be changed.
     pub(super) fn manifests(&self) -> impl Iterator<Item = &Manifest> {
         self.documents.iter().filter_map(|document| document.manifest.as_ref()).chain(&self.read_only)
     }
 
-    /// Whether writing it back would keep its encoding and format.
+    /// Whether writing the file back would keep its encoding and format, which holds only for YAML in UTF-8.
     pub(super) fn is_editable(&self) -> bool {
         let is_json = self.path.extension().is_some_and(|extension| extension.eq_ignore_ascii_case("json"));
         !is_json && self.original.as_deref().is_none_or(|bytes| str::from_utf8(bytes).is_ok())
     }
 
+    /// The document that defines `id`, for changing it. This marks the file as edited.
     pub(super) fn document_mut(&mut self, id: &ObjectId) -> Option<&mut Document> {
         self.is_edited = true;
         self.documents.iter_mut().find(|document| document.defines(id))
     }
 
-    /// Adds documents at its end.
+    /// Adds the documents in `text` at the end of the file, with the line ending that the file uses.
     pub(super) fn append(&mut self, text: &str) {
         let old = self.text();
         let ending = line_ending(&old);
@@ -81,6 +91,7 @@ impl File {
         self.replace(&(old + &added));
     }
 
+    /// Replaces the whole text of the file.
     pub(super) fn replace(&mut self, text: &str) {
         self.documents = split(&self.path, text);
         self.is_edited = true;
@@ -90,8 +101,11 @@ impl File {
     pub(super) fn remove(&mut self, id: &ObjectId) -> Option<String> {
         let index = self.documents.iter().position(|document| document.defines(id))?;
         let removed = self.documents.remove(index);
-        if let Some(next) = self.documents.get_mut(index).filter(|next| next.separator.trim_end() == "---")
-            && removed.separator.is_empty()
+
+        // If the removed document began the file without a separator, the next one needs none either.
+        if removed.separator.is_empty()
+            && let Some(next) = self.documents.get_mut(index)
+            && next.separator.trim_end() == "---"
         {
             next.separator.clear();
         }
@@ -99,11 +113,12 @@ impl File {
         Some(removed.text)
     }
 
+    /// The current text, without a byte order mark.
     pub(super) fn text(&self) -> String {
         self.documents.iter().flat_map(|document| [document.separator.as_str(), &document.text]).collect()
     }
 
-    /// What it should hold. `None` if nothing is left of it.
+    /// The bytes that the file should hold. `None` if nothing is left of it, so that it should not exist.
     pub(super) fn contents(&self) -> Option<Vec<u8>> {
         if !self.is_edited {
             return self.original.clone();
@@ -111,49 +126,63 @@ impl File {
         if self.documents.iter().all(|document| document.text.trim().is_empty()) {
             return None;
         }
-        let has_bom = self.original.as_ref().is_some_and(|bytes| bytes.starts_with(BOM.as_bytes()));
-        Some(format!("{}{}", if has_bom { BOM } else { "" }, self.text()).into_bytes())
+
+        let had_bom = self.original.as_ref().is_some_and(|bytes| bytes.starts_with(BOM.as_bytes()));
+        let bom = if had_bom { BOM } else { "" };
+        Some(format!("{bom}{}", self.text()).into_bytes())
     }
 }
 
 impl Document {
+    /// A document whose text has not been parsed yet.
+    fn new(separator: &str, text: &str) -> Document {
+        Document { separator: separator.to_owned(), text: text.to_owned(), manifest: None }
+    }
     fn defines(&self, id: &ObjectId) -> bool {
         self.manifest.as_ref().is_some_and(|manifest| manifest.id == *id)
     }
 }
 
+/// Splits a file's text into documents, whose separators and texts together are exactly that text.
 fn split(path: &Path, text: &str) -> Vec<Document> {
     let mut documents: Vec<Document> = Vec::new();
-    let document = |separator: &str, text: &str| Document {
-        separator: separator.to_owned(),
-        text: text.to_owned(),
-        manifest: None,
-    };
     for line in text.split_inclusive('\n') {
-        let marker_rest =
-            line.strip_prefix("---").filter(|rest| rest.chars().next().is_none_or(char::is_whitespace));
-        match (marker_rest.map(str::trim), documents.last_mut()) {
-            (Some(rest), _) if rest.is_empty() || rest.starts_with('#') => documents.push(document(line, "")),
+        match (after_marker(line), documents.last_mut()) {
+            (Some(rest), _) if rest.is_empty() || rest.starts_with('#') => {
+                documents.push(Document::new(line, ""));
+            }
             (None, Some(last)) => last.text.push_str(line),
-            _ => documents.push(document("", line)),
+            // The file's first line, or a marker that is followed by content and so belongs to the text.
+            _ => documents.push(Document::new("", line)),
         }
     }
+
     for document in &mut documents {
-        let value = parse(&document.text).map(|node| node.to_json());
-        document.manifest =
-            value.filter(|value| value.get("kind").is_some()).map(|it| Manifest::new(path, it));
+        let Some(value) = parse(&document.text).map(|node| node.to_json()) else { continue };
+        if value.get("kind").is_some() {
+            document.manifest = Some(Manifest::new(path, value));
+        }
     }
     documents
 }
 
-/// The parser limits the depth of the recursion.
-fn collect_objects(path: &Path, value: Value, found: &mut Vec<Manifest>) {
+/// What follows the `---` that starts a document, trimmed. `None` if the line does not start a document.
+fn after_marker(line: &str) -> Option<&str> {
+    let rest = line.strip_prefix("---")?;
+    if rest.is_empty() || rest.starts_with(char::is_whitespace) { Some(rest.trim()) } else { None }
+}
+
+/// Adds `value` to `objects`, or all of its items if it is a List. The parser limits the depth of the recursion.
+fn collect_objects(path: &Path, value: Value, objects: &mut Vec<Manifest>) {
     let Some(kind) = value.text("/kind") else { return };
-    let Some(item_kind) = kind.strip_suffix("List") else { return found.push(Manifest::new(path, value)) };
+    let Some(item_kind) = kind.strip_suffix("List") else {
+        objects.push(Manifest::new(path, value));
+        return;
+    };
     for mut item in value.items("/items").iter().cloned() {
         if !item.has("/kind") {
             item.set("/kind", item_kind.into());
         }
-        collect_objects(path, item, found);
+        collect_objects(path, item, objects);
     }
 }

@@ -26,7 +26,7 @@ const MAX_NAME_BYTES: usize = 59;
 
 pub(super) struct Folder {
     pub(super) root: PathBuf,
-    /// Those with objects, and the others that have been changed.
+    /// The files that have objects, and any others that have been opened.
     pub(super) files: Vec<File>,
     pub(super) ownership: FolderOwnership,
 }
@@ -40,7 +40,7 @@ impl Folder {
             return Ok(folder);
         }
         let loaded = portcullis_files::load(&[root.to_owned()]);
-        if let Some(error) = loaded.diagnostics.iter().find(|found| found.is_error()) {
+        if let Some(error) = loaded.diagnostics.iter().find(|diagnostic| diagnostic.is_error()) {
             let file = error.position.as_ref().map_or(root, |position| &position.file);
             return Err(FatalError::new(format!("{} has an error: {}", file.display(), error.message))
                 .hint(format!("correct it first; for details: portcullis check {}", folder.root_word())));
@@ -50,7 +50,8 @@ impl Folder {
         for key in loaded.objects.iter().map(portcullis_api::Object::key) {
             let Some(position) = loaded.sources.locate(&key, &FieldPath::ROOT) else { continue };
             // A change that overlooked an object could undo what that protects.
-            if !folder.open(&position.file)?.manifests().any(|it| it.id.name == *key.name) {
+            let is_seen = folder.open(&position.file)?.manifests().any(|object| object.id.name == *key.name);
+            if !is_seen {
                 return Err(FatalError::new(format!(
                     "`site` cannot read {key} in {}",
                     position.file.display()
@@ -62,6 +63,7 @@ impl Folder {
         Ok(folder)
     }
 
+    /// The folder's path, quoted for a shell if necessary.
     pub(super) fn root_word(&self) -> String {
         shell_word(&self.root.to_string_lossy())
     }
@@ -71,7 +73,7 @@ impl Folder {
         crate::init::site_command(&self.root, arguments)
     }
 
-    /// Its objects, as `run` would load them once it is written.
+    /// The folder's objects, as `run` would load them once the changes are written.
     pub(super) fn load(&self) -> LoadResult {
         let with_objects = self.files.iter().filter(|file| file.manifests().next().is_some());
         let contents = with_objects.filter_map(|file| Some((file.path.as_path(), file.contents()?)));
@@ -90,14 +92,14 @@ impl Folder {
         self.manifests().find(|manifest| manifest.id == *id)
     }
 
-    /// `wanted`, or that with a number, so that no object of these kinds has it.
+    /// A name like `wanted`, with a number if necessary, that no object of these kinds has.
     pub(super) fn free_name(&self, kinds: &[&str], wanted: &str) -> String {
-        let is_taken =
-            |name: &str| self.manifests().any(|it| it.id.name == name && kinds.contains(&&*it.id.kind));
-        free_name(wanted, is_taken)
+        free_name(wanted, |name| {
+            self.manifests().any(|object| object.id.name == name && kinds.contains(&&*object.id.kind))
+        })
     }
 
-    /// Changes an object's fields.
+    /// Changes an object's fields, and edits its text to match. Does nothing if the folder has no such object.
     pub(super) fn update(
         &mut self,
         id: &ObjectId,
@@ -109,6 +111,7 @@ impl Folder {
         if value == old.value {
             return Ok(());
         }
+
         let document = self.editable(&old.file)?.document_mut(id).ok_or_else(|| read_only(&old))?;
         document.text = yaml_edit::with_value(&document.text, &value).ok_or_else(|| {
             old.obstacle("cannot be edited in place").hint("write it in YAML's block style, without anchors")
@@ -122,6 +125,7 @@ impl Folder {
         self.append(file, &format!("# {comment}\n{}\n", yaml_text::block(object).join("\n")))
     }
 
+    /// Adds the text of some YAML documents at the end of a file.
     pub(super) fn append(&mut self, file: &Path, documents: &str) -> Result<(), FatalError> {
         self.editable(file)?.append(documents);
         Ok(())
@@ -140,16 +144,20 @@ impl Folder {
     /// Adds a Secret in a new file, which only its owner can read and Git ignores.
     pub(super) fn add_secret(&mut self, directory: &Path, name: &str, text: &str) -> Result<(), FatalError> {
         let path_for = |name: &str| directory.join(format!("{name}.secret.yaml"));
-        let path = path_for(&free_name(name, |name| self.text(&path_for(name)).is_some()));
+        let file_stem = free_name(name, |name| self.text(&path_for(name)).is_some());
+        let path = path_for(&file_stem);
         let file = self.open(&path)?;
         file.is_private = true;
         file.replace(text);
+
+        // A pattern in the root's `.gitignore` covers the directories of all sites.
         if self.ignores(&self.root, OTHER_SECRETS.trim_end()) {
             return Ok(());
         }
         self.ignore(directory, OTHER_SECRETS.trim_end())
     }
 
+    /// Whether a directory's `.gitignore` has a line with exactly this pattern.
     fn ignores(&self, directory: &Path, pattern: &str) -> bool {
         self.text(&directory.join(IGNORE_FILE)).is_some_and(|text| text.lines().any(|line| line == pattern))
     }
@@ -180,6 +188,7 @@ impl Folder {
         self.add_secret(directory, &id.name, &format!("# {comment}\n{manifest}"))
     }
 
+    /// Sets entries of an existing Secret. The same keys are removed from `stringData`, where they would override these.
     pub(super) fn update_secret(
         &mut self,
         id: &ObjectId,
@@ -199,30 +208,34 @@ impl Folder {
         self.editable(&old.file)?.remove(id).ok_or_else(|| read_only(&old))
     }
 
-    /// The text of any file, with the changes so far.
+    /// The text of any file, with the changes so far. `None` if it does not exist, or is to be deleted.
     pub(super) fn text(&self, path: &Path) -> Option<String> {
         match self.files.iter().find(|file| file.path == path) {
-            Some(file) => file.contents().map(|_| file.text()),
+            Some(file) if file.contents().is_some() => Some(file.text()),
+            Some(_) => None,
             None => fs::read_to_string(path).ok(),
         }
     }
 
-    /// Any file, read from the disk if that has not been done. It is empty if it does not exist.
+    /// Opens any file, and reads it from the disk if that has not been done. A file that does not exist is empty.
     pub(super) fn open(&mut self, path: &Path) -> Result<&mut File, FatalError> {
         let unreadable = |cause: &str| {
             FatalError::new(format!("cannot read {}: {cause}", path.display()))
                 .hint("run the command as the folder's owner, or with sudo")
         };
+
         if !self.files.iter().any(|file| file.path == path) {
-            self.files.push(match fs::read(path) {
+            let file = match fs::read(path) {
                 Ok(bytes) => File::existing(path, bytes),
                 Err(error) if error.kind() == std::io::ErrorKind::NotFound => File::new(path),
                 Err(error) => return Err(unreadable(&describe_io_error(&error))),
-            });
+            };
+            self.files.push(file);
         }
         self.files.iter_mut().find(|file| file.path == path).ok_or_else(|| unreadable("it is gone"))
     }
 
+    /// Opens a file for changing its text. Fails unless it is YAML in UTF-8.
     fn editable(&mut self, path: &Path) -> Result<&mut File, FatalError> {
         let file = self.open(path)?;
         if !file.is_editable() {
@@ -233,22 +246,27 @@ impl Folder {
     }
 }
 
-/// A DNS label like `wanted` that is not taken.
+/// Turns `wanted` into a DNS label, and appends a number if that label is taken.
 pub(super) fn free_name(wanted: &str, is_taken: impl Fn(&str) -> bool) -> String {
     let words = wanted.split(|char: char| !char.is_ascii_alphanumeric()).filter(|word| !word.is_empty());
     let mut base = words.collect::<Vec<_>>().join("-").to_ascii_lowercase();
     base.truncate(MAX_NAME_BYTES);
     let base = base.trim_end_matches('-');
-    let numbered = (2..u32::MAX).map(|number| format!("{base}-{number}"));
-    [base.to_owned()].into_iter().chain(numbered).find(|name| !is_taken(name)).unwrap_or_default()
+    if !is_taken(base) {
+        return base.to_owned();
+    }
+
+    let mut numbered = (2..u32::MAX).map(|number| format!("{base}-{number}"));
+    numbered.find(|name| !is_taken(name)).unwrap_or_default()
 }
 
-/// A template's text, for the namespace of `sibling`.
+/// Puts the objects in `text`, which name no namespace, into the namespace of `sibling`.
 pub(super) fn in_namespace_of(sibling: &ObjectId, text: &str) -> String {
     let Some(namespace) = sibling.explicit_namespace() else { return text.to_owned() };
     text.replace("\nmetadata:\n", &format!("\nmetadata:\n  namespace: {}\n", quoted_if_needed(namespace)))
 }
 
+/// The error for changing an object that has no YAML document of its own.
 fn read_only(object: &Manifest) -> FatalError {
     object.obstacle("cannot be edited in place").hint(OWN_DOCUMENT_HINT)
 }

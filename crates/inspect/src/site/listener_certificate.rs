@@ -6,6 +6,7 @@ use serde_json::Value;
 
 use super::fields::Fields;
 
+/// The ACME options of a listener's `tls.options`, without the prefix `portcullis.dev/`.
 pub(super) const DIRECTORY: &str = "acmeDirectory";
 pub(super) const CHALLENGE: &str = "acmeChallenge";
 pub(super) const DNS_PROVIDER: &str = "acmeDNSProvider";
@@ -19,31 +20,40 @@ pub(super) const SHARED_PREFIX: &str = "shared-wildcard-";
 const REFERENCES: &str = "/tls/certificateRefs";
 const OPTIONS: &str = "/tls/options";
 
-/// By their names without a prefix.
+/// A listener's ACME options, by their names without a prefix.
 pub(super) type AcmeOptions = BTreeMap<String, String>;
 
+/// The source of a listener's certificate.
 #[derive(Clone, Debug, PartialEq)]
 pub(super) enum ListenerCertificate {
+    /// The listener's `certificateRefs`.
     Secrets(Vec<Value>),
     Acme(AcmeOptions),
 }
 
-/// The wildcard that covers a host. No CA issues one directly below a top-level domain.
+/// The wildcard that covers a host. `None` directly below a top-level domain, where no CA issues one.
 pub(super) fn wildcard_for(host: &str) -> Option<String> {
     let (_, parent) = host.split_once('.')?;
     parent.contains('.').then(|| format!("*.{parent}"))
 }
 
+/// The name of an ACME option without its prefix. `None` if `key` is another TLS option.
 fn acme_name(key: &str) -> Option<&str> {
     key.rsplit('/').next().filter(|name| name.starts_with("acme"))
 }
 
 impl ListenerCertificate {
+    /// The source that a listener names. ACME options win over `certificateRefs`.
     pub(super) fn read(listener: &Value) -> ListenerCertificate {
-        let all = listener.at(OPTIONS).as_object().into_iter().flatten();
-        let options: AcmeOptions = all
-            .filter_map(|(key, value)| Some((acme_name(key)?.to_owned(), value.as_str()?.to_owned())))
-            .collect();
+        let mut options = AcmeOptions::new();
+        if let Value::Object(tls_options) = listener.at(OPTIONS) {
+            for (key, value) in tls_options {
+                if let (Some(name), Some(value)) = (acme_name(key), value.as_str()) {
+                    options.insert(name.to_owned(), value.to_owned());
+                }
+            }
+        }
+
         if options.is_empty() {
             Self::Secrets(listener.items(REFERENCES).to_vec())
         } else {
@@ -51,6 +61,7 @@ impl ListenerCertificate {
         }
     }
 
+    /// A copy of the ACME options. Empty for a certificate from Secrets.
     pub(super) fn acme_options(&self) -> AcmeOptions {
         match self {
             Self::Acme(options) => options.clone(),
@@ -58,28 +69,34 @@ impl ListenerCertificate {
         }
     }
 
+    /// The reference to the Secret, if the certificate comes from exactly one.
     pub(super) fn only_secret(&self) -> Option<&Value> {
         let Self::Secrets(references) = self else { return None };
-        references.first().filter(|_| references.len() == 1)
+        let [only] = references.as_slice() else { return None };
+        Some(only)
     }
 
-    /// Whether it is a wildcard for all sites that it covers.
+    /// Whether the certificate is a wildcard that is meant for all sites that it covers.
     pub(super) fn is_shared(&self) -> bool {
         let name = self.only_secret().and_then(|reference| reference.text("/name"));
         self.acme_options().contains_key(WILDCARD) || name.is_some_and(|name| name.starts_with(SHARED_PREFIX))
     }
 
-    /// Gives it to a listener, whose other TLS options stay. A host that an ACME wildcard does not cover orders its own.
+    /// Makes a listener use this source. Its other TLS options stay.
     pub(super) fn write(&self, listener: &mut Value) {
         let mut acme = self.acme_options();
-        if acme.get(WILDCARD) != listener.text("/hostname").and_then(wildcard_for).as_ref() {
+        let covering_wildcard = listener.text("/hostname").and_then(wildcard_for);
+        if acme.get(WILDCARD) != covering_wildcard.as_ref() {
+            // A host that the wildcard does not cover orders a certificate of its own.
             acme.remove(WILDCARD);
         }
+
         let mut options = listener.at(OPTIONS).as_object().cloned().unwrap_or_default();
         options.retain(|key, _| acme_name(key).is_none());
         options
             .extend(acme.into_iter().map(|(name, value)| (format!("portcullis.dev/{name}"), value.into())));
         listener.assign(OPTIONS, if options.is_empty() { Value::Null } else { options.into() });
+
         match self {
             Self::Secrets(references) => listener.set(REFERENCES, references.clone().into()),
             Self::Acme(_) => listener.unset(REFERENCES),

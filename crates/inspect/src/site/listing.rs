@@ -1,4 +1,6 @@
-//! The sites of a folder and their settings, as text.
+//! The sites of a folder and their settings, as the text of `portcullis site list`.
+//!
+//! Each setting is a *row*, read back from the manifests. What no option describes gets a "see also" row.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::Write;
@@ -32,24 +34,26 @@ use crate::render::Paint;
 /// The name of an option, and its value.
 pub(super) type Row = (&'static str, String);
 
-/// Each site with a line for each setting, named as its option is.
+/// Lists the sites of the folder `root`, with a line for each setting that is named as its option is.
 ///
 /// # Errors
 /// If the folder has an invalid file, or no site.
 pub fn list(root: &Path, paint: Paint) -> Result<String, FatalError> {
     let mut folder = Folder::read(root)?;
     let gateways: Vec<Manifest> =
-        folder.manifests_of_kind(GATEWAY).filter(|it| !hosts(it).is_empty()).cloned().collect();
+        folder.manifests_of_kind(GATEWAY).filter(|gateway| !hosts(gateway).is_empty()).cloned().collect();
     if gateways.is_empty() {
         let add = folder.command("add HOST --to PORT");
         return Err(FatalError::new(format!("the folder {} has no site", root.display()))
             .hint(format!("name another with --dir, or add one: {add}")));
     }
+
     let served = Served::resolve(&folder);
     let mut text = String::new();
     if let Some(networks) = trusted_proxies::describe(&folder) {
         let _ = writeln!(text, "{}  {}", paint.strong("trusted-proxies"), escape::line(&networks));
     }
+
     for gateway in gateways {
         let site = Scope::new(&mut folder, gateway);
         let file = site.gateway().file.display().to_string();
@@ -62,48 +66,59 @@ pub fn list(root: &Path, paint: Paint) -> Result<String, FatalError> {
     Ok(text)
 }
 
-/// A site's settings.
+/// The rows of a site's settings. Those of further ports and warnings are not included.
 pub(super) fn rows(site: &Scope<'_>) -> Vec<Row> {
     [route_rows(site), certificate_rows(site), access_rows(site), header_rows(site), traffic_rows(site)]
         .concat()
 }
 
+/// The rows for DNS-01 and for a shared wildcard certificate.
 fn certificate_rows(site: &Scope<'_>) -> Vec<Row> {
     let Some(certificate) = certificate_change::current(site) else { return Vec::new() };
     let mut options = certificate.acme_options();
-    let mut rows = Vec::from_iter(options.remove(DNS_PROVIDER).map(|provider| ("acme-dns", provider)));
-    if certificate.is_shared() {
+
+    let mut rows = Vec::new();
+    if let Some(provider) = options.remove(DNS_PROVIDER) {
+        rows.push(("acme-dns", provider));
+    }
+    if let Some(wildcard) = options.remove(WILDCARD) {
+        rows.push(("wildcard", wildcard));
+    } else if certificate.is_shared() {
         let secret =
             certificate.only_secret().and_then(|reference| reference.text("/name")).unwrap_or_default();
-        rows.push((
-            "wildcard",
-            options.remove(WILDCARD).unwrap_or_else(|| format!("in the Secret {secret}")),
-        ));
+        rows.push(("wildcard", format!("in the Secret {secret}")));
     }
     rows
 }
 
+/// A row for each response header that is set or removed. Values that may be credentials are hidden.
 fn header_rows(site: &Scope<'_>) -> Vec<Row> {
     let modifier = headers::site_modifier(site);
-    let set = modifier.items("/set").iter().filter_map(|header| {
-        let name = header.text("/name")?;
-        Some(format!("{name}: {}", crate::credentials::shown(name, header.text("/value")?)))
-    });
-    let removed =
-        modifier.items("/remove").iter().filter_map(Value::as_str).map(|name| format!("{name} is removed"));
-    set.chain(removed).map(|text| ("header", text)).collect()
+    let mut rows = Vec::new();
+    for header in modifier.items("/set") {
+        if let (Some(name), Some(value)) = (header.text("/name"), header.text("/value")) {
+            rows.push(("header", format!("{name}: {}", crate::credentials::shown(name, value))));
+        }
+    }
+    for name in modifier.items("/remove").iter().filter_map(Value::as_str) {
+        rows.push(("header", format!("{name} is removed")));
+    }
+    rows
 }
 
+/// The row for single sign-on or forward authentication with these `settings`.
 fn login_row(site: &Scope<'_>, login: Login, settings: &Value) -> Row {
     let text = |pointer| settings.text(pointer).unwrap_or_default();
     if login == Login::Oidc {
         return ("oidc", format!("{} as {}", text("/provider/issuer"), text("/clientID")));
     }
+
+    // The URL of the check, as `--forward-auth` takes it.
     let mut value = backends::addresses(site.folder, &site.id, settings.at("/http/backendRefs/0")).join(",");
-    value += &settings.text("/http/pathOverride").map_or_else(
-        || format!("{}*", settings.text("/http/path").unwrap_or("/")),
-        crate::credentials::shown_url,
-    );
+    value += &match settings.text("/http/pathOverride") {
+        Some(target) => crate::credentials::shown_url(target),
+        None => format!("{}*", settings.text("/http/path").unwrap_or("/")),
+    };
     let names: Vec<&str> =
         settings.items("/http/headersToBackend").iter().filter_map(Value::as_str).collect();
     if !names.is_empty() {
@@ -115,32 +130,27 @@ fn login_row(site: &Scope<'_>, login: Login, settings: &Value) -> Row {
     ("forward-auth", value)
 }
 
+/// The rows that say where requests go: the redirect, the applications and the further names.
 fn route_rows(site: &Scope<'_>) -> Vec<Row> {
     let mut rows = Vec::new();
+    if let Some(url) = redirect::url(site) {
+        rows.push(("redirect-to", url));
+    }
+
     for route in site.serving_routes() {
         for rule in route.value.items(RULES) {
-            let backends = rule.items(BACKENDS).iter();
-            let mut addresses: Vec<String> =
-                backends.flat_map(|backend| backends::addresses(site.folder, &route.id, backend)).collect();
-            addresses.extend(
-                rule.items(BACKENDS)
-                    .first()
-                    .and_then(|first| backends::verification(site.folder, &route.id, first)),
-            );
-            match only_prefix(rule).filter(|_| !addresses.is_empty()) {
-                Some(path) if path.is_root() => rows.push(("to", addresses.join(", "))),
-                Some(path) => {
-                    rows.push(("path", format!("{path}={}", addresses.join(", "))));
-                    if applications::strip_filter(site, &path).is_some() {
-                        rows.push(("strip-prefix", path.to_string()));
-                    }
-                }
-                None => {}
+            let Some(path) = only_prefix(rule) else { continue };
+            let Some(application) = describe_backends(site, &route, rule) else { continue };
+            if path.is_root() {
+                rows.push(("to", application));
+                continue;
+            }
+
+            rows.push(("path", format!("{path}={application}")));
+            if applications::strip_filter(site, &path).is_some() {
+                rows.push(("strip-prefix", path.to_string()));
             }
         }
-    }
-    if let Some(url) = redirect::url(site) {
-        rows.insert(0, ("redirect-to", url));
     }
     rows.extend(aliases::names(site).into_iter().map(|name| ("alias", name)));
     if www::route(site).is_some() {
@@ -149,6 +159,23 @@ fn route_rows(site: &Scope<'_>) -> Vec<Row> {
     rows
 }
 
+/// The addresses of a rule's backends, and how the first one's certificate is verified. `None` if neither is known.
+fn describe_backends(site: &Scope<'_>, route: &Manifest, rule: &Value) -> Option<String> {
+    let references = rule.items(BACKENDS);
+    let mut parts = Vec::new();
+    for reference in references {
+        parts.extend(backends::addresses(site.folder, &route.id, reference));
+    }
+    if let Some(first) = references.first()
+        && let Some(verification) = backends::verification(site.folder, &route.id, first)
+    {
+        parts.push(verification);
+    }
+
+    if parts.is_empty() { None } else { Some(parts.join(", ")) }
+}
+
+/// The rows that say who gets in: passwords, allow lists and logins. They are sorted, and none is repeated.
 fn access_rows(site: &Scope<'_>) -> Vec<Row> {
     let mut rows = BTreeSet::new();
     for (path, policy) in passwords::policies(site) {
@@ -175,7 +202,9 @@ fn access_rows(site: &Scope<'_>) -> Vec<Row> {
 
     for policy in site.gateway_policies(SECURITY_POLICY).iter().chain(&site.route_policies(SECURITY_POLICY)) {
         for login in Login::ALL {
-            rows.extend(login.own_settings(policy).map(|settings| login_row(site, login, settings)));
+            if let Some(settings) = login.own_settings(policy) {
+                rows.insert(login_row(site, login, settings));
+            }
         }
         if !is_listed_in_full(site, policy) {
             rows.insert(("see also", policy.to_string()));
@@ -190,9 +219,9 @@ fn is_listed_in_full(site: &Scope<'_>, policy: &Manifest) -> bool {
         return !has_further_settings(policy, &access);
     }
 
-    let rules = AccessRules::read(policy).filter(|_| policy.has_target(&site.id));
+    let has_own_rules = policy.has_target(&site.id) && AccessRules::read(policy).is_some();
     let is_listed = |field: &str| match field {
-        "authorization" => rules.is_some(),
+        "authorization" => has_own_rules,
         "jwt" => IdTokenCheck::read(policy) != IdTokenCheck::Off,
         "basicAuth" => passwords::path_of(policy).is_some(),
         _ => Login::ALL.iter().any(|login| login.field() == field && login.own_settings(policy).is_some()),
@@ -200,7 +229,7 @@ fn is_listed_in_full(site: &Scope<'_>, policy: &Manifest) -> bool {
     policy.settings().next().is_some() && policy.settings().all(is_listed)
 }
 
-/// The listeners that the user has added on further ports, with where they lead.
+/// A row for each further port on which the user has added listeners, with where its routes lead.
 fn port_rows(site: &Scope<'_>) -> Vec<Row> {
     let first_port = |protocol: &str| {
         let first = site.listeners().iter().find(|listener| listener.text("/protocol") == Some(protocol));
@@ -211,12 +240,16 @@ fn port_rows(site: &Scope<'_>) -> Vec<Row> {
     for listener in site.listeners() {
         let protocol = listener.text("/protocol").unwrap_or_default();
         let port = listener.at("/port");
+
+        // The first port of each of these protocols is the site's usual one.
         if ["HTTP", "HTTPS"].contains(&protocol) && first_port(protocol) == Some(port) {
             continue;
         }
 
         let mut addresses = BTreeSet::new();
-        for route in site.routes().filter(|route| site.attaches(route, listener) && fits(route, protocol)) {
+        for route in
+            site.routes().filter(|route| site.attaches(route, listener) && accepts_kind(route, protocol))
+        {
             for backend in route.value.items(RULES).iter().flat_map(|rule| rule.items(BACKENDS)) {
                 addresses.extend(backends::addresses(site.folder, &route.id, backend));
             }
@@ -225,15 +258,16 @@ fn port_rows(site: &Scope<'_>) -> Vec<Row> {
         if !addresses.is_empty() {
             value = format!("{value} to {}", joined(&Vec::from_iter(addresses)));
         }
-        if !rows.contains(&("port", value.clone())) {
-            rows.push(("port", value));
+        let row = ("port", value);
+        if !rows.contains(&row) {
+            rows.push(row);
         }
     }
     rows
 }
 
 /// Whether a listener of this protocol takes routes of this kind.
-fn fits(route: &Manifest, protocol: &str) -> bool {
+fn accepts_kind(route: &Manifest, protocol: &str) -> bool {
     match route.id.kind.as_str() {
         "TCPRoute" => ["TCP", "TLS"].contains(&protocol),
         "UDPRoute" => protocol == "UDP",
@@ -242,72 +276,102 @@ fn fits(route: &Manifest, protocol: &str) -> bool {
     }
 }
 
+/// The rows for compression, limits, timeouts, health checks, maintenance and error pages.
 fn traffic_rows(site: &Scope<'_>) -> Vec<Row> {
     let mut rows = Vec::new();
     for policy in site.gateway_policies(TRAFFIC_POLICY) {
-        let limit = own_rate_limit(&policy);
-        if policy.value.has(COMPRESSOR) {
-            rows.push(("compress", "on".to_owned()));
-        }
-        rows.extend(
-            limit.map(|it| ("rate-limit", format!("{}/{}", it.requests, it.unit.to_ascii_lowercase()))),
-        );
-        rows.extend(policy.value.text(TIMEOUT).map(|timeout| ("timeout", timeout.to_owned())));
-        let check = policy.value.at(HEALTH_CHECK);
-        rows.extend(
-            check.text("/http/path").or(check.text("/type")).map(|it| ("health-check", it.to_owned())),
-        );
-        let is_in_maintenance = maintenance::page_of(&policy).is_some();
-        if is_in_maintenance {
-            rows.push(("maintenance", "every request gets 503".to_owned()));
-        }
-
-        let is_listed = |field| match field {
-            "compressor" | "retry" => true,
-            "rateLimit" => limit.is_some(),
-            "healthCheck" => !check.is_null(),
-            "faultInjection" | "responseOverride" => is_in_maintenance,
-            _ => false,
-        };
-        if !policy.settings().all(is_listed) {
-            rows.push(("see also", policy.to_string()));
-        }
+        rows.extend(traffic_policy_rows(&policy));
     }
-    let upload_limit = annotation_row(site, "upload-limit", MAX_BODY_SIZE_ANNOTATION);
-    rows.extend(upload_limit.map(|(option, quantity)| (option, ByteSize::as_option(quantity))));
-    rows.extend(annotation_row(site, "error-pages", ERROR_PAGES_ANNOTATION));
+
+    if let Some((option, quantity)) = annotation_row(site, "upload-limit", MAX_BODY_SIZE_ANNOTATION) {
+        rows.push((option, ByteSize::as_option(quantity)));
+    }
+    if let Some(row) = annotation_row(site, "error-pages", ERROR_PAGES_ANNOTATION) {
+        rows.push(row);
+    }
+
+    // No option writes a BackendTrafficPolicy for a route.
     rows.extend(site.route_policies(TRAFFIC_POLICY).iter().map(|policy| ("see also", policy.to_string())));
     rows
 }
 
-/// Where a later edit has taken requests out of a listed protection, or has left a copied rule behind.
-fn warning_rows(site: &Scope<'_>, served: &Served) -> Vec<Row> {
+/// The rows for one BackendTrafficPolicy of the site's Gateway.
+fn traffic_policy_rows(policy: &Manifest) -> Vec<Row> {
+    let rate_limit = own_rate_limit(policy);
+    let health_check = policy.value.at(HEALTH_CHECK);
+    let is_in_maintenance = maintenance::page_of(policy).is_some();
+
+    let mut rows = Vec::new();
+    if policy.value.has(COMPRESSOR) {
+        rows.push(("compress", "on".to_owned()));
+    }
+    if let Some(limit) = rate_limit {
+        rows.push(("rate-limit", format!("{}/{}", limit.requests, limit.unit.to_ascii_lowercase())));
+    }
+    if let Some(timeout) = policy.value.text(TIMEOUT) {
+        rows.push(("timeout", timeout.to_owned()));
+    }
+    if let Some(path_or_type) = health_check.text("/http/path").or(health_check.text("/type")) {
+        rows.push(("health-check", path_or_type.to_owned()));
+    }
+    if is_in_maintenance {
+        rows.push(("maintenance", "every request gets 503".to_owned()));
+    }
+
+    let is_listed_in_full = policy.settings().all(|field| match field {
+        "compressor" | "retry" => true,
+        "rateLimit" => rate_limit.is_some(),
+        "healthCheck" => !health_check.is_null(),
+        "faultInjection" | "responseOverride" => is_in_maintenance,
+        _ => false,
+    });
+    if !is_listed_in_full {
+        rows.push(("see also", policy.to_string()));
+    }
+    rows
+}
+
+/// The protections that the rows list for a site, as requirements that can be checked.
+fn listed_protections(site: &Scope<'_>) -> Vec<Requirement> {
     let mut requirements = Requirement::allow_lists(site);
     requirements.extend(Requirement::users(site));
+
     let passwords: BTreeMap<_, _> = passwords::policies(site).into_iter().collect();
     requirements.extend(passwords.into_iter().map(|(path, policy)| Requirement::password(path, &policy)));
+
     for login in Login::ALL {
-        requirements
-            .extend(login.current(site).ok().flatten().map(|settings| Requirement::login(login, &settings)));
+        if let Ok(Some(settings)) = login.current(site) {
+            requirements.push(Requirement::login(login, &settings));
+        }
     }
+
     let traffic_policies = site.gateway_policies(TRAFFIC_POLICY);
     requirements.extend(traffic_policies.iter().filter_map(own_rate_limit).map(Requirement::rate_limit));
+    requirements
+}
+
+/// The site's warnings. Most say where an edit by hand has taken requests out of a listed protection, or has left a
+/// copied rule behind.
+fn warning_rows(site: &Scope<'_>, served: &Served) -> Vec<Row> {
     let mut warnings = path_rules::differing_copies(site, &PathSettings::read(site));
-    for requirement in requirements {
+    for requirement in listed_protections(site) {
         if let Some(Gap { url, route }) = served.gap(site, &requirement) {
             warnings.push(format!("{} does not cover {url}, which {route} serves", requirement.name));
         }
     }
-    let mut gaps = trusted_proxies::gaps(site.folder, served.configuration.model()).into_iter();
-    warnings.extend(
-        gaps.find(|(listener, _)| *listener.id.gateway.name == site.id.name).map(|(_, sentence)| sentence),
-    );
+
+    let mut proxy_gaps = trusted_proxies::gaps(site.folder, served.configuration.model()).into_iter();
+    if let Some((_, warning)) = proxy_gaps.find(|(listener, _)| *listener.id.gateway.name == site.id.name) {
+        warnings.push(warning);
+    }
     warnings.extend(served.gateway_warnings(site));
     warnings.extend(served.bypasses_of(site));
     warnings.into_iter().map(|warning| ("warning", warning)).collect()
 }
 
-/// One value if all routes have it, or else each route's.
+/// The row for the annotation `name` of the site's routes: one value if all routes have it, or else each route's.
+///
+/// `None` if no route has the annotation.
 fn annotation_row(site: &Scope<'_>, option: &'static str, name: &str) -> Option<Row> {
     let routes: Vec<Manifest> = site.serving_routes().into_iter().filter(Manifest::serves).collect();
     let value = |route: &Manifest| route.value.text(&annotation(name)).map(str::to_owned);
@@ -315,7 +379,9 @@ fn annotation_row(site: &Scope<'_>, option: &'static str, name: &str) -> Option<
     if routes.iter().all(|route| value(route).as_ref() == Some(&first)) {
         return Some((option, first));
     }
-    let each =
-        routes.iter().map(|it| format!("{} on {}", value(it).as_deref().unwrap_or("none"), it.id.name));
-    Some((option, each.collect::<Vec<_>>().join(", ")))
+
+    let per_route = routes
+        .iter()
+        .map(|route| format!("{} on {}", value(route).as_deref().unwrap_or("none"), route.id.name));
+    Some((option, per_route.collect::<Vec<_>>().join(", ")))
 }

@@ -18,7 +18,7 @@ use super::scope::Scope;
 use super::settings::SitePath;
 use super::{access, backends};
 
-/// The default, `/logout`, is a path of many applications.
+/// The path that ends a session. The default, `/logout`, would hide a path of many applications.
 const LOGOUT_PATH: &str = "/oauth2/logout";
 
 /// The endpoint of Authelia that takes the request's path from the rest of its own.
@@ -26,7 +26,8 @@ const AUTHELIA_EXT_AUTHZ: &str = "/api/authz/ext-authz";
 
 const EVERYONE_NOTE: &str = "everyone whom the provider logs in is let in, unless you add --oidc-allow";
 
-/// What services for Traefik and Caddy read. The proxy sets those that describe the request.
+/// The headers that a check carries, which authorization services for Traefik and Caddy read. The proxy itself sets
+/// those that describe the request.
 const CHECK_HEADERS: [&str; 9] = [
     "accept",
     "cookie",
@@ -39,6 +40,7 @@ const CHECK_HEADERS: [&str; 9] = [
     "x-forwarded-uri",
 ];
 
+/// A way to log in that another service provides.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(super) enum Login {
     Oidc,
@@ -48,7 +50,7 @@ pub(super) enum Login {
 impl Login {
     pub(super) const ALL: [Login; 2] = [Login::Oidc, Login::ForwardAuth];
 
-    /// Its field in a policy's `spec`.
+    /// The field for this login in a policy's `spec`.
     pub(super) fn field(self) -> &'static str {
         match self {
             Login::Oidc => "oidc",
@@ -56,7 +58,8 @@ impl Login {
         }
     }
 
-    pub(super) fn words(self) -> &'static str {
+    /// What messages call this login.
+    pub(super) fn description(self) -> &'static str {
         match self {
             Login::Oidc => "single sign-on",
             Login::ForwardAuth => "forward authentication",
@@ -67,7 +70,9 @@ impl Login {
         format!("/spec/{}", self.field())
     }
 
-    /// Its settings in a policy, if `site` has written them. The user may have added to them.
+    /// The settings of this login in a policy, if `site` has written them. The user may have added to them.
+    ///
+    /// No marker records that, so they are recognized by values that only `site` would choose.
     pub(super) fn own_settings(self, policy: &Manifest) -> Option<&Value> {
         let settings = policy.value.at(&self.pointer());
         let is_own = match self {
@@ -79,30 +84,29 @@ impl Login {
         is_own.then_some(settings)
     }
 
-    /// The site's policy, if that has it. Fails if the user has written it.
+    /// The site's policy that has this login. `None` if there is none. Fails if the user has written the login.
     fn policy(self, site: &Scope<'_>) -> Result<Option<Manifest>, FatalError> {
-        match site
-            .gateway_policies(SECURITY_POLICY)
-            .into_iter()
-            .find(|policy| policy.value.has(&self.pointer()))
-        {
-            Some(policy) if self.own_settings(&policy).is_none() => {
-                Err(access::handwritten(&policy, self.words()))
-            }
-            found => Ok(found),
+        let mut policies = site.gateway_policies(SECURITY_POLICY).into_iter();
+        let Some(policy) = policies.find(|policy| policy.value.has(&self.pointer())) else { return Ok(None) };
+        if self.own_settings(&policy).is_none() {
+            return Err(access::handwritten(&policy, self.description()));
         }
+        Ok(Some(policy))
     }
 
+    /// The site's settings for this login. `None` if it has none. Fails if the user has written them.
     pub(super) fn current(self, site: &Scope<'_>) -> Result<Option<Value>, FatalError> {
         Ok(self.policy(site)?.and_then(|policy| self.own_settings(&policy).cloned()))
     }
 
+    /// Writes `settings` to the site's policy, and makes them apply to all of its routes.
     fn store(self, site: &mut Scope<'_>, settings: Value) -> Result<(), FatalError> {
         let policy = access::site_policy(site)?;
         site.update(&policy, |policy| policy.set(&self.pointer(), settings))?;
         access::extend_to_routes(site, &policy, self.field())
     }
 
+    /// Removes this login from the site. Fails if only a route has it, in a policy that the user wrote.
     pub(super) fn unset(self, site: &mut Scope<'_>) -> Result<(), FatalError> {
         if let Some(policy) = self.policy(site)? {
             match self {
@@ -111,16 +115,17 @@ impl Login {
             }
             return access::unset_fields(site, &policy.id, &[&self.pointer()]);
         }
-        if let Some(policy) =
-            site.route_policies(SECURITY_POLICY).iter().find(|it| it.value.has(&self.pointer()))
-        {
-            return Err(access::handwritten(policy, self.words()));
+
+        let route_policies = site.route_policies(SECURITY_POLICY);
+        if let Some(policy) = route_policies.iter().find(|policy| policy.value.has(&self.pointer())) {
+            return Err(access::handwritten(policy, self.description()));
         }
-        site.note_absent(self.words());
+        site.note_absent(self.description());
         Ok(())
     }
 }
 
+/// Sets up single sign-on, or changes its provider and client. Settings that the user has added stay.
 pub(super) fn set_oidc(site: &mut Scope<'_>, oidc: &Oidc) -> Result<(), FatalError> {
     let check = Login::Oidc.policy(site)?.as_ref().map_or(IdTokenCheck::Off, IdTokenCheck::read);
     let mut settings = Login::Oidc.current(site)?.unwrap_or_else(|| {
@@ -131,6 +136,7 @@ pub(super) fn set_oidc(site: &mut Scope<'_>, oidc: &Oidc) -> Result<(), FatalErr
             "forwardIDToken": {"header": "x-id-token"},
         })
     });
+
     let previous = Provider::detect(&settings);
     settings.set("/provider/issuer", oidc.issuer.as_str().into());
     settings.set("/clientID", oidc.client_id.as_str().into());
@@ -153,8 +159,9 @@ pub(super) fn set_oidc(site: &mut Scope<'_>, oidc: &Oidc) -> Result<(), FatalErr
         &[("client-secret", &oidc.client_secret)],
     )?;
 
-    for name in [site.host.clone()].into_iter().chain(aliases::names(site)) {
-        site.notes.push(registration_note(&name));
+    site.notes.push(registration_note(&site.host));
+    for alias in aliases::names(site) {
+        site.notes.push(registration_note(&alias));
     }
     if provider.needs_offline_scope() {
         site.notes.push(
@@ -165,6 +172,8 @@ pub(super) fn set_oidc(site: &mut Scope<'_>, oidc: &Oidc) -> Result<(), FatalErr
     site.notes.push(EVERYONE_NOTE.to_owned());
 
     Login::Oidc.store(site, settings)?;
+
+    // The check of the ID token depends on the issuer and the client, so it is written again.
     set_id_token_check(site, check)
 }
 
@@ -188,8 +197,9 @@ fn refuse_incomplete_authelia_path(target: &str) -> Result<(), FatalError> {
         )))
 }
 
-/// Matches a browser's requests other than navigations. They cannot show a login page, and each login that they started
-/// would leave its cookies behind.
+/// The `denyRedirect` that keeps a browser's requests other than navigations from starting a login.
+///
+/// Such requests cannot show a login page, and each login that they started would leave its cookies behind.
 fn deny_redirect() -> Value {
     json!({"headers": [
         {"name": "sec-fetch-mode", "type": "RegularExpression", "value": "cors|no-cors|same-origin|websocket"},
@@ -198,15 +208,16 @@ fn deny_redirect() -> Value {
     ]})
 }
 
+/// Sets up forward authentication, or changes its service. Settings that the user has added stay.
 pub(super) fn set_forward_auth(site: &mut Scope<'_>, auth: &ForwardAuth) -> Result<(), FatalError> {
     refuse_incomplete_authelia_path(&auth.target)?;
 
     let current = Login::ForwardAuth.current(site)?;
-    let kept = current
+    let reusable_name = current
         .as_ref()
         .and_then(|old| backends::reusable_name(site, &site.id, old.at("/http/backendRefs/0")));
-    let name =
-        kept.unwrap_or_else(|| backends::free_name(site.folder, &format!("{}-forward-auth", site.id.name)));
+    let name = reusable_name
+        .unwrap_or_else(|| backends::free_name(site.folder, &format!("{}-forward-auth", site.id.name)));
     let gateway = site.gateway().clone();
     let backend = backends::write(site.folder, &gateway, &name, &auth.address)?;
 
@@ -214,22 +225,26 @@ pub(super) fn set_forward_auth(site: &mut Scope<'_>, auth: &ForwardAuth) -> Resu
         current.as_ref().and_then(|old| old.text("/http/pathOverride")) == Some(&auth.target);
     let mut settings =
         current.unwrap_or_else(|| json!({"headersToExtAuth": CHECK_HEADERS, "statusOnError": 503}));
+
     settings.set("/http/backendRefs", json!([backend]));
     settings.unset("/http/path");
     settings.unset("/http/pathOverride");
     match auth.target.strip_suffix('*') {
-        // A service may read `//page` as a host.
+        // With the prefix `/`, the check would be for `//page`, which a service may read as a host.
         Some("/") => {}
         Some(prefix) => settings.set("/http/path", prefix.into()),
         None => settings.set("/http/pathOverride", auth.target.as_str().into()),
     }
-    // A header that left the list would be the client's to send.
+
+    // Identity headers are only ever added. If one left the list, a client could send it to the application.
     for name in auth.identity_headers.iter().map(|name| Value::from(name.to_ascii_lowercase())) {
         if !settings.items("/http/headersToBackend").contains(&name) {
             settings.push("/http/headersToBackend", name);
         }
     }
-    // A service that gets the request's path is written for Envoy, and judges the method of the check.
+
+    // A service that gets the request's path is written for Envoy, and judges the method of the check. So only a service
+    // with a fixed target gets the other convention.
     let has_fixed_target = settings.has("/http/pathOverride");
     Login::ForwardAuth.store(site, settings)?;
 
@@ -240,7 +255,7 @@ pub(super) fn set_forward_auth(site: &mut Scope<'_>, auth: &ForwardAuth) -> Resu
     set_forward_auth_convention(site, has_fixed_target)
 }
 
-/// Sets whether checks use GET, and any 2xx allows the request.
+/// Turns on or off the convention of Traefik and Caddy: checks use GET, and any 2xx allows the request.
 fn set_forward_auth_convention(site: &mut Scope<'_>, is_on: bool) -> Result<(), FatalError> {
     let Some(policy) = Login::ForwardAuth.policy(site)? else { return Ok(()) };
     let field = annotation(FORWARD_AUTH_ANNOTATION);
@@ -254,16 +269,23 @@ fn set_forward_auth_convention(site: &mut Scope<'_>, is_on: bool) -> Result<(), 
 pub(super) fn service_paths(site: &Scope<'_>) -> Vec<SitePath> {
     let Ok(Some(settings)) = Login::ForwardAuth.current(site) else { return Vec::new() };
     let service = backends::addresses(site.folder, &site.id, settings.at("/http/backendRefs/0"));
+
     let mut paths = Vec::new();
     for route in site.serving_routes() {
-        let is_service = |backend: &Value| backends::addresses(site.folder, &route.id, backend) == service;
-        let rules = route.value.items(RULES).iter();
-        paths
-            .extend(rules.filter(|rule| rule.items(BACKENDS).iter().any(is_service)).filter_map(only_prefix));
+        for rule in route.value.items(RULES) {
+            let mut references = rule.items(BACKENDS).iter();
+            let goes_to_service =
+                references.any(|backend| backends::addresses(site.folder, &route.id, backend) == service);
+            if goes_to_service && let Some(path) = only_prefix(rule) {
+                paths.push(path);
+            }
+        }
     }
     paths
 }
 
+/// Adds a note for each path in `before` that no longer goes to the service of forward authentication.
+///
 /// Such a service allows its own pages without a login, so those paths are open once they reach the application.
 pub(super) fn note_lost_service_paths(site: &mut Scope<'_>, before: &[SitePath]) {
     if !matches!(Login::ForwardAuth.current(site), Ok(Some(_))) {

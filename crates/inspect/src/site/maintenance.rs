@@ -1,5 +1,5 @@
-//! The maintenance page: the site's BackendTrafficPolicy aborts every request with 503, and replaces that response's body.
-//! No route changes, so all protections are in place when it ends.
+//! Maintenance mode: the site's BackendTrafficPolicy aborts every request with 503, and replaces that response's body
+//! with a page. No route changes, so all protections are still in place when the mode ends.
 
 use portcullis_controller_core::FatalError;
 use serde_json::{Value, json};
@@ -17,10 +17,12 @@ const DEFAULT_PAGE: &str = "<!doctype html><html lang=en><meta name=viewport con
     <title>Maintenance</title><body style='font-family:system-ui;text-align:center;margin:20vh 1em'>\
     <h1>Down for maintenance</h1><p>Please try again later.\n";
 
+/// The fault injection that responds to every request with 503.
 fn abort() -> Value {
     json!({"httpStatus": 503, "percentage": 100})
 }
 
+/// The entry of `responseOverride` that gives each 503 the page in the ConfigMap `name`.
 fn page_override(name: &str) -> Value {
     let body = json!({"type": "ValueRef", "valueRef": {"group": "", "kind": CONFIG_MAP, "name": name}});
     json!({
@@ -29,18 +31,24 @@ fn page_override(name: &str) -> Value {
     })
 }
 
-/// The entry of `responseOverride` with the page, while a policy serves it.
+/// The entry of `responseOverride` with the maintenance page. `None` unless the policy is in maintenance mode, exactly
+/// as `site` writes that.
 pub(super) fn page_of(policy: &Manifest) -> Option<&Value> {
-    let is_own = |entry: &&Value| entry.text(PAGE_NAME).is_some_and(|name| **entry == page_override(name));
-    policy.value.items(OVERRIDES).iter().find(is_own).filter(|_| *policy.value.at(ABORT) == abort())
+    if *policy.value.at(ABORT) != abort() {
+        return None;
+    }
+    let mut entries = policy.value.items(OVERRIDES).iter();
+    entries.find(|entry| entry.text(PAGE_NAME).is_some_and(|name| **entry == page_override(name)))
 }
 
+/// Starts maintenance mode with the page `html`, or with a built-in one. If the mode is on, only the page changes.
 pub(super) fn set(site: &mut Scope<'_>, html: Option<&str>) -> Result<(), FatalError> {
     if html.is_some_and(|html| html.contains("PRIVATE KEY-----")) {
         return Err(FatalError::usage("the maintenance page is public, and this file has a private key")
             .hint("name an HTML file, or none for the built-in page"));
     }
-    // A single percent sign would begin a command operator.
+
+    // The body is a format string, in which a single percent sign would begin a command operator.
     let data = json!({"response.body": html.unwrap_or(DEFAULT_PAGE).replace('%', "%%")});
     if let Some(policy) = site.gateway_policies(TRAFFIC_POLICY).iter().find(|policy| policy.value.has(ABORT))
     {
@@ -54,14 +62,16 @@ pub(super) fn set(site: &mut Scope<'_>, html: Option<&str>) -> Result<(), FatalE
     page.set("/data", data);
     let file = site.gateway().file.clone();
     site.folder.add(&file, "The maintenance page.", &page)?;
+
     traffic::set(site, ABORT, |policy| {
-        // The first entry that matches is used.
+        // The page goes before the user's own entries, since the first one that matches is used.
         let entries = [&[page_override(&name)], policy.items(OVERRIDES)].concat();
         policy.set(OVERRIDES, entries.into());
         policy.set(ABORT, abort());
     })
 }
 
+/// Ends maintenance mode. Fails if the site has a fault injection that the user wrote.
 pub(super) fn unset(site: &mut Scope<'_>) -> Result<(), FatalError> {
     for policy in site.gateway_policies(TRAFFIC_POLICY).iter().filter(|policy| policy.value.has(ABORT)) {
         let page = page_of(policy).ok_or_else(|| access::handwritten(policy, "a fault injection"))?;

@@ -24,6 +24,7 @@ pub(super) const PARENTS: &str = "/spec/parentRefs";
 pub(super) const RULES: &str = "/spec/rules";
 pub(super) const TARGETS: &str = "/spec/targetRefs";
 
+/// The kind, namespace and name of an object.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) struct ObjectId {
     pub(super) kind: String,
@@ -32,17 +33,17 @@ pub(super) struct ObjectId {
 }
 
 impl ObjectId {
-    /// Another object of its namespace.
+    /// The ID of another object in the same namespace.
     pub(super) fn sibling(&self, kind: &str, name: &str) -> ObjectId {
         ObjectId { kind: kind.to_owned(), namespace: self.namespace.clone(), name: name.to_owned() }
     }
 
-    /// Its namespace, unless that is the default.
+    /// The namespace to write in a manifest. `None` for `default`, which is left out.
     pub(super) fn explicit_namespace(&self) -> Option<&str> {
         Some(self.namespace.as_str()).filter(|namespace| *namespace != "default")
     }
 
-    /// What a reference in this object names.
+    /// The object that a reference in this object names. `default_kind` applies if the reference has no `kind`.
     pub(super) fn resolve(&self, reference: &Value, default_kind: &str) -> ObjectId {
         ObjectId {
             kind: reference.text("/kind").unwrap_or(default_kind).to_owned(),
@@ -51,7 +52,7 @@ impl ObjectId {
         }
     }
 
-    /// A new object with only its identity.
+    /// The beginning of a new object with this ID: its `apiVersion`, `kind` and `metadata`.
     pub(super) fn to_object(&self, api_version: &str) -> Value {
         let mut object =
             json!({"apiVersion": api_version, "kind": self.kind, "metadata": {"name": self.name}});
@@ -61,7 +62,7 @@ impl ObjectId {
         object
     }
 
-    /// A policy's reference to it, or to one of its listeners or rules.
+    /// An entry of a policy's `targetRefs` for this object, or for its listener or rule with the name `section`.
     pub(super) fn to_target(&self, section: Option<&str>) -> Value {
         let mut target = json!({"group": "gateway.networking.k8s.io", "kind": self.kind, "name": self.name});
         if let Some(section) = section {
@@ -71,6 +72,7 @@ impl ObjectId {
     }
 }
 
+/// An object, and the file that it is in.
 #[derive(Clone, Debug)]
 pub(super) struct Manifest {
     pub(super) id: ObjectId,
@@ -88,43 +90,51 @@ impl Manifest {
         Manifest { id, file: file.to_owned(), value }
     }
 
+    /// The directory of the object's file.
     pub(super) fn directory(&self) -> &Path {
         self.file.parent().unwrap_or(Path::new("."))
     }
 
-    /// A policy's targets, each with its `sectionName`.
+    /// The targets of this policy, each with its `sectionName`. That of the deprecated `targetRef` is included.
     pub(super) fn targets(&self) -> impl Iterator<Item = (ObjectId, Option<&str>)> {
         let deprecated = self.value.pointer("/spec/targetRef");
         let references = self.value.items(TARGETS).iter().chain(deprecated);
         references.map(|target| (self.id.resolve(target, ""), target.text("/sectionName")))
     }
 
+    /// Whether this policy targets the object `id`, or a section of it.
     pub(super) fn has_target(&self, id: &ObjectId) -> bool {
         self.targets().any(|(target, _)| target == *id)
     }
 
-    /// A route's parents, each with its reference.
+    /// Whether this policy targets just the `section` of the object `id`, or for `None` the whole object.
+    pub(super) fn has_exact_target(&self, id: &ObjectId, section: Option<&str>) -> bool {
+        self.targets().any(|(target, target_section)| target == *id && target_section == section)
+    }
+    /// The parents of this route, each with its entry of `parentRefs`.
     pub(super) fn parents(&self) -> impl Iterator<Item = (ObjectId, &Value)> {
         self.value.items(PARENTS).iter().map(|parent| (self.id.resolve(parent, GATEWAY), parent))
     }
 
-    /// Whether a route sends any request to a backend.
+    /// Whether this route sends any request to a backend.
     pub(super) fn forwards(&self) -> bool {
         self.value.items(RULES).iter().any(|rule| !rule.items("/backendRefs").is_empty())
     }
 
-    /// Whether a route has what the site is for: an application, or the redirect in its place.
+    /// Whether this route has what the site is for: an application, or the redirect in its place.
     pub(super) fn serves(&self) -> bool {
         self.forwards() || self.value.items(RULES).iter().any(is_site_redirect)
     }
 
-    /// The fields of a policy that configure something.
+    /// The names of the fields in this policy's `spec` that configure something, as opposed to attaching it.
     pub(super) fn settings(&self) -> impl Iterator<Item = &str> {
         const ATTACHMENT: [&str; 4] = ["targetRef", "targetRefs", "targetSelectors", "mergeType"];
         self.value.keys("/spec").filter(|key| !ATTACHMENT.contains(key))
     }
 
-    /// The error for a request that this object stands in the way of. `problem` continues a sentence about it.
+    /// The error for a change that this object stands in the way of.
+    ///
+    /// `problem` continues a sentence that begins with the object, as in "has no HTTPS listener".
     pub(super) fn obstacle(&self, problem: impl fmt::Display) -> FatalError {
         FatalError::new(format!("{self} {problem}; nothing was written"))
     }

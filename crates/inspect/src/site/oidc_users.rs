@@ -53,16 +53,18 @@ impl OidcUsers {
     }
 }
 
+/// The `principal` of a rule for the users whose ID token has this claim.
 fn principal(claim: &Value) -> Value {
     json!({"jwt": {"provider": ID_TOKEN_PROVIDER, "claims": [claim]}})
 }
 
+/// Whether `text` has only letters, digits and hyphens, in labels that are not empty.
+///
 /// A domain becomes part of a CEL expression, so it must have nothing that could end a string there.
 fn is_domain(text: &str) -> bool {
-    let is_label = |label: &str| {
+    text.split('.').all(|label| {
         !label.is_empty() && label.bytes().all(|byte| byte.is_ascii_alphanumeric() || byte == b'-')
-    };
-    text.split('.').all(is_label)
+    })
 }
 
 impl FromStr for OidcUsers {

@@ -12,54 +12,32 @@ use crate::render::Paint;
 
 const NOTHING: &str = "Nothing to change.\n";
 
+/// All that there is to say about a change, apart from its files.
 #[derive(Default)]
 pub(super) struct Output<'a> {
-    /// What the rows are the settings of.
+    /// The heading of the rows: the site's host, or all sites.
     pub(super) subject: &'a str,
+    /// The settings before the change.
     pub(super) old_rows: Vec<Row>,
+    /// The settings after the change.
     pub(super) new_rows: Vec<Row>,
+    /// The warnings that the change introduces.
     pub(super) warnings: Vec<Diagnostic>,
+    /// A sentence for each new way around a protection.
     pub(super) bypasses: Vec<String>,
     pub(super) notes: Vec<String>,
-    /// That of a new site, which stands for all its files.
+    /// The directory of a new site, which is shown instead of each of its files.
     pub(super) new_directory: Option<PathBuf>,
     pub(super) next_steps: Vec<String>,
 }
 
 impl Output<'_> {
-    /// For files that have been written.
+    /// The text to print once `files` have been written. `warnings` are about those files.
     pub(super) fn summary(&self, files: &[FileChange], warnings: &[String], paint: Paint) -> String {
-        let mut text = String::new();
-        for (sign, rows, others) in
-            [('-', &self.old_rows, &self.new_rows), ('+', &self.new_rows, &self.old_rows)]
-        {
-            for (option, value) in rows.iter().filter(|row| !others.contains(row)) {
-                let _ = writeln!(text, "  {sign} {option:<12}  {}", escape::line(value));
-            }
-        }
-        if !text.is_empty() {
-            text.insert_str(0, &format!("{}\n", paint.strong(self.subject)));
-        }
-
-        let verbs = ["Created", "Changed", "Deleted"];
-        for verb in verbs {
-            let mut names: Vec<String> = Vec::new();
-            for file in files.iter().filter(|file| verb_for(file, verbs) == verb) {
-                let directory =
-                    self.new_directory.as_deref().filter(|directory| file.path.starts_with(directory));
-                names.push(directory.map_or_else(|| shown(&file.path), |directory| shown(directory) + "/"));
-            }
-            names.sort();
-            names.dedup();
-            if !names.is_empty() {
-                let _ = writeln!(text, "{verb} {}", names.join(", "));
-            }
-        }
-        if files.is_empty() {
-            text.push_str(NOTHING);
-        }
-
+        let mut text = self.changed_rows(paint);
+        text += &self.written_files(files);
         text += &self.remarks(paint);
+
         for step in &self.next_steps {
             let _ = writeln!(text, "{step}");
         }
@@ -69,7 +47,48 @@ impl Output<'_> {
         text
     }
 
-    /// For files that would be written, in their order.
+    /// The settings that are gone and those that are new, below a heading. Empty if none has changed.
+    fn changed_rows(&self, paint: Paint) -> String {
+        let mut lines = String::new();
+        for (option, value) in self.old_rows.iter().filter(|row| !self.new_rows.contains(row)) {
+            let _ = writeln!(lines, "  - {option:<12}  {}", escape::line(value));
+        }
+        for (option, value) in self.new_rows.iter().filter(|row| !self.old_rows.contains(row)) {
+            let _ = writeln!(lines, "  + {option:<12}  {}", escape::line(value));
+        }
+
+        if lines.is_empty() { lines } else { format!("{}\n{lines}", paint.strong(self.subject)) }
+    }
+
+    /// A line each for the files that were created, changed and deleted.
+    fn written_files(&self, files: &[FileChange]) -> String {
+        if files.is_empty() {
+            return NOTHING.to_owned();
+        }
+
+        let mut text = String::new();
+        let verbs = ["Created", "Changed", "Deleted"];
+        for verb in verbs {
+            let matching = files.iter().filter(|file| verb_for(file, verbs) == verb);
+            let mut names: Vec<String> = matching.map(|file| self.name_for(&file.path)).collect();
+            names.sort();
+            names.dedup();
+            if !names.is_empty() {
+                let _ = writeln!(text, "{verb} {}", names.join(", "));
+            }
+        }
+        text
+    }
+
+    /// The name under which a written file is listed. The files of a new site all go by their directory.
+    fn name_for(&self, file: &Path) -> String {
+        match &self.new_directory {
+            Some(directory) if file.starts_with(directory) => shown(directory) + "/",
+            _ => shown(file),
+        }
+    }
+
+    /// The text to print for a dry run. It lists `files` in the order in which they would be written.
     pub(super) fn preview(&self, files: &[FileChange], paint: Paint) -> String {
         let mut text = self.remarks(paint);
         for file in files {
@@ -79,6 +98,7 @@ impl Output<'_> {
         if files.is_empty() { text + NOTHING } else { text }
     }
 
+    /// The warnings and notes, one on each line.
     fn remarks(&self, paint: Paint) -> String {
         let mut text = String::new();
         for warning in &self.warnings {
@@ -95,6 +115,7 @@ impl Output<'_> {
     }
 }
 
+/// Chooses among three verbs by what happens to the file.
 fn verb_for(file: &FileChange, [created, changed, deleted]: [&'static str; 3]) -> &'static str {
     match (&file.old, &file.new) {
         (None, _) => created,
@@ -103,6 +124,7 @@ fn verb_for(file: &FileChange, [created, changed, deleted]: [&'static str; 3]) -
     }
 }
 
+/// A path as text, with control characters escaped.
 fn shown(path: &Path) -> String {
     escape::line(&path.to_string_lossy()).into_owned()
 }

@@ -1,4 +1,5 @@
-//! Keeps a site's passwords from its applications, which may take them for logins of their own.
+//! Removes the `Authorization` header with a site's password from requests, since applications may take it for a login
+//! of their own.
 
 use portcullis_controller_core::FatalError;
 use serde_json::Value;
@@ -11,36 +12,46 @@ use super::rules::{FILTERS, HeaderFilter, forwarding_mut};
 use super::scope::Scope;
 use super::{headers, passwords};
 
-/// The capitals tell this removal from one that the user has written.
+/// The name under which the header is removed. The capitals tell this removal from one that the user has written.
 const HEADER: &str = "AUTHORIZATION";
 
-/// Whether applications get the header, as those of release 0.3 do. A site's first password decides that afresh.
+/// Whether the site has a password, and its applications get the header, as they do in sites that release 0.3 wrote.
+///
+/// False for a site without a password, so that its first password is removed from requests.
 pub(super) fn is_forwarded(site: &Scope<'_>) -> bool {
     let routes = site.serving_routes();
     let mut rules = routes.iter().flat_map(|route| route.value.items(RULES));
     !passwords::policies(site).is_empty() && !rules.any(has_removal)
 }
 
+/// Whether a rule has the removal of the header that `site` writes.
 fn has_removal(rule: &Value) -> bool {
-    HeaderFilter::REQUEST.of(rule).items("/remove").iter().any(|name| name == HEADER)
+    HeaderFilter::REQUEST.modifier(rule).items("/remove").iter().any(|name| name == HEADER)
 }
 
+/// Takes the removal of the header out of a rule. One that the user has written stays.
 pub(super) fn clear_removal(rule: &mut Value) {
     HeaderFilter::REQUEST.update(rule, |modifier| modifier.remove_items("/remove", |name| name == HEADER));
 }
 
-/// Removes the header in exactly the rules that ask for one of the site's passwords, or in none.
+/// Removes the header in exactly the rules that ask for one of the site's passwords. With `is_forwarded`, no rule
+/// removes it.
+///
+/// Routes that other sites share are left alone.
 pub(super) fn update(site: &mut Scope<'_>, is_forwarded: bool) -> Result<(), FatalError> {
     for route in site.serving_routes() {
         if site.is_shared(&route) {
             continue;
         }
+
         let mut value = route.value.clone();
         for rule in forwarding_mut(&mut value) {
-            if is_forwarded || !has_password(site, &route, rule) || gets_other_credential(site, &route, rule)
-            {
+            let keeps_header = is_forwarded
+                || !has_password(site, &route, rule)
+                || gets_other_credential(site, &route, rule);
+            if keeps_header {
                 clear_removal(rule);
-            } else if !headers::mentions(HeaderFilter::REQUEST.of(rule), HEADER) {
+            } else if !headers::mentions(HeaderFilter::REQUEST.modifier(rule), HEADER) {
                 HeaderFilter::REQUEST.update(rule, |modifier| modifier.push("/remove", HEADER.into()));
             }
         }
@@ -49,21 +60,25 @@ pub(super) fn update(site: &mut Scope<'_>, is_forwarded: bool) -> Result<(), Fat
     Ok(())
 }
 
-/// The SecurityPolicies that apply to a rule.
+/// The SecurityPolicies that apply to a rule: the closest one, and the Gateway's unless that one replaces them.
 fn policies_of(site: &Scope<'_>, route: &Manifest, rule: &Value) -> Vec<Manifest> {
-    let with_target = |section: Option<&str>| {
+    let policy_for = |section: Option<&str>| {
         site.folder
             .manifests_of_kind(SECURITY_POLICY)
-            .find(|policy| policy.targets().any(|it| it == (route.id.clone(), section)))
+            .find(|policy| policy.has_exact_target(&route.id, section))
     };
-    let own = with_target(rule.text("/name")).or_else(|| with_target(None));
-    let mut policies = Vec::from_iter(own.cloned());
-    if own.is_none_or(|policy| policy.value.has(MERGE_TYPE)) {
+    let Some(closest) = policy_for(rule.text("/name")).or_else(|| policy_for(None)) else {
+        return site.gateway_policies(SECURITY_POLICY);
+    };
+
+    let mut policies = vec![closest.clone()];
+    if closest.value.has(MERGE_TYPE) {
         policies.extend(site.gateway_policies(SECURITY_POLICY));
     }
     policies
 }
 
+/// Whether a rule asks for one of the passwords that `site` wrote.
 fn has_password(site: &Scope<'_>, route: &Manifest, rule: &Value) -> bool {
     let policies = policies_of(site, route, rule);
     // On a path without the login, the header has the application's own credentials.
@@ -71,14 +86,17 @@ fn has_password(site: &Scope<'_>, route: &Manifest, rule: &Value) -> bool {
     !skips_login && policies.iter().any(|policy| passwords::path_of(policy).is_some())
 }
 
-/// A rule's header modifier runs last, so it would remove that too.
+/// Whether the gateway itself puts a credential in the header for this rule: an injected one, or an OIDC access token.
+///
+/// A rule's header modifier runs last, so it would remove that credential too.
 fn gets_other_credential(site: &Scope<'_>, route: &Manifest, rule: &Value) -> bool {
-    let references =
-        rule.items(FILTERS).iter().map(|filter| route.id.resolve(filter.at("/extensionRef"), ""));
-    references
-        .filter_map(|id| site.folder.get(&id))
-        .any(|filter| filter.value.has("/spec/credentialInjection"))
-        || policies_of(site, route, rule)
-            .iter()
-            .any(|policy| *policy.value.at("/spec/oidc/forwardAccessToken") == true)
+    for filter in rule.items(FILTERS) {
+        let extension = site.folder.get(&route.id.resolve(filter.at("/extensionRef"), ""));
+        if extension.is_some_and(|extension| extension.value.has("/spec/credentialInjection")) {
+            return true;
+        }
+    }
+
+    let policies = policies_of(site, route, rule);
+    policies.iter().any(|policy| *policy.value.at("/spec/oidc/forwardAccessToken") == true)
 }

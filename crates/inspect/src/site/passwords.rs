@@ -1,7 +1,7 @@
 //! The passwords of a site and of its paths.
 //!
-//! A SecurityPolicy says in an annotation which path it is the password of. That of `/` is the site's policy. That of another
-//! path is one of `path_policies`.
+//! A SecurityPolicy with a password names its path in an annotation. The password of `/` is in the site's policy. The
+//! password of another path is in a policy that `path_policies` maintains.
 
 use portcullis_controller_core::FatalError;
 use serde_json::{Value, json};
@@ -16,6 +16,7 @@ use super::users;
 
 pub(super) const PATH_ANNOTATION: &str = "portcullis.dev/password-path";
 
+/// The path, in lower case, whose password is in this policy. `None` unless the policy has a password that `site` wrote.
 pub(super) fn path_of(policy: &Manifest) -> Option<SitePath> {
     let path: SitePath = policy.value.text(&annotation(PATH_ANNOTATION))?.parse().ok()?;
     policy.value.has(BASIC_AUTH).then(|| path.to_lowercase())
@@ -23,28 +24,40 @@ pub(super) fn path_of(policy: &Manifest) -> Option<SitePath> {
 
 /// The policies of the site's passwords, with their paths.
 pub(super) fn policies(site: &Scope<'_>) -> Vec<(SitePath, Manifest)> {
-    let all = site.gateway_policies(SECURITY_POLICY).into_iter().chain(site.route_policies(SECURITY_POLICY));
-    all.filter_map(|policy| Some((path_of(&policy)?, policy))).collect()
+    let mut policies = site.gateway_policies(SECURITY_POLICY);
+    policies.extend(site.route_policies(SECURITY_POLICY));
+    policies.into_iter().filter_map(|policy| Some((path_of(&policy)?, policy))).collect()
 }
 
+/// The Secret with the users of a policy's password.
 pub(super) fn users_secret(policy: &Manifest) -> ObjectId {
     policy.id.resolve(policy.value.at(BASIC_AUTH).at("/users"), SECRET)
 }
 
+/// The policy with the password of exactly this path.
 fn policy_for(site: &Scope<'_>, path: &SitePath) -> Option<Manifest> {
-    policies(site).into_iter().find(|(own, _)| own == path).map(|(_, policy)| policy)
+    policies(site).into_iter().find(|(protected, _)| protected == path).map(|(_, policy)| policy)
 }
 
-/// Adds the users of an htpasswd file to the password of a path in lower case.
+/// Adds the users of an htpasswd file to the password of `path`, which must be in lower case. If the path has no
+/// password yet, it gets one.
 pub(super) fn set(site: &mut Scope<'_>, path: &SitePath, htpasswd: &str) -> Result<(), FatalError> {
     let site_policies = site.gateway_policies(SECURITY_POLICY);
-    if let Some(policy) = site_policies.iter().find(|it| it.value.has(BASIC_AUTH) && path_of(it).is_none()) {
+    if let Some(policy) =
+        site_policies.iter().find(|policy| policy.value.has(BASIC_AUTH) && path_of(policy).is_none())
+    {
         return Err(access::handwritten(policy, "a password"));
     }
+
     if let Some(policy) = policy_for(site, path) {
         users::add(site, &users_secret(&policy), htpasswd)?;
-        return if path.is_root() { Ok(()) } else { keeping_paths_protected(site, |_, _| Ok(())) };
+        if path.is_root() {
+            return Ok(());
+        }
+        // No setting changes, but this extends the password to rules that were added by hand meanwhile.
+        return keeping_paths_protected(site, |_, _| Ok(()));
     }
+
     let name = site.folder.free_name(&[SECRET], &format!("{}-users{path}", site.id.name));
     users::add(site, &site.id.sibling(SECRET, &name), htpasswd)?;
     let basic_auth = json!({"users": {"name": name}});
@@ -59,6 +72,7 @@ pub(super) fn set(site: &mut Scope<'_>, path: &SitePath, htpasswd: &str) -> Resu
     })
 }
 
+/// Gives the whole site a password, in the site's policy.
 fn set_on_site(site: &mut Scope<'_>, basic_auth: Value) -> Result<(), FatalError> {
     let id = access::site_policy(site)?;
     if let Some(policy) = site.folder.get(&id) {
@@ -71,21 +85,25 @@ fn set_on_site(site: &mut Scope<'_>, basic_auth: Value) -> Result<(), FatalError
     access::extend_to_routes(site, &id, "basicAuth")
 }
 
+/// Fails if `policy` applies to an HTTP listener that only redirects to HTTPS.
+///
 /// A policy's filters run before a redirect, so browsers would send the password over HTTP.
 fn refuse_plaintext_prompt(site: &Scope<'_>, policy: &Manifest) -> Result<(), FatalError> {
-    let is_redirect = |listener: &&Value| {
-        listener.text("/protocol") == Some("HTTP") && !site.serving_listeners().any(|it| it == *listener)
-    };
-    let is_target =
-        |listener: &Value| policy.targets().any(|(_, it)| it.is_none() || it == listener.text("/name"));
-    if site.listeners().iter().filter(is_redirect).any(is_target) {
-        return Err(policy
-            .obstacle("covers the redirect to HTTPS, where a password would be sent in plaintext")
-            .hint("target only the HTTPS listeners, with `sectionName`"));
+    for listener in site.listeners() {
+        let only_redirects = listener.text("/protocol") == Some("HTTP")
+            && !site.serving_listeners().any(|serving| serving == listener);
+        let is_target =
+            policy.targets().any(|(_, section)| section.is_none() || section == listener.text("/name"));
+        if only_redirects && is_target {
+            return Err(policy
+                .obstacle("covers the redirect to HTTPS, where a password would be sent in plaintext")
+                .hint("target only the HTTPS listeners, with `sectionName`"));
+        }
     }
     Ok(())
 }
 
+/// Removes the password of `path`, which must be in lower case, with all its users.
 pub(super) fn unset(site: &mut Scope<'_>, path: &SitePath) -> Result<(), FatalError> {
     let Some(policy) = policy_for(site, path) else { return report_absent(site, path) };
     if path.is_root() {
@@ -97,10 +115,12 @@ pub(super) fn unset(site: &mut Scope<'_>, path: &SitePath) -> Result<(), FatalEr
     })
 }
 
+/// Removes one user from the password of `path`. Fails for an unknown user, and for the last one.
 pub(super) fn remove_user(site: &mut Scope<'_>, path: &SitePath, user: &str) -> Result<(), FatalError> {
     let Some(policy) = policy_for(site, path) else { return report_absent(site, path) };
     let secret = users_secret(&policy);
     let names = users::names(site.folder, &secret);
+
     if !names.iter().any(|name| name == user) {
         return Err(FatalError::new(format!(
             "the password on {path} has no user {user}; nothing was written"
@@ -112,20 +132,22 @@ pub(super) fn remove_user(site: &mut Scope<'_>, path: &SitePath, user: &str) -> 
         return Err(FatalError::new(format!("{user} is the last user of {path}; nothing was written"))
             .hint(format!("to open it to everybody: {command}")));
     }
+
     users::remove(site.folder, &secret, user)
 }
 
-/// It is an error if the user may have meant another password, which stays.
+/// Notes that `path` has no password to remove. Fails instead if the user may have meant another password, which stays.
 fn report_absent(site: &mut Scope<'_>, path: &SitePath) -> Result<(), FatalError> {
     if let Some((other, _)) = policies(site).first() {
         let command = site.command("unset", &format!("--password {other}"));
         return Err(FatalError::new(format!("{} has no password on {path}; nothing was written", site.host))
             .hint(format!("it has one on {other}: {command}")));
     }
-    let mut all =
-        site.gateway_policies(SECURITY_POLICY).into_iter().chain(site.route_policies(SECURITY_POLICY));
-    if let Some(policy) = all.find(|policy| policy.value.has(BASIC_AUTH)) {
-        return Err(access::handwritten(&policy, "a password"));
+
+    let mut policies = site.gateway_policies(SECURITY_POLICY);
+    policies.extend(site.route_policies(SECURITY_POLICY));
+    if let Some(policy) = policies.iter().find(|policy| policy.value.has(BASIC_AUTH)) {
+        return Err(access::handwritten(policy, "a password"));
     }
     site.note_absent("password");
     Ok(())

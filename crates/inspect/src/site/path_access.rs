@@ -1,4 +1,5 @@
-//! The options for the allow list of a path, and for paths and addresses without the login.
+//! Sets and checks who gets into part of a site: the allow list of a path (`--allow PATH=...`), and the paths and
+//! addresses that need no login (`--no-login`, `--no-login-from`).
 
 use ipnet::IpNet;
 use portcullis_controller_core::FatalError;
@@ -16,6 +17,7 @@ use super::trusted_proxies;
 /// The paths that single sign-on responds to itself.
 const OIDC_PATHS: [&str; 2] = ["/oauth2/callback", "/oauth2/logout"];
 
+/// Replaces the allow list of a path.
 pub(super) fn set_allow_list(
     site: &mut Scope<'_>,
     path: &SitePath,
@@ -27,6 +29,7 @@ pub(super) fn set_allow_list(
     })
 }
 
+/// Removes the allow list of a path.
 pub(super) fn unset_allow_list(site: &mut Scope<'_>, path: &SitePath) -> Result<(), FatalError> {
     let path = path.to_lowercase();
     let lists = PathSettings::read(site).allow_lists;
@@ -39,7 +42,9 @@ pub(super) fn unset_allow_list(site: &mut Scope<'_>, path: &SitePath) -> Result<
     })
 }
 
-/// A path's rules replace those above it. So they may only narrow them, or the path would be a gap in a wider allow list.
+/// Fails if the allow list of a path has an address that the next list above it does not allow.
+///
+/// A path's rules replace those above it. So they may only narrow them, or the path would be a gap in the outer list.
 pub(super) fn refuse_wider_allow_lists(site: &Scope<'_>) -> Result<(), FatalError> {
     let mut lists = PathSettings::read(site).allow_lists;
     if lists.is_empty() {
@@ -51,23 +56,24 @@ pub(super) fn refuse_wider_allow_lists(site: &Scope<'_>) -> Result<(), FatalErro
     }
 
     for (path, networks) in &lists {
+        // The map is sorted by path, so the last list that encloses the path is the closest one.
         let above = lists.iter().rfind(|(other, _)| *other != path && path.is_within(other));
         let Some((other, allowed)) = above else { continue };
 
-        let is_allowed = |network: &&IpNet| allowed.iter().any(|wider| wider.contains(*network));
-        if let Some(network) = networks.iter().find(|network| !is_allowed(network)) {
-            let message =
-                format!("the allow list of {path} has {network}, which that of {other} does not allow");
-            let both = format!("{},{network}", joined(allowed).replace(' ', ""));
-            let option =
-                if other.is_root() { format!("--allow {both}") } else { format!("--allow {other}={both}") };
-            return Err(FatalError::new(format!("{message}; nothing was written"))
-                .hint(format!("a visitor must be in both lists; narrow that of {path}, or add: {option}")));
-        }
+        let is_allowed = |network: &IpNet| allowed.iter().any(|wider| wider.contains(network));
+        let Some(network) = networks.iter().find(|network| !is_allowed(network)) else { continue };
+
+        let message = format!("the allow list of {path} has {network}, which that of {other} does not allow");
+        let both = format!("{},{network}", joined(allowed).replace(' ', ""));
+        let option =
+            if other.is_root() { format!("--allow {both}") } else { format!("--allow {other}={both}") };
+        return Err(FatalError::new(format!("{message}; nothing was written"))
+            .hint(format!("a visitor must be in both lists; narrow that of {path}, or add: {option}")));
     }
     Ok(())
 }
 
+/// Serves a path without the login that applies above it. Fails for `/`, and if no login applies.
 pub(super) fn set_no_login(site: &mut Scope<'_>, path: &SitePath) -> Result<(), FatalError> {
     if path.is_root() {
         return Err(FatalError::usage("--no-login needs a path below /")
@@ -77,12 +83,14 @@ pub(super) fn set_no_login(site: &mut Scope<'_>, path: &SitePath) -> Result<(), 
         return Err(FatalError::usage(format!("no login covers {path} on {}", site.host))
             .hint("add --password, --oidc or --forward-auth to this command"));
     }
+
     keeping_paths_protected(site, |_, settings| {
         settings.no_login.insert(path.clone());
         Ok(())
     })
 }
 
+/// Makes a path ask for the login again.
 pub(super) fn unset_no_login(site: &mut Scope<'_>, path: &SitePath) -> Result<(), FatalError> {
     let paths = PathSettings::read(site).no_login;
     if !paths.contains(path) {
@@ -96,23 +104,29 @@ pub(super) fn unset_no_login(site: &mut Scope<'_>, path: &SitePath) -> Result<()
 
 /// Fails if a path would both have a password and need no login.
 pub(super) fn refuse_contradiction(site: &Scope<'_>, settings: &PathSettings) -> Result<(), FatalError> {
-    let has_password = |path: &&SitePath| settings.passwords.contains_key(&path.to_lowercase());
-    let Some(path) = settings.no_login.iter().find(has_password) else { return Ok(()) };
+    let mut open_paths = settings.no_login.iter();
+    let Some(path) = open_paths.find(|path| settings.passwords.contains_key(&path.to_lowercase())) else {
+        return Ok(());
+    };
 
     let command = site.command("unset", &format!("--password {path}"));
     Err(FatalError::new(format!("{path} cannot have both a password and --no-login; nothing was written"))
         .hint(format!("remove the one that it has, as in: {command}, or --no-login {path}")))
 }
 
-/// Fails if single sign-on could not end, because its own paths would go to the application.
+/// Fails if a path without the login covers the callback or logout of single sign-on, which would then go to the
+/// application.
 pub(super) fn refuse_open_callback(site: &Scope<'_>) -> Result<(), FatalError> {
     if !matches!(Login::Oidc.current(site), Ok(Some(_))) {
         return Ok(());
     }
+
     for path in PathSettings::read(site).no_login {
-        if let Some(own) = OIDC_PATHS.iter().find(|own| SitePath::from_match(own).is_within(&path)) {
+        if let Some(oidc_path) =
+            OIDC_PATHS.iter().find(|oidc_path| SitePath::from_match(oidc_path).is_within(&path))
+        {
             return Err(FatalError::new(format!(
-                "--no-login {path} covers {own}, which single sign-on needs; nothing was written"
+                "--no-login {path} covers {oidc_path}, which single sign-on needs; nothing was written"
             ))
             .hint("open only the paths that the application serves"));
         }
@@ -134,16 +148,18 @@ pub(super) fn set_no_login_from(site: &mut Scope<'_>, networks: &[IpNet]) -> Res
         return Err(FatalError::usage(format!("{network} would let everyone skip the login"))
             .hint("name your own networks, or remove the login with `site unset`"));
     }
+
     if let Some(proxy) = trusted_proxies::overlapping(site.folder, networks) {
         site.notes.push(format!(
             "--no-login-from overlaps the trusted proxies {proxy}: a request that such a proxy sends without \
              X-Forwarded-For skips the login"
         ));
     }
+
     access::update_rules(site, |rules| rules.no_login_from = networks.iter().map(IpNet::trunc).collect())
 }
 
-/// Removes the exceptions from a login that is gone. Otherwise they would be gaps in the next one.
+/// Removes the paths and networks that skip a login which is gone. Otherwise they would be gaps in the next login.
 pub(super) fn remove_needless_exceptions(site: &mut Scope<'_>) -> Result<(), FatalError> {
     if !has_site_login(site) && !access::no_login_networks(site).is_empty() {
         access::update_rules(site, |rules| rules.no_login_from.clear())?;
@@ -168,11 +184,16 @@ fn has_site_login(site: &Scope<'_>) -> bool {
     policies.iter().any(|policy| policy.settings().any(|field| FIELDS.contains(&field)))
 }
 
+/// Whether the login of the site, or the password of `path` or of a path above it, applies to `path`.
 fn has_login_above(site: &Scope<'_>, settings: &PathSettings, path: &SitePath) -> bool {
-    has_site_login(site) || settings.passwords.keys().any(|own| path.to_lowercase().is_within(own))
+    has_site_login(site)
+        || settings.passwords.keys().any(|protected| path.to_lowercase().is_within(protected))
 }
 
-/// It is an error if the user may have meant the `other` path, whose setting stays.
+/// Notes that `path` has no such setting to remove. Fails instead if the user may have meant the `other` path, whose
+/// setting stays.
+///
+/// `setting` names it in a sentence, and `option` on the command line.
 fn report_absent(
     site: &mut Scope<'_>,
     setting: &str,

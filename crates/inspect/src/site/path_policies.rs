@@ -1,7 +1,7 @@
-//! The SecurityPolicies that enforce the settings of paths.
+//! The SecurityPolicies that enforce the settings of paths: a password, an allow list, or no login.
 //!
-//! Each combination of settings has a policy for each route, in that route's file. It targets the rules from `path_rules`, and
-//! merges with the site's policy.
+//! Each combination of settings (a `PathAccess`) has a policy for each route, in that route's file. The policy targets
+//! the rules from `path_rules`, and merges with the site's policy.
 
 use std::collections::BTreeMap;
 
@@ -18,7 +18,10 @@ use super::path_rules::{self, TargetedRule};
 use super::path_settings::{self, PathAccess, PathSettings};
 use super::scope::Scope;
 
-/// Changes the site's rules or the settings of its paths, and then updates the rules and policies of those settings.
+/// Runs `change`, which changes the site's rules or the settings of its paths, and then updates the rules and policies
+/// that enforce those settings.
+///
+/// Fails if a setting would be left without a rule to apply to.
 pub(super) fn keeping_paths_protected(
     site: &mut Scope<'_>,
     change: impl FnOnce(&mut Scope<'_>, &mut PathSettings) -> Result<(), FatalError>,
@@ -26,6 +29,7 @@ pub(super) fn keeping_paths_protected(
     let mut settings = PathSettings::read(site);
     let before = path_rules::copies(site, &settings);
     refuse_edited_rules(site, &settings)?;
+
     change(site, &mut settings)?;
     path_access::refuse_contradiction(site, &settings)?;
 
@@ -42,7 +46,7 @@ pub(super) fn keeping_paths_protected(
     }
 }
 
-/// Changes the site's access rules, and then those of its paths, which repeat them.
+/// Runs `change`, which changes the site's access rules, and then updates the access rules of its paths, which repeat them.
 pub(super) fn keeping_rules_in_step(
     site: &mut Scope<'_>,
     change: impl FnOnce(&mut Scope<'_>) -> Result<(), FatalError>,
@@ -60,7 +64,9 @@ pub(super) fn keeping_rules_in_step(
     Ok(())
 }
 
-/// Rules that the user has changed would be overwritten, and what they deny would be allowed again.
+/// Fails if the access rules in a path's policy are not those that `site` would write.
+///
+/// The user's edits would be overwritten, and what they deny would be allowed again.
 fn refuse_edited_rules(site: &Scope<'_>, settings: &PathSettings) -> Result<(), FatalError> {
     for (access, policy) in path_settings::policies(site) {
         if access.has_own_authorization()
@@ -74,28 +80,28 @@ fn refuse_edited_rules(site: &Scope<'_>, settings: &PathSettings) -> Result<(), 
     Ok(())
 }
 
-/// The rules that replace the site's on a path. They are null if the site's own apply.
+/// The `authorization` that replaces the site's access rules on a path with these settings. Null if the site's apply.
 pub(super) fn authorization(
     site: &Scope<'_>,
     settings: &PathSettings,
     access: &PathAccess,
 ) -> Result<Value, FatalError> {
-    let own_list = access.allow_list.as_ref().and_then(|path| settings.allow_lists.get(path));
+    let path_list = access.allow_list.as_ref().and_then(|path| settings.allow_lists.get(path));
     let site_rules = match access::site_rules(site) {
         Ok(rules) => rules,
-        // The user's own rules stay in force on a path without the login.
-        Err(_) if own_list.is_none() => return Ok(Value::Null),
+        // The site's rules are handwritten. They stay in force on a path without the login.
+        Err(_) if path_list.is_none() => return Ok(Value::Null),
         Err(error) => return Err(error),
     };
 
     if access.no_login.is_none() {
-        let Some(networks) = own_list else { return Ok(Value::Null) };
+        let Some(networks) = path_list else { return Ok(Value::Null) };
         let rules = AccessRules { networks: networks.clone(), ..site_rules };
         return Ok(rules.authorization(access::groups_claim(site)));
     }
 
     // Without the login there are no claims, so only the addresses are left to check.
-    if let Some(networks) = own_list {
+    if let Some(networks) = path_list {
         return Ok(access_rules::allow_list(networks));
     }
     if site_rules.users.is_empty() {
@@ -107,6 +113,7 @@ pub(super) fn authorization(
     Ok(access_rules::allow_list(&site_rules.networks))
 }
 
+/// Adds, updates and removes the policies of paths, so that they target exactly the rules in `targeted`.
 fn update_policies(
     site: &mut Scope<'_>,
     settings: &PathSettings,
@@ -119,7 +126,7 @@ fn update_policies(
     }
 
     for (access, policy) in path_settings::policies(site) {
-        let route = own_route(&policy, targeted)?;
+        let route = targeted_route(&policy, targeted)?;
         let Some(targets) = wanted.remove(&(access.clone(), route)) else {
             remove_policy(site, &policy, &access)?;
             continue;
@@ -138,6 +145,7 @@ fn update_policies(
     Ok(())
 }
 
+/// Removes the policy of a path. Fails if that would lose fields that the user has added.
 fn remove_policy(site: &mut Scope<'_>, policy: &Manifest, access: &PathAccess) -> Result<(), FatalError> {
     if has_further_settings(policy, access) {
         return Err(access::handwritten(policy, "further settings"));
@@ -148,26 +156,26 @@ fn remove_policy(site: &mut Scope<'_>, policy: &Manifest, access: &PathAccess) -
 
 /// Whether the user has added fields to the policy of a path.
 pub(super) fn has_further_settings(policy: &Manifest, access: &PathAccess) -> bool {
-    let is_own = |field: &str| match field {
-        "basicAuth" => access.password.is_some(),
-        "authorization" => access.has_own_authorization(),
-        _ => false,
-    };
-    !policy.settings().all(is_own)
+    policy.settings().any(|field| match field {
+        "basicAuth" => access.password.is_none(),
+        "authorization" => !access.has_own_authorization(),
+        _ => true,
+    })
 }
 
-/// The one route whose rules a path's policy targets, unless the user has added targets.
-fn own_route(policy: &Manifest, targeted: &[TargetedRule]) -> Result<ObjectId, FatalError> {
+/// The one route whose rules a path's policy targets. Fails if the user has added other targets.
+fn targeted_route(policy: &Manifest, targeted: &[TargetedRule]) -> Result<ObjectId, FatalError> {
     let route = policy.targets().next().map_or_else(|| policy.id.clone(), |(route, _)| route);
-    let is_own = |name: &str| {
+    let is_managed_rule = |name: &str| {
         path_rules::is_own_name(name) || targeted.iter().any(|rule| rule.route == route && rule.name == name)
     };
-    if policy.targets().all(|(target, rule)| target == route && rule.is_some_and(is_own)) {
+    if policy.targets().all(|(target, rule)| target == route && rule.is_some_and(is_managed_rule)) {
         return Ok(route);
     }
     Err(policy.obstacle("has targets that were added by hand").hint("give those a policy of their own"))
 }
 
+/// Adds the policy that gives `targets`, which are rules of `route`, the settings in `access`.
 fn add_policy(
     site: &mut Scope<'_>,
     settings: &PathSettings,
@@ -201,6 +209,7 @@ fn add_policy(
     site.folder.add(&file, &comment(access), &policy)
 }
 
+/// The comment that is written above the policy of a path.
 fn comment(access: &PathAccess) -> String {
     let mut settings = Vec::new();
     if let Some(path) = &access.password {

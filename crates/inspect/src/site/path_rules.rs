@@ -1,12 +1,14 @@
-//! The rules to which the settings of a path attach.
+//! The route rules to which the settings of a path attach: a password, an allow list, or no login.
 //!
-//! Only a regular expression ignores case, and it outranks every prefix. So each rule that serves the path, or a prefix below
-//! it, gets a copy that matches by an expression. A longer expression comes first, which keeps the order of the prefixes. An
-//! exact path outranks them all, so its rule is targeted itself. The copies are in the route of their originals, whose
-//! hostnames, annotations and other policies therefore apply.
+//! A protection of `/admin` must cover `/ADMIN` too, but only a regular expression can ignore case. So each rule that
+//! serves the path, or a prefix below it, gets a *copy* that matches by an expression, and the path's policy targets
+//! the copies. An expression outranks every prefix, and a longer expression comes first, which keeps the order of the
+//! prefixes. An exact path outranks them all, so its rule is targeted itself.
 //!
-//! The copies for a path without the login do not ignore case. Their flag is one character longer, so they come before a
-//! copy for the same path that ignores case, and after one for a longer path.
+//! The copies are in the route of their originals, whose hostnames, annotations and other policies therefore apply.
+//!
+//! The copies for a path without the login do not ignore case. Their flag `(?-i)` is one character longer than `(?i)`,
+//! so they come before a copy for the same path that ignores case, and after one for a longer path.
 
 use portcullis_controller_core::FatalError;
 use serde_json::{Value, json};
@@ -22,20 +24,21 @@ use super::scope::Scope;
 use super::settings::SitePath;
 use crate::samples::Paths;
 
-/// What the names that are given here begin with.
+/// The beginnings of the names that `site` gives to rules.
 const PASSWORD_PREFIX: &str = "password-";
 const ALLOW_LIST_PREFIX: &str = "allow-list-";
 const NO_LOGIN_PREFIX: &str = "no-login-";
 
+/// The end of an expression, which makes it match a path and everything below it.
 const AND_BELOW: &str = "(/.*)?";
 
-/// A rule that the settings of a path need.
+/// A copy of a rule that the settings of a path need.
 pub(super) struct RuleCopy {
     route: ObjectId,
     path: SitePath,
     case: Case,
     original_name: Option<String>,
-    /// Without a name.
+    /// The copied rule, without a name.
     rule: Value,
 }
 
@@ -46,6 +49,7 @@ pub(super) struct TargetedRule {
     pub(super) name: String,
 }
 
+/// Whether `site` has given a rule this name.
 pub(super) fn is_own_name(name: &str) -> bool {
     [PASSWORD_PREFIX, ALLOW_LIST_PREFIX, NO_LOGIN_PREFIX].iter().any(|prefix| name.starts_with(prefix))
 }
@@ -61,6 +65,7 @@ pub(super) fn name_prefix(access: &PathAccess) -> &'static str {
     }
 }
 
+/// The flag with which an expression begins.
 fn flag(case: Case) -> &'static str {
     match case {
         Case::Ignored => "(?i)",
@@ -80,21 +85,23 @@ pub(super) fn pattern(path: &SitePath, case: Case) -> String {
     pattern + AND_BELOW
 }
 
-/// The path of a rule that is a copy, and how the rule compares it.
+/// The path that a copy matches, and how it compares case. `None` if `rule` is not a copy.
 fn copied_path(rule: &Value) -> Option<(SitePath, Case)> {
-    let [one] = rule.items("/matches") else { return None };
-    let PathMatch::Regex(found) = PathMatch::read(one) else { return None };
+    let [only_match] = rule.items("/matches") else { return None };
+    let PathMatch::Regex(expression) = PathMatch::read(only_match) else { return None };
     if !rule.text("/name").is_some_and(is_own_name) {
         return None;
     }
 
-    let case = [Case::Ignored, Case::Exact].into_iter().find(|case| found.starts_with(flag(*case)))?;
-    let escaped = found.strip_prefix(flag(case))?.strip_suffix(AND_BELOW)?;
+    let case = [Case::Ignored, Case::Exact].into_iter().find(|case| expression.starts_with(flag(*case)))?;
+    let escaped = expression.strip_prefix(flag(case))?.strip_suffix(AND_BELOW)?;
     let path = SitePath::from_match(&escaped.replace('\\', ""));
-    (pattern(&path, case) == found).then_some((path, case))
+
+    // An expression that this path does not give back has been edited, and may mean something else.
+    if pattern(&path, case) == expression { Some((path, case)) } else { None }
 }
 
-/// The rules of a route that are no copies.
+/// The rules of a route that are not copies.
 pub(super) fn originals(route: &Manifest) -> impl Iterator<Item = &Value> {
     route.value.items(RULES).iter().filter(|rule| copied_path(rule).is_none())
 }
@@ -105,7 +112,7 @@ fn with_name(rule: &Value, name: &str) -> Value {
     rule
 }
 
-/// What a rule and its copy have in common, apart from their matches.
+/// A rule without the parts in which a copy may differ from its original: its name, and the removal of the password.
 fn common_part(rule: &Value) -> Value {
     let mut rule = rule.clone();
     clear_removal(&mut rule);
@@ -113,7 +120,7 @@ fn common_part(rule: &Value) -> Value {
     rule
 }
 
-/// A route that only redirects a whole host, as that of `www` does, has nothing to protect.
+/// The routes that need copies. One that only redirects a whole host, as that of `www` does, has nothing to protect.
 fn protectable_routes(site: &Scope<'_>) -> Vec<Manifest> {
     let mut routes = site.serving_routes();
     routes.retain(|route| route.serves() || !route.value.has("/spec/hostnames"));
@@ -125,7 +132,8 @@ pub(super) fn copies(site: &Scope<'_>, settings: &PathSettings) -> Vec<RuleCopy>
     let routes = protectable_routes(site);
     let protected = copies_for(&routes, &Vec::from_iter(settings.protected_paths()), Case::Ignored);
 
-    // Below a path without the login, a longer protected path outranks that path's copy. So it needs one of its own.
+    // Below a path without the login, a copy for a longer protected path outranks that path's copy. So the longer path
+    // needs a copy without the login too.
     let mut open = Vec::new();
     for copy in &protected {
         for path in settings.no_login.iter().filter_map(|open| copy.path.respelt_below(open)) {
@@ -149,17 +157,20 @@ fn copies_for(routes: &[Manifest], paths: &[&SitePath], case: Case) -> Vec<RuleC
     let mut copies = Vec::new();
     for route in routes {
         for rule in originals(route) {
-            for one in matches(rule) {
-                let PathMatch::Prefix(prefix) = PathMatch::read(&one) else { continue };
+            for route_match in matches(rule) {
+                let PathMatch::Prefix(prefix) = PathMatch::read(&route_match) else { continue };
                 let prefix = compared(&prefix, case);
 
+                // The rule serves the path itself, unless a longer prefix takes it.
                 for path in paths {
                     if path.is_within(&prefix) && !is_outranked(route, &prefix, path, case, routes) {
-                        copies.push(RuleCopy::new(route, rule, &one).for_path(path, case));
+                        copies.push(RuleCopy::new(route, rule, &route_match).for_path(path, case));
                     }
                 }
+
+                // The rule serves a prefix below one of the paths.
                 if paths.iter().any(|path| prefix.is_within(path)) {
-                    copies.push(RuleCopy::new(route, rule, &one).for_path(&prefix, case));
+                    copies.push(RuleCopy::new(route, rule, &route_match).for_path(&prefix, case));
                 }
             }
         }
@@ -167,7 +178,7 @@ fn copies_for(routes: &[Manifest], paths: &[&SitePath], case: Case) -> Vec<RuleC
     copies
 }
 
-/// A path in the form in which rules of this kind compare it.
+/// A path in the form in which a copy with this `case` compares it.
 fn compared(path: &SitePath, case: Case) -> SitePath {
     match case {
         Case::Ignored => path.to_lowercase(),
@@ -175,7 +186,7 @@ fn compared(path: &SitePath, case: Case) -> SitePath {
     }
 }
 
-/// Whether a longer prefix takes all the requests for `path` from `prefix`.
+/// Whether a longer prefix, in a route for the same hostnames, takes all the requests for `path` from `prefix`.
 fn is_outranked(
     route: &Manifest,
     prefix: &SitePath,
@@ -184,22 +195,29 @@ fn is_outranked(
     routes: &[Manifest],
 ) -> bool {
     let rivals =
-        routes.iter().filter(|it| it.value.at("/spec/hostnames") == route.value.at("/spec/hostnames"));
-    let prefixes = rivals.flat_map(originals).flat_map(matches).filter_map(|one| plain_prefix(&one));
-    prefixes
-        .map(|it| compared(&it, case))
-        .any(|it| it != *prefix && it.is_within(prefix) && path.is_within(&it))
+        routes.iter().filter(|rival| rival.value.at("/spec/hostnames") == route.value.at("/spec/hostnames"));
+    for rival_match in rivals.flat_map(originals).flat_map(matches) {
+        let Some(rival_prefix) = plain_prefix(&rival_match) else { continue };
+        let rival_prefix = compared(&rival_prefix, case);
+
+        let is_longer = rival_prefix != *prefix && rival_prefix.is_within(prefix);
+        if is_longer && path.is_within(&rival_prefix) {
+            return true;
+        }
+    }
+    false
 }
 
 impl RuleCopy {
-    /// One match of a rule, before [`Self::for_path`] gives it its path.
-    fn new(route: &Manifest, original: &Value, one: &Value) -> RuleCopy {
+    /// A copy of `original` with only one of its matches. [`Self::for_path`] must still give it its path.
+    fn new(route: &Manifest, original: &Value, route_match: &Value) -> RuleCopy {
         let mut rule = common_part(original);
-        rule.set("/matches", json!([one]));
+        rule.set("/matches", json!([route_match]));
         let original_name = original.text("/name").map(str::to_owned);
         RuleCopy { route: route.id.clone(), path: SitePath::ROOT, case: Case::Ignored, original_name, rule }
     }
 
+    /// This copy, changed to match `path` and everything below it by an expression.
     fn for_path(&self, path: &SitePath, case: Case) -> RuleCopy {
         let mut rule = self.rule.clone();
         rule.set("/matches/0/path", json!({"type": "RegularExpression", "value": pattern(path, case)}));
@@ -207,13 +225,15 @@ impl RuleCopy {
         RuleCopy { route: self.route.clone(), path: path.clone(), case, original_name, rule }
     }
 
-    /// Whether it matches the same requests as a rule of this route.
+    /// Whether this copy is in `route`, and matches the same requests as `rule`.
     fn is_for(&self, route: &ObjectId, rule: &Value) -> bool {
         self.route == *route && self.rule.at("/matches") == rule.at("/matches")
     }
 }
 
-/// Gives each route the rules that the settings need. `before` has the copies that were needed before the change.
+/// Gives each route the copies that the settings need, and returns the rules that policies must target.
+///
+/// `before` has the copies that were needed before the change.
 pub(super) fn update(
     site: &mut Scope<'_>,
     settings: &PathSettings,
@@ -222,6 +242,7 @@ pub(super) fn update(
     let after = copies(site, settings);
     let mut targeted = Vec::new();
     for route in protectable_routes(site) {
+        // Keep the originals, and update or drop each existing copy.
         let mut rules = Vec::new();
         for rule in route.value.items(RULES) {
             if copied_path(rule).is_some() {
@@ -230,6 +251,8 @@ pub(super) fn update(
                 rules.push(rule.clone());
             }
         }
+
+        // Add the missing copies.
         for copy in after.iter().filter(|copy| copy.route == route.id) {
             check_copy(site, &route, copy)?;
             if !rules.iter().any(|rule| copy.is_for(&route.id, rule)) {
@@ -238,6 +261,7 @@ pub(super) fn update(
                 rules.push(with_name(&copy.rule, &name));
             }
         }
+
         targeted.extend(targeted_rules(site, &route, &mut rules, settings)?);
         if rules != route.value.items(RULES) {
             site.update(&route.id, |route| route.set(RULES, rules.into()))?;
@@ -246,14 +270,20 @@ pub(super) fn update(
     Ok(targeted)
 }
 
+/// A name for the rule that gives `path` the settings in `access`, which none of `rules` has.
 fn rule_name(rules: &[Value], access: &PathAccess, path: &SitePath) -> String {
-    let is_taken = |name: &str| rules.iter().any(|rule| rule.text("/name") == Some(name));
-    // The word `path` keeps the prefix whole if the path has only punctuation.
+    // Punctuation is dropped from names. If the path has nothing else, the prefix would lose its final hyphen.
     let has_word = path.to_string().contains(|char: char| char.is_ascii_alphanumeric());
-    free_name(&format!("{}{path}{}", name_prefix(access), if has_word { "" } else { "path" }), is_taken)
+    let filler = if has_word { "" } else { "path" };
+
+    let wanted = format!("{}{path}{filler}", name_prefix(access));
+    free_name(&wanted, |name| rules.iter().any(|rule| rule.text("/name") == Some(name)))
 }
 
-/// What becomes of a copy. One that differs from its original has the user's edits, or the original has, and so it stays.
+/// What the existing copy `rule` becomes. `None` if it is no longer needed.
+///
+/// `before` and `after` have the copies that are needed before and after the change. If `rule` is neither, the user has
+/// edited it or its original. It then stays as it is, unless it would have to change, which is an error.
 fn updated_copy(
     site: &mut Scope<'_>,
     route: &Manifest,
@@ -261,47 +291,51 @@ fn updated_copy(
     before: &[RuleCopy],
     after: &[RuleCopy],
 ) -> Result<Option<Value>, FatalError> {
-    let [old, new] =
-        [before, after].map(|all| all.iter().find(|it| it.is_for(&route.id, rule)).map(|it| &it.rule));
+    let old = before.iter().find(|copy| copy.is_for(&route.id, rule)).map(|copy| &copy.rule);
+    let new = after.iter().find(|copy| copy.is_for(&route.id, rule)).map(|copy| &copy.rule);
     let name = rule.text("/name").unwrap_or_default();
     let current = common_part(rule);
+
     if new == Some(&current) {
         return Ok(Some(rule.clone()));
     }
     if old == Some(&current) {
         return Ok(new.map(|rule| with_name(rule, name)));
     }
+
     if old.is_some() && new.is_some() && old != new {
         return Err(route
             .obstacle(format!("has a rule {name} that differs from the rule that it copies"))
             .hint("make the two alike first"));
     }
-    site.notes.push(format!("{}, and stays as it is", differs(route, rule)));
+    site.notes.push(format!("{}, and stays as it is", difference_note(route, rule)));
     Ok(Some(rule.clone()))
 }
 
-fn differs(route: &Manifest, rule: &Value) -> String {
+/// The sentence that says that the copy `rule` differs from its original.
+fn difference_note(route: &Manifest, rule: &Value) -> String {
     format!(
         "the rule {} of {route} differs from the rule that it copied",
         rule.text("/name").unwrap_or_default()
     )
 }
 
-/// A sentence for each copy that is not what it would be now.
+/// A sentence for each existing copy that is not what `site` would write now.
 pub(super) fn differing_copies(site: &Scope<'_>, settings: &PathSettings) -> Vec<String> {
     let wanted = copies(site, settings);
     let mut sentences = Vec::new();
     for route in protectable_routes(site) {
-        let is_current =
-            |rule: &Value| wanted.iter().any(|it| it.route == route.id && it.rule == common_part(rule));
-        let found =
-            route.value.items(RULES).iter().filter(|rule| copied_path(rule).is_some() && !is_current(rule));
-        sentences.extend(found.map(|rule| differs(&route, rule)));
+        for rule in route.value.items(RULES).iter().filter(|rule| copied_path(rule).is_some()) {
+            let current = common_part(rule);
+            if !wanted.iter().any(|copy| copy.route == route.id && copy.rule == current) {
+                sentences.push(difference_note(&route, rule));
+            }
+        }
     }
     sentences
 }
 
-/// A copy must do all that its original does.
+/// Fails if a copy could not do all that its original does: rewrite a prefix, or have the original's own policy.
 fn check_copy(site: &Scope<'_>, route: &Manifest, copy: &RuleCopy) -> Result<(), FatalError> {
     if copy.rule.to_string().contains("\"ReplacePrefixMatch\"") {
         return Err(route
@@ -313,14 +347,15 @@ fn check_copy(site: &Scope<'_>, route: &Manifest, copy: &RuleCopy) -> Result<(),
                 "rewrite it with an HTTPRouteFilter's ReplaceRegexMatch, or attach a SecurityPolicy by hand",
             ));
     }
+
     let Some(name) = copy.original_name.as_deref() else { return Ok(()) };
-    let is_of_original = |policy: &&Manifest| policy.targets().any(|it| it == (route.id.clone(), Some(name)));
-    match site.folder.manifests().find(is_of_original) {
+    match site.folder.manifests().find(|policy| policy.has_exact_target(&route.id, Some(name))) {
         Some(policy) => Err(would_be_replaced(site, policy, &copy.path)),
         None => Ok(()),
     }
 }
 
+/// The error for a policy of the user's that would stop applying to `path` once that has a policy of its own.
 fn would_be_replaced(site: &Scope<'_>, policy: &Manifest, path: &SitePath) -> FatalError {
     policy
         .obstacle(format!(
@@ -332,7 +367,10 @@ fn would_be_replaced(site: &Scope<'_>, policy: &Manifest, path: &SitePath) -> Fa
         ))
 }
 
-/// The rules of a route that need the policy of a path. Those for exact paths get a name, or lose the one that they got.
+/// Selects the `rules` of a route that need the policy of a path.
+///
+/// A policy targets a rule by name. So a rule for exact paths gets a name if it has none, and loses that name again
+/// when it needs no policy any more.
 fn targeted_rules(
     site: &Scope<'_>,
     route: &Manifest,
@@ -342,7 +380,9 @@ fn targeted_rules(
     let mut targeted = Vec::new();
     for index in 0..rules.len() {
         let Some(mut rule) = rules.get(index).cloned() else { continue };
-        let is_exact = matches(&rule).iter().all(|one| matches!(PathMatch::read(one), PathMatch::Exact(_)));
+        let is_exact = matches(&rule)
+            .iter()
+            .all(|route_match| matches!(PathMatch::read(route_match), PathMatch::Exact(_)));
         let access = access_of_rule(route, &rule, settings)?;
 
         if !access.is_empty() {
@@ -362,35 +402,39 @@ fn targeted_rules(
     Ok(targeted)
 }
 
+/// Fails if a SecurityPolicy that the user wrote applies to the rule with the name `rule`, or to its whole route.
 fn refuse_other_policy(
     site: &Scope<'_>,
     route: &Manifest,
     rule: &str,
     path: &SitePath,
 ) -> Result<(), FatalError> {
-    let is_handwritten = |policy: &&Manifest| path_of(policy).is_none() && PathAccess::read(policy).is_none();
-    let covers = |policy: &&Manifest| {
-        policy.targets().any(|(target, section)| target == route.id && section.is_none_or(|it| it == rule))
-    };
-    match site.folder.manifests_of_kind(SECURITY_POLICY).filter(is_handwritten).find(covers) {
-        Some(policy) => Err(would_be_replaced(site, policy, path)),
-        None => Ok(()),
+    for policy in site.folder.manifests_of_kind(SECURITY_POLICY) {
+        let is_handwritten = path_of(policy).is_none() && PathAccess::read(policy).is_none();
+        let covers_rule =
+            policy.has_exact_target(&route.id, None) || policy.has_exact_target(&route.id, Some(rule));
+        if is_handwritten && covers_rule {
+            return Err(would_be_replaced(site, policy, path));
+        }
     }
+    Ok(())
 }
 
-/// The settings that a rule itself must have.
+/// The settings that a rule itself must get from a policy. A rule for a prefix needs none, since its copies get them.
+///
+/// Fails if the rule's matches need different settings.
 fn access_of_rule(route: &Manifest, rule: &Value, settings: &PathSettings) -> Result<PathAccess, FatalError> {
     if let Some((path, case)) = copied_path(rule) {
         return Ok(settings.access(&path, case));
     }
 
     let mut needed = Vec::new();
-    for one in matches(rule) {
-        needed.push(match PathMatch::read(&one) {
+    for route_match in matches(rule) {
+        needed.push(match PathMatch::read(&route_match) {
             PathMatch::Prefix(_) => PathAccess::default(),
             PathMatch::Exact(path) => settings.access(&path, Case::Exact),
-            PathMatch::Regex(own) => {
-                refuse_overlap(route, own, settings)?;
+            PathMatch::Regex(expression) => {
+                refuse_overlap(route, expression, settings)?;
                 PathAccess::default()
             }
         });
@@ -410,17 +454,21 @@ fn access_of_rule(route: &Manifest, rule: &Value, settings: &PathSettings) -> Re
     Ok(access.clone())
 }
 
+/// Fails if the user's regular `expression` may match a path that has settings.
+///
 /// Of two expressions the longer one wins, so the user's would either bypass a path's settings or lose its requests.
-fn refuse_overlap(route: &Manifest, own: &str, settings: &PathSettings) -> Result<(), FatalError> {
+fn refuse_overlap(route: &Manifest, expression: &str, settings: &PathSettings) -> Result<(), FatalError> {
     let passwords = settings.passwords.keys().map(|path| ("a password on", path, Case::Ignored));
     let allow_lists = settings.allow_lists.keys().map(|path| ("an allow list on", path, Case::Ignored));
     let without_login = settings.no_login.iter().map(|path| ("--no-login", path, Case::Exact));
 
-    let own_paths = Paths::Regex(own.to_owned());
+    let matched_paths = Paths::Regex(expression.to_owned());
     for (setting, path, case) in passwords.chain(allow_lists).chain(without_login) {
-        if own_paths.may_overlap(&Paths::Regex(pattern(path, case))) {
+        if matched_paths.may_overlap(&Paths::Regex(pattern(path, case))) {
             return Err(route
-                .obstacle(format!("has the regular expression {own}, which competes with {setting} {path}"))
+                .obstacle(format!(
+                    "has the regular expression {expression}, which competes with {setting} {path}"
+                ))
                 .hint(format!(
                     "change it so that it matches nothing below {path}, or attach a SecurityPolicy by hand"
                 )));

@@ -1,6 +1,7 @@
-//! What the paths below `/` have of their own: a password, an allow list, or no login.
+//! The settings that paths below `/` have of their own: a password, an allow list, or no login.
 //!
-//! The settings are stored in the annotations of the policies that enforce them, each of which names the path that it was set on.
+//! There is no separate state. Each policy that enforces such settings has annotations that name the paths on which they
+//! were set, and the settings are read back from those policies.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -17,7 +18,7 @@ use super::settings::SitePath;
 const ALLOW_ANNOTATION: &str = "portcullis.dev/allow-path";
 const NO_LOGIN_ANNOTATION: &str = "portcullis.dev/no-login-path";
 
-/// How a rule compares paths.
+/// Whether a rule ignores case when it compares paths.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Case {
     /// For a protection, since the application may serve `/admin` as `/ADMIN` too.
@@ -31,8 +32,9 @@ pub(super) enum Case {
 pub(super) struct PathSettings {
     /// The `spec` of each password's policy, without its targets, by the path in lower case.
     pub(super) passwords: BTreeMap<SitePath, Value>,
-    /// By the path in lower case.
+    /// The networks of each allow list, by the path in lower case.
     pub(super) allow_lists: BTreeMap<SitePath, Vec<IpNet>>,
+    /// The paths that need no login, spelt as the user gave them.
     pub(super) no_login: BTreeSet<SitePath>,
 }
 
@@ -45,12 +47,15 @@ pub(super) struct PathAccess {
 }
 
 impl PathSettings {
+    /// Reads the settings back from the policies of the site's paths.
     pub(super) fn read(site: &Scope<'_>) -> PathSettings {
         let mut settings = PathSettings::default();
         for (access, policy) in policies(site) {
             if let Some(path) = &access.password {
                 let mut spec = policy.value.clone();
                 spec.unset("/spec/targetRefs");
+
+                // The policy's `authorization` then belongs to the allow list, and not to the password.
                 if access.allow_list.is_some() {
                     spec.unset(AUTHORIZATION);
                 }
@@ -70,12 +75,15 @@ impl PathSettings {
         self.passwords.keys().chain(self.allow_lists.keys()).collect()
     }
 
-    /// What applies to a rule for this path. Of each setting, that of the longest path decides.
+    /// The settings that apply to a rule for `path`. For each kind of setting, the longest enclosing path decides.
+    ///
+    /// A rule that ignores case is never exempt from the login.
     pub(super) fn access(&self, path: &SitePath, case: Case) -> PathAccess {
+        // The paths are sorted, so the last one that encloses `path` is the longest.
         let lowercase = path.to_lowercase();
         let mut access = PathAccess {
-            password: self.passwords.keys().rfind(|own| lowercase.is_within(own)).cloned(),
-            allow_list: self.allow_lists.keys().rfind(|own| lowercase.is_within(own)).cloned(),
+            password: self.passwords.keys().rfind(|protected| lowercase.is_within(protected)).cloned(),
+            allow_list: self.allow_lists.keys().rfind(|protected| lowercase.is_within(protected)).cloned(),
             no_login: None,
         };
         if case == Case::Ignored {
@@ -83,9 +91,10 @@ impl PathSettings {
         }
 
         let Some(open) = self.no_login.iter().rfind(|open| path.is_within(open)) else { return access };
-        let has_own_password =
-            access.password.as_ref().is_some_and(|own| own.is_within(&open.to_lowercase()));
-        if !has_own_password {
+        // A password that was set within the open path still applies.
+        let has_inner_password =
+            access.password.as_ref().is_some_and(|protected| protected.is_within(&open.to_lowercase()));
+        if !has_inner_password {
             access.password = None;
             access.no_login = Some(open.clone());
         }
@@ -97,26 +106,29 @@ impl PathSettings {
         self.access(&SitePath::from_url(url), Case::Exact).no_login.is_some()
     }
 
-    /// The first setting that none of these rules has, in words.
+    /// Describes the first setting that no rule has. `used` holds the settings of each rule.
     pub(super) fn first_unused(&self, used: &[&PathAccess]) -> Option<String> {
-        let has_password = |path: &&SitePath| used.iter().any(|it| it.password.as_ref() == Some(path));
-        if let Some(path) = self.passwords.keys().find(|path| !has_password(path)) {
-            return Some(format!("{path}, which has a password"));
+        for path in self.passwords.keys() {
+            if !used.iter().any(|access| access.password.as_ref() == Some(path)) {
+                return Some(format!("{path}, which has a password"));
+            }
         }
-
-        let has_allow_list = |path: &&SitePath| used.iter().any(|it| it.allow_list.as_ref() == Some(path));
-        if let Some(path) = self.allow_lists.keys().find(|path| !has_allow_list(path)) {
-            return Some(format!("{path}, which has an allow list"));
+        for path in self.allow_lists.keys() {
+            if !used.iter().any(|access| access.allow_list.as_ref() == Some(path)) {
+                return Some(format!("{path}, which has an allow list"));
+            }
         }
-
-        let is_open = |path: &&SitePath| used.iter().any(|it| it.no_login.as_ref() == Some(path));
-        let path = self.no_login.iter().find(|path| !is_open(path))?;
-        Some(format!("{path}, which needs no login"))
+        for path in &self.no_login {
+            if !used.iter().any(|access| access.no_login.as_ref() == Some(path)) {
+                return Some(format!("{path}, which needs no login"));
+            }
+        }
+        None
     }
 }
 
 impl PathAccess {
-    /// What a policy's annotations say that it enforces. `None` unless `site` wrote it for a path below `/`.
+    /// The settings that a policy enforces, by its annotations. `None` unless `site` wrote it for a path below `/`.
     pub(super) fn read(policy: &Manifest) -> Option<PathAccess> {
         let path_in = |name: &str| policy.value.text(&annotation(name))?.parse::<SitePath>().ok();
         let mut access = PathAccess { no_login: path_in(NO_LOGIN_ANNOTATION), ..PathAccess::default() };
@@ -141,7 +153,7 @@ impl PathAccess {
         }
     }
 
-    /// Whether `site` decides the `authorization` of the policy.
+    /// Whether `site` writes the `authorization` of the policy with these settings.
     pub(super) fn has_own_authorization(&self) -> bool {
         self.allow_list.is_some() || self.no_login.is_some()
     }
@@ -158,7 +170,7 @@ impl PathAccess {
     }
 }
 
-/// The policies that `site` wrote for the site's paths.
+/// The policies that `site` wrote for the site's paths, each with the settings that it enforces.
 pub(super) fn policies(site: &Scope<'_>) -> Vec<(PathAccess, Manifest)> {
     let policies = site.route_policies(SECURITY_POLICY).into_iter();
     policies.filter_map(|policy| Some((PathAccess::read(&policy)?, policy))).collect()

@@ -1,4 +1,6 @@
-//! Adds the settings of the user's policies to the site's own. As separate objects, one would replace the other on some paths.
+//! `--policy FILE`: copies the settings of the user's policies into the site's own policies.
+//!
+//! If they stayed separate objects, one policy would replace the other on some paths.
 
 use std::path::Path;
 
@@ -11,30 +13,32 @@ use super::manifest::{Manifest, ObjectId, SECURITY_POLICY, TRAFFIC_POLICY};
 use super::scope::Scope;
 use super::{access, traffic};
 
+/// The policies in `text`, which was read from `file`.
+///
+/// Fails if the folder serves that file already, or if it is invalid or has other kinds of objects.
 fn read(site: &Scope<'_>, file: &Path, text: &str) -> Result<Vec<Manifest>, FatalError> {
-    let real_path = file.canonicalize().ok();
-    if real_path.is_some()
-        && site.folder.files.iter().any(|known| known.path.canonicalize().ok() == real_path)
+    if let Ok(real_path) = file.canonicalize()
+        && site
+            .folder
+            .files
+            .iter()
+            .any(|served| served.path.canonicalize().is_ok_and(|path| path == real_path))
     {
         return Err(FatalError::usage(format!("{} is served already", file.display()))
             .hint("move it out of the folder"));
     }
-    // Admission would reject an unknown field later too, but without its file.
-    if let Some(error) =
-        portcullis_files::read(file, text.as_bytes()).diagnostics.iter().find(|found| found.is_error())
-    {
-        return Err(FatalError::new(format!(
-            "{} has an error: {}: {}",
-            file.display(),
-            error.path,
-            error.message
-        ))
-        .hint("correct that field, and run the command again"));
+
+    // Admission would reject an unknown field later too, but could not name its file.
+    let loaded = portcullis_files::read(file, text.as_bytes());
+    if let Some(error) = loaded.diagnostics.iter().find(|diagnostic| diagnostic.is_error()) {
+        let message = format!("{} has an error: {}: {}", file.display(), error.path, error.message);
+        return Err(FatalError::new(message).hint("correct that field, and run the command again"));
     }
+
     let policies: Vec<Manifest> = File::existing(file, text.into()).manifests().cloned().collect();
-    if policies.is_empty()
-        || policies.iter().any(|it| ![SECURITY_POLICY, TRAFFIC_POLICY].contains(&it.id.kind.as_str()))
-    {
+    let has_other_kind =
+        policies.iter().any(|object| ![SECURITY_POLICY, TRAFFIC_POLICY].contains(&object.id.kind.as_str()));
+    if policies.is_empty() || has_other_kind {
         return Err(FatalError::usage(format!(
             "{} must have only a SecurityPolicy or a BackendTrafficPolicy",
             file.display()
@@ -44,36 +48,48 @@ fn read(site: &Scope<'_>, file: &Path, text: &str) -> Result<Vec<Manifest>, Fata
     Ok(policies)
 }
 
-/// The site's policy, if it has this field just as `policy` does. Another value is neither replaced nor removed.
-fn holder(site: &Scope<'_>, policy: &Manifest, field: &str) -> Result<Option<Manifest>, FatalError> {
+/// The site's policy that has the same `field` as the user's `policy`. `None` if the site lacks that field.
+///
+/// Fails if the site has another value for it, which is neither to be replaced nor removed.
+fn site_policy_with(
+    site: &Scope<'_>,
+    policy: &Manifest,
+    field: &str,
+) -> Result<Option<Manifest>, FatalError> {
     let pointer = format!("/spec/{field}");
-    match site.gateway_policies(&policy.id.kind).into_iter().find(|own| own.value.has(&pointer)) {
-        Some(own) if own.value.at(&pointer) != policy.value.at(&pointer) => Err(own
+    let mut site_policies = site.gateway_policies(&policy.id.kind).into_iter();
+    let Some(existing) = site_policies.find(|existing| existing.value.has(&pointer)) else { return Ok(None) };
+
+    if existing.value.at(&pointer) != policy.value.at(&pointer) {
+        return Err(existing
             .obstacle(format!("has another {field}"))
-            .hint("remove that with `site unset`, or edit it in its file")),
-        found => Ok(found),
+            .hint("remove that with `site unset`, or edit it in its file"));
     }
+    Ok(Some(existing))
 }
 
+/// Copies each setting of the policies in `text` to the site's policy of the same kind.
 pub(super) fn set(site: &mut Scope<'_>, file: &Path, text: &str) -> Result<(), FatalError> {
     for policy in read(site, file, text)? {
         for field in policy.settings() {
-            holder(site, &policy, field)?;
+            // This fails if the site has another value for the field.
+            site_policy_with(site, &policy, field)?;
+
             let pointer = format!("/spec/{field}");
             let value = policy.value.at(&pointer).clone();
             if policy.id.kind == TRAFFIC_POLICY {
-                traffic::set(site, &pointer, |own| own.set(&pointer, value))?;
+                traffic::set(site, &pointer, |site_policy| site_policy.set(&pointer, value))?;
             } else {
-                let own = access::site_policy(site)?;
-                site.update(&own, |own| own.set(&pointer, value))?;
-                access::extend_to_routes(site, &own, field)?;
+                let id = access::site_policy(site)?;
+                site.update(&id, |site_policy| site_policy.set(&pointer, value))?;
+                access::extend_to_routes(site, &id, field)?;
             }
         }
     }
     Ok(())
 }
 
-/// Returns the protections that the removed fields may have given.
+/// Removes each setting of the policies in `text` from the site. Returns the protections that those may have given.
 pub(super) fn unset(
     site: &mut Scope<'_>,
     file: &Path,
@@ -82,17 +98,18 @@ pub(super) fn unset(
     let mut removed = Vec::new();
     for policy in read(site, file, text)? {
         for field in policy.settings() {
-            let Some(own) = holder(site, &policy, field)? else {
+            let Some(existing) = site_policy_with(site, &policy, field)? else {
                 site.note_absent(field);
                 continue;
             };
-            access::unset_fields(site, &own.id, &[&format!("/spec/{field}")])?;
+            access::unset_fields(site, &existing.id, &[&format!("/spec/{field}")])?;
             removed.extend_from_slice(protections_of(field));
         }
     }
     Ok(removed)
 }
 
+/// The categories of protection that a field of a policy may give.
 fn protections_of(field: &str) -> &'static [ProtectionCategory] {
     match field {
         "apiKeyAuth" | "basicAuth" | "extAuth" | "jwt" | "oidc" => &[ProtectionCategory::Authentication],
@@ -104,7 +121,7 @@ fn protections_of(field: &str) -> &'static [ProtectionCategory] {
     }
 }
 
-/// What the policies of a file refer to. The user has written those objects, so they stay when the settings go.
+/// The objects that the policies in `text` refer to. The user has written those, so they stay when the settings go.
 pub(super) fn referents(file: &Path, text: &str) -> Vec<ObjectId> {
     File::existing(file, text.into()).manifests().flat_map(super::removal::referents_of).collect()
 }

@@ -17,7 +17,7 @@ use super::settings::SitePath;
 use crate::init::SiteHost;
 use crate::init::manifests::APP_COMMENT;
 
-/// Marks the rule, which the site's settings treat as they treat an application's.
+/// The name of the rule with the redirect. The site's settings treat that rule as they treat an application's.
 pub(super) const RULE_NAME: &str = "site-redirect";
 const COMMENT: &str = "Redirects HTTPS requests. Add rules to send some paths to an application.";
 const REDIRECT: &str = "/requestRedirect";
@@ -59,6 +59,7 @@ impl FromStr for RedirectTarget {
 }
 
 impl RedirectTarget {
+    /// The RequestRedirect filter that sends requests to this target.
     fn filter(&self) -> Value {
         let scheme = if self.is_https { "https" } else { "http" };
         let mut redirect = json!({"scheme": scheme, "hostname": self.host.as_str(), "statusCode": 301});
@@ -73,18 +74,19 @@ impl RedirectTarget {
     }
 }
 
+/// Whether `rule` is the redirect that stands in place of a site's application.
 pub(super) fn is_site_redirect(rule: &Value) -> bool {
     rule.text("/name") == Some(RULE_NAME)
 }
 
-/// The filter with which the site redirects.
+/// The filter with which the site redirects. `None` if the site does not redirect.
 pub(super) fn filter(site: &Scope<'_>) -> Option<Value> {
     let (route, index) = find_rule(site, &SitePath::ROOT)?;
     let rule = route.value.items(RULES).get(index).filter(|rule| is_site_redirect(rule))?;
     rule.items(FILTERS).iter().find(|filter| filter.has(REDIRECT)).cloned()
 }
 
-/// The URL that the site redirects to.
+/// The URL that the site redirects to. `None` if the site does not redirect.
 pub(super) fn url(site: &Scope<'_>) -> Option<String> {
     let filter = filter(site)?;
     let redirect = filter.at(REDIRECT);
@@ -96,6 +98,7 @@ pub(super) fn url(site: &Scope<'_>) -> Option<String> {
     Some(url + redirect.text(PREFIX).unwrap_or_default())
 }
 
+/// Turns the site's rule for `/` into a redirect to `target`, and removes the application that the rule had.
 pub(super) fn set(site: &mut Scope<'_>, target: &RedirectTarget) -> Result<(), FatalError> {
     let Some((route, index)) = find_rule(site, &SitePath::ROOT) else {
         return Err(site
@@ -105,7 +108,10 @@ pub(super) fn set(site: &mut Scope<'_>, target: &RedirectTarget) -> Result<(), F
     };
     let pointer = format!("{RULES}/{index}");
     let mut rule = route.value.at(&pointer).clone();
-    if rule.has("/name") && !is_site_redirect(&rule) && !has_disposable_name(site, &route, &rule) {
+    // The rule is about to be renamed, and something may refer to a name that the user gave it.
+    let is_named_by_hand =
+        rule.has("/name") && !is_site_redirect(&rule) && !has_disposable_name(site, &route, &rule);
+    if is_named_by_hand {
         return Err(route.obstacle("has a rule for / that was named by hand").hint("remove the name first"));
     }
 
@@ -114,14 +120,15 @@ pub(super) fn set(site: &mut Scope<'_>, target: &RedirectTarget) -> Result<(), F
     rule.remove_items(FILTERS, |filter| filter.has(REDIRECT));
     rule.push(FILTERS, target.filter());
 
-    // A new site's placeholder for an application is not in the usage from before the command.
+    // A site that this command adds has a placeholder for its application. The usage from before the command does not
+    // know that, so the usage is taken again here.
     let usage = Usage::new(site.folder, &[]);
     keeping_paths_protected(site, |site, _| site.update(&route.id, |route| route.set(&pointer, rule)))?;
     usage.remove_unused(site.folder)?;
     site.folder.replace_comment(&route.file, APP_COMMENT, COMMENT)
 }
 
-/// Makes the site's redirect a rule for this backend.
+/// Ends the site's redirect, by turning its rule into one that forwards to `backend`.
 pub(super) fn end(site: &mut Scope<'_>, backend: Value) -> Result<(), FatalError> {
     let Some((route, index)) = find_rule(site, &SitePath::ROOT) else { return Ok(()) };
     let pointer = format!("{RULES}/{index}");
@@ -134,7 +141,7 @@ pub(super) fn end(site: &mut Scope<'_>, backend: Value) -> Result<(), FatalError
     site.folder.replace_comment(&route.file, COMMENT, APP_COMMENT)
 }
 
-/// A redirect ends only by naming what replaces it.
+/// Notes that the site has no redirect, or else fails: a redirect ends only when an application replaces it.
 pub(super) fn unset(site: &mut Scope<'_>) -> Result<(), FatalError> {
     if filter(site).is_none() {
         site.note_absent("--redirect-to");

@@ -1,4 +1,6 @@
 //! Removes a site, and the objects and files that a change leaves unused.
+//!
+//! A *referent* is an object such as a Service or a Secret, which does nothing unless another object refers to it.
 
 use std::collections::BTreeSet;
 use std::fs;
@@ -21,19 +23,22 @@ use crate::init::{CA_CERTIFICATE_FILE, CA_KEY_FILE, CLASS_FILE};
 const REFERENT_KINDS: [&str; 6] =
     ["Service", "Backend", SECRET, "ConfigMap", "HTTPRouteFilter", "EnvoyProxy"];
 
-/// What is in use before a change.
+/// The referents and the local CAs that are in use before a change.
 pub(super) struct Usage {
     objects: BTreeSet<ObjectId>,
+    /// The directories of the local CAs.
     cas: BTreeSet<PathBuf>,
 }
 
 impl Usage {
+    /// Records what is in use in `folder` now. What the file of a removed `--policy` refers to is the user's, and so is
+    /// left out.
     pub(super) fn new(folder: &Folder, edits: &[Edit]) -> Usage {
         let mut objects = referents(folder);
         for edit in edits {
-            if let Edit::NoPolicy(file, text) = edit {
-                let kept = policy_file::referents(file, text);
-                objects.retain(|id| !kept.iter().any(|own| own.kind == id.kind && own.name == id.name));
+            let Edit::NoPolicy(file, text) = edit else { continue };
+            for kept in policy_file::referents(file, text) {
+                objects.retain(|id| id.kind != kept.kind || id.name != kept.name);
             }
         }
         Usage { objects, cas: used_cas(folder) }
@@ -41,16 +46,20 @@ impl Usage {
 
     /// Removes what was in use and no longer is. What nothing used before is the user's, and stays.
     pub(super) fn remove_unused(&self, folder: &mut Folder) -> Result<(), FatalError> {
+        // Removing one object can leave another unused, as a Backend does its Service.
         loop {
             let used = referents(folder);
             let Some(unused) = self.objects.difference(&used).find(|id| folder.get(id).is_some()) else {
                 break;
             };
-            for slice in slices(folder, unused).map(|slice| slice.id.clone()).collect::<Vec<_>>() {
+            let slice_ids: Vec<ObjectId> = slices(folder, unused).map(|slice| slice.id.clone()).collect();
+            for slice in slice_ids {
                 folder.remove(&slice)?;
             }
             remove_with_dependents(folder, unused)?;
         }
+
+        // A file without text is deleted.
         for directory in self.cas.difference(&used_cas(folder)) {
             for name in [CA_CERTIFICATE_FILE, CA_KEY_FILE] {
                 folder.open(&directory.join(name))?.replace("");
@@ -60,43 +69,53 @@ impl Usage {
     }
 }
 
+/// The referents that any object of the folder refers to.
 fn referents(folder: &Folder) -> BTreeSet<ObjectId> {
     folder.manifests().flat_map(referents_of).collect()
 }
 
+/// The referents that an object refers to anywhere in its `spec`.
 pub(super) fn referents_of(manifest: &Manifest) -> BTreeSet<ObjectId> {
-    let mut found = BTreeSet::new();
-    collect_referents(&manifest.id, "spec", manifest.value.at("/spec"), &mut found);
-    found.retain(|id| REFERENT_KINDS.contains(&id.kind.as_str()));
-    found
+    let mut referents = BTreeSet::new();
+    collect_referents(&manifest.id, "spec", manifest.value.at("/spec"), &mut referents);
+    referents.retain(|id| REFERENT_KINDS.contains(&id.kind.as_str()));
+    referents
 }
 
-/// `key` is that of the value, or of the list that it is in. The parser limits the depth of the recursion.
-fn collect_referents(owner: &ObjectId, key: &str, value: &Value, found: &mut BTreeSet<ObjectId>) {
+/// Adds to `referents` each object that `value`, a part of the object `owner`, seems to refer to.
+///
+/// `key` is the key of the value, or of the list that it is in. The parser limits the depth of the recursion.
+fn collect_referents(owner: &ObjectId, key: &str, value: &Value, referents: &mut BTreeSet<ObjectId>) {
     match value {
-        Value::Array(items) => items.iter().for_each(|item| collect_referents(owner, key, item, found)),
+        Value::Array(items) => {
+            for item in items {
+                collect_referents(owner, key, item, referents);
+            }
+        }
+        // A policy that targets an object does not keep it in use.
         Value::Object(fields) if !matches!(key, "targetRef" | "targetRefs") => {
             if value.has("/name") {
-                found.insert(owner.resolve(value, default_kind(key)));
+                referents.insert(owner.resolve(value, default_kind(key)));
             }
-            fields.iter().for_each(|(key, value)| collect_referents(owner, key, value, found));
+            for (key, field) in fields {
+                collect_referents(owner, key, field, referents);
+            }
         }
         Value::String(name) if key.ends_with("/acmeCABundle") => {
-            found.insert(owner.sibling("ConfigMap", name));
+            referents.insert(owner.sibling("ConfigMap", name));
         }
-
         Value::String(name)
             if key == "secretName"
                 || key.ends_with("/acmeExternalAccount")
                 || key.ends_with("/acmeDNSSecret") =>
         {
-            found.insert(owner.sibling(SECRET, name));
+            referents.insert(owner.sibling(SECRET, name));
         }
         _ => {}
     }
 }
 
-/// The kind of a reference that names none.
+/// The kind of a reference under `key` that names none. Empty if such a field is not a reference.
 fn default_kind(key: &str) -> &'static str {
     match key {
         "backendRef" | "backendRefs" | "service" | "kubernetesService" => "Service",
@@ -112,30 +131,43 @@ fn default_kind(key: &str) -> &'static str {
     }
 }
 
-/// Removes an object, and the routes and policies that attach to nothing else. Those that do lose only their reference.
+/// Removes an object, and the routes and policies that attach only to it. Those that also attach to something else
+/// lose only their reference to it.
 pub(super) fn remove_with_dependents(folder: &mut Folder, id: &ObjectId) -> Result<(), FatalError> {
     folder.remove(id)?;
-    let attachments = |it: &Manifest| -> Vec<ObjectId> {
-        it.parents().map(|(parent, _)| parent).chain(it.targets().map(|(target, _)| target)).collect()
-    };
+
     loop {
-        let Some(dependent) = folder.manifests().find(|it| attachments(it).contains(id)).cloned() else {
+        let Some(dependent) = folder.manifests().find(|object| attachments(object).contains(id)).cloned()
+        else {
             return Ok(());
         };
-        let own = &dependent.id;
-        if attachments(&dependent).iter().all(|it| it == id) && !dependent.value.has("/spec/targetSelectors")
-        {
-            remove_with_dependents(folder, own)?;
-            continue;
+
+        let attaches_elsewhere = attachments(&dependent).iter().any(|other| other != id)
+            || dependent.value.has("/spec/targetSelectors");
+        if attaches_elsewhere {
+            detach(folder, &dependent.id, id)?;
+        } else {
+            remove_with_dependents(folder, &dependent.id)?;
         }
-        folder.update(own, |value| {
-            value.retain(PARENTS, |parent| own.resolve(parent, GATEWAY) != *id);
-            value.retain(TARGETS, |target| own.resolve(target, "") != *id);
-            if own.resolve(value.at("/spec/targetRef"), "") == *id {
-                value.unset("/spec/targetRef");
-            }
-        })?;
     }
+}
+
+/// The parents of a route, or the targets of a policy.
+fn attachments(object: &Manifest) -> Vec<ObjectId> {
+    let parents = object.parents().map(|(parent, _)| parent);
+    let targets = object.targets().map(|(target, _)| target);
+    parents.chain(targets).collect()
+}
+
+/// Removes `removed` from the parents and targets of `dependent`.
+fn detach(folder: &mut Folder, dependent: &ObjectId, removed: &ObjectId) -> Result<(), FatalError> {
+    folder.update(dependent, |value| {
+        value.retain(PARENTS, |parent| dependent.resolve(parent, GATEWAY) != *removed);
+        value.retain(TARGETS, |target| dependent.resolve(target, "") != *removed);
+        if dependent.resolve(value.at("/spec/targetRef"), "") == *removed {
+            value.unset("/spec/targetRef");
+        }
+    })
 }
 
 /// Removes the `.gitignore` of a site's directory if nothing else is left there.
@@ -143,10 +175,16 @@ fn remove_lone_ignore_files(folder: &mut Folder) -> Result<(), FatalError> {
     let deleted: BTreeSet<PathBuf> =
         folder.files.iter().filter(|file| file.contents().is_none()).map(|file| file.path.clone()).collect();
     let directories: BTreeSet<&Path> = deleted.iter().filter_map(|path| path.parent()).collect();
+
     for directory in directories {
+        if directory == folder.root {
+            continue;
+        }
+
         let ignore_file = directory.join(IGNORE_FILE);
         let mut entries = fs::read_dir(directory).into_iter().flatten().flatten().map(|entry| entry.path());
-        if directory != folder.root && entries.all(|path| path == ignore_file || deleted.contains(&path)) {
+        let is_all_that_is_left = entries.all(|path| path == ignore_file || deleted.contains(&path));
+        if is_all_that_is_left {
             folder.open(&ignore_file)?.replace("");
         }
     }
@@ -155,16 +193,18 @@ fn remove_lone_ignore_files(folder: &mut Folder) -> Result<(), FatalError> {
 
 /// Moves the GatewayClass out of the first site's file, where release 0.2 wrote it.
 pub(super) fn separate_class(folder: &mut Folder) -> Result<(), FatalError> {
-    let is_beside_gateway =
-        |class: &&Manifest| folder.manifests_of_kind(GATEWAY).any(|it| it.file == class.file);
-    let Some(class) = folder.manifests_of_kind(GATEWAY_CLASS).find(is_beside_gateway).cloned() else {
-        return Ok(());
-    };
+    let beside_gateway = folder
+        .manifests_of_kind(GATEWAY_CLASS)
+        .find(|class| folder.manifests_of_kind(GATEWAY).any(|gateway| gateway.file == class.file));
+    let Some(class) = beside_gateway.cloned() else { return Ok(()) };
     let text = folder.remove(&class.id)?;
-    let header =
-        text.split_inclusive('\n').next().filter(|line| line.starts_with(HEADER)).unwrap_or_default();
+
+    // If the class began the file, the file's header comment came away with it, and has to go back.
+    let first_line = text.split_inclusive('\n').next().unwrap_or_default();
+    let header = if first_line.starts_with(HEADER) { first_line } else { "" };
     let file = folder.open(&class.file)?;
     file.replace(&format!("{header}{}", file.text()));
-    let own_text = text.strip_prefix(header).unwrap_or(&text);
-    folder.append(&folder.root.join(CLASS_FILE), &format!("{CLASS_COMMENT}\n{own_text}"))
+
+    let class_text = text.strip_prefix(header).unwrap_or(&text);
+    folder.append(&folder.root.join(CLASS_FILE), &format!("{CLASS_COMMENT}\n{class_text}"))
 }

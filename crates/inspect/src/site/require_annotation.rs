@@ -1,4 +1,6 @@
-//! Makes a site's routes require its passwords and its allow list, so that they are blocked if a policy goes missing.
+//! Maintains the annotation `portcullis.dev/require` on a site's routes.
+//!
+//! It makes them require their passwords, logins and allow lists, so that they are blocked if a policy goes missing.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -18,7 +20,8 @@ use crate::offline::Offline;
 /// What the name of a rule begins with if the rule is named only for the annotation's sake.
 const NAME_PREFIX: &str = "with-login";
 
-/// Requires these categories of exactly the rules that have them. What else the annotations say stays.
+/// Makes the site's routes require these categories of protection of exactly the rules that have them. Whatever else
+/// their annotations require stays.
 pub(super) fn update(
     site: &mut Scope<'_>,
     categories: &BTreeSet<ProtectionCategory>,
@@ -26,6 +29,7 @@ pub(super) fn update(
     if categories.is_empty() {
         return Ok(());
     }
+
     let mut routes = site.serving_routes();
     routes.retain(|route| !site.is_shared(route));
     for route in &routes {
@@ -35,14 +39,16 @@ pub(super) fn update(
     let offline = without_requirements(site);
     let field = annotation(REQUIRE_ANNOTATION);
     for route in routes {
-        // A mistake blocks the route, and only its author knows what was meant.
+        // An invalid annotation blocks the route. It is left alone, since only its author knows what was meant.
         let Ok(old) = route.value.text(&field).map(str::parse::<Requirements>).transpose() else { continue };
         let old = old.unwrap_or_default();
+
         let mut new = old.clone();
         let rules = forwarding_rules(&offline.resolver.resolved().model, &route.id);
         for category in categories {
             require(&mut new, *category, &rules);
         }
+
         if new.is_empty() {
             site.update(&route.id, |route| route.unset(&field))?;
         } else if new != old {
@@ -52,12 +58,14 @@ pub(super) fn update(
     Ok(())
 }
 
-/// The annotation can require a login of only some rules if those rules have names. So a route with a path that needs no
-/// login gets a name for each rule, and loses those names with its last such path.
+/// Gives a name to each forwarding rule of a route that has a path without the login, and removes those names once the
+/// route has no such path.
+///
+/// The annotation can require a login of only some rules if those rules have names.
 fn update_rule_names(site: &mut Scope<'_>, route: &Manifest) -> Result<(), FatalError> {
-    let has_open_path = path_settings::policies(site).iter().any(|(access, policy)| {
-        access.no_login.is_some() && policy.targets().any(|(target, _)| target == route.id)
-    });
+    let has_open_path = path_settings::policies(site)
+        .iter()
+        .any(|(access, policy)| access.no_login.is_some() && policy.has_target(&route.id));
 
     let mut rules = route.value.items(RULES).to_vec();
     let mut names: Vec<String> =
@@ -81,53 +89,64 @@ fn update_rule_names(site: &mut Scope<'_>, route: &Manifest) -> Result<(), Fatal
 /// Whether a rule has its name only for the annotation's sake, and no policy targets it by that name.
 pub(super) fn has_disposable_name(site: &Scope<'_>, route: &Manifest, rule: &Value) -> bool {
     let Some(name) = rule.text("/name") else { return false };
-    let targets_rule =
-        |policy: &Manifest| policy.targets().any(|target| target == (route.id.clone(), Some(name)));
-    name.starts_with(NAME_PREFIX) && !site.folder.manifests().any(targets_rule)
+    let is_targeted = site.folder.manifests().any(|policy| policy.has_exact_target(&route.id, Some(name)));
+    name.starts_with(NAME_PREFIX) && !is_targeted
 }
 
+/// Resolves the folder as if no object required anything.
+///
 /// An outdated requirement would block a rule, and so hide the protections that it has.
 fn without_requirements(site: &Scope<'_>) -> Offline {
     let mut loaded = site.folder.load();
-    for annotations in
-        loaded.objects.iter_mut().filter_map(|object| object.metadata_mut().annotations.as_mut())
-    {
+    for object in &mut loaded.objects {
+        let Some(annotations) = &mut object.metadata_mut().annotations else { continue };
         annotations.remove(REQUIRE_ANNOTATION);
         annotations.remove(REQUIRE_EXCEPT_ANNOTATION);
     }
     Offline::of_files(loaded)
 }
 
-/// Those of a route on all its listeners, with the ones that fail until something is mended.
+/// The resolved rules of the route `id` that forward requests, on all its listeners. Rules that fail until something is
+/// mended are included.
 fn forwarding_rules<'m>(model: &'m Model, id: &ObjectId) -> Vec<&'m Arc<Rule>> {
     let routes = model.ports.values().flat_map(|port| &port.listeners).flat_map(|listener| &listener.routes);
-    let own = routes.filter(|route| {
+    let matching_routes = routes.filter(|route| {
         *route.origin.kind == id.kind
             && *route.origin.namespace == id.namespace
             && *route.origin.name == id.name
     });
-    own.flat_map(|route| &route.rules)
+    matching_routes
+        .flat_map(|route| &route.rules)
         .filter(|rule| matches!(rule.action, Action::Forward(_) | Action::Fail(_)))
         .collect()
 }
 
+/// Replaces what `requirements` say about `category`, so that it is required of exactly those `rules` that have it.
+///
+/// If all rules have it, it is required of the whole route. Otherwise it is required of each such rule that has a name.
 fn require(requirements: &mut Requirements, category: ProtectionCategory, rules: &[&Arc<Rule>]) {
     let Some(requirement) = Requirement::of(category) else { return };
-    let mut is_protected: BTreeMap<Option<&str>, bool> = BTreeMap::new();
+
+    // A name counts as protected only if all rules with it are, on every listener. Unnamed rules count as one.
+    let mut is_protected_by_name: BTreeMap<Option<&str>, bool> = BTreeMap::new();
     for rule in rules {
         let categories = if rule.backends().is_empty() {
             rule.configured_categories()
         } else {
             rule.guaranteed_categories(&ListenerGuards::default())
         };
-        *is_protected.entry(rule.id.name.as_deref()).or_insert(true) &= categories.contains(&category);
+        let is_protected = is_protected_by_name.entry(rule.id.name.as_deref()).or_insert(true);
+        *is_protected &= categories.contains(&category);
     }
 
     requirements.remove(&requirement);
-    if !rules.is_empty() && is_protected.values().all(|is_protected| *is_protected) {
-        return requirements.insert(None, requirement);
+    if !rules.is_empty() && is_protected_by_name.values().all(|is_protected| *is_protected) {
+        requirements.insert(None, requirement);
+        return;
     }
-    for (name, _) in is_protected.into_iter().filter(|(name, is_protected)| name.is_some() && *is_protected) {
-        requirements.insert(name, requirement.clone());
+    for (name, is_protected) in is_protected_by_name {
+        if name.is_some() && is_protected {
+            requirements.insert(name, requirement.clone());
+        }
     }
 }

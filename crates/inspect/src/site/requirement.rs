@@ -1,4 +1,7 @@
-//! What a protection must cover, stated as a configuration with one protected rule, for `diff` to compare with the real one.
+//! What a protection must cover, so that `site` can verify that a setting takes effect.
+//!
+//! A requirement is stated as a small configuration with one rule that has the protection. If `diff` finds that the real
+//! configuration loses a protection compared with that one, the requirement is not met.
 
 use ipnet::IpNet;
 use portcullis_api::security_policy::SKIP_AUTHENTICATION_ANNOTATION;
@@ -19,23 +22,24 @@ use super::scope::Scope;
 use super::settings::{RateLimit, SitePath};
 use super::traffic::rate_limit_field;
 
-/// The name of its objects.
+/// The name of the objects that state a requirement.
 const REQUIREMENT: &str = "portcullis-site-requirement";
 
 const JWT: &str = "/spec/jwt";
 
 /// A protection that must cover all requests for a path.
 pub(super) struct Requirement {
-    /// In words, such as "the allow list".
+    /// What messages call the protection, such as "the allow list".
     pub(super) name: String,
     pub(super) category: ProtectionCategory,
     path: SitePath,
     policy_kind: &'static str,
-    /// Of a policy that has the protection.
+    /// The `spec` of a policy that gives the protection.
     spec: Value,
 }
 
 impl Requirement {
+    /// Requires that only `networks` reach `path`.
     pub(super) fn allow_list(path: SitePath, networks: &[IpNet]) -> Requirement {
         let name =
             if path.is_root() { "the allow list".to_owned() } else { format!("the allow list of {path}") };
@@ -48,7 +52,7 @@ impl Requirement {
         }
     }
 
-    /// The allow lists of a site and of its paths.
+    /// A requirement for each allow list of a site and of its paths.
     pub(super) fn allow_lists(site: &Scope<'_>) -> Vec<Requirement> {
         let mut lists = PathSettings::read(site).allow_lists;
         lists.insert(SitePath::ROOT, access::own_rules(site).networks);
@@ -56,7 +60,7 @@ impl Requirement {
         lists.into_iter().map(|(path, networks)| Requirement::allow_list(path, &networks)).collect()
     }
 
-    /// The users whom single sign-on lets in, unless it lets in everyone.
+    /// Requires that single sign-on lets in only the users of `--oidc-allow`. `None` if it lets in everyone.
     pub(super) fn users(site: &Scope<'_>) -> Option<Requirement> {
         let rules = access::own_rules(site);
         if rules.users.is_empty() {
@@ -78,18 +82,19 @@ impl Requirement {
         })
     }
 
-    /// Whether it holds only for visitors who log in, and so not on a path without the login.
+    /// Whether this requirement holds only for visitors who log in, and so not on a path without the login.
     pub(super) fn needs_login(&self) -> bool {
         self.category == ProtectionCategory::Authentication || self.spec.has("/jwt")
     }
 
-    /// Whether the loss of this category of protection breaks it. An allow list also denies by default.
+    /// Whether losing the category of protection `lost` breaks this requirement. An allow list also denies by default.
     pub(super) fn is_broken_by(&self, lost: &str) -> bool {
         let is_allow_list = self.category == ProtectionCategory::Authorization;
         lost == self.category.as_str()
             || (is_allow_list && lost == ProtectionCategory::DenialByDefault.as_str())
     }
 
+    /// Requires the password in `policy` on `path`.
     pub(super) fn password(path: SitePath, policy: &Manifest) -> Requirement {
         Requirement {
             name: format!("the password on {path}"),
@@ -100,9 +105,10 @@ impl Requirement {
         }
     }
 
+    /// Requires a login with these `settings` on the whole site.
     pub(super) fn login(login: Login, settings: &Value) -> Requirement {
         Requirement {
-            name: login.words().to_owned(),
+            name: login.description().to_owned(),
             category: ProtectionCategory::Authentication,
             path: SitePath::ROOT,
             policy_kind: SECURITY_POLICY,
@@ -110,6 +116,7 @@ impl Requirement {
         }
     }
 
+    /// Requires a rate limit on the whole site.
     pub(super) fn rate_limit(limit: RateLimit) -> Requirement {
         Requirement {
             name: "the rate limit".to_owned(),
@@ -120,7 +127,9 @@ impl Requirement {
         }
     }
 
-    /// The route, its backend and its policy. They need the site's Gateway, and what the policy refers to.
+    /// The manifests that state this requirement: a route, its Service and its policy.
+    ///
+    /// To be resolved, they need the site's Gateway, and the objects that the policy refers to.
     pub(super) fn manifests(&self, site: &Scope<'_>) -> String {
         let route_id = site.id.sibling(HTTP_ROUTE, REQUIREMENT);
         let mut route = route_id.to_object(GATEWAY_API);
@@ -136,8 +145,10 @@ impl Requirement {
             RULES,
             json!({"matches": [{"path": path}], "backendRefs": [{"name": REQUIREMENT, "port": 80}]}),
         );
+
         let mut service = site.id.sibling("Service", REQUIREMENT).to_object("v1");
         service.push("/spec/ports", json!({"port": 80}));
+
         let mut policy = site.id.sibling(self.policy_kind, REQUIREMENT).to_object(ENVOY_GATEWAY_API);
         policy.set("/spec", self.spec.clone());
         let exempt = access::no_login_networks(site);
@@ -145,6 +156,7 @@ impl Requirement {
             policy.set(&annotation(SKIP_AUTHENTICATION_ANNOTATION), joined(&exempt).into());
         }
         policy.push(TARGETS, route_id.to_target(None));
+
         format!("{route}\n---\n{service}\n---\n{policy}\n")
     }
 }

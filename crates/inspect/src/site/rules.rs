@@ -9,6 +9,7 @@ use super::settings::SitePath;
 pub(super) const BACKENDS: &str = "/backendRefs";
 pub(super) const FILTERS: &str = "/filters";
 
+/// How one of a rule's `matches` compares the path.
 pub(super) enum PathMatch<'m> {
     Prefix(SitePath),
     Exact(SitePath),
@@ -16,9 +17,10 @@ pub(super) enum PathMatch<'m> {
 }
 
 impl PathMatch<'_> {
-    pub(super) fn read(one: &Value) -> PathMatch<'_> {
-        let value = one.text("/path/value").unwrap_or("/");
-        match one.text("/path/type") {
+    /// Reads one of a rule's `matches`. Without a path, it matches the prefix `/`.
+    pub(super) fn read(route_match: &Value) -> PathMatch<'_> {
+        let value = route_match.text("/path/value").unwrap_or("/");
+        match route_match.text("/path/type") {
             Some("Exact") => PathMatch::Exact(SitePath::from_match(value)),
             Some("RegularExpression") => PathMatch::Regex(value),
             _ => PathMatch::Prefix(SitePath::from_match(value)),
@@ -26,7 +28,7 @@ impl PathMatch<'_> {
     }
 }
 
-/// A rule's matches. One without any matches everything.
+/// A rule's matches. A rule without any gets one empty match, which matches everything.
 pub(super) fn matches(rule: &Value) -> Vec<Value> {
     match rule.items("/matches") {
         [] => vec![json!({})],
@@ -34,18 +36,18 @@ pub(super) fn matches(rule: &Value) -> Vec<Value> {
     }
 }
 
-/// The prefix of a match that has no other condition.
-pub(super) fn plain_prefix(one: &Value) -> Option<SitePath> {
-    match PathMatch::read(one) {
-        PathMatch::Prefix(prefix) if one.keys("").all(|key| key == "path") => Some(prefix),
+/// The path prefix of a match. `None` if the match is of another type, or has a further condition.
+pub(super) fn plain_prefix(route_match: &Value) -> Option<SitePath> {
+    match PathMatch::read(route_match) {
+        PathMatch::Prefix(prefix) if route_match.keys("").all(|key| key == "path") => Some(prefix),
         _ => None,
     }
 }
 
-/// The prefix of a rule that matches nothing else.
+/// The path prefix of a rule. `None` unless the rule has just one match, with only a prefix.
 pub(super) fn only_prefix(rule: &Value) -> Option<SitePath> {
     match matches(rule).as_slice() {
-        [one] => plain_prefix(one),
+        [route_match] => plain_prefix(route_match),
         _ => None,
     }
 }
@@ -63,21 +65,23 @@ impl HeaderFilter {
     pub(super) const RESPONSE: HeaderFilter =
         HeaderFilter { kind: "ResponseHeaderModifier", field: "/responseHeaderModifier" };
 
-    /// Its `set`, `add` and `remove` in a rule.
-    pub(super) fn of(self, rule: &Value) -> &Value {
+    /// The `set`, `add` and `remove` of this filter in a rule. Null if the rule lacks the filter.
+    pub(super) fn modifier(self, rule: &Value) -> &Value {
         rule.items(FILTERS).iter().find_map(|filter| filter.pointer(self.field)).unwrap_or(&Value::Null)
     }
 
-    /// Changes those. The rule has the filter only while any is left.
+    /// Changes the modifier of this filter in a rule. The filter is added when needed, and removed when it becomes empty.
     pub(super) fn update(self, rule: &mut Value, change: impl FnOnce(&mut Value)) {
-        let mut modifier = self.of(rule).clone();
+        let mut modifier = self.modifier(rule).clone();
         change(&mut modifier);
-        if modifier == *self.of(rule) {
+        if modifier == *self.modifier(rule) {
             return;
         }
+
         if modifier.keys("").next().is_none() {
             return rule.remove_items(FILTERS, |filter| filter.has(self.field));
         }
+
         let mut filter = json!({"type": self.kind});
         filter.set(self.field, modifier);
         match rule.items(FILTERS).iter().position(|filter| filter.has(self.field)) {
@@ -87,6 +91,7 @@ impl HeaderFilter {
     }
 }
 
+/// The rules of a route, for changing them.
 pub(super) fn rules_mut(route: &mut Value) -> impl Iterator<Item = &mut Value> {
     route.pointer_mut(RULES).and_then(Value::as_array_mut).into_iter().flatten()
 }

@@ -13,16 +13,17 @@ pub(super) const LISTENERS: &str = "/spec/listeners";
 /// A site, and the folder in which it is read and changed.
 pub(super) struct Scope<'f> {
     pub(super) folder: &'f mut Folder,
+    /// The site's Gateway.
     pub(super) id: ObjectId,
-    /// The hostname of its first listener that has one.
+    /// The site's name, which is the first hostname among its listeners.
     pub(super) host: String,
     /// What the user should know about the changes.
     pub(super) notes: Vec<String>,
-    /// The Gateway when the site was found.
-    found: Manifest,
+    /// The Gateway as it was when the site was found, for use after it has been removed from the folder.
+    original_gateway: Manifest,
 }
 
-/// A Gateway's hostnames in order, once each.
+/// A Gateway's hostnames in order, without repetitions.
 pub(super) fn hosts(gateway: &Manifest) -> Vec<&str> {
     let mut hosts = Vec::new();
     for host in gateway.value.items(LISTENERS).iter().filter_map(|listener| listener.text("/hostname")) {
@@ -34,27 +35,38 @@ pub(super) fn hosts(gateway: &Manifest) -> Vec<&str> {
 }
 
 impl<'f> Scope<'f> {
+    /// The site of `gateway`.
     pub(super) fn new(folder: &'f mut Folder, gateway: Manifest) -> Scope<'f> {
         let host = hosts(&gateway).first().map(|host| (*host).to_owned()).unwrap_or_default();
-        Scope { folder, id: gateway.id.clone(), host, notes: Vec::new(), found: gateway }
+        Scope { folder, id: gateway.id.clone(), host, notes: Vec::new(), original_gateway: gateway }
     }
 
-    /// The site whose first host this is. Under another of its hosts, a user might expect to change only that one.
+    /// The site whose first host is `host`.
+    ///
+    /// A further host of a site is refused, since a user who names it might expect to change only that one.
     pub(super) fn find(folder: &'f mut Folder, host: &SiteHost) -> Result<Scope<'f>, FatalError> {
-        let mut gateways =
-            folder.manifests_of_kind(GATEWAY).filter(|it| hosts(it).contains(&host.as_str())).cloned();
-        let Some(gateway) = gateways.next() else { return Err(unknown_site(folder, host)) };
-        if let Some(other) = gateways.next() {
-            return Err(other.obstacle(format!("serves {host}, and so does {gateway}")).hint("join the two"));
-        }
-        drop(gateways);
+        let gateways: Vec<&Manifest> = folder
+            .manifests_of_kind(GATEWAY)
+            .filter(|gateway| hosts(gateway).contains(&host.as_str()))
+            .collect();
+        let gateway = match gateways.as_slice() {
+            [] => return Err(unknown_site(folder, host)),
+            [only] => Manifest::clone(only),
+            [gateway, other, ..] => {
+                return Err(other
+                    .obstacle(format!("serves {host}, and so does {gateway}"))
+                    .hint("join the two"));
+            }
+        };
+
         // Without its class nothing is served, and so nothing could be verified.
         let class = gateway.value.text("/spec/gatewayClassName").unwrap_or_default();
-        if !folder.manifests_of_kind(GATEWAY_CLASS).any(|it| it.id.name == class) {
+        if !folder.manifests_of_kind(GATEWAY_CLASS).any(|existing| existing.id.name == class) {
             return Err(gateway
                 .obstacle(format!("needs the GatewayClass {class}, which the folder lacks"))
                 .hint("name the whole folder that `portcullis run` serves, with --dir"));
         }
+
         let site = Scope::new(folder, gateway);
         if site.host != host.as_str() {
             return Err(FatalError::new(format!("{host} is a further host of the site {}", site.host))
@@ -63,39 +75,48 @@ impl<'f> Scope<'f> {
         Ok(site)
     }
 
+    /// The site's Gateway, with the changes so far.
     pub(super) fn gateway(&self) -> &Manifest {
-        self.folder.get(&self.id).unwrap_or(&self.found)
+        self.folder.get(&self.id).unwrap_or(&self.original_gateway)
     }
 
     pub(super) fn listeners(&self) -> &[Value] {
         self.gateway().value.items(LISTENERS)
     }
 
-    /// Its routes of all kinds.
+    /// The site's routes of all kinds.
     pub(super) fn routes(&self) -> impl Iterator<Item = &Manifest> {
         let routes = self.folder.manifests().filter(|manifest| manifest.id.kind.ends_with("Route"));
         routes.filter(|route| route.parents().any(|(parent, _)| parent == self.id))
     }
 
+    /// Whether one of the `parentRefs` of `route` selects this listener of the site.
     pub(super) fn attaches(&self, route: &Manifest, listener: &Value) -> bool {
         route.parents().any(|(parent, reference)| {
-            let fits = |own: &str, its: &str| !reference.has(own) || reference.at(own) == listener.at(its);
-            parent == self.id && fits("/sectionName", "/name") && fits("/port", "/port")
+            let fits_name =
+                !reference.has("/sectionName") || reference.at("/sectionName") == listener.at("/name");
+            let fits_port = !reference.has("/port") || reference.at("/port") == listener.at("/port");
+            parent == self.id && fits_name && fits_port
         })
     }
 
-    /// The listeners that serve the site. The others only redirect to those, and must not ask for a password in plaintext first.
+    /// The listeners that have a route to an application, or to the redirect in its place.
+    ///
+    /// The other listeners only redirect to these, and must not ask for a password in plaintext first.
     pub(super) fn serving_listeners(&self) -> impl Iterator<Item = &Value> {
-        let is_serving =
-            |listener: &&Value| self.routes().any(|it| it.serves() && self.attaches(it, listener));
-        self.listeners().iter().filter(is_serving)
+        self.listeners()
+            .iter()
+            .filter(|listener| self.routes().any(|route| route.serves() && self.attaches(route, listener)))
     }
 
-    /// The HTTPRoutes of those listeners.
+    /// The HTTPRoutes that attach to one of the serving listeners.
     pub(super) fn serving_routes(&self) -> Vec<Manifest> {
         let listeners: Vec<&Value> = self.serving_listeners().collect();
-        let is_serving = |route: &&Manifest| listeners.iter().any(|listener| self.attaches(route, listener));
-        self.routes().filter(|route| route.id.kind == HTTP_ROUTE).filter(is_serving).cloned().collect()
+        self.routes()
+            .filter(|route| route.id.kind == HTTP_ROUTE)
+            .filter(|route| listeners.iter().any(|listener| self.attaches(route, listener)))
+            .cloned()
+            .collect()
     }
 
     /// The policies of a kind for the Gateway or its listeners.
@@ -103,13 +124,13 @@ impl<'f> Scope<'f> {
         self.folder.manifests_of_kind(kind).filter(|policy| policy.has_target(&self.id)).cloned().collect()
     }
 
-    /// The policies of a kind for its routes or their rules.
+    /// The policies of a kind for the site's routes or their rules.
     pub(super) fn route_policies(&self, kind: &str) -> Vec<Manifest> {
-        let is_of_route = |policy: &&Manifest| self.routes().any(|route| policy.has_target(&route.id));
-        self.folder.manifests_of_kind(kind).filter(is_of_route).cloned().collect()
+        let policies = self.folder.manifests_of_kind(kind);
+        policies.filter(|policy| self.routes().any(|route| policy.has_target(&route.id))).cloned().collect()
     }
 
-    /// Changes one of its routes or policies, unless that would change another site too.
+    /// Changes one of the site's routes or policies. Fails if that would change another site too.
     pub(super) fn update(
         &mut self,
         id: &ObjectId,
@@ -118,6 +139,7 @@ impl<'f> Scope<'f> {
         let Some(object) = self.folder.get(id) else { return Ok(()) };
         let mut value = object.value.clone();
         change(&mut value);
+
         if value != object.value && self.is_shared(object) {
             return Err(object
                 .obstacle(format!("applies to more than {}", self.host))
@@ -126,13 +148,21 @@ impl<'f> Scope<'f> {
         self.folder.update(id, |old| *old = value)
     }
 
+    /// Whether a route or policy applies, or may apply, to anything outside this site.
     pub(super) fn is_shared(&self, object: &Manifest) -> bool {
-        let has_other_parent = |object: &Manifest| object.parents().any(|(parent, _)| parent != self.id);
-        let is_own =
-            |id: &ObjectId| *id == self.id || self.routes().any(|it| it.id == *id && !has_other_parent(it));
-        has_other_parent(object)
+        self.has_other_parent(object)
             || object.value.has("/spec/targetSelectors")
-            || object.targets().any(|(target, _)| !is_own(&target))
+            || object.targets().any(|(target, _)| !self.is_exclusive(&target))
+    }
+
+    /// Whether a route attaches to anything but the site's Gateway.
+    fn has_other_parent(&self, route: &Manifest) -> bool {
+        route.parents().any(|(parent, _)| parent != self.id)
+    }
+
+    /// Whether `id` is the site's Gateway, or a route that attaches only to that.
+    fn is_exclusive(&self, id: &ObjectId) -> bool {
+        *id == self.id || self.routes().any(|route| route.id == *id && !self.has_other_parent(route))
     }
 
     /// The command line `portcullis site VERB HOST OPTIONS` for this site.
@@ -140,14 +170,16 @@ impl<'f> Scope<'f> {
         self.folder.command(&format!("{verb} {} {options}", self.host))
     }
 
+    /// Tells the user that the site lacks a setting that was to be removed.
     pub(super) fn note_absent(&mut self, setting: &str) {
         self.notes.push(format!("{} has no {setting}", self.host));
     }
 }
 
+/// The error for a host that no site of the folder has.
 fn unknown_site(folder: &Folder, host: &SiteHost) -> FatalError {
     let sites: Vec<&str> =
-        folder.manifests_of_kind(GATEWAY).filter_map(|it| hosts(it).first().copied()).collect();
+        folder.manifests_of_kind(GATEWAY).filter_map(|gateway| hosts(gateway).first().copied()).collect();
     let add = folder.command(&format!("add {host} --to PORT"));
     let hint = if sites.is_empty() {
         format!("name the folder of the sites with --dir, or add one: {add}")

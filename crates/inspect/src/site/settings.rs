@@ -33,13 +33,13 @@ pub struct Settings {
 /// Users who may use some paths.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Passwords {
-    /// `/` is the whole site.
+    /// The paths to protect. `/` is the whole site.
     pub paths: Vec<SitePath>,
-    /// Their names.
+    /// The names of the users.
     pub users: Vec<String>,
-    /// One for each user, in plain text.
+    /// The password of each user, in plain text.
     pub passwords: Vec<String>,
-    /// The default is bcrypt, or SHA-1 if the folder's class selects Envoy.
+    /// How the passwords are stored. The default is bcrypt, or SHA-1 if the folder's class selects Envoy.
     pub hash: Option<PasswordHash>,
 }
 
@@ -79,7 +79,7 @@ impl SitePath {
     /// `/`, the whole site.
     pub const ROOT: SitePath = SitePath(String::new());
 
-    /// The path of a match, which admission has checked.
+    /// The path in a route's match. It is not validated, since admission has checked it.
     pub(super) fn from_match(path: &str) -> SitePath {
         SitePath(path.trim_end_matches('/').to_owned())
     }
@@ -98,7 +98,9 @@ impl SitePath {
         SitePath(self.0.to_ascii_lowercase())
     }
 
-    /// This path in lower case, with its beginning spelt as `above` is. `None` unless it is within `above`, ignoring case.
+    /// This path, which is in lower case, with its beginning spelt as in `above`: `/api/x` below `/API` is `/API/x`.
+    ///
+    /// `None` unless this path is within `above`, ignoring case.
     pub(super) fn respelt_below(&self, above: &SitePath) -> Option<SitePath> {
         if !self.is_within(&above.to_lowercase()) {
             return None;
@@ -107,7 +109,7 @@ impl SitePath {
         Some(SitePath(format!("{}{rest}", above.0)))
     }
 
-    /// Whether it is `other` or below that.
+    /// Whether this path is `other`, or below that.
     pub(super) fn is_within(&self, other: &SitePath) -> bool {
         self.0.strip_prefix(&other.0).is_some_and(|rest| rest.is_empty() || rest.starts_with('/'))
     }
@@ -121,30 +123,31 @@ impl FromStr for SitePath {
         if text.contains('*') {
             return Err("leave out the *: a path such as /admin includes everything below it");
         }
-        let is_plain = |segment: &str| {
-            let has_plain_bytes =
-                segment.bytes().all(|byte| byte.is_ascii_alphanumeric() || b"-._~@:+".contains(&byte));
-            has_plain_bytes && !matches!(segment, "" | "." | "..")
-        };
-        if !rest.split_terminator('/').all(is_plain) {
+        if !rest.split_terminator('/').all(is_plain_segment) {
             return Err("expected a path of letters, digits and -._~@:+, without // or dot segments");
         }
         Ok(SitePath::from_match(text))
     }
 }
 
+/// Whether a segment of a path needs no escaping, and is neither empty nor a dot segment.
+fn is_plain_segment(segment: &str) -> bool {
+    let has_plain_bytes =
+        segment.bytes().all(|byte| byte.is_ascii_alphanumeric() || b"-._~@:+".contains(&byte));
+    has_plain_bytes && !matches!(segment, "" | "." | "..")
+}
 impl fmt::Display for SitePath {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(if self.is_root() { "/" } else { &self.0 })
     }
 }
 
-/// `PATH=ADDRESS`.
+/// An application for a path, parsed from `PATH=ADDRESS`.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Application {
-    /// The path that it serves.
+    /// The path that the application serves.
     pub path: SitePath,
-    /// Where it listens.
+    /// Where the application listens.
     pub address: BackendAddress,
 }
 
@@ -157,11 +160,11 @@ impl FromStr for Application {
     }
 }
 
-/// `REQUESTS/UNIT`.
+/// A rate limit for each client, parsed from `REQUESTS/UNIT`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct RateLimit {
     pub(super) requests: u32,
-    /// As a BackendTrafficPolicy spells it.
+    /// The unit of time, as a BackendTrafficPolicy spells it.
     pub(super) unit: &'static str,
 }
 
@@ -190,6 +193,7 @@ impl FromStr for Timeout {
     type Err = &'static str;
 
     fn from_str(text: &str) -> Result<Self, Self::Err> {
+        // The Gateway API allows at most five digits.
         match with_unit(text) {
             Some((number @ ..100_000, "")) => Ok(Timeout(format!("{number}s"))),
             Some((number @ ..100_000, unit @ ("ms" | "s" | "m" | "h"))) => {
@@ -205,7 +209,9 @@ impl FromStr for Timeout {
 pub struct ByteSize(pub(super) String);
 
 impl ByteSize {
-    /// A Kubernetes quantity as the option takes it. There `10M` is decimal, and here it is binary, as in nginx.
+    /// Writes a Kubernetes quantity as `--upload-limit` takes it.
+    ///
+    /// `10M` is decimal in a quantity, but binary in the option, as in nginx. So it is written as `10MB`.
     pub(super) fn as_option(quantity: String) -> String {
         let is_decimal = with_unit(&quantity).is_some_and(|(_, unit)| ["k", "M", "G"].contains(&unit));
         if is_decimal { quantity + "B" } else { quantity }
@@ -232,6 +238,7 @@ impl FromStr for ByteSize {
     }
 }
 
+/// Splits a text such as `30s` into its number and the rest. `None` unless the number is above 0.
 fn with_unit(text: &str) -> Option<(u32, &str)> {
     let unit = text.trim_start_matches(|char: char| char.is_ascii_digit());
     Some((positive(text.strip_suffix(unit)?)?, unit))

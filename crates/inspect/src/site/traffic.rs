@@ -1,5 +1,7 @@
-//! Compression, the rate limit, the timeout and the health check, which are in the Gateway's BackendTrafficPolicy; and the upload limit and error
-//! pages, which are annotations of its routes.
+//! The settings of a site that shape its traffic.
+//!
+//! Compression, the rate limit, the timeout and the health check are in the Gateway's BackendTrafficPolicy. The upload
+//! limit and the error pages are annotations of the site's routes.
 
 use portcullis_api::http_route::KEEP_ACCEPT_ENCODING_ANNOTATION;
 use portcullis_controller_core::FatalError;
@@ -19,11 +21,14 @@ const PANIC_THRESHOLD: &str = "/spec/healthCheck/panicThreshold";
 const RETRY: &str = "/spec/retry";
 pub(super) const TIMEOUT: &str = "/spec/retry/perRetry/timeout";
 
-/// What a rule without `retry` does. A policy's defaults would send a POST again after a 503.
+/// The `retry` that does what a rule without one does.
+///
+/// The timeout is a field of `retry`, whose own defaults would send a POST again after a 503.
 fn default_retry() -> Value {
     json!({"numRetries": 1, "retryOn": {"triggers": ["connect-failure", "refused-stream"]}})
 }
 
+/// The `rateLimit` that gives each IPv4 and IPv6 client address this limit.
 pub(super) fn rate_limit_field(limit: RateLimit) -> Value {
     let rule = |network: &str| {
         json!({
@@ -34,14 +39,15 @@ pub(super) fn rate_limit_field(limit: RateLimit) -> Value {
     json!({"local": {"rules": [rule("0.0.0.0/0"), rule("::/0")]}})
 }
 
-/// A policy's rate limit, if it is just what `site` writes.
+/// A policy's rate limit. `None` unless it is exactly what `site` writes.
 pub(super) fn own_rate_limit(policy: &Manifest) -> Option<RateLimit> {
-    let found = policy.value.at(RATE_LIMIT);
-    let limit = found.at("/local/rules/0/limit");
-    let limit = format!("{}/{}", limit.at("/requests"), limit.text("/unit")?).parse().ok()?;
-    (rate_limit_field(limit) == *found).then_some(limit)
+    let field = policy.value.at(RATE_LIMIT);
+    let first_limit = field.at("/local/rules/0/limit");
+    let limit = format!("{}/{}", first_limit.at("/requests"), first_limit.text("/unit")?).parse().ok()?;
+    if rate_limit_field(limit) == *field { Some(limit) } else { None }
 }
 
+/// Turns on compression. If the policy already has compressors, they stay.
 pub(super) fn set_compression(site: &mut Scope<'_>) -> Result<(), FatalError> {
     let codings = [("Zstd", "zstd"), ("Brotli", "brotli"), ("Gzip", "gzip")];
     let compressor = codings.map(|(kind, settings)| json!({"type": kind, settings: {}}));
@@ -58,13 +64,20 @@ pub(super) fn set_rate_limit(site: &mut Scope<'_>, limit: RateLimit) -> Result<(
     set(site, RATE_LIMIT, |policy| policy.set(RATE_LIMIT, rate_limit_field(limit)))
 }
 
+/// Sets how long an application may take to begin its response, and notes the routes that override that.
 pub(super) fn set_timeout(site: &mut Scope<'_>, timeout: &Timeout) -> Result<(), FatalError> {
     for route in site.serving_routes() {
-        if route.value.items(RULES).iter().any(|it| it.has("/retry") || it.has("/timeouts/backendRequest")) {
+        if route
+            .value
+            .items(RULES)
+            .iter()
+            .any(|rule| rule.has("/retry") || rule.has("/timeouts/backendRequest"))
+        {
             site.notes
                 .push(format!("{route} has a rule whose own `retry` or `timeouts` replace the timeout"));
         }
     }
+
     set(site, TIMEOUT, |policy| {
         if !policy.has(RETRY) {
             policy.set(RETRY, default_retry());
@@ -73,7 +86,7 @@ pub(super) fn set_timeout(site: &mut Scope<'_>, timeout: &Timeout) -> Result<(),
     })
 }
 
-/// Without a path, the check only connects. The user's intervals and thresholds stay.
+/// Sets a health check that requests `path`, or for `None` only connects. The user's intervals and thresholds stay.
 pub(super) fn set_health_check(site: &mut Scope<'_>, path: Option<&str>) -> Result<(), FatalError> {
     set(site, HEALTH_CHECK, |policy| {
         let mut check = policy.at(HEALTH_CHECK).clone();
@@ -90,13 +103,15 @@ pub(super) fn set_health_check(site: &mut Scope<'_>, path: Option<&str>) -> Resu
             check.unset("/http");
         }
         policy.set(HEALTH_CHECK, check);
-        // By default, unhealthy endpoints get requests again once they are the majority.
+
+        // By default, unhealthy endpoints would get requests again once they are the majority.
         if !policy.has(PANIC_THRESHOLD) {
             policy.set(PANIC_THRESHOLD, 1.into());
         }
     })
 }
 
+/// Removes the health check, and the panic threshold that was set with it.
 pub(super) fn unset_health_check(site: &mut Scope<'_>) -> Result<(), FatalError> {
     unset(site, HEALTH_CHECK, "health check")?;
     for policy in site.gateway_policies(TRAFFIC_POLICY) {
@@ -117,6 +132,7 @@ pub(super) fn unset_rate_limit(site: &mut Scope<'_>) -> Result<(), FatalError> {
     unset(site, RATE_LIMIT, "rate limit")
 }
 
+/// Removes the timeout, and the `retry` around it unless the user has changed that.
 pub(super) fn unset_timeout(site: &mut Scope<'_>) -> Result<(), FatalError> {
     unset(site, TIMEOUT, "timeout")?;
     for policy in site.gateway_policies(TRAFFIC_POLICY) {
@@ -127,6 +143,7 @@ pub(super) fn unset_timeout(site: &mut Scope<'_>) -> Result<(), FatalError> {
     Ok(())
 }
 
+/// Fails if the site has a rate limit that `site` did not write.
 fn refuse_handwritten_limit(site: &Scope<'_>) -> Result<(), FatalError> {
     let policies = site.gateway_policies(TRAFFIC_POLICY);
     match policies.iter().find(|policy| policy.value.has(RATE_LIMIT) && own_rate_limit(policy).is_none()) {
@@ -135,7 +152,7 @@ fn refuse_handwritten_limit(site: &Scope<'_>) -> Result<(), FatalError> {
     }
 }
 
-/// Changes a field of the site's policy, and makes the policies of its routes merge with that.
+/// Runs `change`, which sets `field` in the site's policy, and makes the policies of its routes merge with that policy.
 pub(super) fn set(
     site: &mut Scope<'_>,
     field: &str,
@@ -143,13 +160,14 @@ pub(super) fn set(
 ) -> Result<(), FatalError> {
     let policy = site_policy(site)?;
     site.update(&policy, change)?;
-    for policy in site.route_policies(TRAFFIC_POLICY).iter().filter(|it| !it.value.has(MERGE_TYPE)) {
+    for policy in site.route_policies(TRAFFIC_POLICY).iter().filter(|policy| !policy.value.has(MERGE_TYPE)) {
         access::merge(site, policy)?;
     }
-    note_own_values(site, field);
+    note_route_overrides(site, field);
     Ok(())
 }
 
+/// Removes `field` from the site's policy. `setting` names it in the note for a site that lacks it.
 fn unset(site: &mut Scope<'_>, field: &str, setting: &str) -> Result<(), FatalError> {
     let mut policies = site.gateway_policies(TRAFFIC_POLICY);
     policies.retain(|policy| policy.value.has(field));
@@ -159,11 +177,12 @@ fn unset(site: &mut Scope<'_>, field: &str, setting: &str) -> Result<(), FatalEr
     for policy in policies {
         access::unset_fields(site, &policy.id, &[field])?;
     }
-    note_own_values(site, field);
+    note_route_overrides(site, field);
     Ok(())
 }
 
-fn note_own_values(site: &mut Scope<'_>, field: &str) {
+/// Notes each policy of a route that has a value of its own for `field`.
+fn note_route_overrides(site: &mut Scope<'_>, field: &str) {
     for policy in site.route_policies(TRAFFIC_POLICY).iter().filter(|policy| policy.value.has(field)) {
         let name = field.trim_start_matches("/spec/").replace('/', ".");
         site.notes.push(format!("{policy} keeps its own `{name}`"));
@@ -173,11 +192,14 @@ fn note_own_values(site: &mut Scope<'_>, field: &str) {
 /// The Gateway's one BackendTrafficPolicy, which is added if there is none.
 fn site_policy(site: &mut Scope<'_>) -> Result<ObjectId, FatalError> {
     let policies = site.gateway_policies(TRAFFIC_POLICY);
-    if let Some(policy) = policies.iter().find(|it| it.targets().any(|(_, listener)| listener.is_some())) {
+    if let Some(policy) =
+        policies.iter().find(|policy| policy.targets().any(|(_, listener)| listener.is_some()))
+    {
         return Err(policy
             .obstacle("replaces the Gateway's policy on a listener")
             .hint("move its settings to a policy for the whole Gateway, or edit it by hand"));
     }
+
     match policies.as_slice() {
         [] => {
             let name = site.folder.free_name(&[TRAFFIC_POLICY], &format!("{}-traffic", site.id.name));
@@ -203,6 +225,7 @@ pub(super) fn annotate(site: &mut Scope<'_>, name: &str, value: &str) -> Result<
     Ok(())
 }
 
+/// Removes an annotation from the site's routes. `setting` names it in the note for a site that lacks it.
 pub(super) fn remove_annotation(site: &mut Scope<'_>, name: &str, setting: &str) -> Result<(), FatalError> {
     if !site.serving_routes().iter().any(|route| route.value.has(&annotation(name))) {
         site.note_absent(setting);
@@ -210,6 +233,7 @@ pub(super) fn remove_annotation(site: &mut Scope<'_>, name: &str, setting: &str)
     remove_from_routes(site, name)
 }
 
+/// Removes an annotation from the site's routes, without a note if none has it.
 fn remove_from_routes(site: &mut Scope<'_>, name: &str) -> Result<(), FatalError> {
     let mut routes = site.serving_routes();
     routes.retain(|route| route.value.has(&annotation(name)));

@@ -1,9 +1,11 @@
-//! The proxies in front of all sites of a folder: one ClientTrafficPolicy, which selects every Gateway.
+//! The trusted proxies in front of all sites of a folder, whose `X-Forwarded-For` names the client.
+//!
+//! They are in one ClientTrafficPolicy, which selects every Gateway.
 
 use ipnet::IpNet;
 use portcullis_controller_core::FatalError;
 use portcullis_model::{ClientIpSource, Listener, Model};
-use serde_json::json;
+use serde_json::{Value, json};
 
 use super::access_rules::privileged_networks;
 use super::fields::Fields;
@@ -14,8 +16,11 @@ const FILE: &str = "trusted-proxies.yaml";
 const NETWORKS: &str = "/spec/clientIPDetection/xForwardedFor/trustedCIDRs";
 const COMMENT: &str = "For all sites: if the peer is in these networks, X-Forwarded-For names the client.";
 
-/// Of two policies for a Gateway, the first by name applies. The other is then an error, and no allow list sees the proxy.
-fn id() -> ObjectId {
+/// The ID of the policy.
+///
+/// Of two policies for a Gateway, the first by name applies, so this name begins with `0`. The user's policy then gets an
+/// error, and no allow list takes the proxy for the client.
+fn policy_id() -> ObjectId {
     ObjectId {
         kind: "ClientTrafficPolicy".into(),
         namespace: "default".into(),
@@ -23,25 +28,34 @@ fn id() -> ObjectId {
     }
 }
 
-/// The networks, separated by commas.
+/// The networks of the trusted proxies, separated by commas. `None` if there are none.
 pub(super) fn describe(folder: &Folder) -> Option<String> {
-    let networks: Vec<&str> =
-        folder.get(&id())?.value.items(NETWORKS).iter().filter_map(|it| it.as_str()).collect();
-    (!networks.is_empty()).then(|| networks.join(", "))
+    let networks = listed(folder);
+    if networks.is_empty() { None } else { Some(networks.join(", ")) }
 }
 
+/// The networks of the trusted proxies, as they are written.
+fn listed(folder: &Folder) -> Vec<&str> {
+    let Some(policy) = folder.get(&policy_id()) else { return Vec::new() };
+    policy.value.items(NETWORKS).iter().filter_map(Value::as_str).collect()
+}
+
+/// The networks of the trusted proxies, parsed.
 fn current(folder: &Folder) -> impl Iterator<Item = IpNet> {
-    let listed = folder.get(&id()).into_iter().flat_map(|policy| policy.value.items(NETWORKS));
-    listed.filter_map(|network| network.as_str()?.parse().ok())
+    listed(folder).into_iter().filter_map(|network| network.parse().ok())
+}
+
+/// Whether two networks have an address in common, in which case one contains the other.
+fn overlap(one: &IpNet, other: &IpNet) -> bool {
+    one.contains(other) || other.contains(one)
 }
 
 /// The first network of trusted proxies that has an address in common with these networks.
 pub(super) fn overlapping(folder: &Folder, networks: &[IpNet]) -> Option<IpNet> {
-    current(folder)
-        .find(|proxies| networks.iter().any(|other| other.contains(proxies) || proxies.contains(other)))
+    current(folder).find(|proxies| networks.iter().any(|network| overlap(network, proxies)))
 }
 
-/// Replaces the networks. Without any, the policy is removed, unless the user has added to it.
+/// Replaces the networks of the trusted proxies. Without any, the policy is removed, unless the user has added to it.
 pub(super) fn set(folder: &mut Folder, networks: &[IpNet]) -> Result<(), FatalError> {
     if let Some(everyone) = networks.iter().find(|network| network.prefix_len() == 0) {
         return Err(FatalError::usage(format!("with {everyone}, every client could choose its address"))
@@ -49,29 +63,34 @@ pub(super) fn set(folder: &mut Folder, networks: &[IpNet]) -> Result<(), FatalEr
     }
     refuse_opening(folder, networks)?;
 
-    if folder.get(&id()).is_none() {
-        let mut policy = id().to_object(ENVOY_GATEWAY_API);
+    if folder.get(&policy_id()).is_none() {
+        let mut policy = policy_id().to_object(ENVOY_GATEWAY_API);
         policy.push("/spec/targetSelectors", json!({"group": "gateway.networking.k8s.io", "kind": GATEWAY}));
         folder.add(&folder.root.join(FILE), COMMENT, &policy)?;
     }
+
     let networks = networks.iter().map(|network| network.trunc().to_string()).collect();
-    folder.update(&id(), |policy| policy.assign(NETWORKS, networks))?;
-    if folder.get(&id()).is_some_and(|policy| policy.settings().next().is_none()) {
-        folder.remove(&id())?;
+    folder.update(&policy_id(), |policy| policy.assign(NETWORKS, networks))?;
+    if folder.get(&policy_id()).is_some_and(|policy| policy.settings().next().is_none()) {
+        folder.remove(&policy_id())?;
     }
     Ok(())
 }
 
-/// A proxy that is no longer trusted is the client, so an allow list that has its address would admit everyone behind it.
+/// Fails if a proxy that is not among `kept` has an address that some policy lets in, or lets skip the login.
+///
+/// A proxy that is no longer trusted counts as the client, so that policy would admit everyone behind it.
 fn refuse_opening(folder: &Folder, kept: &[IpNet]) -> Result<(), FatalError> {
     for removed in current(folder).filter(|network| !kept.iter().any(|other| other.contains(network))) {
-        let overlaps = |allowed: &IpNet| allowed.contains(&removed) || removed.contains(allowed);
-        if let Some(policy) = folder
-            .manifests_of_kind(SECURITY_POLICY)
-            .find(|policy| privileged_networks(policy).iter().any(overlaps))
-        {
-            return Err(policy.obstacle(format!("would allow everyone behind a proxy in {removed}"))
-                .hint(format!("take it out of that allow list first; if no proxy is there any more, edit or delete {FILE}")));
+        for policy in folder.manifests_of_kind(SECURITY_POLICY) {
+            if privileged_networks(policy).iter().any(|allowed| overlap(allowed, &removed)) {
+                let hint = format!(
+                    "take it out of that allow list first; if no proxy is there any more, edit or delete {FILE}"
+                );
+                return Err(policy
+                    .obstacle(format!("would allow everyone behind a proxy in {removed}"))
+                    .hint(hint));
+            }
         }
     }
     Ok(())
@@ -82,15 +101,17 @@ pub(super) fn gaps<'m>(folder: &Folder, model: &'m Model) -> Vec<(&'m Listener, 
     if describe(folder).is_none() {
         return Vec::new();
     }
-    let listeners = model.ports.values().flat_map(|port| &port.listeners);
-    let uncovered = listeners.filter(|listener| {
-        !listener.routes.is_empty() && listener.client.client_ip.source == ClientIpSource::Peer
-    });
-    let sentence = |listener: &Listener| {
-        format!(
+
+    let mut gaps = Vec::new();
+    for listener in model.ports.values().flat_map(|port| &port.listeners) {
+        if listener.routes.is_empty() || listener.client.client_ip.source != ClientIpSource::Peer {
+            continue;
+        }
+        let sentence = format!(
             "the trusted proxies do not apply to the listener {} of {}",
             listener.id.name, listener.id.gateway
-        )
-    };
-    uncovered.map(|listener| (&**listener, sentence(listener))).collect()
+        );
+        gaps.push((&**listener, sentence));
+    }
+    gaps
 }

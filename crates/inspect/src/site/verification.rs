@@ -1,4 +1,7 @@
 //! Judges a change by what would be served, whatever the manifests were meant to say.
+//!
+//! A *gap* is a request that a protection should cover and does not. A *bypass* is a URL that reaches the same resource
+//! of an application as a protected URL, without that protection.
 
 use std::cell::OnceCell;
 
@@ -42,11 +45,12 @@ pub(super) struct Gap {
 /// A folder as it would be served.
 pub(super) struct Served {
     pub(super) configuration: Configuration,
+    /// Whether the folder's engine can verify bcrypt hashes, which Envoy cannot.
     pub(super) verifies_bcrypt: bool,
     loaded: LoadResult,
     diagnostics: Vec<Diagnostic>,
-    /// Searched at first use.
-    aliases: OnceCell<path_aliases::Findings>,
+    /// The bypasses. They are searched only at first use.
+    bypass_search: OnceCell<path_aliases::Findings>,
 }
 
 impl Served {
@@ -57,122 +61,159 @@ impl Served {
         diagnostics.extend(lint_open_listeners(&distinct_ports(&offline.resolver.resolved().model)));
         Served {
             diagnostics,
-            aliases: OnceCell::new(),
+            bypass_search: OnceCell::new(),
             verifies_bcrypt: offline.resolver.engine().has(Capability::SlowPasswordHashes),
             configuration: Configuration::of_files(offline),
             loaded,
         }
     }
 
-    /// The messages of the warnings about a site's Gateway.
+    /// The messages of the warnings about a site's Gateway, except those that the user has acknowledged.
     pub(super) fn gateway_warnings(&self, site: &Scope<'_>) -> impl Iterator<Item = String> {
         let gateway = ObjectKey::new(Kind::Gateway, site.id.namespace.as_str(), site.id.name.as_str());
-        let own = self.diagnostics.iter().filter(move |found| found.object.as_ref() == Some(&gateway));
-        let warnings = own.filter(|found| found.severity() == Severity::Warning);
-        warnings
-            .filter(|found| !self.configuration.offline().acknowledges(found))
-            .map(|found| found.message.clone())
+        self.diagnostics
+            .iter()
+            .filter(move |diagnostic| diagnostic.object.as_ref() == Some(&gateway))
+            .filter(|diagnostic| diagnostic.severity() == Severity::Warning)
+            .filter(|warning| !self.configuration.offline().acknowledges(warning))
+            .map(|warning| warning.message.clone())
     }
 
-    fn aliases(&self) -> &path_aliases::Findings {
-        self.aliases.get_or_init(|| path_aliases::find(self.configuration.model(), Aliases::All))
+    fn bypass_search(&self) -> &path_aliases::Findings {
+        self.bypass_search.get_or_init(|| path_aliases::find(self.configuration.model(), Aliases::All))
     }
 
     /// A sentence for each backend that has too many rules to search for bypasses.
     fn unsearched(&self) -> impl Iterator<Item = String> {
-        self.aliases().unsearched.iter().map(path_aliases::unsearched_message)
+        self.bypass_search().unsearched.iter().map(path_aliases::unsearched_message)
     }
 
-    /// A sentence for each URL that bypasses a protection of this site, and for what could not be searched.
-    pub(super) fn bypasses_of(&self, site: &Scope<'_>) -> impl Iterator<Item = String> {
-        let is_own = |bypass: &&Bypass| {
+    /// A sentence for each URL that bypasses a protection of this site, and for what could not be searched. Bypasses that
+    /// the user has acknowledged are left out.
+    pub(super) fn bypasses_of(&self, site: &Scope<'_>) -> Vec<String> {
+        let mut sentences = Vec::new();
+        for bypass in &self.bypass_search().bypasses {
             let gateway = &bypass.protected.gateway;
-            *gateway.namespace == site.id.namespace && *gateway.name == site.id.name
-        };
-        let is_open = |bypass: &&Bypass| !self.configuration.offline().acknowledges(&bypass.warning());
-        let bypasses = self.aliases().bypasses.iter().filter(is_own).filter(is_open);
-        bypasses.map(Bypass::to_string).chain(self.unsearched())
+            let is_of_site = *gateway.namespace == site.id.namespace && *gateway.name == site.id.name;
+            if is_of_site && !self.configuration.offline().acknowledges(&bypass.warning()) {
+                sentences.push(bypass.to_string());
+            }
+        }
+        sentences.extend(self.unsearched());
+        sentences
     }
 
-    /// A sentence for each bypass that `before` does not have. One by a rewrite within a site fails the change. One between
-    /// two sites cannot: a command protects only one of them, so neither could be the first.
+    /// A warning for each bypass that `before` does not have. Fails instead for a bypass by a rewrite within one site.
+    ///
+    /// A bypass between two sites must not fail the change: a command protects only one site, so neither could be the
+    /// first to get its protection.
     pub(super) fn new_bypasses(&self, before: &Served, diff: &Diff) -> Result<Vec<String>, FatalError> {
-        let new: Vec<&Bypass> = self.aliases().bypasses.difference(&before.aliases().bypasses).collect();
-        // Two passwords can bypass each other. That of the deeper path, which comes last, is the one meant to be stricter.
-        let within_site = new.iter().rfind(|it| it.is_rewritten && it.alias.gateway == it.protected.gateway);
+        let new: Vec<&Bypass> =
+            self.bypass_search().bypasses.difference(&before.bypass_search().bypasses).collect();
+
+        // Two passwords can bypass each other. The one on the deeper path, which comes last, is meant to be stricter.
+        let within_site = new
+            .iter()
+            .rfind(|bypass| bypass.is_rewritten && bypass.alias.gateway == bypass.protected.gateway);
         if let Some(bypass) = within_site {
             return Err(FatalError::new(format!("{bypass}; nothing was written")).hint(BYPASS_HINT));
         }
 
-        // `diff` also knows denials and mirrors, but does not name the protected URL.
-        let is_named = |url: &str| new.iter().any(|bypass| bypass.alias.is(url));
-        let exposures = diff.exposures().filter(|url| !is_named(url)).map(exposure);
-        Ok(new.iter().map(ToString::to_string).chain(exposures).chain(self.unsearched()).collect())
+        let mut warnings: Vec<String> = new.iter().map(ToString::to_string).collect();
+        // `diff` also knows denials and mirrors. It does not name the protected URL, so it only adds what the search missed.
+        for url in diff.exposures() {
+            if !new.iter().any(|bypass| bypass.alias.is(url)) {
+                warnings.push(exposure(url));
+            }
+        }
+        warnings.extend(self.unsearched());
+        Ok(warnings)
     }
 
     /// Fails if a further name serves a request without a protection that the site has for it.
     pub(super) fn check_alias(&self, site: &Scope<'_>, alias: &SiteHost) -> Result<(), FatalError> {
-        let is_gap =
-            |bypass: &&Bypass| bypass.alias.host == alias.as_str() && bypass.protected.host == site.host;
-        let Some(bypass) = self.aliases().bypasses.iter().find(is_gap) else { return Ok(()) };
+        let mut bypasses = self.bypass_search().bypasses.iter();
+        let gap =
+            bypasses.find(|bypass| bypass.alias.host == alias.as_str() && bypass.protected.host == site.host);
+        let Some(bypass) = gap else { return Ok(()) };
         Err(FatalError::new(format!("{bypass}; nothing was written"))
             .hint(format!("add {alias} to the hostnames of {}", bypass.protected.route)))
     }
 
-    /// The warnings that `before` does not have. Such an error fails the change.
+    /// The warnings that `before` does not have. Fails if there is an error that `before` does not have.
     pub(super) fn new_warnings(&self, before: &Served) -> Result<Vec<Diagnostic>, FatalError> {
-        let is_known = |found: &Diagnostic| {
-            before.diagnostics.iter().any(|old| (old.rule, &old.object) == (found.rule, &found.object))
-        };
-        let mut found: Vec<Diagnostic> =
-            self.diagnostics.iter().filter(|it| !is_known(it)).cloned().collect();
-        if let Some(error) = found.iter().find(|found| found.is_error()) {
-            let object = error.object.as_ref().map_or_else(|| "the result".to_owned(), ToString::to_string);
-            let Diagnostic { path, message, .. } = error;
-            let message = message.strip_prefix(&format!("{path}: ")).unwrap_or(message);
-            let failure =
-                FatalError::new(format!("{object} would be invalid: {path}: {message}; nothing was written"));
-            let hint =
-                error.hint.as_deref().unwrap_or("correct the value of the option that sets this field");
-            return Err(failure.hint(hint));
+        let mut warnings = Vec::new();
+        for diagnostic in &self.diagnostics {
+            let existed = before
+                .diagnostics
+                .iter()
+                .any(|old| old.rule == diagnostic.rule && old.object == diagnostic.object);
+            if existed {
+                continue;
+            }
+
+            if diagnostic.is_error() {
+                return Err(invalid_result(diagnostic));
+            }
+            if diagnostic.severity() == Severity::Warning {
+                warnings.push(diagnostic.clone());
+            }
         }
-        found.retain(|found| found.severity() == Severity::Warning);
-        Ok(found)
+        Ok(warnings)
     }
 
-    /// A request that loses its protection between the requirement's configuration and the real one.
+    /// The first request that `requirement` covers, and that reaches an application without that protection.
     pub(super) fn gap(&self, site: &Scope<'_>, requirement: &Requirement) -> Option<Gap> {
-        let mut loaded = portcullis_files::read("-".as_ref(), requirement.manifests(site).as_bytes());
-        // ClientTrafficPolicies stay, since the trusted proxies would otherwise count as a weaker allow list.
-        let is_kept = |kind: Kind| {
-            !kind.has_rules() && !matches!(kind, Kind::SecurityPolicy | Kind::BackendTrafficPolicy)
-        };
-        loaded.objects.extend(self.loaded.objects.iter().filter(|it| is_kept(it.kind())).cloned());
-        let diff = Diff::between(&Configuration::of_files(Offline::of_files(loaded)), &self.configuration);
-        let only_responds =
-            |name: &str| site.routes().any(|route| route.id.name == name && !route.forwards());
+        let diff = Diff::between(&self.required_configuration(site, requirement), &self.configuration);
         let settings = PathSettings::read(site);
-        let is_exempt = |url: &str| requirement.needs_login() && settings.is_open(url);
-        let mut losses =
-            diff.losses().filter(|loss| requirement.is_broken_by(loss.category) && !is_exempt(loss.url));
-        let loss = losses.find(|loss| loss.new_route.is_some_and(|route| !only_responds(&route.name)))?;
-        Some(Gap { url: loss.url.to_owned(), route: loss.new_route?.to_string() })
+
+        for loss in diff.losses() {
+            let is_exempt = requirement.needs_login() && settings.is_open(loss.url);
+            if !requirement.is_broken_by(loss.category) || is_exempt {
+                continue;
+            }
+
+            // A request without a route, or whose route has no backend, reaches nothing that needs protection.
+            let Some(new_route) = loss.new_route else { continue };
+            let only_responds =
+                site.routes().any(|route| route.id.name == *new_route.name && !route.forwards());
+            if !only_responds {
+                return Some(Gap { url: loss.url.to_owned(), route: new_route.to_string() });
+            }
+        }
+        None
     }
 
+    /// The folder's configuration, with the route and policy of `requirement` in place of its own routes and policies.
+    fn required_configuration(&self, site: &Scope<'_>, requirement: &Requirement) -> Configuration {
+        let mut loaded = portcullis_files::read("-".as_ref(), requirement.manifests(site).as_bytes());
+        for object in &self.loaded.objects {
+            // ClientTrafficPolicies stay, since the trusted proxies would otherwise count as a weaker allow list.
+            let kind = object.kind();
+            if !kind.has_rules() && !matches!(kind, Kind::SecurityPolicy | Kind::BackendTrafficPolicy) {
+                loaded.objects.push(object.clone());
+            }
+        }
+        Configuration::of_files(Offline::of_files(loaded))
+    }
+
+    /// Fails if `requirement` has a gap.
     pub(super) fn check(&self, site: &Scope<'_>, requirement: &Requirement) -> Result<(), FatalError> {
         let Some(Gap { url, route }) = self.gap(site, requirement) else { return Ok(()) };
         let message = format!("{} would not cover {url}, which {route} serves", requirement.name);
         Err(FatalError::new(format!("{message}; nothing was written")).hint(explain_hint(site.folder, &url)))
     }
 
-    /// Requests for a path must reach the application that the command has set for it.
+    /// Fails unless a request for `path` reaches the application that the command has set for it.
     pub(super) fn check_application(&self, site: &Scope<'_>, path: &SitePath) -> Result<(), FatalError> {
         let Some((route, index)) = find_rule(site, path) else { return Ok(()) };
         let wanted = route.value.text(&format!("{RULES}/{index}/backendRefs/0/name"));
+
         let Some(listener) = site.serving_listeners().next() else { return Ok(()) };
         let scheme = listener.text("/protocol").unwrap_or_default().to_ascii_lowercase();
         let url = format!("{scheme}://{}:{}{path}", site.host, listener.at("/port"));
         let Ok(query) = RequestQuery::new("GET", &url, &[]) else { return Ok(()) };
+
         let explained = Explainer::new(self.configuration.model()).explain_in(&query, Detail::Outcome);
         if explained.backends.first().map(|backend| backend.object.name.as_str()) == wanted {
             return Ok(());
@@ -189,14 +230,13 @@ pub(super) fn refuse_losses(
     diff: &Diff,
     intended: &[ProtectionCategory],
 ) -> Result<(), FatalError> {
-    let is_among =
-        |categories: &[ProtectionCategory], name: &str| categories.iter().any(|it| it.as_str() == name);
     let settings = PathSettings::read(site);
-    let is_intended = |category: &str, url: &str| {
-        is_among(intended, category) || (is_among(&LOGIN_CATEGORIES, category) && settings.is_open(url))
-    };
+    let unintended = diff.losses().find(|loss| {
+        let is_due_to_no_login = has_category(&LOGIN_CATEGORIES, loss.category) && settings.is_open(loss.url);
+        !has_category(intended, loss.category) && !is_due_to_no_login
+    });
 
-    match diff.losses().find(|loss| !is_intended(loss.category, loss.url)) {
+    match unintended {
         Some(loss) => Err(FatalError::new(format!(
             "{} would lose its {}; nothing was written",
             loss.url, loss.category
@@ -206,10 +246,27 @@ pub(super) fn refuse_losses(
     }
 }
 
+/// Whether one of `categories` has this name.
+fn has_category(categories: &[ProtectionCategory], name: &str) -> bool {
+    categories.iter().any(|category| category.as_str() == name)
+}
+
+/// The error for a change that would give the folder a new `error`.
+fn invalid_result(error: &Diagnostic) -> FatalError {
+    let object = error.object.as_ref().map_or_else(|| "the result".to_owned(), ToString::to_string);
+    let Diagnostic { path, message, .. } = error;
+    // Some messages begin with the field's path already.
+    let message = message.strip_prefix(&format!("{path}: ")).unwrap_or(message);
+    let hint = error.hint.as_deref().unwrap_or("correct the value of the option that sets this field");
+    FatalError::new(format!("{object} would be invalid: {path}: {message}; nothing was written")).hint(hint)
+}
+
+/// The warning for a bypass that only `diff` has found.
 fn exposure(url: &str) -> String {
     format!("{url} bypasses a password or other protection that its application has at another URL")
 }
 
+/// A hint with the command that shows what happens to a request for `url`.
 fn explain_hint(folder: &Folder, url: &str) -> String {
     let url = crate::render::shell_word(url);
     format!("edit the rule or policy that this names: portcullis explain {url} {}", folder.root_word())

@@ -11,87 +11,106 @@ use serde_json::{Map, Value};
 
 use super::yaml_text::{block_entry, block_item, flow, flow_entry, has_children};
 
-/// The value of a text with one document.
+/// Parses a text with one YAML document. `None` if it is invalid, or has no document or several.
 pub(super) fn parse(text: &str) -> Option<YamlValue> {
     let mut documents = parse_documents(Path::new("-"), text.as_bytes()).ok()?;
-    documents.pop().filter(|_| documents.is_empty())
+    if documents.len() == 1 { documents.pop() } else { None }
 }
 
-/// The text of a document with this value. `None` unless the document is in block style and the result has just that value.
+/// Edits the text of a document so that it has the value `new`.
+///
+/// `None` unless the document is in block style, and the result parses to exactly that value.
 pub(super) fn with_value(text: &str, new: &Value) -> Option<String> {
     let editor = Editor { lines: text.split_inclusive('\n').collect() };
-    let edits = editor.children(&parse(text)?, new)?;
+    let edits = editor.edit_collection(&parse(text)?, new)?;
     let result = editor.apply(edits, line_ending(text))?;
     (parse(&result)?.to_json() == *new).then_some(result)
 }
 
+/// The line ending to use in a text: CRLF if it has any, and otherwise LF.
 pub(super) fn line_ending(text: &str) -> &'static str {
     if text.contains("\r\n") { "\r\n" } else { "\n" }
 }
 
-/// Lines without their endings, to take the place of a range of lines.
+/// A replacement of some lines of the document.
 struct Edit {
+    /// The indices of the lines to replace. An empty range inserts.
     range: Range<usize>,
+    /// The new lines, without their endings.
     lines: Vec<String>,
 }
 
 /// An entry of a block mapping, or an item of a block sequence.
 struct Child<'t> {
-    /// `None` for an item.
+    /// The key of an entry. `None` for an item.
     key: Option<String>,
     node: YamlValue,
     value: Value,
+    /// The indices of the child's lines.
     range: Range<usize>,
-    /// What precedes its key or dash: spaces, and the dashes of the items that it begins.
+    /// What precedes the child's key or dash on its first line: spaces, and the dashes of the items that it begins.
     lead: &'t str,
 }
 
 impl Child<'_> {
+    /// Indents lines so that they begin in this child's column.
     fn indented(&self, lines: Vec<String>) -> Vec<String> {
         let indent = " ".repeat(self.lead.len());
         lines.into_iter().map(|line| format!("{indent}{line}")).collect()
     }
 
+    /// The edit that removes this child. `None` if its first line also has the dash of an enclosing item.
     fn removal(&self) -> Option<Edit> {
-        self.lead.trim().is_empty().then(|| Edit { range: self.range.clone(), lines: Vec::new() })
+        if !self.lead.trim().is_empty() {
+            return None;
+        }
+        Some(Edit { range: self.range.clone(), lines: Vec::new() })
     }
 
-    /// Adds a sibling after it.
+    /// The edit that adds `lines` after this child, as its siblings.
     fn followed_by(&self, lines: Vec<String>) -> Edit {
         Edit { range: self.range.end..self.range.end, lines: self.indented(lines) }
     }
 }
 
+/// Works out the edits to one document.
 struct Editor<'t> {
-    /// With their endings.
+    /// The document's lines, with their endings.
     lines: Vec<&'t str>,
 }
 
 impl<'t> Editor<'t> {
-    /// The edits within a collection. `None` if it has to be written afresh.
-    fn children(&self, node: &YamlValue, new: &Value) -> Option<Vec<Edit>> {
+    /// The edits that give the mapping or sequence `node` the value `new`. `None` if it has to be written afresh.
+    fn edit_collection(&self, node: &YamlValue, new: &Value) -> Option<Vec<Edit>> {
         match new {
             Value::Object(fields) if !fields.is_empty() => {
-                let entries = node.entries()?.into_iter();
-                let children = entries.map(|(key, value)| self.child(node, Some(key), value));
-                self.mapping(&children.collect::<Option<Vec<_>>>()?, fields)
+                let mut old = Vec::new();
+                for (key, value) in node.entries()? {
+                    old.push(self.locate_child(node, Some(key), value)?);
+                }
+                self.edit_mapping(&old, fields)
             }
             Value::Array(items) if !items.is_empty() => {
-                let children = node.items()?.into_iter().map(|item| self.child(node, None, item));
-                self.sequence(&children.collect::<Option<Vec<_>>>()?, items)
+                let mut old = Vec::new();
+                for item in node.items()? {
+                    old.push(self.locate_child(node, None, item)?);
+                }
+                self.edit_sequence(&old, items)
             }
             _ => None,
         }
     }
 
-    fn mapping(&self, old: &[Child<'_>], new: &Map<String, Value>) -> Option<Vec<Edit>> {
+    /// Changes or removes each of the `old` entries of a mapping, and appends the new keys.
+    fn edit_mapping(&self, old: &[Child<'_>], new: &Map<String, Value>) -> Option<Vec<Edit>> {
         let mut edits = Vec::new();
         for child in old {
             match new.get(child.key.as_ref()?) {
-                Some(value) => edits.extend(self.change(child, value)),
+                Some(value) => edits.extend(self.edit_child(child, value)),
                 None => edits.push(child.removal()?),
             }
         }
+
         let last = old.iter().max_by_key(|child| child.range.end)?;
         for (key, value) in new {
             if !old.iter().any(|child| child.key.as_ref() == Some(key)) {
@@ -101,35 +120,42 @@ impl<'t> Editor<'t> {
         Some(edits)
     }
 
-    /// Items that stay the same keep their lines. The others are paired in order.
-    fn sequence(&self, old: &[Child<'_>], mut new: &[Value]) -> Option<Vec<Edit>> {
+    /// Turns the `old` items of a sequence into `new`. Items that stay the same keep their lines. The others are paired in
+    /// order.
+    fn edit_sequence(&self, old: &[Child<'_>], new: &[Value]) -> Option<Vec<Edit>> {
         let mut edits = Vec::new();
+        let mut remaining = new;
         for (index, child) in old.iter().enumerate() {
-            let is_later = |value: &Value| old.iter().skip(index + 1).any(|later| later.value == *value);
-            if let Some(position) = new.iter().position(|value| *value == child.value) {
-                let (added, rest) = new.split_at_checked(position)?;
+            if let Some(position) = remaining.iter().position(|value| *value == child.value) {
+                // This item stays, and the new items before it are inserted.
+                let (added, rest) = remaining.split_at_checked(position)?;
                 let lines = child.indented(added.iter().flat_map(block_item).collect());
                 edits.push(Edit { range: child.range.start..child.range.start, lines });
-                new = rest.get(1..)?;
-            } else if let Some((value, rest)) = new.split_first().filter(|(value, _)| !is_later(value)) {
-                edits.extend(self.change(child, value));
-                new = rest;
+                remaining = rest.get(1..)?;
+            } else if let Some((value, rest)) = remaining.split_first()
+                && !old.iter().skip(index + 1).any(|later| later.value == *value)
+            {
+                // No later item has the next value, so this item is changed to it.
+                edits.extend(self.edit_child(child, value));
+                remaining = rest;
             } else {
                 edits.push(child.removal()?);
             }
         }
-        edits.push(old.last()?.followed_by(new.iter().flat_map(block_item).collect()));
+
+        edits.push(old.last()?.followed_by(remaining.iter().flat_map(block_item).collect()));
         Some(edits)
     }
 
-    fn change(&self, child: &Child<'_>, new: &Value) -> Vec<Edit> {
+    /// The edits that give a child the value `new`: within the child if possible, and otherwise by writing it afresh.
+    fn edit_child(&self, child: &Child<'_>, new: &Value) -> Vec<Edit> {
         if child.value == *new {
             return Vec::new();
         }
-        self.children(&child.node, new).unwrap_or_else(|| vec![self.rewrite(child, new)])
+        self.edit_collection(&child.node, new).unwrap_or_else(|| vec![self.rewrite(child, new)])
     }
 
-    /// Writes a child afresh, in flow style if it had that. Its comments stay.
+    /// Writes a child afresh, in flow style if it had that. Its comments move to the end of its first line.
     fn rewrite(&self, child: &Child<'_>, new: &Value) -> Edit {
         let old_lines = self.lines.get(child.range.clone()).unwrap_or_default();
         let is_one_line = old_lines.len() == 1;
@@ -140,6 +166,7 @@ impl<'t> Editor<'t> {
             None if is_flow => vec![format!("- {}", flow(new))],
             None => block_item(new),
         };
+
         let mut lines = child.indented(rendered);
         let comments = old_lines.iter().filter_map(|line| comment(line));
         if let Some(first) = lines.first_mut() {
@@ -149,33 +176,43 @@ impl<'t> Editor<'t> {
         Edit { range: child.range.clone(), lines }
     }
 
-    /// `None` unless it is in block style, and written within its parent and not by an alias.
-    fn child(&self, parent: &YamlValue, key: Option<&str>, node: YamlValue) -> Option<Child<'t>> {
+    /// Finds the lines of `node`, which is the entry `key` of `parent`, or for `None` one of its items.
+    ///
+    /// `None` unless the child is in block style, and is written within its parent and not by an alias.
+    fn locate_child(&self, parent: &YamlValue, key: Option<&str>, node: YamlValue) -> Option<Child<'t>> {
         let position = node.position();
         if position.line < parent.position().line {
             return None;
         }
+
+        // Positions count from 1. That of an entry is at its key, and that of an item after its dash.
         let start = (position.line as usize).checked_sub(1)?;
         let before = self.lines.get(start)?.get(..(position.column as usize).checked_sub(1)?)?;
         let lead = if key.is_some() { before } else { before.trim_end().strip_suffix('-')? };
         if !lead.chars().all(|char| char == ' ' || char == '-') {
             return None;
         }
+
         let range = start..self.end_of(start, lead.len(), key.is_some());
         Some(Child { key: key.map(str::to_owned), value: node.to_json(), node, range, lead })
     }
 
-    /// The line after a child's last. The comments that follow at its own indentation belong to what comes next.
+    /// The index of the line after the last one of a child, which begins on line `start` in `column`.
+    ///
+    /// The comments that follow at the child's own indentation belong to what comes next.
     fn end_of(&self, start: usize, column: usize, has_key: bool) -> usize {
         let mut end = start + 1;
         for (index, line) in self.lines.iter().enumerate().skip(start + 1) {
             let content = line.trim();
             let indent = line.len() - line.trim_start_matches(' ').len();
-            let is_own_item = has_key && indent == column && (content == "-" || content.starts_with("- "));
             if content.is_empty() || (content.starts_with('#') && indent <= column) {
                 continue;
             }
-            if indent <= column && !is_own_item && !content.starts_with([']', '}']) {
+
+            // The items of a sequence may be in the column of their key, and so may a closing bracket.
+            let is_own_item = has_key && indent == column && (content == "-" || content.starts_with("- "));
+            let closes_flow = content.starts_with([']', '}']);
+            if indent <= column && !is_own_item && !closes_flow {
                 break;
             }
             end = index + 1;
@@ -183,6 +220,7 @@ impl<'t> Editor<'t> {
         end
     }
 
+    /// The document's text after `edits`, whose lines get the line ending `ending`. `None` if two edits overlap.
     fn apply(&self, mut edits: Vec<Edit>, ending: &str) -> Option<String> {
         edits.sort_by_key(|edit| (edit.range.start, edit.range.end));
         let mut text = String::new();
@@ -190,6 +228,7 @@ impl<'t> Editor<'t> {
         for edit in edits {
             text.extend(self.lines.get(next..edit.range.start)?.iter().copied());
             for line in edit.lines {
+                // The document's last line may lack its ending.
                 if !text.is_empty() && !text.ends_with('\n') {
                     text.push_str(ending);
                 }
@@ -197,6 +236,7 @@ impl<'t> Editor<'t> {
             }
             next = edit.range.end;
         }
+
         text.extend(self.lines.get(next..)?.iter().copied());
         Some(text)
     }
@@ -204,13 +244,15 @@ impl<'t> Editor<'t> {
 
 /// The comment that ends a line, with the spaces before it.
 fn comment(line: &str) -> Option<&str> {
-    let is_unquoted = |before: &str| {
-        let without_escapes = before.replace("\\\"", "");
-        ['"', '\''].iter().all(|quote| without_escapes.matches(*quote).count().is_multiple_of(2))
-    };
-    let mut starts = line.match_indices(" #").filter_map(|(index, _)| line.get(..index));
-    let before = starts.find(|before| is_unquoted(before))?;
-    line.get(before.trim_end().len()..).map(str::trim_end)
+    let mut before_each_hash = line.match_indices(" #").filter_map(|(index, _)| line.get(..index));
+    let code = before_each_hash.find(|before| has_balanced_quotes(before))?;
+    line.get(code.trim_end().len()..).map(str::trim_end)
+}
+
+/// Whether `text` has an even number of each kind of quote, and so does not end within a quoted string.
+fn has_balanced_quotes(text: &str) -> bool {
+    let without_escapes = text.replace("\\\"", "");
+    ['"', '\''].iter().all(|quote| without_escapes.matches(*quote).count().is_multiple_of(2))
 }
 
 #[cfg(test)]

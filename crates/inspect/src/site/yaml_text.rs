@@ -1,4 +1,4 @@
-//! Renders values in the style of `init`'s templates.
+//! Writes JSON values as YAML, in the style of `init`'s templates.
 
 use serde_json::{Map, Value};
 
@@ -35,21 +35,24 @@ pub(super) fn block(value: &Value) -> Vec<String> {
     }
 }
 
+/// The lines of one entry of a mapping in block style.
 pub(super) fn block_entry(key: &str, value: &Value) -> Vec<String> {
     if !has_children(value) {
         return vec![flow_entry(key, value)];
     }
-    let children = block(value).into_iter().map(|line| format!("  {line}"));
-    [format!("{}:", quoted_if_needed(key))].into_iter().chain(children).collect()
+    let mut lines = vec![format!("{}:", quoted_if_needed(key))];
+    lines.extend(block(value).into_iter().map(|line| format!("  {line}")));
+    lines
 }
 
+/// The lines of one item of a list in block style, the first of them with the dash.
 pub(super) fn block_item(value: &Value) -> Vec<String> {
     let lines = if has_children(value) { block(value) } else { vec![flow(value)] };
     let marked = |(index, line)| if index == 0 { format!("- {line}") } else { format!("  {line}") };
     lines.into_iter().enumerate().map(marked).collect()
 }
 
-/// A value on one line.
+/// A value in flow style, on one line.
 pub(super) fn flow(value: &Value) -> String {
     match value {
         Value::Object(fields) => {
@@ -62,10 +65,12 @@ pub(super) fn flow(value: &Value) -> String {
     }
 }
 
+/// One entry of a mapping, with its value in flow style.
 pub(super) fn flow_entry(key: &str, value: &Value) -> String {
     format!("{}: {}", quoted_if_needed(key), flow(value))
 }
 
+/// Whether a value is a mapping or list that is not empty. Only those have a block style.
 pub(super) fn has_children(value: &Value) -> bool {
     match value {
         Value::Object(fields) => !fields.is_empty(),
@@ -74,6 +79,7 @@ pub(super) fn has_children(value: &Value) -> bool {
     }
 }
 
+/// The entries of a mapping in the order in which they are written.
 fn ordered(fields: &Map<String, Value>) -> impl Iterator<Item = (&String, &Value)> {
     let mut entries: Vec<_> = fields.iter().collect();
     entries.sort_by_key(|(key, _)| LEADING_KEYS.iter().position(|first| first == key).unwrap_or(usize::MAX));

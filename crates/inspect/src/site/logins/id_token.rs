@@ -15,7 +15,7 @@ use crate::site::scope::Scope;
 /// The name of the provider, for `principal.jwt.provider` and the dynamic metadata.
 pub(in crate::site) const ID_TOKEN_PROVIDER: &str = "site-id-token";
 
-/// On the policy while groups are wanted. The scopes do not tell, since only some providers have one for groups.
+/// Marks the policy while groups are wanted. The scopes do not tell, since only some providers have one for groups.
 const GROUPS_ANNOTATION: &str = "portcullis.dev/id-token-groups";
 
 const JWT: &str = "/spec/jwt";
@@ -25,11 +25,11 @@ const COOKIE_NAME: &str = "/cookieNames/idToken";
 /// Which claims of the ID token a site's authorization rules read.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(in crate::site) enum IdTokenCheck {
-    /// None, so the token is not verified.
+    /// No claims, so the token is not verified.
     Off,
-    /// Those of the scopes `email` and `profile`.
+    /// The claims of the scopes `email` and `profile`.
     Claims,
-    /// The user's groups too.
+    /// The claims of the scopes `email` and `profile`, and the groups of the user.
     ClaimsWithGroups,
 }
 
@@ -52,6 +52,7 @@ impl IdTokenCheck {
 /// How a provider lists a user's groups in the ID token.
 #[derive(Clone, Copy)]
 pub(in crate::site) struct GroupsClaim {
+    /// The name of the claim.
     pub(in crate::site) name: &'static str,
     /// Whether the top-level group `admins` may be listed as `/admins`, as Keycloak does by default.
     pub(in crate::site) has_paths: bool,
@@ -65,7 +66,7 @@ impl GroupsClaim {
     }
 }
 
-/// Adds the provider to the site's policy, brings it up to date, or removes it.
+/// Adds the `jwt` provider to the site's policy, brings it up to date, or for `Off` removes it.
 pub(in crate::site) fn set_id_token_check(
     site: &mut Scope<'_>,
     check: IdTokenCheck,
@@ -77,6 +78,7 @@ pub(in crate::site) fn set_id_token_check(
         let message = format!("{} has no single sign-on", site.host);
         return Err(FatalError::usage(message).hint("add --oidc and --oidc-client-id"));
     };
+
     let previous = IdTokenCheck::read(&policy);
     if check == IdTokenCheck::Off && previous == IdTokenCheck::Off {
         return Ok(());
@@ -93,7 +95,8 @@ pub(in crate::site) fn set_id_token_check(
         Provider::detect(&oidc).stop_asking_for_groups(&mut oidc);
     }
 
-    // The default name has a hash of the policy's UID, which would change if the folder were applied to a cluster.
+    // The provider must name the token's cookie. Its default name has a hash of the policy's UID, which would change if
+    // the folder were applied to a cluster. So the cookie gets a fixed name.
     let own_cookie = format!("IdToken-{}", site.id.name);
     let mut jwt = Value::Null;
     if check == IdTokenCheck::Off {
@@ -107,6 +110,7 @@ pub(in crate::site) fn set_id_token_check(
         jwt = json!({"providers": [provider(policy.value.at(JWT).at("/providers/0"), &oidc)]});
         site.notes.retain(|note| note != EVERYONE_NOTE);
     }
+
     if check == IdTokenCheck::ClaimsWithGroups && Provider::detect(&oidc) == Provider::Google {
         return Err(FatalError::usage("Google's ID tokens have no groups, so no member would get in")
             .hint("give --oidc-allow addresses, or a domain such as @example.com"));
@@ -123,7 +127,7 @@ pub(in crate::site) fn set_id_token_check(
     })
 }
 
-/// The provider for these `oidc` settings. What the user has added to the `current` one stays.
+/// The `jwt` provider for these `oidc` settings. What the user has added to the `current` provider stays.
 fn provider(current: &Value, oidc: &Value) -> Value {
     let issuer = oidc.text("/provider/issuer").unwrap_or_default();
     let discovery_url = format!("{}/.well-known/openid-configuration", issuer.trim_end_matches('/'));

@@ -15,6 +15,7 @@ const GOOGLE_OFFLINE_ENDPOINT: &str =
 const ENTRA_HOSTS: [&str; 4] =
     ["login.microsoftonline.com", "login.microsoftonline.us", "login.windows.net", "sts.windows.net"];
 
+/// The OpenID providers that need special settings.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Provider {
     Authentik,
@@ -55,8 +56,9 @@ impl Provider {
         }
     }
 
-    /// Whether a refresh token takes the scope `offline_access`. Keycloak would issue one that outlives a logout, and the
-    /// others reject the scope.
+    /// Whether the client must ask for the scope `offline_access` to get a refresh token.
+    ///
+    /// With that scope, Keycloak would issue a token that outlives a logout. Cognito, GitLab and Google reject the scope.
     pub(super) fn needs_offline_scope(self) -> bool {
         !matches!(self, Provider::Cognito | Provider::GitLab | Provider::Google | Provider::Keycloak)
     }
@@ -72,7 +74,7 @@ impl Provider {
 
     /// Makes `oidc` ask this provider for a refresh token, and no longer in the way that the `previous` one needed.
     pub(super) fn ask_for_refresh_token(self, oidc: &mut Value, previous: Provider) {
-        // Otherwise the user has added the scope.
+        // If neither provider needs the scope, but it is there, the user has added it, and it stays.
         if self.needs_offline_scope() || previous.needs_offline_scope() {
             set_scope(oidc, OFFLINE_SCOPE, self.needs_offline_scope());
         }
@@ -101,6 +103,7 @@ impl Provider {
     }
 }
 
+/// Adds a scope to `oidc`, or removes it.
 fn set_scope(oidc: &mut Value, scope: &str, is_wanted: bool) {
     if !is_wanted {
         oidc.remove_items("/scopes", |listed| listed == scope);
