@@ -25,6 +25,7 @@ mod certificate_change;
 mod certificates;
 mod change;
 mod commit;
+mod deprecated;
 mod edits;
 mod fields;
 mod file;
@@ -74,6 +75,8 @@ use crate::init::{
 use crate::render::Paint;
 use change::Change;
 use commit::{FileChange, GatewayOrder};
+#[allow(deprecated, reason = "release 0.4.0 has it under this path")]
+pub use deprecated::Setting;
 pub use edits::{CertificateEdit, Edit, ForwardAuth, Oidc};
 use folder::Folder;
 pub use listing::list;
@@ -83,20 +86,43 @@ use output::Output;
 pub use redirect::RedirectTarget;
 use removal::Usage;
 use scope::Scope;
-pub use settings::{Application, ByteSize, Passwords, RateLimit, Setting, Settings, SitePath, Timeout};
+pub use settings::{Application, ByteSize, Passwords, RateLimit, Settings, SitePath, Timeout};
 use verification::Served;
 
 /// What to do to a folder.
 #[derive(Clone, Copy, Debug)]
+#[allow(deprecated, reason = "the type in `Unset` is deprecated with that variant")]
 pub enum Request<'a> {
     /// Add a site in a directory of its own, with these settings.
     Add(&'a Site, &'a Settings),
     /// Add or replace settings.
     Set(&'a SiteHost, &'a Settings),
     /// Remove settings.
+    #[deprecated(note = "use `Plan::unset`")]
     Unset(&'a SiteHost, &'a [Setting]),
     /// Remove a site, and what only it uses.
     Remove(&'a SiteHost),
+}
+
+/// What a plan does to a site, besides applying its edits.
+#[derive(Clone, Copy)]
+enum Operation<'a> {
+    Add(&'a Site, &'a Settings),
+    Set(&'a Settings),
+    /// Only the edits change the site, and they remove settings.
+    Unset,
+    Remove,
+}
+
+impl Operation<'_> {
+    /// When to write the Gateway's file. A running gateway may see some files before others, so a protection must be
+    /// written early and removed late.
+    fn gateway_order(self) -> GatewayOrder {
+        match self {
+            Operation::Add(..) | Operation::Unset => GatewayOrder::Last,
+            Operation::Set(_) | Operation::Remove => GatewayOrder::First,
+        }
+    }
 }
 
 /// A change that has been checked, and not written yet.
@@ -122,23 +148,43 @@ impl<'a> Plan<'a> {
     /// # Errors
     /// For the same reasons as [`Self::new`].
     pub fn with_edits(root: &Path, request: Request<'a>, edits: &[Edit]) -> Result<Plan<'a>, FatalError> {
+        match request {
+            Request::Add(site, settings) => {
+                Plan::build(root, &site.host, Operation::Add(site, settings), edits)
+            }
+            Request::Set(host, settings) => Plan::build(root, host, Operation::Set(settings), edits),
+            #[allow(deprecated, reason = "callers may still make this request")]
+            Request::Unset(host, settings) => deprecated::plan_unset(root, host, settings, edits),
+            Request::Remove(host) => Plan::build(root, host, Operation::Remove, edits),
+        }
+    }
+
+    /// Works out what removing settings from the site `host` changes in the folder `root`. The `edits` name them, and are
+    /// applied in order.
+    ///
+    /// # Errors
+    /// For the same reasons as [`Self::new`].
+    pub fn unset(root: &Path, host: &'a SiteHost, edits: &[Edit]) -> Result<Plan<'a>, FatalError> {
+        Plan::build(root, host, Operation::Unset, edits)
+    }
+
+    /// Changes the site `host` in memory, and verifies the result.
+    fn build(
+        root: &Path,
+        host: &'a SiteHost,
+        operation: Operation<'_>,
+        edits: &[Edit],
+    ) -> Result<Plan<'a>, FatalError> {
         let mut folder = Folder::read(root)?;
         let before = Served::resolve(&folder);
         let usage = Usage::new(&folder, edits);
-
-        // A running gateway may see some files before others, so a protection must be written early and removed late.
-        let (host, order) = match request {
-            Request::Add(site, _) => (&site.host, GatewayOrder::Last),
-            Request::Unset(host, _) => (host, GatewayOrder::Last),
-            Request::Set(host, _) | Request::Remove(host) => (host, GatewayOrder::First),
-        };
         let mut output = Output { subject: host.as_str(), ..Output::default() };
 
         let mut certificate = edits.iter().find_map(|edit| match edit {
             Edit::Certificate(certificate) => Some(certificate.clone()),
             _ => None,
         });
-        if let Request::Add(site, _) = request {
+        if let Operation::Add(site, _) = operation {
             certificate = certificate.and_then(|edit| certificate_beyond_init(&folder, host, edit));
             add_site(&mut folder, site, certificate.as_ref(), &mut output)?;
         } else {
@@ -154,7 +200,7 @@ impl<'a> Plan<'a> {
             change.edit(&Edit::Certificate(certificate))?;
         }
         let default_hash = if before.verifies_bcrypt { PasswordHash::Bcrypt } else { PasswordHash::Sha1 };
-        apply(&mut change, request, default_hash)?;
+        apply(&mut change, operation, default_hash)?;
         for edit in edits.iter().filter(|edit| !matches!(edit, Edit::Certificate(_))) {
             change.edit(edit)?;
         }
@@ -169,7 +215,7 @@ impl<'a> Plan<'a> {
         output.bypasses = after.new_bypasses(&before, &diff)?;
 
         let mut handwritten_removals = Vec::new();
-        if matches!(request, Request::Remove(_)) {
+        if matches!(operation, Operation::Remove) {
             handwritten_removals = removed_handwritten(&change.site, &old_objects);
         } else {
             logins::note_lost_service_paths(&mut change.site, &old_service_paths);
@@ -179,7 +225,7 @@ impl<'a> Plan<'a> {
         output.notes.dedup();
         Ok(Plan {
             root: root.to_owned(),
-            files: commit::changes(&folder, order),
+            files: commit::changes(&folder, operation.gateway_order()),
             diff,
             output,
             handwritten_removals,
@@ -254,16 +300,16 @@ fn trusted_proxies_rows(folder: &Folder) -> Vec<(&'static str, String)> {
     }
 }
 
-/// Makes the changes of `request` to an existing or just added site. `default_hash` is for passwords that name no hash.
+/// Makes the changes of `operation` to an existing or just added site. `default_hash` is for passwords that name no hash.
 fn apply(
     change: &mut Change<'_>,
-    request: Request<'_>,
+    operation: Operation<'_>,
     default_hash: PasswordHash,
 ) -> Result<(), FatalError> {
-    match request {
-        Request::Add(_, settings) | Request::Set(_, settings) => change.set(settings, default_hash),
-        Request::Unset(_, settings) => settings.iter().try_for_each(|setting| change.unset(setting)),
-        Request::Remove(_) => {
+    match operation {
+        Operation::Add(_, settings) | Operation::Set(settings) => change.set(settings, default_hash),
+        Operation::Unset => Ok(()),
+        Operation::Remove => {
             removal::separate_class(change.site.folder)?;
             removal::remove_with_dependents(change.site.folder, &change.site.id)
         }

@@ -15,7 +15,7 @@ use super::oidc_users::OidcUsers;
 use super::path_settings::PathSettings;
 use super::requirement::Requirement;
 use super::scope::Scope;
-use super::settings::{Passwords, Setting, Settings, SitePath};
+use super::settings::{Passwords, Settings, SitePath};
 use super::verification::Served;
 use super::{
     access, aliases, applications, certificate_change, headers, maintenance, password_header, passwords,
@@ -135,36 +135,6 @@ impl<'f> Change<'f> {
         Ok(())
     }
 
-    pub(super) fn unset(&mut self, setting: &Setting) -> Result<(), FatalError> {
-        self.intended.extend_from_slice(match setting {
-            Setting::Password(_) => &[Authentication],
-            Setting::AllowList => &[Authorization, DenialByDefault],
-            Setting::RateLimit => &[RateLimit],
-            Setting::UploadLimit => &[BodyLimit],
-            _ => &[],
-        });
-        match setting {
-            Setting::Password(_) | Setting::Application(_) => self.note_moved_rules(),
-            Setting::AllowList => self.moved.extend([Authorization]),
-            _ => {}
-        }
-        let site = &mut self.site;
-        match setting {
-            Setting::Password(path) => passwords::unset(site, &path.to_lowercase()),
-            Setting::User(path, user) => passwords::remove_user(site, &path.to_lowercase(), user),
-            Setting::AllowList => access::unset_allow_list(site),
-            Setting::Www => www::unset(site),
-            Setting::Compression => traffic::unset_compression(site),
-            Setting::RateLimit => traffic::unset_rate_limit(site),
-            Setting::Timeout => traffic::unset_timeout(site),
-            Setting::UploadLimit => {
-                traffic::remove_annotation(site, MAX_BODY_SIZE_ANNOTATION, "upload limit")
-            }
-            Setting::ErrorPages => traffic::remove_annotation(site, ERROR_PAGES_ANNOTATION, "error pages"),
-            Setting::Application(path) => applications::unset(site, path),
-        }
-    }
-
     /// Applies one edit.
     pub(super) fn edit(&mut self, edit: &Edit) -> Result<(), FatalError> {
         let site = &mut self.site;
@@ -175,14 +145,7 @@ impl<'f> Change<'f> {
                 self.set_login(Login::ForwardAuth, |site| logins::set_forward_auth(site, auth))
             }
             Edit::ForwardAuth(None) => self.unset_login(Login::ForwardAuth),
-            Edit::ForwardPassword(_) if passwords::policies(site).is_empty() => {
-                Err(FatalError::usage(format!("{} has no password", site.host))
-                    .hint("add --password and --user"))
-            }
-            Edit::ForwardPassword(is_forwarded) => {
-                self.forwards_password = *is_forwarded;
-                password_header::update(site, *is_forwarded)
-            }
+            Edit::ForwardPassword(is_forwarded) => self.set_password_forwarding(*is_forwarded),
             Edit::Header(name, value) => headers::set(site, name, value),
             Edit::NoHeader(name) => headers::unset(site, name),
             Edit::SecurityHeaders(true) => headers::set_security(site),
@@ -218,7 +181,55 @@ impl<'f> Change<'f> {
             Edit::NoAlias(alias) => aliases::remove(site, alias),
             Edit::Redirect(Some(target)) => redirect::set(site, target).map(|()| self.note_moved_rules()),
             Edit::Redirect(None) => redirect::unset(site),
+            Edit::NoPassword(path) => self.unset_password(path),
+            Edit::NoUser(path, user) => passwords::remove_user(site, &path.to_lowercase(), user),
+            Edit::NoAllowList => self.unset_allow_list(),
+            Edit::NoWww => www::unset(site),
+            Edit::NoCompression => traffic::unset_compression(site),
+            Edit::NoRateLimit => self.unset_rate_limit(),
+            Edit::NoTimeout => traffic::unset_timeout(site),
+            Edit::NoUploadLimit => self.unset_upload_limit(),
+            Edit::NoErrorPages => traffic::remove_annotation(site, ERROR_PAGES_ANNOTATION, "error pages"),
+            Edit::NoApplication(path) => self.unset_application(path),
         }
+    }
+
+    /// Sets whether applications get the site's passwords. Fails if the site has none.
+    fn set_password_forwarding(&mut self, is_forwarded: bool) -> Result<(), FatalError> {
+        if passwords::policies(&self.site).is_empty() {
+            return Err(FatalError::usage(format!("{} has no password", self.site.host))
+                .hint("add --password and --user"));
+        }
+        self.forwards_password = is_forwarded;
+        password_header::update(&mut self.site, is_forwarded)
+    }
+
+    fn unset_password(&mut self, path: &SitePath) -> Result<(), FatalError> {
+        self.intended.push(Authentication);
+        // This must still see the password, which may be the site's last one.
+        self.note_moved_rules();
+        passwords::unset(&mut self.site, &path.to_lowercase())
+    }
+
+    fn unset_allow_list(&mut self) -> Result<(), FatalError> {
+        self.intended.extend([Authorization, DenialByDefault]);
+        self.moved.insert(Authorization);
+        access::unset_allow_list(&mut self.site)
+    }
+
+    fn unset_rate_limit(&mut self) -> Result<(), FatalError> {
+        self.intended.push(RateLimit);
+        traffic::unset_rate_limit(&mut self.site)
+    }
+
+    fn unset_upload_limit(&mut self) -> Result<(), FatalError> {
+        self.intended.push(BodyLimit);
+        traffic::remove_annotation(&mut self.site, MAX_BODY_SIZE_ANNOTATION, "upload limit")
+    }
+
+    fn unset_application(&mut self, path: &SitePath) -> Result<(), FatalError> {
+        self.note_moved_rules();
+        applications::unset(&mut self.site, path)
     }
 
     fn set_oidc(&mut self, oidc: &Oidc) -> Result<(), FatalError> {

@@ -1,4 +1,4 @@
-//! The changes to a site for which [`Settings`](super::Settings) and [`Setting`](super::Setting) have no place.
+//! The changes to a site besides those in [`Settings`](super::Settings): the newer settings, and every removal.
 
 use std::path::PathBuf;
 use std::str::FromStr;
@@ -11,6 +11,9 @@ use super::settings::SitePath;
 use crate::init::{BackendAddress, CertificateSource, SiteHost};
 
 /// One change to a site.
+///
+/// Give edits that remove a protection to [`Plan::unset`](super::Plan::unset), which writes the files in the order that
+/// is safe for a removal.
 #[derive(Clone)]
 #[non_exhaustive]
 pub enum Edit {
@@ -63,6 +66,26 @@ pub enum Edit {
     /// Redirects requests in place of the application for `/`. Setting an application ends the redirect, so `None` only
     /// says how to do that.
     Redirect(Option<RedirectTarget>),
+    /// Removes the password of a path, with all its users.
+    NoPassword(SitePath),
+    /// Removes one user from the password of a path.
+    NoUser(SitePath, String),
+    /// Removes the allow list of the whole site.
+    NoAllowList,
+    /// Removes the redirect from `www.HOST`.
+    NoWww,
+    /// Turns off compression.
+    NoCompression,
+    /// Removes the rate limit.
+    NoRateLimit,
+    /// Removes the timeout.
+    NoTimeout,
+    /// Removes the upload limit.
+    NoUploadLimit,
+    /// Turns off the error pages.
+    NoErrorPages,
+    /// Removes the application of a path.
+    NoApplication(SitePath),
 }
 
 /// A client of an OpenID provider.

@@ -43,31 +43,6 @@ pub struct Passwords {
     pub hash: Option<PasswordHash>,
 }
 
-/// A setting to remove.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub enum Setting {
-    /// The password of a path, with all its users.
-    Password(SitePath),
-    /// One user of a path's password.
-    User(SitePath, String),
-    /// The allow list.
-    AllowList,
-    /// The redirect from `www.HOST`.
-    Www,
-    /// Compression.
-    Compression,
-    /// The rate limit.
-    RateLimit,
-    /// The timeout.
-    Timeout,
-    /// The upload limit.
-    UploadLimit,
-    /// The error pages.
-    ErrorPages,
-    /// The application of a path.
-    Application(SitePath),
-}
-
 /// A path and everything below it.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct SitePath(

@@ -1,5 +1,6 @@
 //! Whole commands on folders, judged by the trace of requests.
 
+mod deprecated;
 mod hand_edits;
 mod names;
 mod paths;
@@ -78,7 +79,11 @@ impl Sites {
 
     /// Returns what is printed, or the error, without the folder's path.
     fn run(&self, request: Request<'_>) -> Result<String, String> {
-        let result = Plan::new(self.root(), request).and_then(|plan| plan.write(Paint::PLAIN));
+        self.apply(Plan::new(self.root(), request))
+    }
+
+    fn apply(&self, plan: Result<Plan<'_>, FatalError>) -> Result<String, String> {
+        let result = plan.and_then(|plan| plan.write(Paint::PLAIN));
         let relative = |text: String| text.replace(&format!("{}/", self.root().display()), "");
         result.map(relative).map_err(|error| relative(error.to_string()))
     }
@@ -87,8 +92,8 @@ impl Sites {
         self.run(Request::Set(&HOST.parse().unwrap(), settings))
     }
 
-    fn unset(&self, setting: Setting) -> Result<String, String> {
-        self.run(Request::Unset(&HOST.parse().unwrap(), &[setting]))
+    fn unset(&self, edit: Edit) -> Result<String, String> {
+        self.apply(Plan::unset(self.root(), &HOST.parse().unwrap(), &[edit]))
     }
 
     /// Returns what is printed, or the error with its hint.
@@ -246,7 +251,7 @@ fn a_www_that_served_the_application_redirects_and_serves_it_again() {
     let before = sites.files();
     sites.set(&Settings { www: true, ..password("/admin", "ann") }).unwrap();
     assert_eq!(sites.gateway().explain(&format!("https://www.{HOST}/admin"), OUTSIDE)["status"], 301);
-    sites.unset(Setting::Www).unwrap();
+    sites.unset(Edit::NoWww).unwrap();
     assert_eq!(sites.files(), before);
 }
 
@@ -263,7 +268,7 @@ fn the_last_user_is_not_removed() {
     let sites = Sites::new();
     sites.set(&password("/admin", "ann")).unwrap();
     sites.set(&password("/ADMIN", "bob")).unwrap();
-    let remove = |user: &str| sites.unset(Setting::User("/admin".parse().unwrap(), user.to_owned()));
+    let remove = |user: &str| sites.unset(Edit::NoUser("/admin".parse().unwrap(), user.to_owned()));
     remove("ann").unwrap();
     assert_eq!(remove("bob").unwrap_err(), "bob is the last user of /admin; nothing was written");
     assert_eq!(sites.gateway().fate("/admin", INSIDE), "3000 bob");
@@ -316,8 +321,8 @@ fn the_users_own_ca_is_neither_used_nor_deleted() {
 #[test]
 fn protections_are_written_before_what_they_cover_and_removed_after_it() {
     let sites = Sites::new();
-    let written = |request: Request<'_>| -> Vec<String> {
-        let plan = Plan::new(sites.root(), request).unwrap();
+    let written = |plan: Result<Plan<'_>, FatalError>| -> Vec<String> {
+        let plan = plan.unwrap();
         plan.write(Paint::PLAIN).unwrap();
         let names =
             plan.files.iter().map(|file| file.path.strip_prefix(sites.root()).unwrap().display().to_string());
@@ -326,12 +331,18 @@ fn protections_are_written_before_what_they_cover_and_removed_after_it() {
     let host = HOST.parse().unwrap();
     let settings = Settings { applications: application("/a=4000").applications, ..password("/", "ann") };
     assert_eq!(
-        written(Request::Set(&host, &settings)),
+        written(Plan::new(sites.root(), Request::Set(&host, &settings))),
         ["web-users.secret.yaml", "gateway.yaml", "app.yaml"]
     );
-    let both = [Setting::Password(SitePath::ROOT), Setting::Application("/a".parse().unwrap())];
-    assert_eq!(written(Request::Unset(&host, &both)), ["app.yaml", "gateway.yaml", "web-users.secret.yaml"]);
-    let names = written(Request::Add(&site("b.test", CertificateSource::LocalCa), &settings));
+    let both = [Edit::NoPassword(SitePath::ROOT), Edit::NoApplication("/a".parse().unwrap())];
+    assert_eq!(
+        written(Plan::unset(sites.root(), &host, &both)),
+        ["app.yaml", "gateway.yaml", "web-users.secret.yaml"]
+    );
+    let names = written(Plan::new(
+        sites.root(),
+        Request::Add(&site("b.test", CertificateSource::LocalCa), &settings),
+    ));
     assert_eq!(names.last().unwrap(), "b.test/gateway.yaml");
 }
 
@@ -363,9 +374,9 @@ fn routes_require_the_password_and_the_allow_list_for_as_long_as_they_have_them(
     assert_eq!(required(), ["authorization; password-admin: authentication"]);
     sites.set(&password("/", "bob")).unwrap();
     assert_eq!(required(), ["authentication, authorization"]);
-    sites.unset(Setting::Password("/".parse().unwrap())).unwrap();
-    sites.unset(Setting::AllowList).unwrap();
+    sites.unset(Edit::NoPassword("/".parse().unwrap())).unwrap();
+    sites.unset(Edit::NoAllowList).unwrap();
     assert_eq!(required(), ["password-admin: authentication"]);
-    sites.unset(Setting::Password("/admin".parse().unwrap())).unwrap();
+    sites.unset(Edit::NoPassword("/admin".parse().unwrap())).unwrap();
     assert_eq!(sites.files(), before);
 }

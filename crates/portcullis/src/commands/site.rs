@@ -221,9 +221,7 @@ impl Site {
             Action::Set(set) => self.change(&set.target, |secrets| set.read(secrets))?,
             Action::Unset(unset) => {
                 let Unset { target, settings } = &**unset;
-                let named = settings.to_settings(&target.host)?;
-                let plan =
-                    Plan::with_edits(&self.dir, Request::Unset(&target.host, &named), &settings.to_edits()?)?;
+                let plan = Plan::unset(&self.dir, &target.host, &settings.to_edits(&target.host)?)?;
                 Mode::of(target.dry_run).apply(&plan)?
             }
             Action::Remove(remove) => remove.run(&self.dir)?,

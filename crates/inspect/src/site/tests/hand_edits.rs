@@ -58,12 +58,9 @@ fn comments_line_endings_and_a_byte_order_mark_stay() {
         assert!(before[name].split_inclusive('\n').all(|old| lines.any(|new| new == old)), "{text}");
         assert_eq!(text.matches('\n').count(), text.matches("\r\n").count());
     }
-    for setting in [
-        Setting::Www,
-        Setting::UploadLimit,
-        Setting::Password("/admin".parse().unwrap()),
-        Setting::Compression,
-    ] {
+    for setting in
+        [Edit::NoWww, Edit::NoUploadLimit, Edit::NoPassword("/admin".parse().unwrap()), Edit::NoCompression]
+    {
         sites.unset(setting).unwrap();
     }
     assert_eq!(sites.files(), before);
@@ -88,7 +85,7 @@ fn a_password_covers_the_users_rules_and_keeps_their_conditions() {
         RequestQuery::new("GET", &format!("https://{HOST}/admin"), &["x-canary: on".to_owned()]).unwrap();
     let canary = serde_json::to_value(gateway.explainer.explain(&query)).unwrap();
     assert_eq!([&canary["route"]["name"], &canary["filters"][0]["type"]], ["canary", "BasicAuth"]);
-    sites.unset(Setting::Password("/admin".parse().unwrap())).unwrap();
+    sites.unset(Edit::NoPassword("/admin".parse().unwrap())).unwrap();
     assert_eq!(sites.files(), before);
 }
 
@@ -119,7 +116,7 @@ fn a_copied_rule_that_the_user_has_edited_outlives_its_password() {
     sites.set(&password("/admin", "ann")).unwrap();
     let name = "    - name: password-admin\n";
     sites.edit("app.yaml", |text| text.replace(name, &format!("{name}      timeouts: {{request: 5m}}\n")));
-    sites.unset(Setting::Password("/admin".parse().unwrap())).unwrap();
+    sites.unset(Edit::NoPassword("/admin".parse().unwrap())).unwrap();
     assert!(sites.files()["app.yaml"].contains("timeouts: {request: 5m}"));
     assert_eq!(sites.gateway().fate("/admin", INSIDE), "3000");
 }
@@ -200,7 +197,7 @@ fn a_protection_that_the_user_wrote_is_not_removed() {
     let both = format!("{OFFICE}\n  basicAuth: {{users: {{name: mine}}}}");
     let sites = with_objects(&[policy("SecurityPolicy", "HTTPRoute, name: app", &both), USERS.to_owned()]);
     for (setting, protection) in
-        [(Setting::AllowList, "access rules"), (Setting::Password(SitePath::ROOT), "a password")]
+        [(Edit::NoAllowList, "access rules"), (Edit::NoPassword(SitePath::ROOT), "a password")]
     {
         let expected =
             format!("SecurityPolicy mine in mine.yaml has {protection} written by hand; nothing was written");

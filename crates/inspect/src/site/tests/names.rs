@@ -32,7 +32,7 @@ fn a_further_name_has_the_protections_from_before_and_after_it_and_can_be_remove
     let explained = gateway.explain(&format!("http://{ALIAS}/a"), OUTSIDE);
     assert_eq!(explained.text("/location"), Some(&*format!("https://{ALIAS}/a")));
 
-    sites.unset(Setting::Password("/admin".parse().unwrap())).unwrap();
+    sites.unset(Edit::NoPassword("/admin".parse().unwrap())).unwrap();
     sites.change(&[Edit::NoAlias(ALIAS.parse().unwrap())]).unwrap();
     let mut after = sites.files();
     // A list in YAML's flow style is written back in block style.

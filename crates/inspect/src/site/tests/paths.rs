@@ -88,7 +88,7 @@ fn the_exceptions_from_a_login_go_with_the_last_login() {
     sites.set(&password("/", "ann")).unwrap();
     sites.change(&[no_login("/api"), no_login_from("10.0.0.0/24")]).unwrap();
 
-    sites.unset(Setting::Password(SitePath::ROOT)).unwrap();
+    sites.unset(Edit::NoPassword(SitePath::ROOT)).unwrap();
     assert_eq!(sites.files(), original);
 }
 
@@ -215,7 +215,7 @@ impl PathSetting {
         let parsed = |path: &str| path.parse::<SitePath>().unwrap();
         let result = match (self, is_on) {
             (PathSetting::Password(path), true) => sites.set(&password(path, "bob")),
-            (PathSetting::Password(path), false) => sites.unset(Setting::Password(parsed(path))),
+            (PathSetting::Password(path), false) => sites.unset(Edit::NoPassword(parsed(path))),
             (PathSetting::AllowList(path), true) => sites.change(&[path_list(path, "10.0.0.0/24")]),
             (PathSetting::AllowList(path), false) => {
                 sites.change(&[Edit::PathAllowList(parsed(path), Vec::new())])
@@ -223,7 +223,7 @@ impl PathSetting {
             (PathSetting::NoLogin(path), true) => sites.change(&[no_login(path)]),
             (PathSetting::NoLogin(path), false) => sites.change(&[Edit::Login(parsed(path))]),
             (PathSetting::Application(path), true) => sites.set(&application(&format!("{path}=4000"))),
-            (PathSetting::Application(path), false) => sites.unset(Setting::Application(parsed(path))),
+            (PathSetting::Application(path), false) => sites.unset(Edit::NoApplication(parsed(path))),
         };
         result.unwrap();
     }

@@ -63,15 +63,15 @@ fn command() -> impl Strategy<Value = Command> {
 }
 
 impl Switch {
-    fn both_ways(self) -> (Settings, Setting) {
+    fn both_ways(self) -> (Settings, Edit) {
         let none = Settings::default();
         match self {
-            Switch::AllowList => (allow("10.0.0.0/8"), Setting::AllowList),
-            Switch::Www => (www(), Setting::Www),
-            Switch::Compression => (Settings { compression: true, ..none }, Setting::Compression),
-            Switch::RateLimit => (Settings { rate_limit: "9/s".parse().ok(), ..none }, Setting::RateLimit),
+            Switch::AllowList => (allow("10.0.0.0/8"), Edit::NoAllowList),
+            Switch::Www => (www(), Edit::NoWww),
+            Switch::Compression => (Settings { compression: true, ..none }, Edit::NoCompression),
+            Switch::RateLimit => (Settings { rate_limit: "9/s".parse().ok(), ..none }, Edit::NoRateLimit),
             Switch::UploadLimit => {
-                (Settings { upload_limit: "1MB".parse().ok(), ..none }, Setting::UploadLimit)
+                (Settings { upload_limit: "1MB".parse().ok(), ..none }, Edit::NoUploadLimit)
             }
         }
     }
@@ -91,7 +91,7 @@ impl Oracle {
                 sites.set(&password(path, user))
             }
             Command::NoPassword(path) => {
-                let result = sites.unset(Setting::Password(path.parse().unwrap()));
+                let result = sites.unset(Edit::NoPassword(path.parse().unwrap()));
                 if self.passwords.remove(&path.to_lowercase()).is_none() && !self.passwords.is_empty() {
                     let expected =
                         format!("{HOST} has no password on {}; nothing was written", path.to_lowercase());
@@ -105,7 +105,7 @@ impl Oracle {
             }
             Command::NoApplication(path) => {
                 self.ports.remove(path);
-                sites.unset(Setting::Application(path.parse().unwrap()))
+                sites.unset(Edit::NoApplication(path.parse().unwrap()))
             }
             Command::On(switch) => {
                 self.switches.insert(switch);

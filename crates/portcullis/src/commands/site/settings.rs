@@ -8,8 +8,8 @@ use portcullis_controller::FatalError;
 use portcullis_files::describe_io_error;
 use portcullis_inspect::init::{BackendAddress, BackendTls, PasswordHash, SiteHost};
 use portcullis_inspect::site::{
-    Application, ByteSize, Edit, ForwardAuth, Oidc, Passwords, RateLimit, RedirectTarget, Setting, Settings,
-    SitePath, Timeout,
+    Application, ByteSize, Edit, ForwardAuth, Oidc, Passwords, RateLimit, RedirectTarget, Settings, SitePath,
+    Timeout,
 };
 
 use super::access::{AccessOptions, UnsetAccessOptions};
@@ -327,38 +327,22 @@ pub(super) struct UnsetOptions {
 }
 
 impl UnsetOptions {
-    pub(super) fn to_settings(&self, host: &SiteHost) -> Result<Vec<Setting>, FatalError> {
-        if self.password.is_empty() && !self.user.is_empty() {
-            return Err(user_without_password());
-        }
-        let mut settings = Vec::new();
-        for path in &self.password {
-            if self.user.is_empty() {
-                settings.push(Setting::Password(path.clone()));
-            }
-            settings.extend(self.user.iter().map(|user| Setting::User(path.clone(), user.clone())));
-        }
-        settings.extend(self.path.iter().cloned().map(Setting::Application));
-        let flags = [
-            (self.access.has_site_allow_list(), Setting::AllowList),
-            (self.www, Setting::Www),
-            (self.upload_limit, Setting::UploadLimit),
-            (self.rate_limit, Setting::RateLimit),
-            (self.timeout, Setting::Timeout),
-            (self.compress, Setting::Compression),
-            (self.error_pages, Setting::ErrorPages),
-        ];
-        settings.extend(flags.into_iter().filter(|(is_named, _)| *is_named).map(|(_, setting)| setting));
-        if settings.is_empty() && self.policy.is_none() && self.to_edits()?.is_empty() {
-            return Err(FatalError::usage("no setting is named").hint(format!(
-                "--help lists them; to remove the whole site: portcullis site remove {host}"
-            )));
-        }
-        Ok(settings)
-    }
+    /// The edits that remove the named settings, in the order in which they are applied. Fails if none is named.
+    pub(super) fn to_edits(&self, host: &SiteHost) -> Result<Vec<Edit>, FatalError> {
+        let mut edits = self.password_edits()?;
+        edits.extend(self.path.iter().cloned().map(Edit::NoApplication));
+        edits.extend(named_edits([
+            (self.access.has_site_allow_list(), Edit::NoAllowList),
+            (self.www, Edit::NoWww),
+            (self.upload_limit, Edit::NoUploadLimit),
+            (self.rate_limit, Edit::NoRateLimit),
+            (self.timeout, Edit::NoTimeout),
+            (self.compress, Edit::NoCompression),
+            (self.error_pages, Edit::NoErrorPages),
+        ]));
 
-    pub(super) fn to_edits(&self) -> Result<Vec<Edit>, FatalError> {
-        let flags = [
+        edits.extend(self.access.to_edits());
+        edits.extend(named_edits([
             (self.forward_password, Edit::ForwardPassword(false)),
             (self.oidc, Edit::Oidc(None)),
             (self.forward_auth, Edit::ForwardAuth(None)),
@@ -367,9 +351,8 @@ impl UnsetOptions {
             (self.maintenance, Edit::NoMaintenance),
             (self.wildcard, Edit::NoWildcard),
             (self.redirect_to, Edit::Redirect(None)),
-        ];
-        let mut edits = self.access.to_edits();
-        edits.extend(flags.into_iter().filter(|(is_named, _)| *is_named).map(|(_, edit)| edit));
+        ]));
+
         edits.extend(self.alias.iter().cloned().map(Edit::NoAlias));
         edits.extend(self.strip_prefix.iter().cloned().map(Edit::KeepPrefix));
         edits.extend(
@@ -381,6 +364,33 @@ impl UnsetOptions {
         if let Some(file) = &self.policy {
             edits.push(Edit::NoPolicy(file.clone(), read_text(file)?));
         }
+
+        if edits.is_empty() {
+            return Err(FatalError::usage("no setting is named").hint(format!(
+                "--help lists them; to remove the whole site: portcullis site remove {host}"
+            )));
+        }
         Ok(edits)
     }
+
+    /// The edits for `--password`: they remove the users of `--user` from each path, or else its whole password.
+    fn password_edits(&self) -> Result<Vec<Edit>, FatalError> {
+        if self.password.is_empty() && !self.user.is_empty() {
+            return Err(user_without_password());
+        }
+
+        let mut edits = Vec::new();
+        for path in &self.password {
+            if self.user.is_empty() {
+                edits.push(Edit::NoPassword(path.clone()));
+            }
+            edits.extend(self.user.iter().map(|user| Edit::NoUser(path.clone(), user.clone())));
+        }
+        Ok(edits)
+    }
+}
+
+/// The edits whose flags were given. Each edit is paired with the value of its flag.
+fn named_edits(flags: impl IntoIterator<Item = (bool, Edit)>) -> impl Iterator<Item = Edit> {
+    flags.into_iter().filter(|(is_named, _)| *is_named).map(|(_, edit)| edit)
 }
