@@ -9,39 +9,48 @@ use crate::error::AcmeError;
 use crate::storage::StateFile;
 use crate::transport::Transport;
 
-/// The stored account, if there is one. An invalid file is an error and is never replaced, since it may hold a key.
+/// The account that is stored in `file`. `None` if there is no such file.
+///
+/// An invalid file is an error and is never replaced, since it may hold a key.
 pub(crate) async fn stored(file: &StateFile, transport: &Transport) -> Result<Option<Account>, AcmeError> {
     let Some(text) = file.read()? else { return Ok(None) };
-    // serde's message could quote the key.
-    let invalid = |_| io::Error::other("not an ACME account: remove it to create a new one");
-    let credentials: AccountCredentials =
-        serde_json::from_str(&text).map_err(invalid).map_err(AcmeError::storage(file.path()))?;
-    Ok(Some(Account::builder_with_http(Box::new(transport.clone())).from_credentials(credentials).await?))
+
+    // serde's message is dropped, because it could quote the key.
+    let credentials: AccountCredentials = serde_json::from_str(&text)
+        .map_err(|_| io::Error::other("not an ACME account: remove it to create a new one"))
+        .map_err(AcmeError::storage(file.path()))?;
+    let builder = Account::builder_with_http(Box::new(transport.clone()));
+    Ok(Some(builder.from_credentials(credentials).await?))
 }
 
-/// The stored account with the request's contact, or else a new one. Creating it agrees to the CA's terms of service.
+/// The account with which to order `request`: the stored one, with its contact updated, or else a new one.
+///
+/// Creating an account agrees to the CA's terms of service.
 pub(crate) async fn for_order(
     file: &StateFile,
     transport: &Transport,
     request: &AcmeRequest,
 ) -> Result<Account, AcmeError> {
-    // The library would panic on it.
+    // `instant-acme` would panic on an invalid URI.
     http::Uri::try_from(&*request.directory)
         .map_err(|_| AcmeError::Unexpected("acmeDirectory is not a valid URI"))?;
     let mailto = request.email.as_ref().map(|email| format!("mailto:{email}"));
     let contact = mailto.as_deref();
+
+    // The lock keeps concurrent orders from each creating an account.
     let locked = file.lock().await?;
     if let Some(account) = stored(file, transport).await? {
         if contact.is_some()
             && let Err(error) = account.update_contacts(contact.as_slice()).await
         {
-            // No reason to let a certificate expire.
+            // An outdated contact is no reason to let a certificate expire.
             let error = AcmeError::from(error).to_line();
             tracing::warn!(directory = %request.directory, %error, "cannot update the ACME account's contact");
         }
         return Ok(account);
     }
-    let new = NewAccount {
+
+    let new_account = NewAccount {
         contact: contact.as_slice(),
         terms_of_service_agreed: true,
         only_return_existing: false,
@@ -50,16 +59,19 @@ pub(crate) async fn for_order(
     let external = request
         .external_account
         .as_ref()
-        .map(|it| ExternalAccountKey::new(it.key_id.to_string(), &it.hmac_key));
+        .map(|binding| ExternalAccountKey::new(binding.key_id.to_string(), &binding.hmac_key));
     let (account, credentials) =
-        builder.create(&new, request.directory.to_string(), external.as_ref()).await?;
+        builder.create(&new_account, request.directory.to_string(), external.as_ref()).await?;
+
     let text = serde_json::to_string(&credentials).map_err(io::Error::other);
     locked.write(&text.map_err(AcmeError::storage(file.path()))?)?;
     tracing::info!(directory = %request.directory, path = %file.path().display(), "created an ACME account");
     Ok(account)
 }
 
-/// Sets aside an account that the CA does not know, as after its reset, unless it was replaced meanwhile.
+/// Sets aside the file of an account that the CA does not know, as after a reset of the CA.
+///
+/// Does nothing if the file has another account by now.
 pub(crate) async fn retire(file: &StateFile, account: &Account) -> Result<(), AcmeError> {
     let locked = file.lock().await?;
     let stored: serde_json::Value =

@@ -12,7 +12,8 @@ use crate::schedule::Validity;
 pub(crate) struct IssuedCertificate {
     pub(crate) pem: KeyedChain,
     pub(crate) validity: Validity,
-    /// Its name in renewal information (RFC 9773 §4.1). `None` if it has no authority key identifier.
+    /// The certificate's ID in requests for renewal information (RFC 9773 §4.1). `None` if it has no authority key
+    /// identifier.
     pub(crate) identifier: Option<CertificateIdentifier<'static>>,
 }
 
@@ -24,6 +25,7 @@ impl IssuedCertificate {
         if !certificate.names().iter().any(|name| name.matches(hostname)) {
             return Err(AcmeError::Unexpected("the certificate is for another hostname"));
         }
+
         let leaf = certificate.certified_key().cert.first().ok_or(CertificateError::NoCertificate)?;
         let (_, parsed) = x509_parser::parse_x509_certificate(leaf)
             .map_err(|_| CertificateError::MalformedCertificate(0))?;
@@ -45,7 +47,8 @@ pub(crate) fn signing_request(hostname: &str) -> Result<(KeyPair, CertificateSig
     Ok((key, request))
 }
 
-/// The self-signed certificate with the SHA-256 digest of a key authorization (RFC 8737 §3).
+/// The self-signed certificate that responds to a TLS-ALPN-01 challenge (RFC 8737 §3). `digest` is the SHA-256 digest of
+/// the key authorization.
 pub(crate) fn for_challenge(hostname: &str, digest: &[u8]) -> Result<KeyedChain, AcmeError> {
     let key = KeyPair::generate()?;
     let mut parameters = CertificateParams::new([hostname.to_owned()])?;

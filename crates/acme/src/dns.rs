@@ -26,7 +26,7 @@ use cloudflare::Cloudflare;
 pub(crate) use validation::Validation;
 use zone::Resolvers;
 
-/// In seconds. Cloudflare allows no less.
+/// The TTL of a challenge's record, in seconds. Cloudflare allows no less.
 const RECORD_TTL: u32 = 60;
 
 /// A challenge's record, as it is stored. The names are in lower case, with a trailing dot.
@@ -49,12 +49,14 @@ pub(crate) struct DnsSolver {
     domain: String,
     challenge: DnsChallenge,
     program: Option<PathBuf>,
+    /// The list of the records that may still exist at the provider.
     records_file: StateFile,
     state_dir: PathBuf,
 }
 
-/// The exclusive right to change a domain's records. A domain and its wildcard share their name, and some providers keep only
-/// one value for it.
+/// The exclusive right to change a domain's records, also among processes.
+///
+/// A domain and its wildcard share their record's name, and some providers keep only one value for a name.
 pub(crate) struct DnsSession<'s> {
     solver: &'s DnsSolver,
     locked: LockedFile,
@@ -72,16 +74,14 @@ impl DnsSolver {
         DnsSolver { domain, challenge, program, records_file, state_dir: state_dir.to_owned() }
     }
 
+    /// Waits until nobody else is changing the domain's records.
     pub(crate) async fn session(&self) -> Result<DnsSession<'_>, AcmeError> {
         Ok(DnsSession { solver: self, locked: self.records_file.lock().await? })
     }
 
     /// Removes the records of the orders that have ended. A failure is logged, and left for the next call.
     pub(crate) async fn clean_up(&self) {
-        // A damaged list is not empty: it is replaced, and so logged only once.
-        let is_empty =
-            |text: String| serde_json::from_str(&text).is_ok_and(|list: Vec<TxtRecord>| list.is_empty());
-        if self.records_file.read().is_ok_and(|text| text.is_none_or(is_empty)) {
+        if self.has_no_leftovers() {
             return;
         }
         let removal = async { self.session().await?.remove_leftovers().await };
@@ -90,9 +90,24 @@ impl DnsSolver {
         }
     }
 
+    /// Whether the list of records is missing or empty.
+    ///
+    /// A damaged list does not count as empty, so that the removal replaces it and it is logged only once.
+    fn has_no_leftovers(&self) -> bool {
+        match self.records_file.read() {
+            Ok(None) => true,
+            Ok(Some(text)) => {
+                serde_json::from_str::<Vec<TxtRecord>>(&text).is_ok_and(|records| records.is_empty())
+            }
+            Err(_) => false,
+        }
+    }
+
+    /// The records that may still exist at the provider.
     fn stored(&self) -> Result<Vec<TxtRecord>, AcmeError> {
         let Some(text) = self.records_file.read()? else { return Ok(Vec::new()) };
-        // A record that stays is harmless, unlike a certificate that is not renewed.
+
+        // A damaged list must not fail the order: a record that stays is harmless, unlike a certificate that is not renewed.
         Ok(serde_json::from_str(&text).unwrap_or_else(|error| {
             let path = self.records_file.path();
             tracing::warn!(path = %path.display(), %error, "ignoring a damaged list of TXT records to remove");
@@ -100,6 +115,7 @@ impl DnsSolver {
         }))
     }
 
+    /// Adds or removes a record at the provider.
     async fn apply(&self, action: RecordAction, record: &TxtRecord) -> Result<(), DnsError> {
         match &self.challenge.provider {
             DnsProvider::Cloudflare(token) => Cloudflare::new(token).apply(action, record).await?,
@@ -118,18 +134,20 @@ impl DnsSolver {
 }
 
 impl DnsSession<'_> {
-    /// Creates the record, and waits until the CA can see it. The caller keeps the result until the CA has validated it.
+    /// Creates the record with `value`, and waits until the CA can see it.
+    ///
+    /// The caller must keep the result until the CA has validated the record.
     pub(crate) async fn publish(&self, value: String) -> Result<Validation, AcmeError> {
         let resolvers = Resolvers::new(&self.solver.challenge.resolvers);
         let name = resolvers.record_name(&self.solver.domain).await?;
         let zone = resolvers.zone_of(&name).await?;
         let record = TxtRecord { zone: zone.name.to_ascii(), name: name.to_ascii(), value };
 
-        // An earlier order that put this name in another zone was misled, and its record cannot be removed there.
         let mut records = self.remove_leftovers().await?;
+        // An earlier order that put this name in another zone was misled, and its record cannot be removed there.
         records.retain(|earlier| earlier.name != record.name || earlier.zone == record.zone);
 
-        // A CA repeats the value of a challenge that is still pending.
+        // The record may be listed already, since a CA repeats the value of a challenge that is still pending.
         records.retain(|earlier| *earlier != record);
         records.insert(0, record.clone());
         records.truncate(MAX_LEFTOVER_RECORDS);
@@ -144,7 +162,7 @@ impl DnsSession<'_> {
         Validation::begin(&time_file, &record.name).await
     }
 
-    /// Returns the records whose removal is to be retried.
+    /// Removes the records of earlier orders at the provider. Returns those whose removal failed and is to be retried.
     async fn remove_leftovers(&self) -> Result<Vec<TxtRecord>, AcmeError> {
         let mut remaining = Vec::new();
         for record in self.solver.stored()? {
@@ -160,10 +178,12 @@ impl DnsSession<'_> {
                 }
             }
         }
+
         self.store(&remaining)?;
         Ok(remaining)
     }
 
+    /// Replaces the list of the records that may exist at the provider.
     fn store(&self, records: &[TxtRecord]) -> Result<(), AcmeError> {
         let text = serde_json::to_string(records).map_err(io::Error::other);
         self.locked.write(&text.map_err(AcmeError::storage(self.solver.records_file.path()))?)

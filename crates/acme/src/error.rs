@@ -97,6 +97,7 @@ impl DnsError {
 }
 
 impl AcmeError {
+    /// A function for `map_err`, which turns an I/O error into a storage error about `path`.
     pub(crate) fn storage(path: impl Into<PathBuf>) -> impl FnOnce(io::Error) -> AcmeError {
         let path = path.into();
         |cause| AcmeError::Storage { path, cause }
@@ -124,6 +125,7 @@ impl From<instant_acme::Error> for AcmeError {
     }
 }
 
+/// A problem's type without ACME's prefix, such as `rateLimited`.
 fn short_type(problem: &Problem) -> &str {
     problem.r#type.as_deref().map_or("no type", |name| name.trim_start_matches(PROBLEM_PREFIX))
 }

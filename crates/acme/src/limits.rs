@@ -15,7 +15,7 @@ pub const POLL_TIMEOUT: Duration = Duration::from_secs(120);
 /// asynchronously, and CAs limit failed validations.
 pub const CHALLENGE_DELAY: Duration = Duration::from_secs(2);
 
-/// The orders in progress at once. As many again may use DNS-01.
+/// The most orders in progress at once. DNS-01 orders are counted separately, and have the same limit.
 pub const MAX_CONCURRENT_ORDERS: usize = 8;
 
 /// The delay after the first failed order.
@@ -25,7 +25,7 @@ pub const FIRST_RETRY_DELAY: Duration = Duration::from_secs(15);
 /// more every 12 minutes.
 pub const RETRY_FACTOR: f32 = 3.0;
 
-/// The longest delay between failed orders. Up to it, jitter adds up to the same again to each delay.
+/// The longest delay between failed orders. Jitter may double a delay, but not beyond this.
 pub const MAX_RETRY_DELAY: Duration = Duration::from_secs(24 * 60 * 60);
 
 /// The delay to which the back-off shrinks as the served certificate nears its expiry.

@@ -24,20 +24,22 @@ use crate::transport::Transport;
 pub struct CertificateManager {
     state_dir: Option<PathBuf>,
     scope: UpstreamScope,
+    /// The requests of the last synchronization, and the DNS-01 settings that some of them have.
     wanted: Arc<BTreeSet<AcmeKey>>,
     dns_challenges: DnsChallenges,
     dns_program: Option<PathBuf>,
     entries: BTreeMap<EntryKey, Entry>,
+    /// The permits for orders that a listener validates.
     orders: Arc<Semaphore>,
-    /// Apart from the others, because each may wait many minutes for nameservers.
+    /// The permits for DNS-01 orders. They are separate, because each may wait many minutes for nameservers.
     dns_orders: Arc<Semaphore>,
     sender: UnboundedSender<(EntryKey, Progress)>,
     progress: UnboundedReceiver<(EntryKey, Progress)>,
-    /// The task that waits until the changes last returned have been applied. Dropping this resumes it.
+    /// Dropping this sender resumes the task that waits until the changes last returned have been applied.
     awaits_apply: Option<oneshot::Sender<()>>,
 }
 
-/// All that a certificate is ordered with.
+/// All that a certificate is ordered with. Requests with the same key share one certificate and one task.
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord)]
 struct EntryKey {
     request: AcmeKey,
@@ -45,7 +47,8 @@ struct EntryKey {
 }
 
 impl EntryKey {
-    /// No Gateway takes part in DNS-01, so those that share a wildcard share its orders.
+    /// The key for a request. No Gateway takes part in DNS-01, so the key then leaves it out, and Gateways that share a
+    /// wildcard share its orders.
     fn new(request: &AcmeKey, dns: Option<&DnsChallenge>) -> EntryKey {
         let mut request = AcmeRequest::clone(request);
         if dns.is_some() {
@@ -55,23 +58,26 @@ impl EntryKey {
     }
 }
 
+/// One certificate, and the task that renews it.
 #[derive(Default)]
 struct Entry {
-    /// Those that its state is reported for.
+    /// The requests for which the certificate's state is reported.
     requests: BTreeSet<AcmeKey>,
     dns_solver: Option<Arc<DnsSolver>>,
     state: AcmeState,
+    /// The HTTP-01 challenge that the engine must serve at the moment.
     http_challenge: Option<HttpChallenge>,
     /// Aborts the task when dropped.
     task: JoinSet<()>,
 }
 
 impl Entry {
+    /// The change that puts the certificate's state in the store, for one of its requests.
     fn report(&self, request: &AcmeKey) -> Change {
         Change::Report(Report::Acme(Arc::clone(request), self.state.clone()))
     }
 
-    /// Ends its task. The records of a cancelled order are removed in the background.
+    /// Ends the certificate's task. The DNS records of a cancelled order are removed in the background.
     fn cancel(self) {
         if let Some(solver) = self.dns_solver {
             tokio::spawn(async move { solver.clean_up().await });
@@ -85,6 +91,7 @@ pub(crate) enum ChallengeResponse {
     TlsAlpn(KeyedChain),
 }
 
+/// What a certificate's task tells the manager.
 enum Progress {
     /// A challenge is pending. The sender is dropped once the engine has been given it.
     Challenge(ChallengeResponse, oneshot::Sender<()>),
@@ -106,7 +113,7 @@ impl Reporter {
         let _ = applied.await;
     }
 
-    /// Reports the certificate to serve after an order, and why that failed.
+    /// Reports the certificate to serve after an order, and the error if the order failed.
     pub(crate) fn report(&self, certificate: Option<KeyedChain>, error: Option<Arc<str>>) {
         let _ = self.sender.send((self.key.clone(), Progress::Ended { certificate, error }));
     }
@@ -182,6 +189,7 @@ impl CertificateManager {
         // The channel cannot close, since `self` has a sender.
         let Some((key, progress)) = self.progress.recv().await else { return Vec::new() };
         let Some(entry) = self.entries.get_mut(&key) else { return Vec::new() };
+
         match progress {
             Progress::Challenge(response, sender) => {
                 match response {
@@ -197,6 +205,7 @@ impl CertificateManager {
                 entry.http_challenge = None;
             }
         }
+
         let mut changes: Vec<Change> = entry.requests.iter().map(|request| entry.report(request)).collect();
         changes.push(self.http_challenges());
         changes
@@ -206,9 +215,13 @@ impl CertificateManager {
     /// afterwards.
     pub fn stop(&mut self) {
         self.state_dir = None;
-        std::mem::take(&mut self.entries).into_values().for_each(Entry::cancel);
+        for entry in std::mem::take(&mut self.entries).into_values() {
+            entry.cancel();
+        }
     }
 
+    /// Reads the stored certificate for `key`, and spawns the task that renews it. Without a state directory, the entry has
+    /// only an error.
     fn start(&self, key: &EntryKey) -> Entry {
         let EntryKey { request, dns } = key;
         let mut entry = Entry::default();
@@ -216,6 +229,7 @@ impl CertificateManager {
             entry.state.error = Some(AcmeError::NoStateDirectory.to_line());
             return entry;
         };
+
         let transport = Transport::new(Arc::clone(request), self.scope.clone());
         let reporter = Reporter { key: key.clone(), sender: self.sender.clone() };
         let renewer = Renewer::new(Arc::clone(request), state_dir, transport, reporter);
@@ -223,18 +237,18 @@ impl CertificateManager {
 
         if let Some(dns) = dns {
             let solver = DnsSolver::new(&request.hostname, dns.clone(), self.dns_program.clone(), state_dir);
-            entry.dns_solver = Some(Arc::new(solver));
+            let solver = Arc::new(solver);
+            entry.dns_solver = Some(Arc::clone(&solver));
+            entry.task.spawn(renewer.run(Solver::Dns(solver), Arc::clone(&self.dns_orders)));
+        } else if let Some(challenge) = request.challenge {
+            entry.task.spawn(renewer.run(Solver::Listener(challenge), Arc::clone(&self.orders)));
+        } else {
+            entry.task.spawn(renewer.run_without_orders());
         }
-        match entry.dns_solver.clone().map(Solver::Dns).or(request.challenge.map(Solver::Listener)) {
-            Some(solver @ Solver::Dns(_)) => {
-                entry.task.spawn(renewer.run(solver, Arc::clone(&self.dns_orders)))
-            }
-            Some(solver) => entry.task.spawn(renewer.run(solver, Arc::clone(&self.orders))),
-            None => entry.task.spawn(renewer.run_without_orders()),
-        };
         entry
     }
 
+    /// The change that replaces the store's list of pending HTTP-01 challenges with those of all certificates.
     fn http_challenges(&self) -> Change {
         let pending = self.entries.values().filter_map(|entry| entry.http_challenge.clone());
         Change::Report(Report::HttpChallenges(pending.collect()))

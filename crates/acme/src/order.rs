@@ -16,6 +16,7 @@ use crate::error::AcmeError;
 use crate::limits::{CHALLENGE_DELAY, POLL_TIMEOUT, VALIDATED_ORDER_LIFETIME};
 use crate::manager::{ChallengeResponse, Reporter};
 
+/// How the CA is polled while it validates a challenge or issues a certificate.
 const POLLING: RetryPolicy = RetryPolicy::new().backoff(1.5).timeout(POLL_TIMEOUT);
 
 /// What responds to the challenge of an order.
@@ -25,18 +26,20 @@ pub(crate) enum Challenge<'a> {
     Dns(&'a DnsSession<'a>),
 }
 
-/// An order whose hostname is validated. Once it is finalized, its certificate counts against the CA's rate limits, even if
-/// it never arrives. So after a failure it is continued, not replaced.
+/// An order whose hostname is validated.
+///
+/// Once an order is finalized, its certificate counts against the CA's rate limits, even if it never arrives. So after
+/// a failure the order is continued, not replaced.
 pub(crate) struct ValidatedOrder {
     order: Order,
     key: KeyPair,
     signing_request: CertificateSigningRequest,
-    /// When it is given up.
+    /// When the order is given up, and a new one may replace it.
     deadline: Instant,
 }
 
 impl ValidatedOrder {
-    /// Finalizes it unless the CA has seen that already, and downloads the certificate.
+    /// Finalizes the order, unless an earlier attempt has done that, and downloads the certificate.
     async fn complete(&mut self, hostname: &str) -> Result<IssuedCertificate, AcmeError> {
         if self.order.refresh().await?.status == OrderStatus::Ready {
             self.order.finalize_csr(self.signing_request.der()).await?;
@@ -45,14 +48,16 @@ impl ValidatedOrder {
         IssuedCertificate::parse(&(self.key.serialize_pem() + &chain), hostname)
     }
 
-    /// Whether another attempt can succeed after this error.
-    fn survives(&mut self, error: &AcmeError) -> bool {
+    /// Whether another attempt to complete the order can succeed after this error.
+    fn can_retry_after(&mut self, error: &AcmeError) -> bool {
         self.order.state().status != OrderStatus::Invalid && !error.is_problem("accountDoesNotExist")
     }
 }
 
-/// Completes the `unfinished` order, or else orders a certificate with a new key. A failure after validation leaves the
-/// order in `unfinished`. The challenge stays published until the caller reports the result.
+/// Completes the `unfinished` order, or else orders a certificate with a new key.
+///
+/// `replaces` identifies the certificate that the new one renews. A failure after validation leaves the order in
+/// `unfinished`. The challenge stays published until the caller reports the result.
 pub(crate) async fn place(
     unfinished: &mut Option<ValidatedOrder>,
     account: &Account,
@@ -64,11 +69,12 @@ pub(crate) async fn place(
         Some(validated) => validated,
         None => {
             let order = create(account, &request.hostname, replaces).await?;
-            validate(order, (request, challenge), reporter).await?
+            validate(order, request, challenge, reporter).await?
         }
     };
+
     let result = validated.complete(&request.hostname).await;
-    if result.as_ref().is_err_and(|error| validated.survives(error)) {
+    if result.as_ref().is_err_and(|error| validated.can_retry_after(error)) {
         *unfinished = Some(validated);
     }
     result
@@ -77,11 +83,14 @@ pub(crate) async fn place(
 /// Proves control of the hostname, and generates the certificate's key.
 async fn validate(
     mut order: Order,
-    (request, challenge): (&AcmeRequest, Challenge<'_>),
+    request: &AcmeRequest,
+    challenge: Challenge<'_>,
     reporter: &Reporter,
 ) -> Result<ValidatedOrder, AcmeError> {
-    let dns_validation = respond_to_challenges(&mut order, (request, challenge), reporter).await?;
+    let dns_validation = respond_to_challenges(&mut order, request, challenge, reporter).await?;
     let status = order.poll_ready(&POLLING).await?;
+
+    // The CA has finished querying the record.
     drop(dns_validation);
 
     if status != OrderStatus::Ready {
@@ -91,8 +100,10 @@ async fn validate(
     Ok(ValidatedOrder { order, key, signing_request, deadline: Instant::now() + VALIDATED_ORDER_LIFETIME })
 }
 
-/// Names the certificate that the order replaces, if the CA accepts that (RFC 9773 §5). It may lack the extension, or know
-/// of an earlier replacement.
+/// Creates an order, which names the certificate that it `replaces` if the CA accepts that (RFC 9773 §5).
+///
+/// The CA may lack that extension, or know of an earlier replacement. So after any failure but a rate limit, the order
+/// is created again without it.
 async fn create(
     account: &Account,
     hostname: &str,
@@ -100,11 +111,8 @@ async fn create(
 ) -> Result<Order, AcmeError> {
     let identifiers = [Identifier::Dns(hostname.to_owned())];
     if let Some(replaces) = replaces {
-        match account
-            .new_order(&NewOrder::new(&identifiers).replaces(replaces))
-            .await
-            .map_err(AcmeError::from)
-        {
+        let replacement = NewOrder::new(&identifiers).replaces(replaces);
+        match account.new_order(&replacement).await.map_err(AcmeError::from) {
             Err(error) if !error.is_problem("rateLimited") => {
                 tracing::debug!(hostname, error = %error.to_line(), "cannot order a replacement");
             }
@@ -118,7 +126,8 @@ async fn create(
 /// result until the CA has finished.
 async fn respond_to_challenges(
     order: &mut Order,
-    (request, challenge): (&AcmeRequest, Challenge<'_>),
+    request: &AcmeRequest,
+    challenge: Challenge<'_>,
     reporter: &Reporter,
 ) -> Result<Option<Validation>, AcmeError> {
     let mut dns_validation = None;
@@ -129,16 +138,18 @@ async fn respond_to_challenges(
         if authorization.status != AuthorizationStatus::Pending {
             continue;
         }
-        let offered = authorization.challenge(match challenge {
+
+        let challenge_type = match challenge {
             Challenge::Listener(AcmeChallenge::Http01) => ChallengeType::Http01,
             Challenge::Listener(AcmeChallenge::TlsAlpn01) => ChallengeType::TlsAlpn01,
             Challenge::Dns(_) => ChallengeType::Dns01,
-        });
-        let mut offered =
-            offered.ok_or(AcmeError::Unexpected("the CA does not offer the challenge in acmeChallenge"))?;
+        };
+        let Some(mut offered) = authorization.challenge(challenge_type) else {
+            return Err(AcmeError::Unexpected("the CA does not offer the challenge in acmeChallenge"));
+        };
         match challenge {
             Challenge::Listener(challenge) => {
-                reporter.publish(response(&offered, (request, challenge))?).await;
+                reporter.publish(listener_response(&offered, request, challenge)?).await;
             }
             Challenge::Dns(session) => {
                 // A second authorization would otherwise wait for the first one's lock.
@@ -146,19 +157,23 @@ async fn respond_to_challenges(
                 dns_validation = Some(session.publish(offered.key_authorization().dns_value()).await?);
             }
         }
+
         tokio::time::sleep(CHALLENGE_DELAY).await;
         offered.set_ready().await?;
     }
     Ok(dns_validation)
 }
 
-fn response(
+/// What a listener must serve for the HTTP-01 or TLS-ALPN-01 challenge that the CA has `offered`.
+fn listener_response(
     offered: &ChallengeHandle<'_>,
-    (request, challenge): (&AcmeRequest, AcmeChallenge),
+    request: &AcmeRequest,
+    challenge: AcmeChallenge,
 ) -> Result<ChallengeResponse, AcmeError> {
     if !is_token(&offered.token) {
         return Err(AcmeError::Unexpected("the challenge's token is not base64url"));
     }
+
     let key_authorization = offered.key_authorization();
     Ok(match challenge {
         AcmeChallenge::Http01 => ChallengeResponse::Http(HttpChallenge {
@@ -174,13 +189,15 @@ fn response(
     })
 }
 
-/// RFC 8555 §8.3 allows only the base64url alphabet. Other characters would let the CA choose the path that is served.
+/// Whether a challenge's token has a sensible length, and only the base64url alphabet (RFC 8555 §8.3).
+///
+/// Other characters would let the CA choose the path that is served.
 fn is_token(token: &str) -> bool {
     (1..=256).contains(&token.len())
         && token.bytes().all(|byte| byte.is_ascii_alphanumeric() || b"-_".contains(&byte))
 }
 
-/// Why an order has become invalid. Only its challenges may say so.
+/// Asks the CA why an order has become invalid. The reason may be only in one of its challenges.
 async fn validation_error(order: &mut Order) -> AcmeError {
     let mut authorizations = order.authorizations();
     while let Some(Ok(mut authorization)) = authorizations.next().await {

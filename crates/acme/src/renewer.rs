@@ -34,6 +34,7 @@ pub(crate) enum Solver {
 }
 
 impl Solver {
+    /// Removes the DNS records of orders that have ended. A listener's challenge leaves nothing behind.
     async fn clean_up(&self) {
         if let Solver::Dns(solver) = self {
             solver.clean_up().await;
@@ -51,18 +52,19 @@ pub(crate) struct Renewer {
     current: Option<CurrentCertificate>,
     /// The order that the next attempt continues.
     unfinished: Option<ValidatedOrder>,
-    /// When to read the stored certificate again.
+    /// When to try reading the stored certificate again, after a failure.
     reading: Retry,
-    /// When to store the current one again.
+    /// When to try storing the current certificate again, after a failure.
     storing: Retry,
 }
 
 /// The certificate that is served, and what the CA has said about its renewal.
 struct CurrentCertificate {
     issued: IssuedCertificate,
-    /// When the CA suggests to renew it (RFC 9773).
+    /// The period in which the CA suggests to renew the certificate (RFC 9773).
     window: Option<Range<Timestamp>>,
-    /// The random position in that window. It is drawn once, because the earliest of several draws would count.
+    /// A random position in that window, from 0 to 1. It is drawn only once, because of several draws the earliest would
+    /// take effect.
     position: f64,
     /// When to ask for the window again.
     window_expiry: Timestamp,
@@ -108,7 +110,9 @@ impl Renewer {
         self.current.as_ref().map(|current| current.issued.pem.clone())
     }
 
-    /// Runs until it is dropped. `orders` limits the orders in progress.
+    /// Orders the certificate whenever it is due, and retries with back-off, until this future is dropped.
+    ///
+    /// `orders` limits how many orders are in progress at once.
     pub(crate) async fn run(mut self, solver: Solver, orders: Arc<Semaphore>) {
         let backoff = ExponentialBuilder::new()
             .with_min_delay(FIRST_RETRY_DELAY)
@@ -117,17 +121,20 @@ impl Renewer {
             .with_jitter()
             .without_max_times();
         let mut delays = backoff.build();
+
         loop {
-            // After a crash, or a removal that failed.
+            // Records may be left from a crash, or from a removal that failed.
             solver.clean_up().await;
             if let Some(wait) = self.time_until_due().await {
                 self.pause(wait.min(MAX_SLEEP)).await;
                 continue;
             }
+
             let result = self.renew(&solver, &orders).await;
             let retry_after = self.transport.take_retry_after();
             let error = result.as_ref().err().map(AcmeError::to_line);
             self.reporter.report(self.certificate(), error.clone());
+
             let pause = match result {
                 Ok(pause) => {
                     delays = backoff.build();
@@ -136,9 +143,12 @@ impl Renewer {
                 Err(_) => {
                     let served = self.current.as_ref().map(|current| current.issued.validity);
                     let longest = max_retry_delay(served, Timestamp::now());
-                    delays.next().unwrap_or(longest).min(longest).max(retry_after)
+                    let delay = delays.next().unwrap_or(longest).min(longest);
+                    // The CA's `Retry-After` is honoured even if it is longer.
+                    delay.max(retry_after)
                 }
             };
+
             if let Some(error) = error {
                 self.log_failure(&error, pause);
             }
@@ -147,7 +157,7 @@ impl Renewer {
         }
     }
 
-    /// Runs until the stored certificate has been read, if there is one.
+    /// For a request that orders nothing: retries reading the stored certificate until that no longer fails.
     pub(crate) async fn run_without_orders(mut self) {
         while self.reading.due().is_some() {
             self.reading.wait().await;
@@ -155,20 +165,21 @@ impl Renewer {
         }
     }
 
-    /// Waits, and meanwhile retries the file. That involves no CA, so it need not back off as orders do.
+    /// Waits for `duration`, and meanwhile retries a failed read or write of the certificate's file. That involves no CA, so
+    /// it need not back off as orders do.
     async fn pause(&mut self, duration: Duration) {
         let end = Instant::now() + duration;
         loop {
             tokio::select! {
                 () = sleep_until(end) => return,
-                // The new certificate has a schedule of its own.
+                // A certificate that has just been read has a schedule of its own, so the pause ends.
                 () = self.reading.wait() => if self.retry_reading() { return },
                 () = self.storing.wait() => self.retry_storing().await,
             }
         }
     }
 
-    /// Returns whether the stored certificate is served now.
+    /// Reads the stored certificate again, and reports it if it is newer. Returns whether it was.
     fn retry_reading(&mut self) -> bool {
         let is_adopted = self.adopt_stored();
         if is_adopted {
@@ -178,17 +189,18 @@ impl Renewer {
         is_adopted
     }
 
+    /// Tries again to store the current certificate.
     async fn retry_storing(&mut self) {
         let file = Arc::clone(&self.certificate_file);
         match file.lock().await {
-            // Another process may have stored a newer one.
+            // Another process may have stored a newer certificate, which must not be overwritten.
             Ok(_) if self.retry_reading() => {}
             Ok(locked) => self.store(&locked),
             Err(error) => self.storing.failed(error),
         }
     }
 
-    /// Until this succeeds, a restart orders another certificate.
+    /// Stores the current certificate, or schedules a retry. Until this succeeds, a restart orders another certificate.
     fn store(&mut self, locked: &LockedFile) {
         let Some(current) = &self.current else { return };
         match locked.write(&current.issued.pem.0) {
@@ -197,8 +209,10 @@ impl Renewer {
         }
     }
 
+    /// Logs a failed order that is retried after `pause`.
     fn log_failure(&self, error: &str, pause: Duration) {
-        let (hostname, retry_seconds) = (&self.request.hostname, pause.as_secs());
+        let hostname = &self.request.hostname;
+        let retry_seconds = pause.as_secs();
         let not_after = self.current.as_ref().map(|current| current.issued.validity.not_after);
         let expiry = match not_after.filter(|not_after| *not_after <= Timestamp::now()) {
             Some(not_after) => format!(", and the served certificate expired at {not_after}"),
@@ -207,27 +221,40 @@ impl Renewer {
         tracing::warn!(%hostname, retry_seconds, %error, "the certificate order failed{expiry}");
     }
 
-    /// The time until there is something to do. `None` if a certificate must be ordered now.
+    /// The time until the certificate is due for renewal, or its renewal window must be asked for again. `None` if a
+    /// certificate must be ordered now.
+    ///
+    /// This asks the CA for the window if the last one is outdated.
     async fn time_until_due(&mut self) -> Option<Duration> {
-        let (current, now) = (self.current.as_ref()?, Timestamp::now());
+        let current = self.current.as_ref()?;
+        let now = Timestamp::now();
         if now >= current.window_expiry && now < current.renewal_time() {
             self.refresh_window().await;
         }
-        let (current, now) = (self.current.as_ref()?, Timestamp::now());
+
+        // That request has taken time, and may have moved the renewal.
+        let current = self.current.as_ref()?;
+        let now = Timestamp::now();
         let due = current.renewal_time();
-        (now < due).then(|| until(now, due.min(current.window_expiry)))
+        if now >= due {
+            return None;
+        }
+        Some(until(now, due.min(current.window_expiry)))
     }
 
-    /// Asks the CA for its renewal window. On any failure the last one stays, or else two thirds of the lifetime.
+    /// Asks the CA for the certificate's renewal window.
+    ///
+    /// On any failure the last window stays. Without one, the certificate is renewed at two thirds of its lifetime.
     async fn refresh_window(&mut self) {
         let Some(current) = &mut self.current else { return };
         let info = async {
             let account = account::stored(&self.account_file, &self.transport).await?;
-            match account.zip(current.issued.identifier.as_ref()) {
-                Some((account, identifier)) => Ok(account.renewal_info(identifier).await?),
-                None => Err(AcmeError::Unexpected("there is no account or no certificate identifier")),
+            match (account, &current.issued.identifier) {
+                (Some(account), Some(identifier)) => Ok(account.renewal_info(identifier).await?),
+                _ => Err(AcmeError::Unexpected("there is no account or no certificate identifier")),
             }
         };
+
         let hostname = &self.request.hostname;
         let interval = match info.await {
             Ok((info, retry_after)) => {
@@ -241,11 +268,14 @@ impl Renewer {
                 RENEWAL_INFO_RETRY_DELAY.max(self.transport.take_retry_after())
             }
         };
+
         current.window_expiry = after(Timestamp::now(), interval);
         tracing::debug!(%hostname, at = %current.renewal_time(), "scheduled the certificate's renewal");
     }
 
-    /// Gets a newer certificate, from another process or else from the CA. Returns the time to pause.
+    /// Gets a newer certificate: one that another process has stored, or else one from the CA.
+    ///
+    /// Returns how long to pause before looking at the schedule again.
     async fn renew(&mut self, solver: &Solver, orders: &Semaphore) -> Result<Duration, AcmeError> {
         let file = Arc::clone(&self.certificate_file);
         let locked = file.lock().await?;
@@ -253,21 +283,26 @@ impl Renewer {
             self.unfinished = None;
             return Ok(Duration::ZERO);
         }
+
         let _permit = orders.acquire().await;
         let issued = self.order(solver).await?;
-        let (hostname, validity) = (&self.request.hostname, issued.validity);
+        let validity = issued.validity;
+        let hostname = &self.request.hostname;
         tracing::info!(%hostname, expires = %validity.not_after, "obtained a certificate");
-        // It is served even if it cannot be stored, since another order would not help.
+
+        // The certificate is served even if it cannot be stored, since another order would not help.
         self.current = Some(CurrentCertificate::new(issued));
         self.store(&locked);
         Ok(validity.reorder_delay())
     }
 
+    /// Orders a certificate from the CA. If the CA no longer knows the account, that is set aside for the next attempt.
     async fn order(&mut self, solver: &Solver) -> Result<IssuedCertificate, AcmeError> {
         let request = &*self.request;
         tracing::info!(hostname = %request.hostname, directory = %request.directory, "ordering a certificate");
         let account = account::for_order(&self.account_file, &self.transport, request).await?;
         let replaces = self.current.as_ref().and_then(|current| current.issued.identifier.clone());
+
         let session;
         let challenge = match solver {
             Solver::Listener(challenge) => Challenge::Listener(*challenge),
@@ -276,6 +311,7 @@ impl Renewer {
                 Challenge::Dns(&session)
             }
         };
+
         let result =
             order::place(&mut self.unfinished, &account, (request, challenge), replaces, &self.reporter)
                 .await;
@@ -285,31 +321,44 @@ impl Renewer {
         result
     }
 
-    /// Takes the stored certificate if it is newer than the current one, and returns whether it did.
+    /// Makes the stored certificate the current one if it is newer, and returns whether it did.
     fn adopt_stored(&mut self) -> bool {
-        let (hostname, path) = (&self.request.hostname, self.certificate_file.path());
-        let stored = match self.certificate_file.read() {
-            Err(AcmeError::Storage { cause, .. }) if cause.kind() != ErrorKind::InvalidData => {
-                self.reading.failed_with(&cause);
-                return false;
-            }
-            stored => stored,
-        };
-        self.reading.succeeded();
-        let stored =
-            stored.and_then(|pem| pem.map(|pem| IssuedCertificate::parse(&pem, hostname)).transpose());
-        let stored = stored.unwrap_or_else(|error| {
-            tracing::warn!(%hostname, path = %path.display(), %error, "ignoring the stored certificate");
-            None
-        });
-        let current_start = self.current.as_ref().map(|current| current.issued.validity.not_before);
-        let Some(stored) = stored.filter(|stored| Some(stored.validity.not_before) > current_start) else {
+        let Some(stored) = self.read_stored() else { return false };
+        if let Some(current) = &self.current
+            && stored.validity.not_before <= current.issued.validity.not_before
+        {
             return false;
-        };
+        }
+
+        let hostname = &self.request.hostname;
         tracing::info!(%hostname, expires = %stored.validity.not_after, "using the stored certificate");
         self.current = Some(CurrentCertificate::new(stored));
         self.storing.cancel();
         true
+    }
+
+    /// The stored certificate. `None` if there is none, or it cannot be read or used.
+    ///
+    /// A failure to read the file schedules a retry. Unusable content is only logged, since reading it again would not
+    /// help.
+    fn read_stored(&mut self) -> Option<IssuedCertificate> {
+        let hostname = &self.request.hostname;
+        let parsed = match self.certificate_file.read() {
+            Err(AcmeError::Storage { cause, .. }) if cause.kind() != ErrorKind::InvalidData => {
+                self.reading.failed_with(&cause);
+                return None;
+            }
+            Err(error) => Err(error),
+            Ok(Some(pem)) => IssuedCertificate::parse(&pem, hostname).map(Some),
+            Ok(None) => Ok(None),
+        };
+        self.reading.succeeded();
+
+        parsed.unwrap_or_else(|error| {
+            let path = self.certificate_file.path();
+            tracing::warn!(%hostname, path = %path.display(), %error, "ignoring the stored certificate");
+            None
+        })
     }
 }
 

@@ -15,7 +15,7 @@ pub(crate) struct Validity {
 }
 
 impl Validity {
-    /// From seconds since the Unix epoch.
+    /// The period between two moments that are given in seconds since the Unix epoch.
     pub(crate) fn from_seconds(not_before: i64, not_after: i64) -> Validity {
         Validity { not_before: timestamp(not_before), not_after: timestamp(not_after) }
     }
@@ -24,30 +24,34 @@ impl Validity {
         until(self.not_before, self.not_after)
     }
 
-    /// At two thirds of the lifetime, or earlier if the CA suggests it.
+    /// When to renew the certificate: at two thirds of its lifetime, or earlier if the CA suggests that.
     ///
     /// `position`, from 0 to 1, selects a moment of the CA's window (RFC 9773 §4.2). A later one is not followed: it may
     /// be as late as the expiry, which leaves no time for a retry.
     pub(crate) fn renewal_time(self, window: Option<&Range<Timestamp>>, position: f64) -> Timestamp {
         let two_thirds = after(self.not_before, self.lifetime() * 2 / 3);
-        let suggested = window
-            .filter(|window| !window.is_empty())
-            .map(|window| after(window.start, until(window.start, window.end).mul_f64(position)));
-        suggested.map_or(two_thirds, |suggested| suggested.min(two_thirds))
+        let Some(window) = window.filter(|window| !window.is_empty()) else { return two_thirds };
+
+        let suggested = after(window.start, until(window.start, window.end).mul_f64(position));
+        suggested.min(two_thirds)
     }
 
-    /// The time after its issuance in which no other is ordered, even if a wrong clock or the CA makes it due at once.
+    /// How long after obtaining this certificate no other is ordered, even if a wrong clock or the CA makes it due at once.
     pub(crate) fn reorder_delay(self) -> Duration {
         (self.lifetime() / 3).clamp(FIRST_RETRY_DELAY / 3, MAX_SLEEP)
     }
 }
 
-/// The longest delay after a failed order. While a certificate is still valid, several attempts must fit before it expires.
+/// The longest delay after a failed order.
+///
+/// While the `served` certificate is still valid, the delay shrinks, so that several attempts fit before it expires.
 pub(crate) fn max_retry_delay(served: Option<Validity>, now: Timestamp) -> Duration {
-    let remaining =
-        served.map(|validity| until(now, validity.not_after)).filter(|remaining| !remaining.is_zero());
-    remaining
-        .map_or(MAX_RETRY_DELAY, |remaining| (remaining / 4).clamp(EXPIRING_RETRY_DELAY, MAX_RETRY_DELAY))
+    let Some(validity) = served else { return MAX_RETRY_DELAY };
+    let remaining = until(now, validity.not_after);
+    if remaining.is_zero() {
+        return MAX_RETRY_DELAY;
+    }
+    (remaining / 4).clamp(EXPIRING_RETRY_DELAY, MAX_RETRY_DELAY)
 }
 
 /// The moment at these seconds since the Unix epoch, saturating.

@@ -35,24 +35,24 @@ pub(crate) struct LockedFile {
 }
 
 impl StateFile {
-    /// The account with a request's CA.
+    /// The file for the account with a request's CA.
     pub(crate) fn account(state_dir: &Path, request: &AcmeRequest) -> StateFile {
         StateFile { directory: issuer_directory(state_dir, request), name: "account.json" }
     }
 
-    /// A request's certificate.
+    /// The file for a request's certificate.
     pub(crate) fn certificate(state_dir: &Path, request: &AcmeRequest) -> StateFile {
         let name = request.hostname.replace('*', "_");
         let directory = issuer_directory(state_dir, request).join("certificates").join(name);
         StateFile { directory, name: "certificate.pem" }
     }
 
-    /// The challenge records of a domain and its wildcard, whichever CA has asked for them.
+    /// The file that lists the challenge records of a domain and its wildcard, whichever CA has asked for them.
     pub(crate) fn dns_records(state_dir: &Path, domain: &str) -> StateFile {
         StateFile { directory: state_dir.join("acme/v1/_dns").join(domain), name: "records.json" }
     }
 
-    /// The time of the last validation of a record name, whichever domain and CA it was for.
+    /// The file with the time of the last validation of a record name, whichever domain and CA it was for.
     pub(crate) fn dns_validation(state_dir: &Path, record_name: &str) -> StateFile {
         let directory = state_dir.join("acme/v1/_dns-validations").join(record_name.trim_end_matches('.'));
         StateFile { directory, name: "time" }
@@ -62,7 +62,7 @@ impl StateFile {
         self.directory.join(self.name)
     }
 
-    /// Its content, or `None` if it does not exist.
+    /// The file's content, or `None` if it does not exist.
     pub(crate) fn read(&self) -> Result<Option<String>, AcmeError> {
         match fs::read_to_string(self.path()) {
             Err(error) if portcullis_io::is_absent(&error) => Ok(None),
@@ -70,12 +70,14 @@ impl StateFile {
         }
     }
 
-    /// Creates its directory, and waits until no other task or process holds its lock.
+    /// Creates the file's directory, and takes the file's lock as soon as no other task or process holds it.
     pub(crate) async fn lock(&self) -> Result<LockedFile, AcmeError> {
         let failed = || AcmeError::storage(&self.directory);
         DirBuilder::new().recursive(true).mode(0o700).create(&self.directory).map_err(failed())?;
         let lock = File::options().append(true).create(true).mode(0o600).open(self.directory.join("lock"));
         let lock = lock.map_err(failed())?;
+
+        // Polling keeps this cancellable, and blocks no thread.
         loop {
             match lock.try_lock() {
                 Ok(()) => return Ok(LockedFile { file: self.clone(), _lock: lock }),
@@ -106,6 +108,7 @@ impl LockedFile {
     }
 }
 
+/// The directory with all files for a request's CA.
 fn issuer_directory(state_dir: &Path, request: &AcmeRequest) -> PathBuf {
     state_dir.join("acme/v1").join(request.issuer())
 }

@@ -23,7 +23,7 @@ use crate::limits::{MAX_RESPONSE_BYTES, REQUEST_TIMEOUT};
 pub(crate) struct Transport {
     request: AcmeKey,
     scope: UpstreamScope,
-    /// The `Retry-After` of the last 429 or 503 response, in seconds. The library does not pass it on.
+    /// The `Retry-After` of the last 429 or 503 response, in seconds. `instant-acme` does not pass it on.
     retry_after: Arc<AtomicU64>,
 }
 
@@ -37,11 +37,13 @@ impl Transport {
         Duration::from_secs(self.retry_after.swap(0, Ordering::Relaxed))
     }
 
+    /// Sends one request, and defuses the parts of the response on which `instant-acme` would panic.
     async fn send(&self, request: Request<BodyWrapper<Bytes>>) -> Result<Response<Vec<u8>>, DownloadError> {
         let url = Url::parse(&request.uri().to_string()).map_err(|_| DownloadError::InvalidUrl)?;
         if url.scheme() != "https" {
             return Err(DownloadError::Downgrade);
         }
+
         let (head, body) = request.into_parts();
         let Ok(body) = body.collect().await;
         let client = Client { scope: &self.scope, trust: &self.request.trust };
@@ -49,6 +51,7 @@ impl Transport {
             client.send_once(&url, Request::from_parts(head, body.to_bytes()), |_| Some(MAX_RESPONSE_BYTES));
         let mut response =
             timeout(REQUEST_TIMEOUT, sent).await.map_err(|_| DownloadError::TimedOut(REQUEST_TIMEOUT))??;
+
         check_nonce_url(response.body())?;
         if let Some(seconds) = limit_retry_after(&mut response)
             && matches!(response.status(), StatusCode::TOO_MANY_REQUESTS | StatusCode::SERVICE_UNAVAILABLE)
@@ -74,33 +77,43 @@ impl HttpClient for Transport {
     }
 }
 
+/// A failure of a request to `server`, as an error of `instant-acme`.
 fn failure(server: &str, error: &DownloadError) -> Error {
     Error::Other(format!("{server}: {error}").into())
 }
 
-/// Fails if the CA is down or overloaded. The library would parse the error page, and find that it is not ACME.
+/// Fails if the CA is down or overloaded, with the CA's problem document if it has sent one.
+///
+/// Otherwise `instant-acme` would parse the error page, and report only that it is not ACME.
 fn check_available(server: &str, response: &Response<Vec<u8>>) -> Result<(), Error> {
     let status = response.status();
     if !status.is_server_error() && status != StatusCode::TOO_MANY_REQUESTS {
         return Ok(());
     }
-    let problem =
-        serde_json::from_slice::<Problem>(response.body()).ok().filter(|problem| problem.r#type.is_some());
-    Err(problem.map_or_else(|| failure(server, &DownloadError::Status(status)), Error::Api))
-}
 
-/// Rejects a directory whose `newNonce` is not a URI, on which the library would panic.
-fn check_nonce_url(body: &[u8]) -> Result<(), DownloadError> {
-    let document: serde_json::Value = serde_json::from_slice(body).unwrap_or_default();
-    match document.get("newNonce").and_then(serde_json::Value::as_str).map(Uri::try_from) {
-        Some(Err(_)) => Err(DownloadError::Malformed("the directory's newNonce is not a URL")),
-        // The library would also read a directory from an array.
-        _ if document.is_array() => Err(DownloadError::Malformed("the response is not a JSON object")),
-        _ => Ok(()),
+    match serde_json::from_slice::<Problem>(response.body()) {
+        Ok(problem) if problem.r#type.is_some() => Err(Error::Api(problem)),
+        _ => Err(failure(server, &DownloadError::Status(status))),
     }
 }
 
-/// Caps a `Retry-After`, and returns it in seconds. The library would panic on one that overflows the clock.
+/// Rejects a response that is a directory whose `newNonce` is not a URI, on which `instant-acme` would panic.
+fn check_nonce_url(body: &[u8]) -> Result<(), DownloadError> {
+    let document: serde_json::Value = serde_json::from_slice(body).unwrap_or_default();
+    if let Some(url) = document.get("newNonce").and_then(serde_json::Value::as_str)
+        && Uri::try_from(url).is_err()
+    {
+        return Err(DownloadError::Malformed("the directory's newNonce is not a URL"));
+    }
+    // The library would also read a directory from an array, which would get past the check above.
+    if document.is_array() {
+        return Err(DownloadError::Malformed("the response is not a JSON object"));
+    }
+    Ok(())
+}
+
+/// Replaces a response's `Retry-After` with a capped number of seconds, and returns that. `instant-acme` would panic on
+/// a value that overflows the clock.
 fn limit_retry_after<B>(response: &mut Response<B>) -> Option<u64> {
     let seconds = retry_after(response.headers())?.as_secs();
     response.headers_mut().insert(RETRY_AFTER, seconds.into());

@@ -1,4 +1,4 @@
-//! The zones and DNS records of Cloudflare's API, version 4.
+//! The DNS provider for Cloudflare, which adds and removes TXT records through version 4 of its API.
 
 use bytes::Bytes;
 use http::header::{AUTHORIZATION, CONTENT_TYPE};
@@ -19,10 +19,12 @@ use crate::limits::{MAX_RESPONSE_BYTES, REQUEST_TIMEOUT};
 const API: &str = "https://api.cloudflare.com/client/v4";
 
 pub(super) struct Cloudflare<'a> {
+    /// The base URL of the API.
     api: &'a str,
     token: &'a str,
 }
 
+/// The body of every response of the API.
 #[derive(Deserialize)]
 struct Envelope<T> {
     result: Option<T>,
@@ -46,7 +48,7 @@ struct Resource {
 }
 
 impl Resource {
-    /// The API may return an internationalised name in Unicode.
+    /// Whether this resource has the name `ascii`. The API may return an internationalised name in Unicode.
     fn has_name(&self, ascii: &str) -> bool {
         self.name == ascii || idna::domain_to_ascii(&self.name).is_ok_and(|name| name == ascii)
     }
@@ -57,13 +59,17 @@ impl<'a> Cloudflare<'a> {
         Cloudflare { api: API, token }
     }
 
+    /// Adds a record unless it exists, or removes it.
+    ///
     /// Records are found by their value, since the response with a new one's ID may never have arrived.
     pub(super) async fn apply(&self, action: RecordAction, record: &TxtRecord) -> Result<(), DnsError> {
         let name = record.name.trim_end_matches('.');
-        let path = format!("zones/{}/dns_records", self.zone_id(record.zone.trim_end_matches('.')).await?);
+        let zone_id = self.zone_id(record.zone.trim_end_matches('.')).await?;
+        let path = format!("zones/{zone_id}/dns_records");
+
         let mut ours: Vec<Resource> =
             self.call(Method::GET, &format!("{path}?type=TXT&name={name}"), Bytes::new()).await?;
-        ours.retain(|found| found.has_name(name) && found.content.trim_matches('"') == record.value);
+        ours.retain(|existing| existing.has_name(name) && existing.content.trim_matches('"') == record.value);
 
         match action {
             RecordAction::Add if ours.is_empty() => {
@@ -81,7 +87,10 @@ impl<'a> Cloudflare<'a> {
         Ok(())
     }
 
-    /// By its clients' reports, the API finds an internationalised zone only by its name in Unicode (go-acme/lego#831).
+    /// Looks up the ID of the zone `name`.
+    ///
+    /// By its clients' reports, the API finds an internationalised zone only by its name in Unicode (go-acme/lego#831), so
+    /// that spelling is tried too.
     async fn zone_id(&self, name: &str) -> Result<String, DnsError> {
         let mut spellings = vec![name.to_owned()];
         if let (unicode, Ok(())) = idna::domain_to_unicode(name)
@@ -100,6 +109,7 @@ impl<'a> Cloudflare<'a> {
         Err(DnsError::NoCloudflareZone(name.to_owned()))
     }
 
+    /// Sends one request for `target`, a path below the API's URL, and returns the `result` of the response.
     async fn call<T: DeserializeOwned>(
         &self,
         method: Method,
@@ -113,6 +123,7 @@ impl<'a> Cloudflare<'a> {
             .header(CONTENT_TYPE, "application/json")
             .body(body)
             .map_err(|_| failure("the token has a character that a header cannot have"))?;
+
         let client = Client { scope: &UpstreamScope::Anywhere, trust: &ServerTrust::System };
         let sent = client.send_once(&url, request, |_| Some(MAX_RESPONSE_BYTES));
         let response = timeout(REQUEST_TIMEOUT, sent).await.map_err(failure)?.map_err(failure)?;
@@ -122,7 +133,10 @@ impl<'a> Cloudflare<'a> {
         if let Some(ApiError { code, message }) = envelope.errors.first() {
             return Err(failure(format!("{message} (code {code})")));
         }
-        envelope.result.filter(|_| response.status().is_success()).ok_or_else(unexpected)
+        if !response.status().is_success() {
+            return Err(unexpected());
+        }
+        envelope.result.ok_or_else(unexpected)
     }
 }
 

@@ -15,8 +15,10 @@ pub(super) fn parse_name(text: &str) -> Result<Name, DnsError> {
     Name::from_ascii(text).map_err(|_| DnsError::InvalidName(text.to_owned()))
 }
 
-/// A name's records of one type, or those of the names that its CNAME records lead to. The first server that knows
-/// decides. The list is empty if the name does not exist.
+/// Asks `servers` in turn for the records of one type that `name` has, or that its CNAME records lead to.
+///
+/// The first server that gives an answer decides. The list is empty if the name does not exist. If all servers fail, the
+/// error is the last one's.
 pub(super) async fn query(servers: &[SocketAddr], name: &Name, kind: RecordType) -> io::Result<Vec<Record>> {
     let request = exchange::request(name, kind);
     let mut failure = io::Error::other("there is no server to ask");
@@ -34,7 +36,7 @@ pub(super) async fn query(servers: &[SocketAddr], name: &Name, kind: RecordType)
     Err(failure)
 }
 
-/// By UDP, and by TCP if that fails: a firewall may let only TCP through.
+/// Sends a query by UDP, and then by TCP if that fails: a firewall may let only TCP through.
 async fn send(server: SocketAddr, request: &Message) -> io::Result<Response> {
     if let Ok(Ok(response)) = timeout(DNS_TIMEOUT, exchange::query(server, request)).await {
         return Ok(response);
@@ -42,7 +44,7 @@ async fn send(server: SocketAddr, request: &Message) -> io::Result<Response> {
     timeout(DNS_TIMEOUT, exchange::query_over_tcp(server, request)).await?
 }
 
-/// The encoded response of a server with these addresses.
+/// Sends a message by TCP to a server with these addresses, and returns the response still encoded.
 pub(super) async fn over_tcp(addresses: &[SocketAddr], request: &Message) -> io::Result<Vec<u8>> {
     timeout(DNS_TIMEOUT, exchange::send_over_tcp(addresses, request)).await?
 }

@@ -1,4 +1,4 @@
-//! Runs `PROGRAM present|cleanup NAME VALUE`, as lego's provider `exec` does.
+//! The DNS provider that runs `PROGRAM present|cleanup NAME VALUE`, as lego's provider `exec` does.
 
 use std::collections::BTreeMap;
 use std::io::{self, Read, Seek, SeekFrom};
@@ -12,11 +12,13 @@ use super::{RecordAction, TxtRecord};
 use crate::error::DnsError;
 use crate::limits::PROGRAM_TIMEOUT;
 
-/// Without it, a Secret could set `LD_PRELOAD` or `BASH_ENV`, and so run any code.
+/// The prefix of the environment variables that hold the Secret's entries. Without it, a Secret could set `LD_PRELOAD` or
+/// `BASH_ENV`, and so run any code.
 const VARIABLE_PREFIX: &str = "ACME_DNS_";
-/// How much of the end of its standard error is read.
+/// How much of the end of the program's standard error is read.
 const MAX_ERROR_BYTES: u64 = 64 * 1024;
 
+/// Runs the program at `path` to add or remove a record. It gets the Secret's `entries` and the zone in its environment.
 pub(super) async fn apply(
     path: &Path,
     entries: &BTreeMap<String, String>,
@@ -27,18 +29,21 @@ pub(super) async fn apply(
         RecordAction::Add => "present",
         RecordAction::Remove => "cleanup",
     };
+
     let mut command = Command::new(path);
     command.args([verb, &record.name, &record.value]);
     for (key, value) in entries {
         command.env(format!("{VARIABLE_PREFIX}{}", key.to_ascii_uppercase().replace(['-', '.'], "_")), value);
     }
     command.env(format!("{VARIABLE_PREFIX}ZONE"), &record.zone);
+
     run(command, entries).await.map_err(|cause| DnsError::Program { path: path.to_owned(), cause })
 }
 
-/// The error has the last line of the program's standard error, without the Secret's values.
+/// Runs `command` to its end. On failure, the error has the last line of its standard error, with the values of the
+/// Secret's `entries` redacted.
 async fn run(mut command: Command, entries: &BTreeMap<String, String>) -> io::Result<()> {
-    // A pipe would stay open for as long as any child of the program runs.
+    // Standard error goes to a file, because a pipe would stay open for as long as any child of the program runs.
     let mut errors = tempfile::tempfile()?;
     command.stdin(Stdio::null()).stdout(Stdio::null()).stderr(errors.try_clone()?).kill_on_drop(true);
     let status = timeout(PROGRAM_TIMEOUT, command.status()).await??;

@@ -1,4 +1,4 @@
-//! Dynamic updates (RFC 2136), signed with TSIG (RFC 8945).
+//! The DNS provider that sends dynamic updates (RFC 2136), signed with TSIG (RFC 8945).
 
 use std::io;
 
@@ -15,12 +15,14 @@ use crate::error::DnsError;
 /// How far the server's clock may differ, in seconds (RFC 8945 §10).
 const FUDGE: u16 = 300;
 
+/// The TSIG signer for a key. Fails if the key's name is invalid, or the algorithm is not supported.
 pub(super) fn signer(key_name: &str, algorithm: &str, key: &[u8]) -> Result<TSigner, DnsError> {
-    let known = TsigAlgorithm::from_name(parse_name(algorithm)?);
-    TSigner::new(key.to_vec(), known, parse_name(key_name)?, FUDGE)
+    let tsig_algorithm = TsigAlgorithm::from_name(parse_name(algorithm)?);
+    TSigner::new(key.to_vec(), tsig_algorithm, parse_name(key_name)?, FUDGE)
         .map_err(|_| DnsError::InvalidName(algorithm.to_owned()))
 }
 
+/// Adds or removes a record at the server `host`.
 pub(super) async fn apply(
     host: &str,
     port: u16,
@@ -30,16 +32,18 @@ pub(super) async fn apply(
 ) -> Result<(), DnsError> {
     let name = parse_name(&record.name)?;
     let zone = parse_name(&record.zone)?;
-    // The library would panic on it.
+    // `hickory-proto` would panic on a name outside the zone.
     if !zone.zone_of(&name) {
         return Err(DnsError::InvalidName(record.name.clone()));
     }
 
     let data = RData::TXT(TXT::new(vec![record.value.clone()]));
     let records = RecordSet::from(Record::from_rdata(name, RECORD_TTL, data));
+    let must_exist = false;
+    let use_edns = false;
     let update = match action {
-        RecordAction::Add => update_message::append(records, zone, false, false),
-        RecordAction::Remove => update_message::delete_by_rdata(records, zone, false),
+        RecordAction::Add => update_message::append(records, zone, must_exist, use_edns),
+        RecordAction::Remove => update_message::delete_by_rdata(records, zone, use_edns),
     };
 
     let server = host.to_owned();
@@ -59,6 +63,7 @@ pub(super) async fn apply(
     }
 }
 
+/// Signs an update and sends it by TCP. Returns the response, whose signature is verified if it reports success.
 async fn send(host: &str, port: u16, signer: &TSigner, mut update: Message) -> io::Result<Message> {
     let addresses = portcullis_dns::lookup_host(host, port).await?;
     let now = Timestamp::now().as_second().unsigned_abs();

@@ -1,4 +1,4 @@
-//! Keeps a validation from meeting the TXT records that the CA has cached in an earlier one.
+//! Delays a validation until the CA's cache of the TXT records from an earlier validation has expired.
 //!
 //! A domain and its wildcard have one record name. So do a failed order and its retry, and domains that are delegated to
 //! the same name. The time of a name's last validation is stored, so that it counts for other processes too.
@@ -13,10 +13,14 @@ use crate::schedule::{after, until};
 use crate::storage::{LockedFile, StateFile};
 
 /// The time during which the CA may query a record name. It ends when this is dropped, also by a cancellation.
+///
+/// It holds the lock on the file with the time of the name's last validation.
 pub(crate) struct Validation(LockedFile);
 
 impl Validation {
-    /// Waits until the CA's cache can have no response without the record, which has just reached all nameservers.
+    /// Waits until the CA's cache can have no response without the record, and then begins the validation.
+    ///
+    /// Call it when the record of `name` has just reached all nameservers.
     pub(super) async fn begin(time_file: &StateFile, name: &str) -> Result<Validation, AcmeError> {
         let published = Timestamp::now();
         let locked = time_file.lock().await?;
@@ -35,12 +39,13 @@ impl Validation {
             }
         }
 
-        // After a crash, the start is all that is known.
+        // The time is stored now too, because after a crash the start is all that is known.
         let validation = Validation(locked);
         validation.store_time();
         Ok(validation)
     }
 
+    /// Records the present as the time of the name's last validation. A failure is only logged.
     fn store_time(&self) {
         if let Err(error) = self.0.write(&Timestamp::now().to_string()) {
             tracing::warn!(error = %error.to_line(), "cannot store the time of a DNS-01 validation");
@@ -54,8 +59,9 @@ impl Drop for Validation {
     }
 }
 
-/// What the CA has cached since the record was published includes the record.
+/// How much longer the CA may have a cached response that lacks the record which was `published`.
 fn cache_wait(last_validation: Timestamp, published: Timestamp, now: Timestamp) -> Duration {
+    // What the CA has cached since the record was published includes the record.
     let last_outdated_response = last_validation.min(published);
     // The limit matters if the clock has been set back.
     until(now, after(last_outdated_response, CA_CACHE_TIME)).min(CA_CACHE_TIME)

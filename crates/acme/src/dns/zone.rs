@@ -15,6 +15,7 @@ const DNS_PORT: u16 = 53;
 /// Recursive resolvers, in the order in which they are asked.
 pub(super) struct Resolvers(Vec<SocketAddr>);
 
+/// A DNS zone, and its authoritative nameservers.
 pub(super) struct Zone {
     pub(super) name: Name,
     nameservers: Vec<Nameserver>,
@@ -26,7 +27,7 @@ struct Nameserver {
 }
 
 impl Resolvers {
-    /// Those of the system, unless any are `given`.
+    /// The `given` resolvers, or the system's if none are given.
     pub(super) fn new(given: &[SocketAddr]) -> Resolvers {
         if given.is_empty() {
             return Resolvers(portcullis_dns::Settings::system().value.nameservers);
@@ -34,17 +35,18 @@ impl Resolvers {
         Resolvers(given.to_vec())
     }
 
-    /// Where the CA looks for a domain's record, after any CNAME delegation.
+    /// The name at which the CA looks for a domain's record, after any CNAME delegation.
     pub(super) async fn record_name(&self, domain: &str) -> Result<Name, DnsError> {
         let start = format!("_acme-challenge.{domain}.");
         let mut name = parse_name(&start)?;
         for _ in 0..=MAX_CNAMES {
             let Some(target) = self.delegation(&name).await? else { return Ok(name) };
-            // It becomes an argument of a program, and a part of a URL.
+
+            // The name becomes an argument of a program, and a part of a URL, so it must be harmless in both.
             let text = target.to_lowercase().to_ascii();
-            if text.starts_with('-')
-                || !text.bytes().all(|byte| byte.is_ascii_alphanumeric() || b"-_.".contains(&byte))
-            {
+            let has_plain_bytes =
+                text.bytes().all(|byte| byte.is_ascii_alphanumeric() || b"-_.".contains(&byte));
+            if text.starts_with('-') || !has_plain_bytes {
                 return Err(DnsError::InvalidName(text));
             }
             name = target.to_lowercase();
@@ -52,12 +54,15 @@ impl Resolvers {
         Err(DnsError::CnameChain(start))
     }
 
-    /// A name's own CNAME. One that a sibling has too comes from a wildcard, which a new record overrides (RFC 4592 §2.2).
+    /// The target of a name's own CNAME record. `None` if it has none.
+    ///
+    /// A CNAME that an arbitrary sibling has too comes from a wildcard. That is no delegation, since a new record overrides
+    /// it (RFC 4592 §2.2).
     async fn delegation(&self, name: &Name) -> Result<Option<Name>, DnsError> {
         let Some(target) = self.targets(name, RecordType::CNAME).await?.pop() else { return Ok(None) };
         let sibling = parse_name(&format!("_no-such-name.{}", name.base_name().to_ascii()))?;
-        let is_of_wildcard = self.targets(&sibling, RecordType::CNAME).await?.contains(&target);
-        Ok((!is_of_wildcard).then_some(target))
+        let is_from_wildcard = self.targets(&sibling, RecordType::CNAME).await?.contains(&target);
+        if is_from_wildcard { Ok(None) } else { Ok(Some(target)) }
     }
 
     /// The closest zone that contains a name.
@@ -79,7 +84,7 @@ impl Resolvers {
         Err(DnsError::NoZone { name: name.to_ascii(), resolvers: self.list() })
     }
 
-    /// Adds the zone, and who has named it, to an error that a wrong zone can cause.
+    /// Adds the zone, and the resolvers that have named it, to an error that a wrong zone can cause.
     pub(super) fn explain(&self, error: DnsError, zone: &Zone) -> DnsError {
         if !error.depends_on_zone() {
             return error;
@@ -88,6 +93,7 @@ impl Resolvers {
         DnsError::InZone { cause: Box::new(error), zone, resolvers: self.list() }
     }
 
+    /// The addresses of the resolvers, for a message.
     fn list(&self) -> String {
         self.0.iter().map(SocketAddr::to_string).collect::<Vec<_>>().join(", ")
     }
@@ -97,8 +103,8 @@ impl Resolvers {
         let answer = query(&self.0, name, kind)
             .await
             .map_err(|cause| DnsError::Lookup { name: name.to_ascii(), cause })?;
-        let own = answer.into_iter().filter(|record| record.name == *name);
-        let targets = own.filter_map(|record| match record.data {
+        let own_records = answer.into_iter().filter(|record| record.name == *name);
+        let targets = own_records.filter_map(|record| match record.data {
             RData::CNAME(target) => Some(target.0),
             RData::NS(target) => Some(target.0),
             _ => None,
@@ -106,7 +112,8 @@ impl Resolvers {
         Ok(targets.collect())
     }
 
-    /// Without any, a nameserver counts as one that does not respond.
+    /// The IPv4 and IPv6 addresses of a nameserver. A failed lookup adds none, and a nameserver without any counts as one
+    /// that does not respond.
     async fn addresses(&self, server: &Name) -> Vec<SocketAddr> {
         let mut addresses = Vec::new();
         for kind in [RecordType::A, RecordType::AAAA] {
@@ -118,20 +125,23 @@ impl Resolvers {
         addresses
     }
 
-    /// A nameserver that is also a resolver has that one's port.
+    /// The address at which to query a nameserver. If it is one of the resolvers, it has that one's port, and otherwise 53.
     fn with_port(&self, ip: IpAddr) -> SocketAddr {
         self.0.iter().copied().find(|resolver| resolver.ip() == ip).unwrap_or(SocketAddr::new(ip, DNS_PORT))
     }
 }
 
 impl Zone {
-    /// The CA may ask any nameserver, and limits failed validations.
+    /// Waits until every nameserver of the zone has the TXT record, since the CA may ask any of them, and limits failed
+    /// validations.
+    ///
+    /// A nameserver that never responds is skipped after a while, because a firewall may block only our queries.
     pub(super) async fn wait_for(&self, name: &Name, value: &str) -> Result<(), DnsError> {
         let start = Instant::now();
         for server in &self.nameservers {
             let mut has_responded = false;
             loop {
-                match server.has(name, value).await {
+                match server.has_record(name, value).await {
                     Ok(true) => break,
                     Ok(false) => has_responded = true,
                     Err(error) if !has_responded && start.elapsed() >= SILENT_SERVER_WAIT => {
@@ -140,6 +150,7 @@ impl Zone {
                     }
                     Err(_) => {}
                 }
+
                 if start.elapsed() >= PROPAGATION_TIMEOUT {
                     return Err(DnsError::NotPropagated {
                         name: name.to_ascii(),
@@ -154,11 +165,13 @@ impl Zone {
 }
 
 impl Nameserver {
-    async fn has(&self, name: &Name, value: &str) -> io::Result<bool> {
+    /// Whether this nameserver has a TXT record for `name` with `value`.
+    async fn has_record(&self, name: &Name, value: &str) -> io::Result<bool> {
         let answer = query(&self.addresses, name, RecordType::TXT).await?;
-        Ok(answer.iter().any(
-            |record| matches!(&record.data, RData::TXT(text) if text.txt_data.concat() == value.as_bytes()),
-        ))
+        Ok(answer.iter().any(|record| match &record.data {
+            RData::TXT(text) => text.txt_data.concat() == value.as_bytes(),
+            _ => false,
+        }))
     }
 }
 
@@ -188,7 +201,7 @@ mod tests {
 
         let nameserver = Nameserver { name, addresses };
         let record_name = parse_name("_acme-challenge.app.test.").unwrap();
-        assert!(nameserver.has(&record_name, "ours").await.unwrap());
-        assert!(!nameserver.has(&record_name, "misplaced").await.unwrap());
+        assert!(nameserver.has_record(&record_name, "ours").await.unwrap());
+        assert!(!nameserver.has_record(&record_name, "misplaced").await.unwrap());
     }
 }
