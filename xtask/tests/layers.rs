@@ -1,4 +1,5 @@
-//! The modules of `proxy`, `resolve` and `inspect` follow the layers that each `lib.rs` lists, and form no cycle.
+//! The modules of `proxy`, `resolve` and `inspect` follow the layers that each `lib.rs` lists. They form no cycle, and nor
+//! do those of `acme`.
 #![forbid(unsafe_code)]
 #![allow(clippy::unwrap_used, clippy::panic, clippy::indexing_slicing, reason = "a test fails by panicking")]
 
@@ -139,6 +140,11 @@ fn the_modules_in_the_layers_of_resolve_form_no_cycle() {
 #[test]
 fn the_modules_of_proxy_form_no_cycle() {
     assert_eq!(Crate::named("proxy").without_tests().cycles(1), [""; 0]);
+}
+
+#[test]
+fn the_modules_of_acme_form_no_cycle() {
+    assert_eq!(Crate::named("acme").without_tests().cycles(1), [""; 0]);
 }
 
 fn crate_with(files: &[(&str, &str)]) -> Crate {

@@ -5,8 +5,8 @@
 //! and writes no file. The protocol is `instant-acme`'s.
 //!
 //! Read in this order: [`CertificateManager`] (which certificates are kept, and their reports), `renewer` (the life of
-//! one), `schedule` (when it is renewed), `order` and `account` (the exchange with the CA), `storage` (the state
-//! directory), `transport` (HTTP) and `dns` (the records of DNS-01).
+//! one), `progress` (what that tells the manager), `schedule` (when it is renewed), `order` and `account` (the exchange
+//! with the CA), `storage` (the state directory), `transport` (HTTP) and `dns` (the records of DNS-01).
 #![forbid(unsafe_code)]
 
 mod account;
@@ -17,6 +17,7 @@ mod error;
 pub mod limits;
 mod manager;
 mod order;
+mod progress;
 mod renewer;
 mod schedule;
 mod storage;

@@ -6,10 +6,7 @@ use std::sync::Arc;
 
 use crate::wanted::WantedCertificates;
 use portcullis_model::UpstreamScope;
-use portcullis_store::{
-    AcmeKey, AcmeRequest, AcmeState, Change, DnsChallenge, DnsChallenges, HttpChallenge, KeyedChain, Kind,
-    ObjectKey, Report, ReportKey,
-};
+use portcullis_store::{AcmeKey, AcmeState, Change, DnsChallenges, HttpChallenge, Report, ReportKey};
 use tokio::sync::mpsc::{UnboundedReceiver, UnboundedSender, unbounded_channel};
 use tokio::sync::{Semaphore, oneshot};
 use tokio::task::JoinSet;
@@ -17,6 +14,7 @@ use tokio::task::JoinSet;
 use crate::dns::DnsSolver;
 use crate::error::AcmeError;
 use crate::limits::MAX_CONCURRENT_ORDERS;
+use crate::progress::{ChallengeResponse, EntryKey, Progress, Reporter};
 use crate::renewer::{Renewer, Solver};
 use crate::transport::Transport;
 
@@ -37,25 +35,6 @@ pub struct CertificateManager {
     progress: UnboundedReceiver<(EntryKey, Progress)>,
     /// Dropping this sender resumes the task that waits until the changes last returned have been applied.
     awaits_apply: Option<oneshot::Sender<()>>,
-}
-
-/// All that a certificate is ordered with. Requests with the same key share one certificate and one task.
-#[derive(Clone, PartialEq, Eq, PartialOrd, Ord)]
-struct EntryKey {
-    request: AcmeKey,
-    dns: Option<DnsChallenge>,
-}
-
-impl EntryKey {
-    /// The key for a request. No Gateway takes part in DNS-01, so the key then leaves it out, and Gateways that share a
-    /// wildcard share its orders.
-    fn new(request: &AcmeKey, dns: Option<&DnsChallenge>) -> EntryKey {
-        let mut request = AcmeRequest::clone(request);
-        if dns.is_some() {
-            request.gateway = ObjectKey::new(Kind::Gateway, "", "");
-        }
-        EntryKey { request: Arc::new(request), dns: dns.cloned() }
-    }
 }
 
 /// One certificate, and the task that renews it.
@@ -82,40 +61,6 @@ impl Entry {
         if let Some(solver) = self.dns_solver {
             tokio::spawn(async move { solver.clean_up().await });
         }
-    }
-}
-
-/// What the engine must serve for the CA to validate a hostname.
-pub(crate) enum ChallengeResponse {
-    Http(HttpChallenge),
-    TlsAlpn(KeyedChain),
-}
-
-/// What a certificate's task tells the manager.
-enum Progress {
-    /// A challenge is pending. The sender is dropped once the engine has been given it.
-    Challenge(ChallengeResponse, oneshot::Sender<()>),
-    /// An order has ended, and with it its challenge.
-    Ended { certificate: Option<KeyedChain>, error: Option<Arc<str>> },
-}
-
-/// A task's channel to the manager. Sending fails only if the manager is gone, which aborts the task.
-pub(crate) struct Reporter {
-    key: EntryKey,
-    sender: UnboundedSender<(EntryKey, Progress)>,
-}
-
-impl Reporter {
-    /// Has the engine serve a challenge, and waits until it has been given the model.
-    pub(crate) async fn publish(&self, response: ChallengeResponse) {
-        let (sender, applied) = oneshot::channel();
-        let _ = self.sender.send((self.key.clone(), Progress::Challenge(response, sender)));
-        let _ = applied.await;
-    }
-
-    /// Reports the certificate to serve after an order, and the error if the order failed.
-    pub(crate) fn report(&self, certificate: Option<KeyedChain>, error: Option<Arc<str>>) {
-        let _ = self.sender.send((self.key.clone(), Progress::Ended { certificate, error }));
     }
 }
 
@@ -231,7 +176,7 @@ impl CertificateManager {
         };
 
         let transport = Transport::new(Arc::clone(request), self.scope.clone());
-        let reporter = Reporter { key: key.clone(), sender: self.sender.clone() };
+        let reporter = Reporter::new(key.clone(), self.sender.clone());
         let renewer = Renewer::new(Arc::clone(request), state_dir, transport, reporter);
         entry.state.certificate = renewer.certificate();
 
@@ -261,7 +206,7 @@ pub(crate) mod tests {
     use std::path::Path;
     use std::time::Duration;
 
-    use portcullis_store::{AcmeChallenge, ServerTrust};
+    use portcullis_store::{AcmeChallenge, AcmeRequest, Kind, ObjectKey, ServerTrust};
     use tokio::time::Instant;
 
     use super::*;
@@ -289,7 +234,7 @@ pub(crate) mod tests {
 
     /// A reporter to which no manager listens.
     pub(crate) fn reporter() -> Reporter {
-        Reporter { key: EntryKey::new(&Arc::new(request()), None), sender: unbounded_channel().0 }
+        Reporter::new(EntryKey::new(&Arc::new(request()), None), unbounded_channel().0)
     }
 
     /// A state directory of format version 1, with the account and certificate of [`request`].

@@ -14,7 +14,7 @@ use crate::certificate::{self, IssuedCertificate};
 use crate::dns::{DnsSession, Validation};
 use crate::error::AcmeError;
 use crate::limits::{CHALLENGE_DELAY, POLL_TIMEOUT, VALIDATED_ORDER_LIFETIME};
-use crate::manager::{ChallengeResponse, Reporter};
+use crate::progress::{ChallengeResponse, Reporter};
 
 /// How the CA is polled while it validates a challenge or issues a certificate.
 const POLLING: RetryPolicy = RetryPolicy::new().backoff(1.5).timeout(POLL_TIMEOUT);

@@ -20,8 +20,8 @@ use crate::limits::{
     FIRST_RETRY_DELAY, MAX_RETRY_AFTER, MAX_RETRY_DELAY, MAX_SLEEP, MIN_RENEWAL_INFO_INTERVAL,
     RENEWAL_INFO_RETRY_DELAY, RETRY_FACTOR,
 };
-use crate::manager::Reporter;
 use crate::order::{Challenge, ValidatedOrder};
+use crate::progress::Reporter;
 use crate::schedule::{after, max_retry_delay, timestamp, until};
 use crate::storage::{LockedFile, StateFile};
 use crate::transport::Transport;
