@@ -3,6 +3,10 @@
 //! A new object belongs to the first file, in path order, that defines it, and stays with that file as long as it is
 //! defined there. While that file or the object in it is invalid, the last good version is kept. A rejected object
 //! without one is reported to the store, so that the traffic it covers is denied.
+//!
+//! A change is first only *pending*, and its object *dirty*. `take_changes` then *passes it on* to the store, unless the
+//! caller defers it because the file may be half-written. A *substitute* is a rejected definition that stands in for an
+//! object which could not be read, so that what the object would protect is not served without it.
 
 use crate::contents::{Contents, Definition, UnusableFile};
 use crate::positions::Source;
@@ -28,6 +32,7 @@ pub(crate) use pending::{Impact, PendingChange};
 /// A file's device and inode, which identify it under any name.
 pub(crate) type FileId = (u64, u64);
 
+/// What the files define, and what of that has been passed on to the store.
 #[derive(Default)]
 pub(crate) struct Catalog {
     files: BTreeMap<Arc<Path>, File>,
@@ -41,6 +46,7 @@ pub(crate) struct Catalog {
     origins: HashMap<ObjectKey, Origin>,
     /// The served objects that hold a protection.
     protections: HashSet<ObjectKey>,
+    /// The rejected objects that the store has been told about.
     rejections: rejections::Rejections,
     sources: SourceMap,
     /// The diagnostics for each object's unused definitions.
@@ -55,14 +61,15 @@ pub(crate) struct Catalog {
 /// Identifies one of an object's definitions.
 struct Origin {
     path: Arc<Path>,
-    /// Its index among the file's definitions of that object.
+    /// The definition's index among that file's definitions of the object.
     index: usize,
 }
 
+/// What is known about one file.
 #[derive(Default)]
 struct File {
     file_id: Option<FileId>,
-    /// From the last readable version, sorted by key and then by position.
+    /// The definitions in the file's last readable version, sorted by key and then by position.
     definitions: Vec<Definition>,
 }
 
@@ -75,7 +82,28 @@ fn definitions_of<'m>(
     definitions.iter().skip(first).take_while(move |definition| definition.key == *key)
 }
 
+/// Adds to `new` the `old` definitions of the objects that it lacks, for a file with a document that could not be
+/// identified. That document may be any of those objects.
+fn keep_missing_definitions(new: &mut Vec<Definition>, old: &[Definition]) {
+    let defined_keys: HashSet<ObjectKey> = new.iter().map(|definition| definition.key.clone()).collect();
+    let kept: Vec<Definition> = old
+        .iter()
+        .filter(|definition| !definition.is_substitute && !defined_keys.contains(&definition.key))
+        .cloned()
+        .collect();
+
+    // A route that lost its name or kind is probably one of the `kept` objects, so it has a last good version and needs
+    // no substitute.
+    new.retain(|definition| {
+        if !definition.is_substitute || definition.key.kind.is_policy() {
+            return true;
+        }
+        !kept.iter().any(|last_good| last_good.key.kind == definition.key.kind)
+    });
+    new.extend(kept);
+}
 impl Catalog {
+    /// The position in its file of each served object.
     pub(crate) fn sources(&self) -> SourceMap {
         self.sources.clone()
     }
@@ -88,9 +116,11 @@ impl Catalog {
         contents: Result<Contents, UnusableFile>,
     ) {
         let path = Arc::<Path>::from(path);
-        if contents.as_ref().map_or(true, |contents| contents.has_unidentified) {
+        let is_fully_read = contents.as_ref().is_ok_and(|contents| !contents.has_unidentified);
+        if !is_fully_read {
             self.restore_superseded(&path);
         }
+
         let file = self.files.entry(Arc::clone(&path)).or_default();
         file.file_id = file_id;
         let Contents { mut definitions, diagnostics, has_unidentified, .. } = match contents {
@@ -100,23 +130,17 @@ impl Catalog {
             Err(UnusableFile { diagnostics, mut policies }) => {
                 policies
                     .retain(|new| definitions_of(&file.definitions, &new.key).all(|old| old.is_substitute));
-                if policies.is_empty() && !file.definitions.iter().any(|old| old.is_substitute) {
-                    return self.set_diagnostics(path, diagnostics);
+                let had_substitutes = file.definitions.iter().any(|old| old.is_substitute);
+                if policies.is_empty() && !had_substitutes {
+                    self.set_diagnostics(path, diagnostics);
+                    return;
                 }
                 Contents { definitions: policies, diagnostics, has_unidentified: true, ..Contents::default() }
             }
         };
-        // An unidentified document may be any object that is now missing, so those keep their old definitions.
+
         if has_unidentified {
-            let defined_keys: HashSet<ObjectKey> =
-                definitions.iter().map(|definition| definition.key.clone()).collect();
-            let is_kept = |old: &&Definition| !old.is_substitute && !defined_keys.contains(&old.key);
-            let kept: Vec<Definition> = file.definitions.iter().filter(is_kept).cloned().collect();
-            // A route that lost its name or kind is probably one of the `kept` objects, so it has a last good
-            // version and needs no substitute.
-            let has_last_good = |new: &Definition| kept.iter().any(|old| old.key.kind == new.key.kind);
-            definitions.retain(|new| !new.is_substitute || new.key.kind.is_policy() || !has_last_good(new));
-            definitions.extend(kept);
+            keep_missing_definitions(&mut definitions, &file.definitions);
         }
         self.set_definitions(&path, definitions);
         self.set_diagnostics(path, diagnostics);
@@ -125,19 +149,24 @@ impl Catalog {
     /// Reverts a file's changes that were not passed on: a half-written file is no last good version.
     fn restore_superseded(&mut self, path: &Arc<Path>) {
         let Some(superseded) = self.superseded.get(path) else { return };
-        let current = self.files.get(path).into_iter().flat_map(|file| &file.definitions);
-        let others = current.filter(|definition| !superseded.contains_key(&definition.key));
-        self.set_definitions(path, others.chain(superseded.values().flatten()).cloned().collect());
+        let current = self.files.get(path).map_or(&[][..], |file| &file.definitions);
+
+        let unchanged = current.iter().filter(|definition| !superseded.contains_key(&definition.key));
+        let restored = unchanged.chain(superseded.values().flatten()).cloned().collect();
+        self.set_definitions(path, restored);
     }
 
+    /// Replaces a file's definitions, and marks the objects of both the old and the new ones as dirty.
     fn set_definitions(&mut self, path: &Arc<Path>, mut definitions: Vec<Definition>) {
         definitions.sort_by(|one, other| one.key.cmp(&other.key));
         definitions.shrink_to_fit();
-        let new: Vec<ObjectKey> = definitions.iter().map(|definition| definition.key.clone()).collect();
+        let new_keys: Vec<ObjectKey> = definitions.iter().map(|definition| definition.key.clone()).collect();
+
         let file = self.files.entry(Arc::clone(path)).or_default();
         let old = std::mem::replace(&mut file.definitions, definitions);
         self.forget_definitions(&old, path);
-        for key in new {
+
+        for key in new_keys {
             let paths = self.defined_in.entry(key.clone()).or_insert_with(|| Vec::with_capacity(1));
             if let Err(location) = paths.binary_search(path) {
                 paths.insert(location, Arc::clone(path));
@@ -167,22 +196,28 @@ impl Catalog {
         }
     }
 
+    /// Records that the file at `path` no longer has these `definitions`, and marks their objects as dirty.
     fn forget_definitions(&mut self, definitions: &[Definition], path: &Arc<Path>) {
-        for of_object in definitions.chunk_by(|one, other| one.key == other.key) {
-            let Some(Definition { key, .. }) = of_object.first() else { continue };
+        for object_definitions in definitions.chunk_by(|one, other| one.key == other.key) {
+            let Some(Definition { key, .. }) = object_definitions.first() else { continue };
             if let Some(paths) = self.defined_in.get_mut(key) {
                 paths.retain(|other| other != path);
                 if paths.is_empty() {
                     self.defined_in.remove(key);
                 }
             }
-            if self.dirty.insert(key.clone()) && self.may_defer() {
-                self.superseded.entry(Arc::clone(path)).or_default().insert(key.clone(), of_object.to_vec());
+            // Only the definitions from before the first pending change are a version to go back to.
+            let was_clean = self.dirty.insert(key.clone());
+            if was_clean && self.may_defer() {
+                self.superseded
+                    .entry(Arc::clone(path))
+                    .or_default()
+                    .insert(key.clone(), object_definitions.to_vec());
             }
         }
     }
 
-    /// The changes since the last call. Those to `deferred` objects stay pending.
+    /// Passes on the changes since the last call. Changes to the `deferred` objects stay pending.
     pub(crate) fn take_changes(&mut self, deferred: &HashSet<ObjectKey>) -> Vec<Change> {
         let mut changes = Vec::new();
         for key in std::mem::take(&mut self.dirty) {
@@ -192,10 +227,12 @@ impl Catalog {
                 self.update_object(&key, &mut changes);
             }
         }
+
         self.superseded.retain(|_, objects| {
             objects.retain(|key, _| deferred.contains(key));
             !objects.is_empty()
         });
+
         let served = &self.served;
         self.namespaces.take_changes(|key| served.contains_key(key), &mut changes);
         changes
@@ -203,29 +240,37 @@ impl Catalog {
 
     /// Serves, keeps or removes an object, according to its chosen definition.
     fn update_object(&mut self, key: &ObjectKey, changes: &mut Vec<Change>) {
-        let chosen = self.chosen(key);
-        let duplicates = chosen.as_ref().map(|(origin, used)| self.duplicates_of(&origin.path, used));
-        let chosen = chosen.map(|(origin, definition)| (origin, definition.clone()));
-        match duplicates.filter(|duplicates| !duplicates.is_empty()) {
-            Some(duplicates) => drop(self.duplicates.insert(key.clone(), duplicates)),
-            None => drop(self.duplicates.remove(key)),
-        }
-        let Some((origin, Definition { object, source, admission_error, .. })) = chosen else {
-            return self.remove_object(key, changes);
+        let Some((origin, definition)) = self.chosen(key) else {
+            self.duplicates.remove(key);
+            self.remove_object(key, changes);
+            return;
         };
+        let duplicates = self.duplicates_of(&origin.path, definition);
+        let Definition { object, source, admission_error, .. } = definition.clone();
+
+        if duplicates.is_empty() {
+            self.duplicates.remove(key);
+        } else {
+            self.duplicates.insert(key.clone(), duplicates);
+        }
         self.origins.insert(key.clone(), origin);
+
         match object {
             Some(object) => self.serve(key, object, source, changes),
             // Rejected: keep the last good version, if there is one.
             None if self.served.contains_key(key) => self.sources.set(key, Some(source)),
             None => {}
         }
-        // A policy's last good version may lack targets that the rejected one adds.
-        let admission_error =
-            admission_error.filter(|_| key.kind.is_policy() || !self.served.contains_key(key));
-        changes.extend(self.rejections.set(key, admission_error));
+
+        // A last good version makes it needless to report the rejection. That is not so for a policy, whose last good
+        // version may lack targets that the rejected one adds.
+        let must_report =
+            admission_error.is_some() && (key.kind.is_policy() || !self.served.contains_key(key));
+        let reported_error = if must_report { admission_error } else { None };
+        changes.extend(self.rejections.set(key, reported_error));
     }
 
+    /// Forgets an object that no file defines any more, and retracts its rejection.
     fn remove_object(&mut self, key: &ObjectKey, changes: &mut Vec<Change>) {
         self.origins.remove(key);
         self.protections.remove(key);
@@ -237,6 +282,7 @@ impl Catalog {
         changes.extend(self.rejections.set(key, None));
     }
 
+    /// Passes on a valid version of an object, unless the store has just that version already.
     fn serve(&mut self, key: &ObjectKey, object: Object, source: Source, changes: &mut Vec<Change>) {
         self.sources.set(key, Some(source));
         match self.served.insert(key.clone(), object.clone()) {
@@ -244,6 +290,7 @@ impl Catalog {
             Some(_) => {}
             None => self.namespaces.added(key),
         }
+
         if protections::is_protection(&object) {
             self.protections.insert(key.clone());
         } else {
@@ -252,72 +299,110 @@ impl Catalog {
         changes.push(Change::Put(object));
     }
 
-    /// The definition to use: the one in use, so that a copy never displaces it, or else the first.
+    /// The definition to use for an object: the one in use, so that a copy never displaces it, or else the first.
+    ///
+    /// `None` if no file defines the object.
     fn chosen(&self, key: &ObjectKey) -> Option<(Origin, &Definition)> {
         let paths = self.defined_in.get(key)?;
-        let origin = self.origins.get(key).filter(|origin| paths.contains(&origin.path));
-        let path = origin.map(|origin| &origin.path).or(paths.first())?;
+        let in_use = self.origins.get(key).filter(|origin| paths.contains(&origin.path));
+        let path = match in_use {
+            Some(origin) => &origin.path,
+            None => paths.first()?,
+        };
         let file = self.files.get(path)?;
         let candidates = || definitions_of(&file.definitions, key).enumerate();
-        // Within a file, a copy may have been inserted above it.
-        let is_served = |(_, candidate): &(usize, &Definition)| {
-            candidate.object.as_ref().is_some_and(|object| self.served.get(key) == Some(object))
-        };
-        let unchanged = candidates().nth(1).and_then(|_| candidates().find(is_served));
-        let (index, definition) =
-            unchanged.or_else(|| candidates().nth(origin?.index)).or_else(|| candidates().next())?;
+
+        // A copy may have been inserted above the definition in use, so among several it is first sought by its content.
+        let mut chosen = None;
+        if candidates().nth(1).is_some() {
+            chosen = candidates().find(|(_, candidate)| self.is_served(candidate));
+        }
+        if chosen.is_none()
+            && let Some(origin) = in_use
+        {
+            chosen = candidates().nth(origin.index);
+        }
+
+        let (index, definition) = chosen.or_else(|| candidates().next())?;
         Some((Origin { path: Arc::clone(path), index }, definition))
     }
 
-    /// A diagnostic for each definition but the `used` one, which is in the file at `path`. One file under two names
-    /// is not a duplicate.
+    /// Whether a definition is valid, and equal to the version that was last passed on.
+    fn is_served(&self, definition: &Definition) -> bool {
+        definition.object.as_ref().is_some_and(|object| self.served.get(&definition.key) == Some(object))
+    }
+
+    /// A diagnostic for each definition of an object but the `used` one, which is in the file at `path`.
+    ///
+    /// One file under two names is not a duplicate.
     fn duplicates_of(&self, path: &Arc<Path>, used: &Definition) -> Vec<Diagnostic> {
-        let (key, used_id) = (&used.key, self.files.get(path).and_then(|file| file.file_id));
-        let files = self.defined_in.get(key).into_iter().flatten().filter_map(|other| {
-            self.files.get(other).filter(|file| other == path || used_id.is_none() || file.file_id != used_id)
+        let key = &used.key;
+        let used_file_id = self.files.get(path).and_then(|file| file.file_id);
+        let files = self.defined_in.get(key).into_iter().flatten().filter_map(|other_path| {
+            let file = self.files.get(other_path)?;
+            let is_other_name = other_path != path && used_file_id.is_some() && file.file_id == used_file_id;
+            if is_other_name { None } else { Some(file) }
         });
         let mut definitions = files.flat_map(|file| definitions_of(&file.definitions, key)).peekable();
-        let is_used = |definition: &&Definition| std::ptr::eq(*definition, used);
-        let which = if definitions.peek().is_some_and(is_used) { "the first" } else { "that" };
-        let diagnostics = definitions.filter(|definition| !is_used(definition)).map(|definition| {
+
+        let is_first_used = definitions.peek().is_some_and(|first| std::ptr::eq(*first, used));
+        let which = if is_first_used { "the first" } else { "that" };
+
+        let mut diagnostics = Vec::new();
+        for unused in definitions.filter(|definition| !std::ptr::eq(*definition, used)) {
             let used_at = used.source.locate(&FieldPath::ROOT);
             let message = format!("{key} is already defined at {used_at}; {which} definition is used");
-            let location = definition.source.locate(&FieldPath::ROOT);
-            Diagnostic::new(&DUPLICATE, FieldPath::ROOT, message).about(key.clone()).at(location)
-        });
-        diagnostics.collect()
+            let location = unused.source.locate(&FieldPath::ROOT);
+            diagnostics
+                .push(Diagnostic::new(&DUPLICATE, FieldPath::ROOT, message).about(key.clone()).at(location));
+        }
+        diagnostics
     }
 
     /// All current diagnostics, sorted by file and position.
     pub(crate) fn diagnostics(&self) -> Vec<Diagnostic> {
-        let file_diagnostics = self.diagnostics.values().flatten();
-        // Ingresses may all be another controller's.
-        let serves_ingresses = LazyCell::new(|| {
-            self.served
-                .values()
-                .any(|object| matches!(object, Object::IngressClass(class) if named_gateway(class).is_some()))
-        });
-        // Pods are read only for pools.
+        // Each of these looks at all objects, so it is computed only if a diagnostic depends on it.
+        let serves_ingresses = LazyCell::new(|| self.serves_ingresses());
         let has_pools = LazyCell::new(|| self.served.keys().any(|key| key.kind == Kind::InferencePool));
         let read_pods = LazyCell::new(|| self.pod_names());
-        let file_diagnostics = file_diagnostics.filter_map(|found| match unread_pod(found) {
-            Some(name) if *has_pools => {
-                (!read_pods.contains(name)).then(|| found.clone().with_hint(POD_HINT))
+
+        let mut all = Vec::new();
+        for diagnostic in self.diagnostics.values().flatten() {
+            match unread_pod(diagnostic) {
+                // With an InferencePool, Pods are read after all, if they have an address.
+                Some(name) if *has_pools => {
+                    if !read_pods.contains(name) {
+                        all.push(diagnostic.clone().with_hint(POD_HINT));
+                    }
+                }
+                _ => all.push(diagnostic.clone()),
             }
-            _ => Some(found.clone()),
-        });
-        let counts = |key: &ObjectKey| match key.kind {
-            Kind::Ingress | Kind::IngressClass => *serves_ingresses,
-            Kind::Pod => *has_pools,
-            _ => true,
-        };
-        let duplicates = self.duplicates.iter().filter(|(key, _)| counts(key)).flat_map(|(_, found)| found);
-        let mut all: Vec<Diagnostic> = file_diagnostics.chain(duplicates.cloned()).collect();
+        }
+
+        for (key, duplicates) in &self.duplicates {
+            let matters = match key.kind {
+                // Ingresses may all be another controller's.
+                Kind::Ingress | Kind::IngressClass => *serves_ingresses,
+                // Pods are read only for pools.
+                Kind::Pod => *has_pools,
+                _ => true,
+            };
+            if matters {
+                all.extend_from_slice(duplicates);
+            }
+        }
+
         portcullis_api::unsupported::check_targets(&mut all, self.served.iter());
         all.sort_by(|a, b| a.position.cmp(&b.position));
         all
     }
 
+    /// Whether any IngressClass names a Gateway to serve its Ingresses.
+    fn serves_ingresses(&self) -> bool {
+        self.served
+            .values()
+            .any(|object| matches!(object, Object::IngressClass(class) if named_gateway(class).is_some()))
+    }
     fn pod_names(&self) -> BTreeSet<&str> {
         self.served.keys().filter(|key| key.kind == Kind::Pod).map(|key| &*key.name).collect()
     }
@@ -326,10 +411,14 @@ impl Catalog {
 const POD_HINT: &str =
     "to be a member of an InferencePool, it needs an IP address, without a port, in status.podIP";
 
-/// The name of the Pod of which a diagnostic says that its kind is not read.
+/// The name of the Pod, if a diagnostic says that a Pod is not read because of its kind.
 fn unread_pod(diagnostic: &Diagnostic) -> Option<&str> {
-    let document = diagnostic.document.as_deref().filter(|_| diagnostic.rule == &KIND_NOT_READ)?;
+    let document = diagnostic.document.as_deref()?;
+    if diagnostic.rule != &KIND_NOT_READ {
+        return None;
+    }
+
     let is_pod =
         document.kind.as_deref() == Some(Kind::Pod.as_str()) && document.api_version.as_deref() == Some("v1");
-    document.name.as_deref().filter(|_| is_pod)
+    if is_pod { document.name.as_deref() } else { None }
 }

@@ -1,7 +1,8 @@
 //! A GitOps repository as it is checked out, for `check --for cluster`. Nothing here is exact enough for serving.
 //!
 //! [`layout`] finds how Flux, Argo CD and kustomize deploy each file, and [`variables`] reads its objects accordingly.
-//! [`patches`] are not applied. The fields that they change are *unknown*, as are those with a variable that has no value.
+//! A file that several overlays include has several *deployments*. [`patches`] are not applied. The fields that they
+//! change are *unknown*, as are those with a variable that has no value.
 
 mod layout;
 mod patches;
@@ -26,7 +27,7 @@ use crate::rules::{
 };
 use crate::yaml::Location;
 
-/// How much is parsed for the further deployments of one file.
+/// How many bytes are parsed in all for the further deployments of one file, each of which reads it again.
 const MAX_REREAD_BYTES: usize = 2 << 20;
 
 /// How a file starts that git-crypt has not decrypted.
@@ -37,6 +38,8 @@ const GIT_CRYPT: &[u8] = b"\0GITCRYPT";
 pub type UnknownFields = BTreeMap<ObjectKey, Vec<FieldPath>>;
 
 /// Turns a diagnostic into one that says that its subject could not be checked.
+///
+/// It gets the rule for an unchecked protection if `may_protect` is set, or if its object is of a kind that can protect.
 #[must_use]
 pub fn not_checked(diagnostic: Diagnostic, may_protect: bool) -> Diagnostic {
     let may_protect = may_protect || diagnostic.object.as_ref().is_some_and(|key| key.kind.can_protect());
@@ -44,10 +47,12 @@ pub fn not_checked(diagnostic: Diagnostic, may_protect: bool) -> Diagnostic {
     Diagnostic { rule, message: format!("not checked: {}", diagnostic.message), hint: None, ..diagnostic }
 }
 
+/// A diagnostic about something that is not checked, without a position yet.
 fn note(path: FieldPath, message: impl Into<String>) -> Diagnostic {
     Diagnostic::new(&NOT_CHECKED, path, message)
 }
 
+/// What is known about a repository while its files are read.
 #[derive(Default)]
 pub(crate) struct Checkout {
     layout: Layout,
@@ -59,12 +64,14 @@ pub(crate) struct Checkout {
 }
 
 impl Checkout {
-    /// Reads what deploys these files. Call it before [`Checkout::read`].
+    /// Finds out how these files are deployed. Call it before [`Checkout::read`].
     pub(crate) fn index(&mut self, files: &[PathBuf]) {
         self.layout = Layout::read(files);
     }
 
-    /// As [`contents::read`] for the file at `path`, which diagnostics call `file`.
+    /// Reads the objects of the file at `path` like [`contents::read`], but once for each way in which it is deployed.
+    ///
+    /// Diagnostics call the file `file`.
     pub(crate) fn read(
         &mut self,
         path: &Path,
@@ -73,20 +80,18 @@ impl Checkout {
         namespace: Option<&str>,
     ) -> Contents {
         let text = lossy_text(bytes);
-        let skipped = |why: &str, may_protect| {
-            let diagnostic =
-                not_checked(note(FieldPath::ROOT, why).at(at(file, Location::START)), may_protect);
-            Contents { diagnostics: vec![diagnostic], ..Contents::default() }
-        };
+        let only_note = |note| Contents { diagnostics: vec![note], ..Contents::default() };
         if bytes.starts_with(GIT_CRYPT) {
-            return skipped("encrypted with git-crypt", !is_named_as_secret(file));
-        } else if self.layout.is_patch(path) {
-            return skipped("a kustomize patch", mentions_protection(&text));
+            return only_note(file_not_checked(file, "encrypted with git-crypt", !is_named_as_secret(file)));
+        }
+        if self.layout.is_patch(path) {
+            return only_note(file_not_checked(file, "a kustomize patch", mentions_protection(&text)));
         }
 
         let (first, others) = self.layout.deployments_of(path, &text);
         let mut contents = read_as(&first, file, bytes, namespace);
-        let mut keys: Vec<ObjectKey> = contents.definitions.iter().map(|it| it.key.clone()).collect();
+        let mut keys: Vec<ObjectKey> =
+            contents.definitions.iter().map(|definition| definition.key.clone()).collect();
         self.define_all(&mut contents, &first);
         if keys.is_empty() {
             return contents;
@@ -95,12 +100,13 @@ impl Checkout {
         let max_others = MAX_REREAD_BYTES / bytes.len().max(1);
         if others.len() > max_others {
             let why = format!("all but {} of its {} users", max_others + 1, others.len() + 1);
-            contents.diagnostics.extend(skipped(&why, mentions_protection(&text)).diagnostics);
+            contents.diagnostics.push(file_not_checked(file, &why, mentions_protection(&text)));
         }
+
         for deployment in others.iter().take(max_others) {
             let mut further = read_as(deployment, file, bytes, namespace);
             self.retain_new_objects(&mut further, deployment, &keys);
-            keys.extend(further.definitions.iter().map(|it| it.key.clone()));
+            keys.extend(further.definitions.iter().map(|definition| definition.key.clone()));
             self.define_all(&mut further, deployment);
             contents.definitions.append(&mut further.definitions);
             contents.diagnostics.append(&mut further.diagnostics);
@@ -108,16 +114,16 @@ impl Checkout {
         contents
     }
 
-    /// Keeps what a further deployment of a file adds to the objects with these keys. The same name in another namespace is
-    /// taken for another cluster's overlay, unless a Component adds it, or it is a policy that has a target there.
+    /// Reduces the `contents` of a further deployment of a file to the objects that it adds. `keys` are those of the
+    /// earlier deployments.
+    ///
+    /// A policy whose name is known from another namespace is kept as a copy, since it may have a target in this one.
     fn retain_new_objects(&mut self, contents: &mut Contents, deployment: &Deployment, keys: &[ObjectKey]) {
-        let is_new = |key: &ObjectKey| {
-            let mut namesakes = keys.iter().filter(|known| known.kind == key.kind && known.name == key.name);
-            !namesakes.any(|known| !deployment.is_component || known.namespace == key.namespace)
-        };
-        contents.diagnostics.retain(|found| found.object.as_ref().is_some_and(is_new));
+        contents.diagnostics.retain(|diagnostic| {
+            diagnostic.object.as_ref().is_some_and(|key| is_new_object(key, deployment, keys))
+        });
         contents.definitions.retain(|Definition { key, object, .. }| {
-            if is_new(key) {
+            if is_new_object(key, deployment, keys) {
                 return true;
             }
             let is_policy = object.as_ref().is_some_and(|object| object.policy().is_some());
@@ -129,34 +135,42 @@ impl Checkout {
         });
     }
 
-    /// Removes the copies of policies that name none of these objects. Call it once all files are read.
+    /// Removes the copies of policies that have no target in their namespace. Call it once all files are read.
     pub(crate) fn remove_unused_copies(&self, objects: &mut Vec<Object>) {
         objects.retain(|object| {
+            let Some(policy) = object.policy() else { return true };
             let key = object.key();
-            let Some(policy) = object.policy().filter(|_| self.copied_policies.contains(&key)) else {
+            if !self.copied_policies.contains(&key) {
                 return true;
-            };
-            let is_defined = |target: &PolicyTargetRef| {
-                let kind = Kind::of(target.group.as_str(), target.kind.as_str());
-                kind.is_some_and(|kind| {
-                    self.first.contains_key(&ObjectKey::new(kind, &key.namespace, target.name.as_str()))
-                })
-            };
-            !policy.target_selectors.is_empty() || policy.references().any(is_defined)
+            }
+            !policy.target_selectors.is_empty()
+                || policy.references().any(|target| self.is_defined(target, &key.namespace))
         });
     }
 
-    /// Replaces the definitions that another deployment has made first by notes.
+    /// Whether any file defines the target of a policy in `namespace`.
+    fn is_defined(&self, target: &PolicyTargetRef, namespace: &Arc<str>) -> bool {
+        let Some(kind) = Kind::of(target.group.as_str(), target.kind.as_str()) else { return false };
+        self.first.contains_key(&ObjectKey::new(kind, namespace, target.name.as_str()))
+    }
+
+    /// Records the definitions in `contents`. One that another deployment has made first is replaced by a note.
     fn define_all(&mut self, contents: &mut Contents, deployment: &Deployment) {
         contents.definitions.retain(|definition| {
             let unknown = contents.unknown.remove(&definition.key).unwrap_or_default();
-            self.define(definition, &deployment.root, unknown)
-                .map_err(|note| contents.diagnostics.push(*note))
-                .is_ok()
+            match self.define(definition, &deployment.root, unknown) {
+                Ok(()) => true,
+                Err(note) => {
+                    contents.diagnostics.push(*note);
+                    false
+                }
+            }
         });
     }
 
-    /// Records a definition. The error is a note, if another deployment has defined the object first.
+    /// Records a definition that the deployment with this `root` makes, and its `unknown` fields.
+    ///
+    /// If another deployment has defined the object first, the error is a note that says so.
     fn define(
         &mut self,
         definition: &Definition,
@@ -171,8 +185,12 @@ impl Checkout {
             fields.extend(unknown);
             return Ok(());
         }
+
+        // If the two differ, a reference may find either one in a cluster.
         let differs = first.object != *object;
-        fields.extend(differs.then(|| FieldPath::of("metadata")));
+        if differs {
+            fields.push(FieldPath::of("metadata"));
+        }
         let message = format!(
             "its references, because another overlay defines it at {}",
             first.source.locate(&FieldPath::ROOT)
@@ -182,6 +200,22 @@ impl Checkout {
     }
 }
 
+/// Whether a further `deployment` of a file adds the object `key` to the `known` ones of its earlier deployments.
+///
+/// The same name in another namespace is taken for another cluster's overlay, unless a Component adds it.
+fn is_new_object(key: &ObjectKey, deployment: &Deployment, known: &[ObjectKey]) -> bool {
+    if deployment.is_component {
+        return !known.contains(key);
+    }
+    !known.iter().any(|other| other.kind == key.kind && other.name == key.name)
+}
+
+/// A diagnostic at the start of `file`, which says `why` that was not checked.
+fn file_not_checked(file: &Arc<PathBuf>, why: &str, may_protect: bool) -> Diagnostic {
+    not_checked(note(FieldPath::ROOT, why).at(at(file, Location::START)), may_protect)
+}
+
+/// A file's text, with replacement characters if it is not valid in any encoding.
 fn lossy_text(bytes: &[u8]) -> Cow<'_, str> {
     contents::decode(bytes).unwrap_or_else(|_| String::from_utf8_lossy(bytes))
 }
@@ -192,54 +226,71 @@ fn read_as(deployment: &Deployment, file: &Arc<PathBuf>, bytes: &[u8], namespace
     let mut contents = contents::read(file, bytes, namespace, Some(deployment))
         .unwrap_or_else(|unusable| Contents { diagnostics: unusable.diagnostics, ..Contents::default() });
     contents.patches.clear();
+
     for Definition { key, object, .. } in &contents.definitions {
-        let patched = deployment.patches.iter().flat_map(|patch| patch.fields_of(key)).cloned();
-        let is_uncertain = object.is_none() || deployment.has_other_namespaces;
-        contents
-            .unknown
-            .entry(key.clone())
-            .or_default()
-            .extend(patched.chain(is_uncertain.then(|| FieldPath::of("metadata"))));
+        let unknown = contents.unknown.entry(key.clone()).or_default();
+        unknown.extend(deployment.patches.iter().flat_map(|patch| patch.fields_of(key)).cloned());
+        if object.is_none() || deployment.has_other_namespaces {
+            unknown.push(FieldPath::of("metadata"));
+        }
     }
-    let diagnostics = contents.diagnostics.into_iter().filter(|found| found.rule != &KUSTOMIZATION);
-    contents.diagnostics = diagnostics.map(|found| relaxed(found, file, &text, &contents.unknown)).collect();
+
+    let diagnostics = contents.diagnostics.into_iter().filter(|diagnostic| diagnostic.rule != &KUSTOMIZATION);
+    contents.diagnostics =
+        diagnostics.map(|diagnostic| relaxed(diagnostic, file, &text, &contents.unknown)).collect();
     contents
 }
 
-/// Replaces an error that only says that the file is not rendered, or is another tool's.
-fn relaxed(found: Diagnostic, file: &Path, text: &str, unknown: &UnknownFields) -> Diagnostic {
-    if [&TEMPLATE, &PLACEHOLDER, &KUSTOMIZE_PATCH, &HELM_CHART].contains(&found.rule) {
-        return not_checked(found, mentions_protection(text));
-    } else if found.rule == &ENCRYPTED_OBJECT {
-        let may_protect = found.object.is_none() && !is_named_as_secret(file);
-        return not_checked(found, may_protect);
+/// Turns an error into a note if it only shows that the file is not rendered yet, or is another tool's. `text` is the
+/// file's.
+fn relaxed(diagnostic: Diagnostic, file: &Path, text: &str, unknown: &UnknownFields) -> Diagnostic {
+    if [&TEMPLATE, &PLACEHOLDER, &KUSTOMIZE_PATCH, &HELM_CHART].contains(&diagnostic.rule) {
+        return not_checked(diagnostic, mentions_protection(text));
     }
-    let is_irrelevant = if [&NOT_YAML, &NOT_UTF8, &NOT_AN_OBJECT].contains(&found.rule) {
-        !mentions_gateway_api(text)
-            && !text.lines().filter_map(|line| line.strip_prefix("kind:")).any(is_known_kind)
-    } else if let Some(document) = found.document.as_ref().filter(|_| found.rule == &NO_KIND) {
-        let is_object = document.name.is_some() && document.kind.as_deref().is_none_or(is_known_kind);
-        !is_object && !document.api_version.as_deref().is_some_and(mentions_gateway_api)
-    } else {
-        let mut fields = found.object.iter().filter_map(|key| unknown.get(key)).flatten();
-        found.is_error() && fields.any(|field| field.steps().len() > 1 && found.path.is_within(field))
-    };
-    if is_irrelevant { not_checked(found, false) } else { found }
+    if diagnostic.rule == &ENCRYPTED_OBJECT {
+        let may_protect = diagnostic.object.is_none() && !is_named_as_secret(file);
+        return not_checked(diagnostic, may_protect);
+    }
+    if is_irrelevant(&diagnostic, text, unknown) { not_checked(diagnostic, false) } else { diagnostic }
 }
 
-/// An Ingress does not count, because it may be another controller's.
+/// Whether a diagnostic is about a file or document that is not meant for us, or about a field whose value is unknown.
+fn is_irrelevant(diagnostic: &Diagnostic, text: &str, unknown: &UnknownFields) -> bool {
+    // A file that cannot be read as objects is judged by its text.
+    if [&NOT_YAML, &NOT_UTF8, &NOT_AN_OBJECT].contains(&diagnostic.rule) {
+        let mut kinds = text.lines().filter_map(|line| line.strip_prefix("kind:"));
+        return !mentions_gateway_api(text) && !kinds.any(is_known_kind);
+    }
+
+    if diagnostic.rule == &NO_KIND
+        && let Some(document) = &diagnostic.document
+    {
+        let looks_like_object = document.name.is_some() && document.kind.as_deref().is_none_or(is_known_kind);
+        return !looks_like_object && !document.api_version.as_deref().is_some_and(mentions_gateway_api);
+    }
+
+    // An unknown top-level field, such as `metadata`, excuses no error.
+    let Some(fields) = diagnostic.object.as_ref().and_then(|key| unknown.get(key)) else { return false };
+    diagnostic.is_error()
+        && fields.iter().any(|field| field.steps().len() > 1 && diagnostic.path.is_within(field))
+}
+
+/// Whether `name` is a kind that we read. An Ingress does not count, because it may be another controller's.
 fn is_known_kind(name: &str) -> bool {
     Kind::ALL
         .iter()
         .any(|kind| kind.as_str() == name.trim() && !matches!(kind, Kind::Ingress | Kind::IngressClass))
 }
 
+/// Whether a text has a word that suggests a protection, such as the name of a kind that can protect.
 fn mentions_protection(text: &str) -> bool {
     let kinds = Kind::ALL.iter().filter(|kind| kind.can_protect()).map(|kind| kind.as_str());
     kinds.chain(["ExternalAuth", "ExtensionRef", "caCertificateRefs"]).any(|word| text.contains(word))
 }
 
-/// The name is all that is known of an encrypted file. A missing Secret leaves nothing unprotected.
+/// Whether a file's path has the word "secret", which is all that can be known of an encrypted file.
+///
+/// Such a file probably holds no protection, since a missing Secret leaves nothing unprotected.
 fn is_named_as_secret(file: &Path) -> bool {
     file.to_string_lossy().to_ascii_lowercase().contains("secret")
 }

@@ -39,6 +39,7 @@ pub(crate) struct Contents {
     pub(crate) patches: Vec<PathBuf>,
     /// The fields in which a stand-in has taken the place of a variable.
     pub(crate) unknown: UnknownFields,
+    /// Which namespaces the objects name, and whether any leaves its namespace out.
     pub(crate) namespace_use: NamespaceUse,
 }
 
@@ -46,18 +47,28 @@ pub(crate) struct Contents {
 #[derive(Debug)]
 pub(crate) struct UnusableFile {
     pub(crate) diagnostics: Vec<Diagnostic>,
-    /// The protecting policies among its readable documents. Their targets must not be served unprotected.
+    /// The protecting policies among the file's readable documents. Their targets must not be served unprotected.
     pub(crate) policies: Vec<Definition>,
 }
 
+impl UnusableFile {
+    /// A file that is unusable for the reasons in `diagnostics`. Each of its `policies` comes with its YAML.
+    fn new(diagnostics: Vec<Diagnostic>, policies: Vec<(Definition, Node)>) -> Self {
+        let policies =
+            policies.into_iter().map(|(policy, node)| policy.unusable(&node, &diagnostics)).collect();
+        Self { diagnostics, policies }
+    }
+}
 impl From<Diagnostic> for UnusableFile {
     fn from(diagnostic: Diagnostic) -> Self {
         Self { diagnostics: vec![diagnostic], policies: Vec::new() }
     }
 }
 
-/// Parses a file. The error holds everything that makes the file unusable, plus the diagnostics for the rest of it.
-/// `namespace` replaces `default` for objects that name none. With a `deployment`, objects are read as it would apply them.
+/// Parses a file into its objects. A file of route tests has none.
+///
+/// `namespace` replaces `default` for objects that name none. With a `deployment`, objects are read as it would apply
+/// them. The error holds everything that makes the file unusable, plus the diagnostics for the rest of it.
 pub(crate) fn read(
     file: &Arc<PathBuf>,
     bytes: &[u8],
@@ -72,33 +83,35 @@ pub(crate) fn read(
     if is_test_file {
         return Ok(Contents::default());
     }
+
     let text = decoded.map_err(|parse_error| diagnostic(file, parse_error))?;
     let mut documents = DocumentCollector { deployment, ..DocumentCollector::new(file, namespace) };
     yaml::parse(&text, |document| match document {
         Ok(node) => documents.document(&node),
         Err(invalid_document) => documents.invalid_document(invalid_document),
     });
-    let (diagnostics, mut parse_errors) =
-        (documents.diagnostics.into_vec(), documents.parse_errors.into_vec());
-    let unusable = |diagnostics: Vec<Diagnostic>| {
-        let policies =
-            documents.policies.into_iter().map(|(policy, node)| policy.unusable(&node, &diagnostics));
-        UnusableFile { policies: policies.collect(), diagnostics }
-    };
-    let Some(first) = parse_errors.first_mut() else {
+
+    let mut diagnostics = documents.diagnostics.into_vec();
+    let mut parse_errors = documents.parse_errors.into_vec();
+    let Some(first_error) = parse_errors.first_mut() else {
         return Ok(Contents { diagnostics, ..documents.contents });
     };
-    if let Some(position) = first.position.clone().filter(|_| first.rule == &NOT_YAML) {
+
+    // The text around the first syntax error may show its cause.
+    if first_error.rule == &NOT_YAML
+        && let Some(position) = first_error.position.clone()
+    {
         let lines = lines_up_to(&text, position.line);
         if let Some(template) = templates::syntax_error_cause(file, &text, &lines) {
-            return Err(unusable(vec![template.at(position)]));
+            return Err(UnusableFile::new(vec![template.at(position)], documents.policies));
         }
-        explain::syntax_error(first, &lines);
+        explain::syntax_error(first_error, &lines);
     }
-    Err(unusable(diagnostics.into_iter().chain(parse_errors).collect()))
+    diagnostics.extend(parse_errors);
+    Err(UnusableFile::new(diagnostics, documents.policies))
 }
 
-/// The text of a file that is within the size limit.
+/// Decodes a file's text. Fails if the file exceeds the size limit, or is not text.
 pub(crate) fn decode(bytes: &[u8]) -> Result<Cow<'_, str>, ParseError> {
     if bytes.len() as u64 > MAX_FILE_BYTES {
         let message = format!("larger than {} MiB", MAX_FILE_BYTES >> 20);
@@ -107,13 +120,14 @@ pub(crate) fn decode(bytes: &[u8]) -> Result<Cow<'_, str>, ParseError> {
     encoding::decode(bytes)
 }
 
+/// The diagnostic for a parse error in `file`.
 pub(crate) fn diagnostic(file: &Arc<PathBuf>, parse_error: ParseError) -> Diagnostic {
     let diagnostic = Diagnostic::new(parse_error.rule, FieldPath::ROOT, parse_error.message)
         .at(at(file, parse_error.location));
     Diagnostic { hint: parse_error.hint, ..diagnostic }
 }
 
-/// A line and the two before it, with their numbers, since a parser may notice an error slightly after its cause.
+/// The line `last` and the two before it, with their numbers. A parser may notice an error slightly after its cause.
 pub(crate) fn lines_up_to(text: &str, last: u32) -> Vec<(u32, &str)> {
     (1..=last).zip(text.lines()).skip_while(|(number, _)| last - number > 2).collect()
 }
@@ -168,20 +182,28 @@ impl<'a> DocumentCollector<'a> {
 
     /// Handles a document that makes its file unusable. If it is a protecting policy, its targets are kept.
     fn invalid_document(&mut self, InvalidDocument { parse_errors, rest }: InvalidDocument) {
-        parse_errors.into_iter().for_each(|parse_error| self.parse_error(parse_error));
-        let Some(node) = rest.filter(|_| self.rejected_nodes <= MAX_REJECTED_NODES) else { return };
+        for parse_error in parse_errors {
+            self.parse_error(parse_error);
+        }
+        if self.rejected_nodes > MAX_REJECTED_NODES {
+            return;
+        }
+
+        let Some(node) = rest else { return };
         let kind = node.get("kind").and_then(Node::as_str);
         if !Kind::ALL.iter().any(|known| known.can_protect() && Some(known.as_str()) == kind) {
             return;
         }
+
         let AdmissionResult { key, diagnostics, .. } = admit(in_namespace(node.to_json(), self.namespace));
         let source = self.layouts.source(self.file, &node);
         self.count_rejected(node.count(), node.location);
-        self.policies.extend(
-            Definition::rejected(key, &diagnostics, &node, &source).pop().map(|policy| (policy, node)),
-        );
+        if let Some(policy) = Definition::rejected(key, &diagnostics, &node, &source).pop() {
+            self.policies.push((policy, node));
+        }
     }
 
+    /// Records a diagnostic at the position of `node`.
     fn report(&mut self, diagnostic: Diagnostic, node: &Node) {
         self.diagnostics.push(diagnostic.at(at(self.file, node.location)));
     }
@@ -203,6 +225,7 @@ impl<'a> DocumentCollector<'a> {
         }
     }
 
+    /// Records a document that is not a Kubernetes object, and so may be what is left of one.
     fn record_non_object(&mut self, node: &Node) {
         self.contents.non_object.get_or_insert_with(|| at(self.file, node.location));
         self.contents.has_unidentified = true;
@@ -213,8 +236,12 @@ impl<'a> DocumentCollector<'a> {
         if self.rejected_nodes > MAX_REJECTED_NODES {
             return;
         }
-        if let Some((items, kind, version)) = list_items(node) {
-            return items.iter().for_each(|item| self.objects(&standalone_item(item, kind, version)));
+
+        if let Some(ObjectList { items, kind, version }) = object_list(node) {
+            for item in items {
+                self.objects(&standalone_item(item, kind, version));
+            }
+            return;
         }
         match &node.content {
             Content::Mapping(_) => self.object(node),
@@ -231,12 +258,14 @@ impl<'a> DocumentCollector<'a> {
         if nodes > MAX_OBJECT_NODES {
             return self.parse_error(ParseError::object_too_large(node.location));
         }
+
         let source = self.layouts.source(self.file, node);
         let admitted = match self.deployment {
             Some(deployment) => deployment.admit(node.to_json(), self.namespace, &mut self.contents.unknown),
             None => admit(in_namespace(node.to_json(), self.namespace)),
         };
         let admitted = with_root_cause(admitted, self.file, node, self.deployment.is_some());
+
         self.follows_object = admitted.key.is_some();
         self.record_namespace(node, admitted.key.as_ref());
         if admitted.key.is_none() && admitted.diagnostics.iter().any(Diagnostic::is_error) {
@@ -244,6 +273,7 @@ impl<'a> DocumentCollector<'a> {
         } else if node.get("metadata").is_none() {
             self.record_non_object(node); // a file truncated inside `kind` names an unsupported kind
         }
+
         let definitions = match (admitted.key, admitted.object) {
             (Some(key), Some(object)) => {
                 vec![Definition::admitted(key, with_server_metadata(object), source.clone())]
@@ -254,21 +284,31 @@ impl<'a> DocumentCollector<'a> {
             let position = source.locate(&diagnostic.path);
             explain::with_cause(diagnostic, node).at(position)
         }));
+
         if definitions.iter().any(|definition| definition.object.is_none()) {
             self.count_rejected(nodes, node.location);
         }
-        let policy = definitions.last().filter(|definition| definition.key.kind.can_protect());
-        self.policies.extend(policy.map(|policy| (policy.clone(), node.clone())));
+        if let Some(policy) = definitions.last()
+            && policy.key.kind.can_protect()
+        {
+            self.policies.push((policy.clone(), node.clone()));
+        }
         self.contents.definitions.extend(definitions);
-        self.contents.definitions.extend(self.pod(node, source));
+        if let Some(pod) = self.pod(node, source) {
+            self.contents.definitions.push(pod);
+        }
     }
 
+    /// Records the file's first object that names a namespace other than `default`, and its first that needs one but has none.
     fn record_namespace(&mut self, node: &Node, key: Option<&ObjectKey>) {
         let used = &mut self.contents.namespace_use;
         let written = node.get("metadata").and_then(|metadata| metadata.get("namespace")?.as_str());
         if let Some(written) = written.filter(|name| !name.is_empty()) {
-            if written != "default" && used.named.is_none() {
-                used.named = portcullis_api::names::Namespace::new(written).ok().map(|_| written.to_owned());
+            if written != "default"
+                && used.named.is_none()
+                && portcullis_api::names::Namespace::new(written).is_ok()
+            {
+                used.named = Some(written.to_owned());
             }
             return;
         }
@@ -282,7 +322,9 @@ impl<'a> DocumentCollector<'a> {
         }
     }
 
-    /// A Pod that has an address. Those of a checkout do not count, since its cluster runs its own.
+    /// The definition of a Pod that has an address, which admission does not read. `None` for any other object.
+    ///
+    /// The Pods of a checkout do not count, since its cluster runs its own.
     fn pod(&self, node: &Node, source: Source) -> Option<Definition> {
         if self.deployment.is_some() || node.get("kind").and_then(Node::as_str) != Some(Kind::Pod.as_str()) {
             return None;
@@ -291,6 +333,7 @@ impl<'a> DocumentCollector<'a> {
         Some(Definition::admitted(pod.key(), pod, source))
     }
 
+    /// Counts the `nodes` of a rejected object, and makes the file unusable once there are too many.
     fn count_rejected(&mut self, nodes: usize, location: Location) {
         self.rejected_nodes += nodes;
         if self.rejected_nodes > MAX_REJECTED_NODES {
@@ -302,7 +345,11 @@ impl<'a> DocumentCollector<'a> {
     }
 }
 
-/// If the text shows a root cause, such as encryption or an unrendered template, that replaces admission's diagnostics.
+/// If an object's text shows a root cause, such as encryption or an unrendered template, rejects the object with that
+/// cause in place of the diagnostics that follow from it. Otherwise the result of admission stands.
+///
+/// `is_substituted` says that variables have been replaced already, so that those in `node` mean nothing if the object
+/// was admitted.
 fn with_root_cause(
     mut admitted: AdmissionResult,
     file: &Path,
@@ -312,20 +359,28 @@ fn with_root_cause(
     let document = admitted.diagnostics.first().and_then(|first| first.document.clone());
     let cause = sops::encrypted(file, node, admitted.key.as_ref().map(|key| key.kind))
         .or_else(|| explain::invisible_name(node, &admitted.diagnostics));
-    // With a root cause, found here or in a template, the object is rejected below. Without one, admission stands.
-    match cause {
-        Some(cause) => admitted.diagnostics = vec![cause],
-        None if is_substituted && admitted.object.is_some() => return admitted,
-        None if templates::replace_errors(file, node, &mut admitted.diagnostics) => {}
-        None => return admitted,
+
+    if let Some(cause) = cause {
+        admitted.diagnostics = vec![cause];
+    } else {
+        if is_substituted && admitted.object.is_some() {
+            return admitted;
+        }
+        let is_template = templates::replace_errors(file, node, &mut admitted.diagnostics);
+        if !is_template {
+            return admitted;
+        }
     }
+
     if let Some(cause) = admitted.diagnostics.first_mut() {
-        (cause.object, cause.document) = (admitted.key.clone(), document);
+        cause.object.clone_from(&admitted.key);
+        cause.document = document;
     }
     admitted.object = None;
     admitted
 }
 
+/// The error for a document that is a scalar or a list, where an object is expected.
 fn not_a_mapping(content: &Content) -> Diagnostic {
     let diagnostic = |message: String| Diagnostic::new(&NOT_AN_OBJECT, FieldPath::ROOT, message);
     let message = "a document that is not a mapping";
@@ -341,16 +396,25 @@ fn not_a_mapping(content: &Content) -> Diagnostic {
     }
 }
 
-/// The items of an object whose kind ends in `List`, with the kind and version for items that omit them.
-fn list_items(node: &Node) -> Option<(&[Node], &str, &str)> {
+/// An object whose kind ends in `List`.
+struct ObjectList<'n> {
+    items: &'n [Node],
+    /// The kind of the items that omit theirs. Empty for a plain `List`.
+    kind: &'n str,
+    /// The `apiVersion` of the items that omit their kind.
+    version: &'n str,
+}
+
+/// Reads `node` as a list of objects. `None` if it is not one.
+fn object_list(node: &Node) -> Option<ObjectList<'_>> {
     /// Longer than any real kind or `apiVersion`. Bounded because both are copied into every item.
     const MAX_NAME_BYTES: usize = 320;
     let name = |key| node.get(key)?.as_str().filter(|name| name.len() <= MAX_NAME_BYTES);
-    let (kind, version) = (name("kind")?.strip_suffix("List")?, name("apiVersion")?);
-    match &node.get("items")?.content {
-        Content::Sequence(items) => Some((items, kind, version)),
-        Content::Mapping(_) | Content::Scalar(_) => None,
-    }
+
+    let kind = name("kind")?.strip_suffix("List")?;
+    let version = name("apiVersion")?;
+    let Content::Sequence(items) = &node.get("items")?.content else { return None };
+    Some(ObjectList { items, kind, version })
 }
 
 /// A list item as a standalone object. API servers omit the kind and version from the items of typed lists.

@@ -16,23 +16,23 @@ use std::sync::Arc;
 pub struct YamlValue {
     file: Arc<PathBuf>,
     path: FieldPath,
-    /// The location of its key, if it has one.
+    /// The location of the value's key if it has one, and otherwise of the value.
     location: Location,
     node: Node,
 }
 
 impl YamlValue {
-    /// Its path within its document.
+    /// The path of this value within its document.
     pub fn path(&self) -> &FieldPath {
         &self.path
     }
 
-    /// The position of its key or, if it has none, its own.
+    /// The position of this value's key or, if it has none, of the value itself.
     pub fn position(&self) -> Position {
         at(&self.file, self.location)
     }
 
-    /// A scalar other than null, as it is written: `1.10` and `on` stay text.
+    /// The text of a scalar other than null, as it is written: `1.10` and `on` stay text. `None` for any other value.
     pub fn text(&self) -> Option<&str> {
         match &self.node.content {
             Content::Scalar(scalar) if !self.node.is_null() => Some(&scalar.text),
@@ -40,19 +40,19 @@ impl YamlValue {
         }
     }
 
-    /// The JSON that kubectl would send for it.
+    /// The JSON that kubectl would send for this value.
     pub fn to_json(&self) -> serde_json::Value {
         self.node.to_json()
     }
 
-    /// The items of a list.
+    /// The items of a list. `None` if this value is not a list.
     pub fn items(&self) -> Option<Vec<YamlValue>> {
         let Content::Sequence(items) = &self.node.content else { return None };
         let item = |(index, item): (usize, &Node)| self.child(self.path.index(index), item.location, item);
         Some(items.iter().enumerate().map(item).collect())
     }
 
-    /// The keys and values of a mapping. No key appears twice.
+    /// The keys and values of a mapping, in which no key appears twice. `None` if this value is not a mapping.
     pub fn entries(&self) -> Option<Vec<(&str, YamlValue)>> {
         let Content::Mapping(entries) = &self.node.content else { return None };
         let value =
@@ -86,16 +86,25 @@ pub fn read_documents(path: &Path) -> Result<Vec<YamlValue>, Vec<Diagnostic>> {
 pub fn parse_documents(name: &Path, bytes: &[u8]) -> Result<Vec<YamlValue>, Vec<Diagnostic>> {
     let file = Arc::new(name.to_owned());
     let text = decode(bytes).map_err(|error| vec![diagnostic(&file, error)])?;
-    let (mut documents, mut errors) = (Vec::new(), Vec::new());
+
+    let mut documents = Vec::new();
+    let mut errors = Vec::new();
     yaml::parse(&text, |document| match document {
         Ok(node) => {
-            let (file, location) = (Arc::clone(&file), node.location);
-            documents.push(YamlValue { file, path: FieldPath::ROOT, location, node });
+            documents.push(YamlValue {
+                file: Arc::clone(&file),
+                path: FieldPath::ROOT,
+                location: node.location,
+                node,
+            });
         }
         Err(invalid) => errors.extend(invalid.parse_errors.into_iter().map(|error| diagnostic(&file, error))),
     });
+
     let Some(first) = errors.first_mut() else { return Ok(documents) };
-    if let Some(position) = first.position.clone().filter(|_| first.rule == &NOT_YAML) {
+    if first.rule == &NOT_YAML
+        && let Some(position) = first.position.clone()
+    {
         explain::syntax_error(first, &lines_up_to(&text, position.line));
     }
     // The rule's own hint is about files that are served.

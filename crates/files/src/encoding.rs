@@ -12,7 +12,9 @@ pub fn decode_text(bytes: &[u8]) -> Option<Cow<'_, str>> {
     decode(bytes).ok()
 }
 
-/// The text, without BOMs at the start of the file or, in concatenated files, at the start of a line.
+/// Decodes a file, and removes the BOM at its start or, in concatenated files, at the start of a line.
+///
+/// Fails if the file has another encoding, or a character that YAML does not allow.
 pub(crate) fn decode(bytes: &[u8]) -> Result<Cow<'_, str>, ParseError> {
     let text = match bytes {
         [0xff, 0xfe, 0, 0, ..] | [0, 0, 0xfe, 0xff, ..] => return Err(undecodable("", "the file is UTF-32")),
@@ -23,24 +25,22 @@ pub(crate) fn decode(bytes: &[u8]) -> Result<Cow<'_, str>, ParseError> {
         }
         _ => Cow::Borrowed(utf8(bytes)?),
     };
+
     let text = if text.contains(BOM) {
         Cow::Owned(text.split_inclusive('\n').map(|line| line.trim_start_matches(BOM)).collect())
     } else {
         text
     };
-    match text.char_indices().find(|(_, c)| is_forbidden(*c)) {
-        Some((index, c)) => {
-            let message = format!("{}, which YAML does not allow", invisible::describe(c));
-            Err(ParseError::with_rule(
-                &NOT_YAML,
-                Location::START.after(text.get(..index).unwrap_or_default()),
-                message,
-            ))
-        }
-        None => Ok(text),
+
+    if let Some((index, c)) = text.char_indices().find(|(_, c)| is_forbidden(*c)) {
+        let location = Location::START.after(text.get(..index).unwrap_or_default());
+        let message = format!("{}, which YAML does not allow", invisible::describe(c));
+        return Err(ParseError::with_rule(&NOT_YAML, location, message));
     }
+    Ok(text)
 }
 
+/// Decodes UTF-8. The error has the position of the first invalid byte, and its likely cause.
 fn utf8(bytes: &[u8]) -> Result<&str, ParseError> {
     std::str::from_utf8(bytes).map_err(|error| {
         let (valid, rest) = bytes.split_at_checked(error.valid_up_to()).unwrap_or_default();
@@ -53,6 +53,7 @@ fn utf8(bytes: &[u8]) -> Result<&str, ParseError> {
     })
 }
 
+/// Decodes UTF-16. `unit` turns two bytes into a code unit, in the file's byte order.
 fn utf16(bytes: &[u8], unit: fn([u8; 2]) -> u16) -> Result<String, ParseError> {
     let (pairs, odd) = bytes.as_chunks();
     let mut text = String::with_capacity(pairs.len());
@@ -63,11 +64,12 @@ fn utf16(bytes: &[u8], unit: fn([u8; 2]) -> u16) -> Result<String, ParseError> {
     if odd.is_empty() { Ok(text) } else { Err(undecodable(&text, "the file ends within a UTF-16 character")) }
 }
 
+/// The error for a file that cannot be decoded beyond the text `before`.
 fn undecodable(before: &str, message: &str) -> ParseError {
     ParseError::with_rule(&NOT_UTF8, Location::START.after(before), message)
 }
 
-/// Characters that YAML allows only as escapes (YAML 1.1 §5.1).
+/// Whether YAML allows a character only as an escape (YAML 1.1 §5.1).
 fn is_forbidden(c: char) -> bool {
     c.is_control() && !matches!(c, '\t' | '\n' | '\r' | '\u{85}')
 }

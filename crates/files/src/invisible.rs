@@ -18,6 +18,7 @@ pub(crate) fn describe(c: char) -> String {
     format!("{} (U+{:04X})", name(c).unwrap_or("a control character"), u32::from(c))
 }
 
+/// What messages call an invisible character. `None` for any other character.
 fn name(c: char) -> Option<&'static str> {
     Some(match c {
         '\u{a0}' => "a no-break space",

@@ -16,8 +16,9 @@ use std::sync::Arc;
 
 /// The relevant parts of a kustomization.
 pub(crate) struct Kustomization {
+    /// The warning that the kustomization has no effect, or the error if it would patch Gateway API objects.
     pub(crate) diagnostic: Diagnostic,
-    /// Its patch files, relative to its directory.
+    /// The kustomization's patch files, relative to its directory.
     pub(crate) patches: Vec<PathBuf>,
 }
 
@@ -35,6 +36,7 @@ impl Kustomization {
         if !is_kustomization {
             return None;
         }
+
         let patches = || {
             ["patches", "patchesJson6902", "patchesStrategicMerge"]
                 .into_iter()
@@ -42,15 +44,16 @@ impl Kustomization {
         };
         let mut replacement_targets =
             list(node, "replacements").iter().flat_map(|replacement| list(replacement, "targets"));
-        let diagnostic = if patches().any(patches_routing)
-            || replacement_targets.any(|target| target.get("select").is_some_and(selects_routing))
-        {
+        let changes_routing = patches().any(patches_routing)
+            || replacement_targets.any(|target| target.get("select").is_some_and(selects_routing));
+        let diagnostic = if changes_routing {
             let message = "a kustomization that patches Gateway API objects, and has not been built";
             Diagnostic::new(&KUSTOMIZE_PATCH, FieldPath::ROOT, message)
         } else {
             let message = "a kustomization, which has no effect: files are read as they are written";
             Diagnostic::new(&KUSTOMIZATION, FieldPath::ROOT, message)
         };
+
         let files = patches().filter_map(|patch| text(patch, "path").or(patch.as_str()));
         // A string with a line break is an inline patch, not a file name.
         let patches = files.filter(|name| !name.contains('\n')).map(PathBuf::from).collect();
@@ -58,10 +61,12 @@ impl Kustomization {
     }
 }
 
+/// The string under `key` in a mapping.
 pub(crate) fn text<'a>(node: &'a Node, key: &str) -> Option<&'a str> {
     node.get(key)?.as_str()
 }
 
+/// The items of the list under `key` in a mapping. Empty if there is no such list.
 pub(crate) fn list<'a>(node: &'a Node, key: &str) -> &'a [Node] {
     match node.get(key).map(|node| &node.content) {
         Some(Content::Sequence(items)) => items,
@@ -84,6 +89,7 @@ fn selects_routing(selector: &Node) -> bool {
     match (text(selector, "group"), text(selector, "kind")) {
         (Some(group), _) if !group.is_empty() && !group.contains('*') => group.contains("gateway"),
         (_, Some(kind)) if is_literal(kind) => gateway_api_kinds().any(|known| known.as_str() == kind),
+        // The kind is an expression. With a wildcard or a class it may match anything; otherwise it is a list of names.
         (_, Some(kinds)) => {
             kinds.contains(['.', '[']) || gateway_api_kinds().any(|known| kinds.contains(known.as_str()))
         }
@@ -91,6 +97,7 @@ fn selects_routing(selector: &Node) -> bool {
     }
 }
 
+/// The hint with the command that builds the kustomization in this file.
 fn hint(kustomization: &Path) -> String {
     format!(
         "build it first: kubectl kustomize {} | portcullis check -",
@@ -115,20 +122,29 @@ impl Patches {
         }
     }
 
-    /// Patch files are not complete objects. This replaces their diagnostics with one error per file that patches a
-    /// supported kind. `objects` lists a file's objects, and `display_path` gives its name in diagnostics.
+    /// Replaces the diagnostics that patch files cause, since they are not complete objects, with one error for each file
+    /// that patches a supported kind.
+    ///
+    /// `objects` lists a file's objects, and `display_path` gives its name in diagnostics.
     pub(crate) fn explain(
         &self,
         diagnostics: &mut Vec<Diagnostic>,
         objects: impl Fn(&Path) -> Vec<ObjectKey>,
         display_path: impl Fn(&Path) -> PathBuf,
     ) {
-        let kustomization_by_patch = self.0.iter().flat_map(|(kustomization_path, patches)| {
-            patches.iter().map(move |patch| (patch, kustomization_path))
-        });
-        let (mut files, mut patched, mut errors) = (BTreeSet::new(), BTreeSet::new(), Vec::new());
-        for (patch, kustomization_path) in kustomization_by_patch.collect::<BTreeMap<_, _>>() {
-            let (file, keys) = (Arc::new(display_path(patch)), objects(patch));
+        let mut kustomization_by_patch = BTreeMap::new();
+        for (kustomization_path, patches) in &self.0 {
+            for patch in patches {
+                kustomization_by_patch.insert(patch, kustomization_path);
+            }
+        }
+
+        let mut patch_files = BTreeSet::new();
+        let mut patched = BTreeSet::new();
+        let mut errors = Vec::new();
+        for (patch, kustomization_path) in kustomization_by_patch {
+            let file = Arc::new(display_path(patch));
+            let keys = objects(patch);
             if let Some(key) = keys.first() {
                 let kustomization_path = display_path(kustomization_path);
                 let message =
@@ -138,17 +154,23 @@ impl Patches {
                 errors.push(error.about(key.clone()).at(at(&file, Location::START)));
             }
             patched.extend(keys);
-            files.insert(file);
+            patch_files.insert(file);
         }
-        // In patch files, drop what an incomplete object causes. Elsewhere, drop only the duplicate that a patch seems
-        // to be of the object it patches.
+
         diagnostics.retain(|diagnostic| {
-            let in_patch =
-                diagnostic.position.as_ref().is_some_and(|position| files.contains(&position.file));
-            let is_patched = diagnostic.object.as_ref().is_some_and(|key| patched.contains(key));
-            let is_expected_in_patch =
-                is_patched || !diagnostic.is_error() || [&NO_KIND, &NOT_AN_OBJECT].contains(&diagnostic.rule);
-            if in_patch { !is_expected_in_patch } else { !(is_patched && diagnostic.rule == &DUPLICATE) }
+            let is_in_patch =
+                diagnostic.position.as_ref().is_some_and(|position| patch_files.contains(&position.file));
+            let is_about_patched = diagnostic.object.as_ref().is_some_and(|key| patched.contains(key));
+            let is_caused_by_patch = if is_in_patch {
+                // All of these follow from an incomplete object.
+                is_about_patched
+                    || !diagnostic.is_error()
+                    || [&NO_KIND, &NOT_AN_OBJECT].contains(&diagnostic.rule)
+            } else {
+                // A patch looks like a duplicate of the object that it patches.
+                is_about_patched && diagnostic.rule == &DUPLICATE
+            };
+            !is_caused_by_patch
         });
         if !errors.is_empty() {
             diagnostics.extend(errors);
@@ -163,7 +185,9 @@ pub(crate) fn resolve_relative(file: &Path, relative: &Path) -> PathBuf {
     for component in relative.components() {
         match component {
             Component::CurDir => {}
-            Component::ParentDir => drop(path.pop()),
+            Component::ParentDir => {
+                path.pop();
+            }
             other => path.push(other),
         }
     }

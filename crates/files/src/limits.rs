@@ -56,7 +56,8 @@ pub const SETTLE_TIME: Duration = Duration::from_secs(1);
 /// How long the same removals wait at most for other files to settle, since some are rewritten constantly.
 pub const MAX_SETTLE_TIME: Duration = Duration::from_secs(10);
 
-/// How late the end of that wait may be noticed. If it is later, the process has stalled, and waits again.
+/// How late the end of the wait for files to settle may be noticed. If it is later, the process has stalled, and waits
+/// again.
 pub(crate) const MAX_SETTLE_LATENESS: Duration = Duration::from_millis(100);
 
 /// Events that include no removal are processed once none has followed for this long. (A removal may be the first

@@ -86,7 +86,7 @@ impl Loader {
         (loaded, checkout.unknown)
     }
 
-    /// Like [`read`], for what a tool has printed.
+    /// Like [`read`], for what a tool has printed. With `is_for_cluster`, it warns if only some objects have a namespace.
     #[doc(hidden)]
     pub fn read_output(&self, name: &Path, bytes: &[u8], is_for_cluster: bool) -> LoadResult {
         let mut reader = Reader::empty(self);
@@ -101,7 +101,8 @@ impl Loader {
 impl LoadResult {
     /// The result of a reader's initial load.
     pub(crate) fn from_reader(reader: &mut Reader) -> Self {
-        let (mut objects, mut rejected) = (Vec::new(), Vec::new());
+        let mut objects = Vec::new();
+        let mut rejected = Vec::new();
         for change in reader.take_changes(&HashSet::new()) {
             match change {
                 Change::Put(object) => objects.push(object),

@@ -15,15 +15,16 @@ use crate::rules::NAMESPACE_MISSING;
 pub(crate) struct NamespaceUse {
     /// The first object that is in `default` because nothing names its namespace.
     pub(crate) defaulted: Option<(ObjectKey, Position)>,
-    /// The first other namespace that an object names.
+    /// The first namespace other than `default` that an object names.
     pub(crate) named: Option<String>,
 }
 
-/// The uses of all files, by their paths.
+/// How each file names its namespaces, by the file's path.
 #[derive(Default)]
 pub(crate) struct NamespaceUses(BTreeMap<PathBuf, NamespaceUse>);
 
 impl NamespaceUses {
+    /// Replaces what is recorded for a file.
     pub(crate) fn set(&mut self, file: &Path, used: NamespaceUse) {
         if used.defaulted.is_none() && used.named.is_none() {
             self.0.remove(file);
@@ -35,21 +36,24 @@ impl NamespaceUses {
     /// One warning for each file with a defaulted object, if any file names another namespace.
     pub(crate) fn diagnostics(&self) -> Vec<Diagnostic> {
         let Some(elsewhere) = self.0.values().find_map(|used| used.named.as_ref()) else { return Vec::new() };
-        let warning = |used: &NamespaceUse| {
-            let (key, position) = used.defaulted.clone()?;
+
+        let mut warnings = Vec::new();
+        for used in self.0.values() {
+            let Some((key, position)) = used.defaulted.clone() else { continue };
             let named = used.named.as_ref().unwrap_or(elsewhere);
             let message =
                 format!("it has no namespace and is read into default, while other objects are in {named}");
-            Some(Diagnostic::new(&NAMESPACE_MISSING, FieldPath::ROOT, message).about(key).at(position))
-        };
-        self.0.values().filter_map(warning).collect()
+            warnings
+                .push(Diagnostic::new(&NAMESPACE_MISSING, FieldPath::ROOT, message).about(key).at(position));
+        }
+        warnings
     }
 }
 
 /// Whether a file has the comment that `helm template` writes above each document.
 pub(crate) fn is_helm_output(bytes: &[u8]) -> bool {
-    let is_source = |line: &str| line.starts_with("# Source: ") && line.contains("/templates/");
-    crate::decode_text(bytes).is_some_and(|text| text.lines().any(is_source))
+    let Some(text) = crate::decode_text(bytes) else { return false };
+    text.lines().any(|line| line.starts_with("# Source: ") && line.contains("/templates/"))
 }
 
 #[cfg(test)]

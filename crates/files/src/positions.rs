@@ -25,14 +25,20 @@ pub(crate) struct Source {
 pub(crate) struct Layouts(HashSet<Arc<Layout>>);
 
 impl Layouts {
+    /// Records the positions of an object in `file`, and of its fields.
     pub(crate) fn source(&mut self, file: &Arc<PathBuf>, object: &Node) -> Source {
-        let (line, layout) = Layout::of(object);
-        let layout = self.0.get(&layout).cloned().unwrap_or_else(|| {
-            let layout = Arc::new(layout);
-            self.0.insert(Arc::clone(&layout));
-            layout
-        });
-        Source { file: Arc::clone(file), line, layout }
+        let (line, layout) = Layout::build(object);
+        Source { file: Arc::clone(file), line, layout: self.intern(layout) }
+    }
+
+    /// The shared copy of `layout`, which is added if it is new.
+    fn intern(&mut self, layout: Layout) -> Arc<Layout> {
+        if let Some(shared) = self.0.get(&layout) {
+            return Arc::clone(shared);
+        }
+        let shared = Arc::new(layout);
+        self.0.insert(Arc::clone(&shared));
+        shared
     }
 }
 
@@ -60,28 +66,42 @@ struct Layout {
     names: Box<str>,
 }
 
+/// One node of an object.
 #[derive(Debug, PartialEq, Eq, Hash)]
 struct Field {
     location: Location,
-    /// The range of its key in `names`. Empty for list items.
+    /// The range of the field's key in `names`. Empty for list items.
     name: (u32, u32),
     /// The number of fields in this node's subtree, including itself.
     subtree_size: u32,
 }
 
+/// How far a path leads into a layout.
+struct Reach {
+    /// How many steps of the path exist.
+    matched_steps: usize,
+    /// The index of the field at which they end.
+    field: usize,
+}
+
 impl Layout {
-    /// Returns the first line, and the layout relative to it.
-    fn of(object: &Node) -> (u32, Self) {
+    /// Returns the object's first line, and its layout relative to that line.
+    fn build(object: &Node) -> (u32, Self) {
         let mut builder = LayoutBuilder::default();
         builder.push(object, object.location, "");
+
+        // An alias may bring in fields from above the object's own start.
         let first = builder.fields.iter().map(|field| field.location.line).min().unwrap_or(0);
-        builder.fields.iter_mut().for_each(|field| field.location.line -= first);
+        for field in &mut builder.fields {
+            field.location.line -= first;
+        }
         (first, Self { fields: builder.fields.into(), names: builder.names.into() })
     }
 
+    /// The relative location of the field at `path`, or of its nearest ancestor.
     fn locate(&self, path: &FieldPath) -> Location {
         let steps = path.steps();
-        let mut found = self.descend(steps);
+        let mut reach = self.descend(steps);
         if let Some((Step::Field(first), rest)) = steps.split_first()
             && **first == *"data"
         {
@@ -89,39 +109,43 @@ impl Layout {
                 std::iter::once(Step::Field("stringData".into())).chain(rest.iter().cloned()).collect();
             // Use whichever of `data` and `stringData` matches more steps of the path.
             let in_string_data = self.descend(&merged);
-            if in_string_data.0 > found.0 {
-                found = in_string_data;
+            if in_string_data.matched_steps > reach.matched_steps {
+                reach = in_string_data;
             }
         }
-        self.fields.get(found.1).map_or(Location { line: 1, column: 1 }, |field| field.location)
+        self.fields.get(reach.field).map_or(Location { line: 1, column: 1 }, |field| field.location)
     }
 
-    /// Follows the steps as far as they exist. Returns how many matched, and the index of the field reached.
-    fn descend(&self, steps: &[Step]) -> (usize, usize) {
-        let (mut at, mut subtree_size) = (0, self.fields.len());
-        for (depth, step) in steps.iter().enumerate() {
-            match self.child(at, subtree_size, step) {
-                Some((child, child_size)) => (at, subtree_size) = (child, child_size),
-                None => return (depth, at),
-            }
+    /// Follows the steps as far as they exist.
+    fn descend(&self, steps: &[Step]) -> Reach {
+        let mut field = 0;
+        let mut subtree_size = self.fields.len();
+        for (matched_steps, step) in steps.iter().enumerate() {
+            let Some((child, child_size)) = self.child(field, subtree_size, step) else {
+                return Reach { matched_steps, field };
+            };
+            field = child;
+            subtree_size = child_size;
         }
-        (steps.len(), at)
+        Reach { matched_steps: steps.len(), field }
     }
 
-    /// The child of the node at `at` that a step selects, with its subtree size.
+    /// The index of the child that `step` selects in the field with the index `at`, and that child's subtree size.
     fn child(&self, at: usize, subtree_size: usize, step: &Step) -> Option<(usize, usize)> {
         let end = at + subtree_size;
         let mut child = at + 1;
         let mut index = 0;
         while child < end {
             let field = self.fields.get(child)?;
-            let found = match step {
+            let is_selected = match step {
                 Step::Field(name) | Step::Key(name) => self.name(field) == Some(name),
                 Step::Index(expected) => index == *expected,
             };
-            if found {
+            if is_selected {
                 return Some((child, field.subtree_size as usize));
             }
+
+            // The next sibling follows this child's subtree.
             child += (field.subtree_size as usize).max(1);
             index += 1;
         }
@@ -141,13 +165,14 @@ struct LayoutBuilder {
 }
 
 impl LayoutBuilder {
-    /// `key` is the location of the key or, in a list, of the item.
+    /// Appends `node` and everything below it. `name` is its key, and `key` the location of that or, in a list, of the item.
     fn push(&mut self, node: &Node, key: Location, name: &str) {
         let location = if matches!(node.content, Content::Scalar(_)) { node.location } else { key };
         let start = size(self.names.len());
         self.names.push_str(name);
         let at = self.fields.len();
         self.fields.push(Field { location, name: (start, size(self.names.len())), subtree_size: 1 });
+
         match &node.content {
             Content::Scalar(_) => {}
             Content::Sequence(items) => {
@@ -161,6 +186,7 @@ impl LayoutBuilder {
                 }
             }
         }
+
         let subtree_size = size(self.fields.len() - at);
         if let Some(field) = self.fields.get_mut(at) {
             field.subtree_size = subtree_size;
@@ -168,7 +194,7 @@ impl LayoutBuilder {
     }
 }
 
-/// Files are limited to far less than 4 GiB.
+/// An offset or a count as a `u32`. It always fits, since files are limited to far less than 4 GiB.
 fn size(n: usize) -> u32 {
     u32::try_from(n).unwrap_or(u32::MAX)
 }

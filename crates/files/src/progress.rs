@@ -23,7 +23,8 @@ pub enum LoadStage {
 }
 
 thread_local! {
-    /// Per thread, so that the callers of a load need not pass it along, and a watcher's reloads do not count.
+    /// Where this thread's loads report their stage. It is per thread, so that the callers of a load need not pass it
+    /// along, and a watcher's reloads do not count.
     static OBSERVED: RefCell<Weak<Mutex<LoadStage>>> = const { RefCell::new(Weak::new()) };
 }
 

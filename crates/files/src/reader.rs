@@ -3,7 +3,7 @@
 use crate::cap::cap_diagnostics;
 use crate::catalog::{Catalog, FileId, PendingChange};
 use crate::checkout::Checkout;
-use crate::contents::{self, Contents};
+use crate::contents::{self, Contents, UnusableFile};
 use crate::io_error::{describe_io_error, with_hint_for};
 use crate::kustomize::{FolderNamespaces, Patches};
 use crate::limits::MAX_FILE_BYTES;
@@ -52,6 +52,7 @@ pub(crate) struct RescanResult {
 }
 
 impl Reader {
+    /// A reader without any path, to which files are given by `put_file`.
     pub(crate) fn empty(loader: &Loader) -> Self {
         Self {
             tree: Tree::default(),
@@ -71,7 +72,10 @@ impl Reader {
         Self::start_with(loader, paths, watch, namespaces, None)
     }
 
-    /// The same, optionally with kustomizations' namespaces.
+    /// Reads everything for the first time, like `start`.
+    ///
+    /// With `namespaces`, objects inherit the namespace of their kustomization. With `checkout`, the files are read as a
+    /// repository that has not been rendered.
     pub(crate) fn start_with(
         loader: &Loader,
         paths: &[PathBuf],
@@ -82,12 +86,16 @@ impl Reader {
         let (standard_input, paths): (Vec<PathBuf>, Vec<PathBuf>) =
             paths.iter().cloned().partition(|path| path.as_os_str() == STDIN);
         // Only the manifests of a cluster take namespaces from kustomizations.
-        let cluster_output = namespaces.as_ref().map(|_| PathBuf::from(STDIN));
+        let cluster_output = namespaces.is_some().then(|| PathBuf::from(STDIN));
         let mut reader =
             Self { tree: Tree::new(&paths), namespaces, checkout, cluster_output, ..Self::empty(loader) };
+
         let result = reader.tree.scan_roots(ScanCause::Changed, &|_| false, watch);
-        reader.checkout.iter_mut().for_each(|checkout| checkout.index(&result.changed));
+        if let Some(checkout) = &mut reader.checkout {
+            checkout.index(&result.changed);
+        }
         reader.apply_scan(result);
+
         if let Some(path) = standard_input.first() {
             progress::report(LoadStage::AwaitingInput);
             let bytes = read_limited(io::stdin().lock(), 0);
@@ -98,6 +106,7 @@ impl Reader {
         reader
     }
 
+    /// The paths that were given, without standard input.
     pub(crate) fn roots(&self) -> Vec<PathBuf> {
         self.tree.roots().iter().map(|root| root.path.clone()).collect()
     }
@@ -118,16 +127,21 @@ impl Reader {
         self.apply_scan(result)
     }
 
+    /// Forgets the files that a scan found deleted, and reads those that it found changed.
     fn apply_scan(&mut self, result: ScanResult) -> RescanResult {
         for path in &result.deleted {
             self.remove(path);
         }
+
         let mut files_changed = !result.deleted.is_empty();
         for (done, path) in result.changed.iter().enumerate() {
             progress::report(LoadStage::Reading { done, total: result.changed.len() });
             let bytes = read(path);
-            // Failed retries must not keep the other files from settling.
-            files_changed |= bytes.as_ref().err().is_none_or(|error| error.kind() == ErrorKind::NotFound);
+            // A failed read does not count as a change, or its retries would keep the other files from settling.
+            files_changed |= match &bytes {
+                Ok(_) => true,
+                Err(error) => error.kind() == ErrorKind::NotFound,
+            };
             self.put_file(path, bytes);
         }
         RescanResult {
@@ -142,16 +156,13 @@ impl Reader {
         let file = Arc::new(self.tree.display_path(path));
         match bytes {
             Ok((bytes, file_id)) => {
-                let namespace = self.namespaces.as_mut().and_then(|namespaces| namespaces.for_file(&file));
-                let namespace = namespace.or_else(|| self.default_namespace.clone());
-                let mut contents = match self.checkout.as_mut().filter(|_| path.as_os_str() != STDIN) {
-                    Some(checkout) => Ok(checkout.read(path, &file, &bytes, namespace.as_deref())),
-                    None => contents::read(&file, &bytes, namespace.as_deref(), None),
-                };
+                let mut contents = self.parse(path, &file, &bytes);
                 if let Ok(contents) = &mut contents {
                     self.patches.set(path, &contents.patches);
                     self.record_namespace_use(path, &bytes, std::mem::take(&mut contents.namespace_use));
-                    contents.diagnostics.extend(self.possibly_truncated(path, contents));
+                    if let Some(warning) = self.possibly_truncated(path, contents) {
+                        contents.diagnostics.push(warning);
+                    }
                 }
                 self.catalog.put(path, file_id, contents);
             }
@@ -169,13 +180,29 @@ impl Reader {
         }
     }
 
+    /// Parses the bytes of the file at `path`, which diagnostics call `file`.
+    fn parse(&mut self, path: &Path, file: &Arc<PathBuf>, bytes: &[u8]) -> Result<Contents, UnusableFile> {
+        let inherited = self.namespaces.as_mut().and_then(|namespaces| namespaces.for_file(file));
+        let namespace = inherited.as_deref().or(self.default_namespace.as_deref());
+
+        // Standard input counts as rendered, even beside a checkout.
+        if let Some(checkout) = &mut self.checkout
+            && path.as_os_str() != STDIN
+        {
+            return Ok(checkout.read(path, file, bytes, namespace));
+        }
+        contents::read(file, bytes, namespace, None)
+    }
+
+    /// Forgets everything that came from a deleted file.
     fn remove(&mut self, path: &Path) {
         self.catalog.remove(path);
         self.patches.set(path, &[]);
         self.namespace_uses.set(path, NamespaceUse::default());
     }
 
-    /// In a file that a person has written, an object without a namespace is meant to be in `default`.
+    /// Records how a file names its namespaces. A missing namespace counts only in a tool's output: in a file that a person
+    /// has written, such an object is meant to be in `default`.
     fn record_namespace_use(&mut self, path: &Path, bytes: &[u8], mut used: NamespaceUse) {
         let is_cluster_output = self.cluster_output.as_deref() == Some(path);
         if used.defaulted.is_some() && !is_cluster_output && !is_helm_output(bytes) {
@@ -184,23 +211,26 @@ impl Reader {
         self.namespace_uses.set(path, used);
     }
 
-    /// Warns that objects are still served although their file no longer has them. It is needed because the note
-    /// about the leftover document is not logged.
+    /// The warning that objects are still served although their file no longer has them, because it has a document that is
+    /// not an object. The note about that document alone would not be logged.
     fn possibly_truncated(&self, path: &Path, contents: &Contents) -> Option<Diagnostic> {
         let position = contents.non_object.clone()?;
         let present: HashSet<_> = contents.definitions.iter().map(|definition| &definition.key).collect();
         let mut missing = self.catalog.keys(path).filter(|key| !present.contains(key));
-        let (first, more) = (missing.next()?, missing.count());
+        let first = missing.next()?;
+        let more = missing.count();
         let objects = if more == 0 { first.to_string() } else { format!("{first} and {more} more") };
         let message =
             format!("this is not a Kubernetes object, and the file has lost {objects}: still served");
         Some(Diagnostic::new(&POSSIBLY_TRUNCATED, FieldPath::ROOT, message).at(position))
     }
 
+    /// The changes that were not passed on yet, each with its impact. Empty if no change can have to wait.
     pub(crate) fn pending_changes(&self) -> Vec<PendingChange> {
         self.catalog.pending_changes()
     }
 
+    /// The endpoints among the `waiting` changes that can be passed on without the others.
     pub(crate) fn unrelated_endpoints(&self, waiting: &[PendingChange]) -> HashSet<ObjectKey> {
         self.catalog.unrelated_endpoints(waiting)
     }
@@ -210,12 +240,12 @@ impl Reader {
         self.catalog.pending_keys()
     }
 
-    /// Those of them that no file defines any more.
+    /// The objects that no file defines any more, and whose removal was not passed on yet.
     pub(crate) fn pending_deletions(&self) -> impl Iterator<Item = &ObjectKey> {
         self.catalog.pending_deletions()
     }
 
-    /// The changes since the last call. Those to `deferred` objects stay pending.
+    /// Passes on the changes since the last call. Changes to the `deferred` objects stay pending.
     pub(crate) fn take_changes(&mut self, deferred: &HashSet<ObjectKey>) -> Vec<Change> {
         self.catalog.take_changes(deferred)
     }
@@ -225,24 +255,27 @@ impl Reader {
         let mut file_diagnostics = self.catalog.diagnostics();
         let objects = |path: &Path| self.catalog.keys(path).cloned().collect();
         self.patches.explain(&mut file_diagnostics, objects, |path| self.tree.display_path(path));
+
         let missing_namespaces = self.namespace_uses.diagnostics();
         if !missing_namespaces.is_empty() {
             file_diagnostics.extend(missing_namespaces);
             file_diagnostics.sort_by(|one, other| one.position.cmp(&other.position));
         }
+
         let mut diagnostics = self.tree.diagnostics();
         diagnostics.extend(cap_diagnostics(file_diagnostics));
         diagnostics
     }
 }
 
+/// A file's bytes and its identity. Of a file that is too large, only enough is read to tell that.
 pub(crate) fn read(path: &Path) -> io::Result<(Vec<u8>, Option<FileId>)> {
     let file = File::open(path)?;
     let metadata = file.metadata()?;
     Ok((read_limited(file, metadata.len())?, Some((metadata.dev(), metadata.ino()))))
 }
 
-/// Reads to the end, or to one byte past the size limit.
+/// Reads to the end, or to one byte past the size limit. `expected` is the likely size, for the buffer.
 fn read_limited(source: impl Read, expected: u64) -> io::Result<Vec<u8>> {
     let mut bytes = Vec::with_capacity(usize::try_from(expected.min(MAX_FILE_BYTES)).unwrap_or(0));
     source.take(MAX_FILE_BYTES + 1).read_to_end(&mut bytes)?;

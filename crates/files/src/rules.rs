@@ -96,10 +96,10 @@ rules! {
     /// Something that depends on a deployment tool, or belongs to another tool.
     NOT_CHECKED = "PC0125" Info: "something cannot be checked before it is rendered (check --for cluster)",
         "to check it too, pipe the rendered manifests into: portcullis check --for cluster -";
-    /// The same, where a mistake could leave traffic unprotected.
+    /// Something that cannot be checked before it is rendered, where a mistake could leave traffic unprotected.
     PROTECTION_NOT_CHECKED = "PC0126" Warning: "something that may protect traffic cannot be checked before it is rendered (check --for cluster)",
         "pipe the rendered manifests into: portcullis check --for cluster -";
-    /// It may have moved to the file that cannot be read.
+    /// An object is gone from its file, but may have moved to a file that cannot be read.
     REMOVAL_DEFERRED = "PC0127" Warning: "a removed object that is still served, because a file or directory cannot be read",
         "make that path readable, or remove it";
     /// Any other I/O of a running process.

@@ -19,18 +19,22 @@ impl SourceMap {
     /// Adds a position to a diagnostic that has none, if its object is known.
     #[must_use]
     pub fn with_position(&self, diagnostic: Diagnostic) -> Diagnostic {
-        let object = diagnostic.object.as_ref().filter(|_| diagnostic.position.is_none());
-        match object.and_then(|object| self.locate(object, &diagnostic.path)) {
+        if diagnostic.position.is_some() {
+            return diagnostic;
+        }
+        let Some(object) = &diagnostic.object else { return diagnostic };
+        match self.locate(object, &diagnostic.path) {
             Some(position) => diagnostic.at(position),
             None => diagnostic,
         }
     }
 
+    /// Records where an object is defined, or for `None` forgets that.
     pub(crate) fn set(&self, object: &ObjectKey, source: Option<Source>) {
         let mut sources = self.0.write().unwrap_or_else(PoisonError::into_inner);
         match source {
-            Some(source) => drop(sources.insert(object.clone(), source)),
-            None => drop(sources.remove(object)),
-        }
+            Some(source) => sources.insert(object.clone(), source),
+            None => sources.remove(object),
+        };
     }
 }

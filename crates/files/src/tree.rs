@@ -32,10 +32,12 @@ pub(crate) struct Fingerprint {
     device: u64,
     inode: u64,
     size: u64,
+    /// The times of the last change to the contents and to the inode, in seconds and nanoseconds.
     modified: (i64, i64),
     changed: (i64, i64),
 }
 
+/// A file as it was at the last scan.
 #[derive(Clone, Copy)]
 struct KnownFile {
     fingerprint: Fingerprint,
@@ -59,14 +61,15 @@ pub(crate) struct ScanResult {
 /// Why a path is rescanned.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum ScanCause {
-    /// It was created, and its contents may still be being written.
+    /// The path was created, and its contents may still be being written.
     Created,
-    /// It may have changed. Fingerprints show which files did.
+    /// The path may have changed. Fingerprints show which files did.
     Changed,
     /// Events were lost, so no fingerprint is trusted.
     EventsLost,
 }
 
+/// What the scans have found under the given paths.
 #[derive(Default)]
 pub(crate) struct Tree {
     roots: Vec<Root>,
@@ -77,7 +80,7 @@ pub(crate) struct Tree {
     files: BTreeMap<PathBuf, KnownFile>,
     /// Paths that cannot be scanned.
     errors: BTreeMap<PathBuf, Diagnostic>,
-    /// Those among them that may hold manifests, with the reason.
+    /// The paths in `errors` that may hold manifests, with the reason.
     unscanned: BTreeMap<PathBuf, io::Error>,
     /// The files whose current version could not be read, with the reason.
     unread: BTreeMap<PathBuf, io::Error>,
@@ -91,6 +94,7 @@ pub(crate) struct Tree {
 pub(crate) type Watch<'a> = &'a mut dyn FnMut(&Path);
 
 impl Tree {
+    /// A tree with these roots, which has not been scanned yet.
     pub(crate) fn new(paths: &[PathBuf]) -> Self {
         let roots = paths.iter().map(|path| {
             // If there is no absolute path, as for an empty one, the scan reports the error.
@@ -106,25 +110,37 @@ impl Tree {
 
     /// The path as the user would write it.
     pub(crate) fn display_path(&self, path: &Path) -> PathBuf {
-        let split_at_root =
-            |root: &Root| path.strip_prefix(&root.path).ok().map(|rest| (root.display_path.clone(), rest));
-        match self.roots.iter().find_map(split_at_root) {
-            Some((root, rest)) if rest.as_os_str().is_empty() => root,
-            Some((root, rest)) => root.join(rest),
-            None => path.to_owned(),
+        for root in &self.roots {
+            let Ok(rest) = path.strip_prefix(&root.path) else { continue };
+            // Joining an empty path would add a trailing slash.
+            if rest.as_os_str().is_empty() {
+                return root.display_path.clone();
+            }
+            return root.display_path.join(rest);
         }
+        path.to_owned()
     }
 
     /// The diagnostics about paths, as opposed to file contents.
     pub(crate) fn diagnostics(&self) -> Vec<Diagnostic> {
-        let folders = self.roots.iter().filter(|root| self.folders.contains_key(&root.path));
-        let folders = folders.filter(|root| keys_under(&self.duplicate_paths, &root.path).next().is_none());
-        let empty = folders.filter(|root| keys_under(&self.files, &root.path).next().is_none());
-        let empty =
-            empty.map(|root| self.path_error(&root.path, &NO_FILES, "no .yaml, .yml or .json file here"));
-        self.errors.values().chain(self.skipped.values()).cloned().chain(empty).collect()
+        let mut diagnostics: Vec<Diagnostic> =
+            self.errors.values().chain(self.skipped.values()).cloned().collect();
+        for root in &self.roots {
+            if self.is_folder_without_files(&root.path) {
+                diagnostics.push(self.path_error(&root.path, &NO_FILES, "no .yaml, .yml or .json file here"));
+            }
+        }
+        diagnostics
     }
 
+    /// Whether `path` is a directory with no manifest below it. One whose files may be known by another path does not count.
+    fn is_folder_without_files(&self, path: &Path) -> bool {
+        self.folders.contains_key(path)
+            && !has_key_under(&self.duplicate_paths, path)
+            && !has_key_under(&self.files, path)
+    }
+
+    /// A diagnostic about a whole file or directory.
     pub(crate) fn path_error(
         &self,
         path: &Path,
@@ -148,12 +164,13 @@ impl Tree {
         }
     }
 
-    /// The paths whose contents are unknown because of an error. No event may ever say that it has ended.
+    /// The paths whose contents are unknown because of an error. They must be retried, since there may never be an event
+    /// when the error ends.
     pub(crate) fn unreadable(&self) -> impl Iterator<Item = (&PathBuf, &io::Error)> {
         self.unscanned.iter().chain(&self.unread)
     }
 
-    /// Those of them that could not even be scanned, and so are not watched.
+    /// The unreadable paths that could not even be scanned, and so are not watched.
     pub(crate) fn unscanned(&self) -> impl Iterator<Item = &PathBuf> {
         self.unscanned.keys()
     }
@@ -169,11 +186,12 @@ impl Tree {
         let had_folder = self.folders.contains_key(path) || self.duplicate_paths.contains_key(path);
         // Which path visits a directory depends on all the others, so the whole tree must be rescanned.
         let may_change_preferred_path = !self.duplicate_paths.is_empty() && (had_folder || path.is_dir());
-        if may_change_preferred_path
-            || (had_folder && self.roots.iter().any(|root| root.path != path && root.path.starts_with(path)))
-        {
+        let had_inner_root =
+            had_folder && self.roots.iter().any(|root| root.path != path && root.path.starts_with(path));
+        if may_change_preferred_path || had_inner_root {
             return self.scan_roots(cause, busy, watch);
         }
+
         let duplicate_paths = self.duplicate_paths.len();
         let mut result = self.scan_paths(&[path.to_owned()], cause, busy, watch);
         // The scan found a second path to a directory, so the preferred one must be chosen again.
@@ -206,31 +224,29 @@ impl Tree {
         busy: &dyn Fn(&Path) -> bool,
         watch: Watch<'_>,
     ) -> ScanResult {
-        let had_structure = paths.iter().fold(false, |any, path| self.forget(path) | any);
-        // Whatever was read from or under a path that cannot be scanned is kept.
-        let is_kept =
-            |path: &&PathBuf| path.ancestors().skip(1).any(|ancestor| self.errors.contains_key(ancestor));
-        let previous_files: Vec<PathBuf> = paths
-            .iter()
-            .filter(|path| !is_kept(path))
-            .flat_map(|path| keys_under(&self.files, path))
-            .cloned()
-            .collect();
+        let mut had_structure = false;
+        for path in paths {
+            had_structure |= self.forget(path);
+        }
+
+        // Whatever was read from under a path that cannot be scanned is kept, so it is no candidate for deletion.
+        let mut previous_files: Vec<PathBuf> = Vec::new();
+        for path in paths.iter().filter(|path| !self.is_under_error(path)) {
+            previous_files.extend(keys_under(&self.files, path).cloned());
+        }
+
         // A file named by an event has changed, whatever its fingerprint says. So it is scanned as if events
         // were lost, which ignores fingerprints.
         let is_file = matches!(paths, [path] if self.files.contains_key(path));
+        let cause = if is_file { ScanCause::EventsLost } else { cause };
+
         // An event's path may be dangling or cyclic by now.
-        let is_reached = |path: &&PathBuf| {
-            self.is_root(path) || path.parent().is_some_and(|parent| self.folders.contains_key(parent))
-        };
-        let reached: Vec<&PathBuf> = paths.iter().filter(is_reached).collect();
-        let mut scan = Scan::new(self, if is_file { ScanCause::EventsLost } else { cause }, busy, watch);
-        scan.visit_all(&reached);
+        let reachable: Vec<&PathBuf> = paths.iter().filter(|path| self.is_reachable(path)).collect();
+        let mut scan = Scan::new(self, cause, busy, watch);
+        scan.visit_all(&reachable);
         let Scan { mut result, present, kept, .. } = scan;
-        let has_structure = |path: &PathBuf| {
-            keys_under(&self.folders, path).chain(keys_under(&self.links, path)).next().is_some()
-        };
-        result.structure_changed = had_structure || paths.iter().any(has_structure);
+
+        result.structure_changed = had_structure || paths.iter().any(|path| self.has_structure(path));
         for old in previous_files {
             let is_deleted = !present.contains(&old) && !kept.iter().any(|kept| old.starts_with(kept));
             if is_deleted && self.forget_file(&old) {
@@ -240,21 +256,32 @@ impl Tree {
         result
     }
 
+    /// Whether a directory above `path` cannot be scanned.
+    fn is_under_error(&self, path: &Path) -> bool {
+        path.ancestors().skip(1).any(|ancestor| self.errors.contains_key(ancestor))
+    }
+
+    /// Whether a scan from the roots would get to `path`: it is a root, or is in a known directory.
+    fn is_reachable(&self, path: &Path) -> bool {
+        self.is_root(path) || path.parent().is_some_and(|parent| self.folders.contains_key(parent))
+    }
+
+    /// Whether a directory or a symlink is known at or under `path`.
+    fn has_structure(&self, path: &Path) -> bool {
+        has_key_under(&self.folders, path) || has_key_under(&self.links, path)
+    }
+
     /// Forgets the directories, symlinks and errors at or under a path. Returns whether there was a directory or
     /// symlink.
     fn forget(&mut self, path: &Path) -> bool {
-        fn remove_under<T>(map: &mut BTreeMap<PathBuf, T>, path: &Path) -> bool {
-            let obsolete: Vec<PathBuf> = keys_under(map, path).cloned().collect();
-            for path in &obsolete {
-                map.remove(path);
-            }
-            !obsolete.is_empty()
-        }
         remove_under(&mut self.errors, path);
         remove_under(&mut self.unscanned, path);
         remove_under(&mut self.skipped, path);
         remove_under(&mut self.duplicate_paths, path);
-        remove_under(&mut self.folders, path) | remove_under(&mut self.links, path)
+
+        let had_folder = remove_under(&mut self.folders, path);
+        let had_link = remove_under(&mut self.links, path);
+        had_folder || had_link
     }
 
     fn is_root(&self, path: &Path) -> bool {
@@ -267,6 +294,18 @@ fn keys_under<'a, T>(map: &'a BTreeMap<PathBuf, T>, path: &'a Path) -> impl Iter
     map.range(path.to_owned()..).map(|(key, _)| key).take_while(move |key| key.starts_with(path))
 }
 
+fn has_key_under<T>(map: &BTreeMap<PathBuf, T>, path: &Path) -> bool {
+    keys_under(map, path).next().is_some()
+}
+
+/// Removes the keys at or under a path. Returns whether there were any.
+fn remove_under<T>(map: &mut BTreeMap<PathBuf, T>, path: &Path) -> bool {
+    let obsolete: Vec<PathBuf> = keys_under(map, path).cloned().collect();
+    for path in &obsolete {
+        map.remove(path);
+    }
+    !obsolete.is_empty()
+}
 /// Whether a directory entry is hidden and so ignored, like the kubelet's `..data` and most editors' temporary
 /// files.
 pub(crate) fn is_hidden(name: &OsStr) -> bool {
@@ -284,15 +323,15 @@ fn is_template(name: &OsStr) -> bool {
         && Path::new(name).file_stem().is_some_and(is_manifest)
 }
 
-/// Case-insensitive, as on Windows and macOS.
+/// Whether a file name has one of these extensions. Case is ignored, as on Windows and macOS.
 fn has_extension(name: &OsStr, extensions: &[&str]) -> bool {
     Path::new(name)
         .extension()
-        .is_some_and(|extension| extensions.iter().any(|one| extension.eq_ignore_ascii_case(one)))
+        .is_some_and(|extension| extensions.iter().any(|wanted| extension.eq_ignore_ascii_case(wanted)))
 }
 
 impl Fingerprint {
-    fn of(metadata: &Metadata) -> Self {
+    fn new(metadata: &Metadata) -> Self {
         Self {
             device: metadata.dev(),
             inode: metadata.ino(),

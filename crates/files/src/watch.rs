@@ -2,7 +2,7 @@
 //!
 //! [`notifier`] subscribes to file system events, [`events`] classifies them, [`index`] maps them to our paths,
 //! [`reloader`] debounces them and reads the files, [`deferral`] delays the removal of protections, and [`unreadable`] says
-//! what waits for a path that cannot be read. [`manual`] runs the same by a test's [`clock`].
+//! what waits for a path that cannot be read. [`manual`] does all this for tests, by a [`clock`] that they advance.
 
 mod clock;
 mod deferral;

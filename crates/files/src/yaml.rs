@@ -64,7 +64,7 @@ impl ParseError {
         Self { hint: Some(hint.into()), ..self }
     }
 
-    /// An object exceeds the node limit.
+    /// The error for an object that exceeds the node limit.
     pub(crate) fn object_too_large(location: Location) -> Self {
         let message = format!("an object with more than {} nodes", with_separators(MAX_OBJECT_NODES));
         Self::with_rule(&TOO_LARGE, location, message)
@@ -79,7 +79,7 @@ pub(crate) type Document = Result<Node, InvalidDocument>;
 #[derive(Debug)]
 pub(crate) struct InvalidDocument {
     pub(crate) parse_errors: Vec<ParseError>,
-    /// Its value without the invalid parts, if it could be parsed to its end.
+    /// The document's value without the invalid parts, if it could be parsed to its end.
     pub(crate) rest: Option<Node>,
 }
 
@@ -115,7 +115,7 @@ pub(crate) struct Entry {
 /// Passes each document of a text to `emit`, in order. They are streamed because nodes take twenty times the memory
 /// of their text.
 pub(crate) fn parse(text: &str, mut emit: impl FnMut(Document)) {
-    let mut budget = Budget::of_text(text.len());
+    let mut budget = Budget::for_text(text.len());
     let parts = json_values::split(text).unwrap_or_else(|| vec![(text, Location::START)]);
     for (part, start) in parts {
         compose::parse(part, start, &mut budget, &mut emit);

@@ -1,4 +1,7 @@
-//! Which changes of endpoints need not wait with other changes. While they wait, requests go to backends that are gone.
+//! Finds the changes to endpoints that need not be deferred together with other changes.
+//!
+//! While such a change waits, requests go to backends that are gone. It is safe to pass on unless a deferred change
+//! affects a rule that uses those endpoints.
 
 use std::collections::{HashMap, HashSet};
 
@@ -7,7 +10,7 @@ use portcullis_store::{each_reference, each_target};
 
 use super::{Catalog, Impact, PendingChange};
 
-/// Edges between objects.
+/// Directed edges between objects, by the object at which they start.
 #[derive(Default)]
 struct Graph(HashMap<ObjectKey, Vec<ObjectKey>>);
 
@@ -16,7 +19,7 @@ impl Graph {
         self.0.entry(from.clone()).or_default().push(to.clone());
     }
 
-    /// These objects, and all that edges lead to from them.
+    /// The objects in `start`, and all that can be reached from them along the edges.
     fn reachable_from<'g>(
         &'g self,
         start: impl IntoIterator<Item = &'g ObjectKey>,
@@ -35,15 +38,16 @@ impl Graph {
 /// How the served and the pending versions of all objects depend on each other.
 #[derive(Default)]
 struct Dependencies {
-    /// From an object to those that behave differently when it changes.
+    /// Edges from an object to those that behave differently when it changes.
     affects: Graph,
-    /// From an object to those that it may send requests to.
+    /// Edges from an object to those that it may send requests to.
     uses: Graph,
     /// The policies that select their targets by labels.
     selecting: HashSet<ObjectKey>,
 }
 
 impl Dependencies {
+    /// Adds the edges that follow from the references and targets of one version of an object.
     fn add(&mut self, object: &Object) {
         let key = object.key();
         let mut references = HashSet::new();
@@ -56,6 +60,7 @@ impl Dependencies {
         let is_policy = object.policy().is_some() || key.kind == Kind::BackendTlsPolicy;
         each_target(object, &mut |target| {
             if key.kind == Kind::EndpointSlice {
+                // The target of an EndpointSlice is its Service.
                 self.uses.add(&target, &key);
             } else if is_policy && !references.contains(&target) {
                 self.affects.add(&key, &target);
@@ -65,7 +70,8 @@ impl Dependencies {
             self.selecting.insert(key.clone());
         }
 
-        // Some annotations apply to all Ingresses of a host. No Ingress is without a namespace, so that key is free.
+        // Some annotations apply to all Ingresses of a host, so those are linked through a node for the host. No Ingress
+        // is without a namespace, so that node's key is free.
         if let Object::Ingress(ingress) = object {
             for host in ingress.hosts() {
                 let host = ObjectKey::new(Kind::Ingress, "", host);
@@ -83,36 +89,42 @@ impl Dependencies {
 }
 
 impl PendingChange {
-    fn is_of_endpoints(&self) -> bool {
+    /// Whether this change concerns only endpoints, and no protection.
+    fn is_endpoint_change(&self) -> bool {
         matches!(self.key.kind, Kind::EndpointSlice | Kind::Backend)
             && matches!(self.impact, Impact::Other | Impact::Supports)
     }
 }
 
 impl Catalog {
-    /// Those of the waiting changes that are of endpoints, unless another one affects a rule that uses these endpoints.
+    /// Whether the object of `change` is rejected, in the version that was passed on or in the pending one.
+    fn involves_rejection(&self, change: &PendingChange) -> bool {
+        let is_newly_rejected = self.defined_in.contains_key(&change.key) && change.object.is_none();
+        self.rejections.get(&change.key).is_some() || is_newly_rejected
+    }
+
+    /// The objects among the `waiting` changes that are endpoints and can be passed on now, because no other waiting change
+    /// affects a rule that uses them.
     pub(crate) fn unrelated_endpoints(&self, waiting: &[PendingChange]) -> HashSet<ObjectKey> {
         let (endpoints, others): (Vec<_>, Vec<_>) =
-            waiting.iter().partition(|change| change.is_of_endpoints());
-        // What a rejected object covers is not known here.
-        let is_rejected = |change: &&PendingChange| {
-            let is_defined = self.defined_in.contains_key(&change.key);
-            self.rejections.get(&change.key).is_some() || (is_defined && change.object.is_none())
-        };
-        if endpoints.is_empty() || others.iter().any(is_rejected) {
+            waiting.iter().partition(|change| change.is_endpoint_change());
+        // What a rejected object covers is not known here, so it may be related to anything.
+        if endpoints.is_empty() || others.iter().any(|change| self.involves_rejection(change)) {
             return HashSet::new();
         }
 
         let mut dependencies = Dependencies::default();
         let pending = waiting.iter().filter_map(|change| change.object.as_ref());
-        self.served.values().chain(pending).for_each(|object| dependencies.add(object));
+        for object in self.served.values().chain(pending) {
+            dependencies.add(object);
+        }
         let affected = dependencies.affects.reachable_from(others.iter().map(|change| &change.key));
         if affected.iter().any(|key| dependencies.may_affect_any_rule(key)) {
             return HashSet::new();
         }
 
         let used = dependencies.uses.reachable_from(affected);
-        // Endpoints that vanish together with other objects of their file may only be unwritten.
+        // Endpoints that vanish together with other objects of their file may return, once that file is written in full.
         let unsettled_files: HashSet<_> = others.iter().flat_map(|change| &change.files).collect();
         let may_return = |change: &PendingChange| {
             change.object.is_none() && change.files.iter().any(|file| unsettled_files.contains(file))

@@ -7,6 +7,7 @@ use portcullis_store::Change;
 use std::collections::{BTreeSet, HashMap};
 use std::sync::Arc;
 
+/// Counts the objects in each namespace, to know which implicit Namespaces must exist.
 #[derive(Default)]
 pub(crate) struct Namespaces {
     /// The number of objects in each namespace.
@@ -41,11 +42,16 @@ impl Namespaces {
         self.dirty.insert(Arc::clone(namespace));
     }
 
-    /// Creates and removes implicit Namespaces. `defined` says whether a file defines an object.
-    pub(super) fn take_changes(&mut self, defined: impl Fn(&ObjectKey) -> bool, changes: &mut Vec<Change>) {
+    /// Adds to `changes` the implicit Namespaces to create and to remove. `is_defined` says whether a file defines an object.
+    pub(super) fn take_changes(
+        &mut self,
+        is_defined: impl Fn(&ObjectKey) -> bool,
+        changes: &mut Vec<Change>,
+    ) {
         for name in std::mem::take(&mut self.dirty) {
             let key = ObjectKey::new(Kind::Namespace, "", Arc::clone(&name));
-            if defined(&key) {
+            if is_defined(&key) {
+                // The defined Namespace has replaced the implicit one in the store, so there is nothing to remove.
                 self.implicit.remove(&name);
             } else if self.object_counts.contains_key(&name) {
                 if self.implicit.insert(Arc::clone(&name)) {
@@ -63,6 +69,7 @@ fn namespace_of(key: &ObjectKey) -> &Arc<str> {
     if key.kind == Kind::Namespace { &key.name } else { &key.namespace }
 }
 
+/// An implicit Namespace, with the label for its name that an API server would add.
 fn implicit(name: &str) -> Object {
     let mut namespace = Namespace::default();
     namespace.metadata.name = Some(name.to_owned());

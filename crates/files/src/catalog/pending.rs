@@ -11,17 +11,18 @@ use std::sync::Arc;
 /// What a change means for the protections being served.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Impact {
-    /// It may remove a protection, or it replaces an object by its copy. A half-written file looks the same.
+    /// The change may remove a protection, or it replaces an object by its copy. A half-written file looks the same.
     Removes,
-    /// It adds the first protecting policy of its kind, which cannot allow more than is allowed now.
+    /// The change adds the first protecting policy of its kind, which cannot allow more than is allowed now.
     Protects,
-    /// It extends a protecting policy, or adds one that may override another. Half of it can allow more than all or none
-    /// of it, as an Allow rule does without its last condition.
+    /// The change extends a protecting policy, or adds one that may override another. Half of such a change can allow more
+    /// than all or none of it, as an Allow rule does without its last condition.
     Overrides,
-    /// It adds a route, a match or a listener, whose protection may not be written yet.
+    /// The change adds a route, a match or a listener, whose protection may not be written yet.
     Exposes,
-    /// It adds an object that a protecting policy may refer to.
+    /// The change adds an object that a protecting policy may refer to.
     Supports,
+    /// The change has no bearing on protections.
     Other,
 }
 
@@ -30,36 +31,49 @@ pub(crate) enum Impact {
 pub(crate) struct PendingChange {
     pub(crate) key: ObjectKey,
     pub(crate) impact: Impact,
-    /// The new version, unless it is removed or rejected.
+    /// The new version. `None` if the object is removed or rejected.
     pub(crate) object: Option<Object>,
-    /// The files that defined it before, and that define it now.
+    /// The file that defined the object before, and the one that defines it now.
     pub(crate) files: Vec<Arc<Path>>,
 }
 
 impl Catalog {
-    /// The pending changes, or none if no change can have to wait.
+    /// The pending changes, each with its impact. Empty if no change can have to wait.
     pub(crate) fn pending_changes(&self) -> Vec<PendingChange> {
         if !self.may_defer() {
             return Vec::new();
         }
+
         let protected_kinds = LazyCell::new(|| self.protected_kinds());
-        let pending = self.dirty.iter().filter_map(|key| {
-            let (old_file, chosen) = (self.origins.get(key).map(|origin| &origin.path), self.chosen(key));
-            let new_file = chosen.as_ref().map(|(origin, _)| &origin.path);
-            let definition = chosen.as_ref().map(|(_, definition)| *definition);
-            let is_takeover = self.duplicates.contains_key(key) && old_file != new_file;
-            let impact = match if is_takeover { Impact::Removes } else { self.impact(key, definition)? } {
-                Impact::Protects if protected_kinds.contains(&key.kind) => Impact::Overrides,
-                impact => impact,
-            };
-            Some(PendingChange {
-                key: key.clone(),
-                impact,
-                object: definition.and_then(|definition| definition.object.clone()),
-                files: old_file.into_iter().chain(new_file).cloned().collect(),
-            })
-        });
-        pending.collect()
+        let mut changes = Vec::new();
+        for key in &self.dirty {
+            let Some(mut change) = self.pending_change(key) else { continue };
+            // Only the first policy of a kind is sure to override none.
+            if change.impact == Impact::Protects && protected_kinds.contains(&key.kind) {
+                change.impact = Impact::Overrides;
+            }
+            changes.push(change);
+        }
+        changes
+    }
+
+    /// The pending change to a dirty object. `None` if the object turns out to be unchanged.
+    fn pending_change(&self, key: &ObjectKey) -> Option<PendingChange> {
+        let old_file = self.origins.get(key).map(|origin| &origin.path);
+        let chosen = self.chosen(key);
+        let new_file = chosen.as_ref().map(|(origin, _)| &origin.path);
+        let definition = chosen.as_ref().map(|(_, definition)| *definition);
+
+        // When a copy takes over, the original may be missing only because its file is half-written.
+        let is_takeover = self.duplicates.contains_key(key) && old_file != new_file;
+        let impact = if is_takeover { Impact::Removes } else { self.impact(key, definition)? };
+
+        Some(PendingChange {
+            key: key.clone(),
+            impact,
+            object: definition.and_then(|definition| definition.object.clone()),
+            files: old_file.into_iter().chain(new_file).cloned().collect(),
+        })
     }
 
     /// The objects whose changes were not passed on yet.
@@ -67,37 +81,46 @@ impl Catalog {
         self.dirty.iter()
     }
 
-    /// Those of them that were passed on before, and that no file defines any more.
+    /// The objects that were passed on before, and that no file defines any more.
     pub(crate) fn pending_deletions(&self) -> impl Iterator<Item = &ObjectKey> {
         self.dirty.iter().filter(|key| self.origins.contains_key(*key) && !self.defined_in.contains_key(*key))
     }
 
+    /// Whether any change might have to wait. That is so only if there is a protection to lose, or a copy that could take over.
     pub(super) fn may_defer(&self) -> bool {
         self.has_protections() || !self.duplicates.is_empty()
     }
 
-    /// A rejected object counts, since it blocks traffic.
+    /// Whether any served object holds a protection. A rejected object counts, since it blocks traffic.
     fn has_protections(&self) -> bool {
         !self.protections.is_empty() || !self.rejections.is_empty()
     }
 
+    /// The kinds of the served objects that hold a protection.
     fn protected_kinds(&self) -> HashSet<Kind> {
         self.protections.iter().map(|key| key.kind).collect()
     }
 
-    /// `None` if the object is unchanged.
+    /// The impact of giving an object this `definition`, or for `None` of removing it. Returns `None` if the object is
+    /// unchanged.
     fn impact(&self, key: &ObjectKey, definition: Option<&Definition>) -> Option<Impact> {
-        let (old, new) = (self.served.get(key), definition.and_then(|definition| definition.object.as_ref()));
+        let old = self.served.get(key);
+        let new = definition.and_then(|definition| definition.object.as_ref());
+
+        // A rejection blocks traffic, so to change or end one may remove a protection.
         let old_rejection = self.rejections.get(key).map(|error| &error.written);
         let new_rejection =
             definition.and_then(|new| new.admission_error.as_ref()).map(|error| &error.written);
         if old_rejection.is_some() && old_rejection != new_rejection {
             return Some(Impact::Removes);
         }
+
         // A rejected object keeps its last good version.
-        if (definition.is_some() && new.is_none()) || !self.has_protections() {
+        let is_rejected = definition.is_some() && new.is_none();
+        if is_rejected || !self.has_protections() {
             return Some(Impact::Other);
         }
+
         Some(match (old, new) {
             _ if old == new => return None,
             (Some(old), _) if protections::loses_content(old, new) => Impact::Removes,

@@ -16,18 +16,15 @@ const NEUTRAL_POLICY_FIELDS: [&str; 5] = ["targetRef", "targetRefs", "targetSele
 
 /// Whether an object may hold a protection.
 pub(super) fn is_protection(object: &Object) -> bool {
-    let listener_protects = |listener: &Listener| {
-        listener.filters.is_some() || listener.tls.as_ref().is_some_and(|tls| !tls.options.is_empty())
-    };
     match object {
         Object::HttpRoute(route) => route.spec.rules.iter().any(|rule| {
-            let of_backends = rule.backend_refs.iter().flat_map(|backend| &backend.filters);
-            let mut filters = rule.filters.iter().chain(of_backends);
+            let backend_filters = rule.backend_refs.iter().flat_map(|backend| &backend.filters);
+            let mut filters = rule.filters.iter().chain(backend_filters);
             filters.any(|filter| filter.external_auth.is_some() || filter.extension_ref.is_some())
         }),
         Object::GrpcRoute(route) => route.spec.rules.iter().any(|rule| {
-            let of_backends = rule.backend_refs.iter().flat_map(|backend| &backend.filters);
-            rule.filters.iter().chain(of_backends).any(|filter| filter.extension_ref.is_some())
+            let backend_filters = rule.backend_refs.iter().flat_map(|backend| &backend.filters);
+            rule.filters.iter().chain(backend_filters).any(|filter| filter.extension_ref.is_some())
         }),
         Object::Gateway(gateway) => {
             gateway.spec.tls.is_some()
@@ -45,32 +42,50 @@ pub(super) fn is_protection(object: &Object) -> bool {
     }
 }
 
+/// Whether a listener has filters or TLS options, either of which may be a protection.
+fn listener_protects(listener: &Listener) -> bool {
+    listener.filters.is_some() || listener.tls.as_ref().is_some_and(|tls| !tls.options.is_empty())
+}
+
+/// How much of a route's rules is compared.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum RuleDetail {
+    Everything,
+    /// Only the names and matches, which select the traffic that a policy protects.
+    Selection,
+}
 /// Whether `new` lacks something of `old` that a protection may depend on. `None` is a removed object.
 pub(super) fn loses_content(old: &Object, new: Option<&Object>) -> bool {
-    let is_whole = is_protection(old);
-    let Some(before) = relevant_content(old, is_whole) else { return false };
-    let after = new.and_then(|new| relevant_content(new, is_whole));
+    let detail = if is_protection(old) { RuleDetail::Everything } else { RuleDetail::Selection };
+    let Some(before) = relevant_content(old, detail) else { return false };
+    let after = new.and_then(|new| relevant_content(new, detail));
     after.is_none_or(|after| !contains(&after, &before))
 }
 
 /// Whether `new` may serve requests that `old` does not. `None` is an absent object.
 pub(super) fn adds_traffic(old: Option<&Object>, new: &Object) -> bool {
-    !serves_nothing(new.kind())
-        && old.is_none_or(|old| relevant_content(old, false) != relevant_content(new, false))
+    if serves_nothing(new.kind()) {
+        return false;
+    }
+    let Some(old) = old else { return true };
+    relevant_content(old, RuleDetail::Selection) != relevant_content(new, RuleDetail::Selection)
 }
 
 /// Whether a policy has only targets, as when it is truncated. It would override a broader policy with nothing.
 pub(super) fn is_empty_policy(object: &Object) -> bool {
-    let is_neutral = |name: &String| NEUTRAL_POLICY_FIELDS.contains(&name.as_str());
-    object.kind().can_protect()
-        && matches!(content(object), Some(Value::Object(spec)) if spec.keys().all(is_neutral))
+    if !object.kind().can_protect() {
+        return false;
+    }
+    let Some(Value::Object(spec)) = content(object) else { return false };
+    spec.keys().all(|name| NEUTRAL_POLICY_FIELDS.contains(&name.as_str()))
 }
 
-/// An object's labels, which policies select by, and its content. Unless `is_whole`, a route's rules are reduced to
-/// the traffic that they select.
-fn relevant_content(object: &Object, is_whole: bool) -> Option<Value> {
+/// An object's labels, which policies select by, and its content. `None` if no protection depends on the object.
+fn relevant_content(object: &Object, detail: RuleDetail) -> Option<Value> {
     let mut content = content(object)?;
-    if !is_whole && let Some(Value::Array(rules)) = content.get_mut("rules") {
+    if detail == RuleDetail::Selection
+        && let Some(Value::Array(rules)) = content.get_mut("rules")
+    {
         for rule in rules.iter_mut().filter_map(Value::as_object_mut) {
             rule.retain(|name, _| name == "name" || name == "matches");
         }
@@ -78,39 +93,41 @@ fn relevant_content(object: &Object, is_whole: bool) -> Option<Value> {
     Some(json!({"labels": object.metadata().labels, "content": content}))
 }
 
-/// What a protection may depend on in an object: null if only on its existence, `None` if on nothing.
+/// The part of an object that a protection may depend on.
+///
+/// That is null if only the object's existence matters, and `None` if not even that does.
 fn content(object: &Object) -> Option<Value> {
-    fn of(content: &impl Serialize) -> Option<Value> {
+    fn as_json(content: &impl Serialize) -> Option<Value> {
         Some(to_value(content).unwrap_or_default())
     }
     match object {
-        Object::GatewayClass(class) => of(&class.spec),
+        Object::GatewayClass(class) => as_json(&class.spec),
         Object::Gateway(gateway) => {
-            let mut content = of(&gateway.spec)?;
+            let mut content = as_json(&gateway.spec)?;
             if let (Some(fields), Some(owners)) = (content.as_object_mut(), gateway.host_owners()) {
                 fields.insert("hostOwners".to_owned(), owners.to_string().into());
             }
             Some(content)
         }
-        Object::ListenerSet(set) => of(&set.spec),
-        Object::HttpRoute(route) => of(&route.spec),
-        Object::GrpcRoute(route) => of(&route.spec),
-        Object::TlsRoute(route) => of(&route.spec),
-        Object::TcpRoute(route) => of(&route.spec),
-        Object::UdpRoute(route) => of(&route.spec),
-        Object::ReferenceGrant(grant) => of(&grant.spec),
-        Object::BackendTlsPolicy(policy) => of(&policy.spec),
-        Object::SecurityPolicy(policy) => of(&policy.spec),
-        Object::ClientTrafficPolicy(policy) => of(&policy.spec),
-        Object::EnvoyExtensionPolicy(policy) => of(&policy.spec),
-        Object::HttpRouteFilter(filter) => of(&filter.spec),
-        Object::EnvoyProxy(proxy) => of(&proxy.spec.backend_tls),
-        Object::Backend(backend) => of(&backend.spec.tls),
-        Object::XBackend(backend) => of(&backend.spec.tls),
+        Object::ListenerSet(set) => as_json(&set.spec),
+        Object::HttpRoute(route) => as_json(&route.spec),
+        Object::GrpcRoute(route) => as_json(&route.spec),
+        Object::TlsRoute(route) => as_json(&route.spec),
+        Object::TcpRoute(route) => as_json(&route.spec),
+        Object::UdpRoute(route) => as_json(&route.spec),
+        Object::ReferenceGrant(grant) => as_json(&grant.spec),
+        Object::BackendTlsPolicy(policy) => as_json(&policy.spec),
+        Object::SecurityPolicy(policy) => as_json(&policy.spec),
+        Object::ClientTrafficPolicy(policy) => as_json(&policy.spec),
+        Object::EnvoyExtensionPolicy(policy) => as_json(&policy.spec),
+        Object::HttpRouteFilter(filter) => as_json(&filter.spec),
+        Object::EnvoyProxy(proxy) => as_json(&proxy.spec.backend_tls),
+        Object::Backend(backend) => as_json(&backend.spec.tls),
+        Object::XBackend(backend) => as_json(&backend.spec.tls),
         Object::Ingress(ingress) => Some(ingress_content(ingress)),
-        Object::IngressClass(class) => of(&(&class.spec, &class.metadata.annotations)),
+        Object::IngressClass(class) => as_json(&(&class.spec, &class.metadata.annotations)),
         // It may hold a Lua script or a revocation list.
-        Object::ConfigMap(map) => of(&map.data),
+        Object::ConfigMap(map) => as_json(&map.data),
         Object::Secret(_) | Object::Namespace(_) | Object::ClusterTrustBundle(_) => Some(Value::Null),
         Object::BackendTrafficPolicy(_)
         | Object::EnvoyPatchPolicy(_)
@@ -123,19 +140,21 @@ fn content(object: &Object) -> Option<Value> {
     }
 }
 
-/// The annotations that may protect, or select traffic. Like a route's header modifier, a snippet that only adds response
-/// headers does neither.
+/// The nginx annotations of an Ingress that may protect, or select traffic. An unknown one may do either.
 fn protecting_annotations(ingress: &Ingress) -> impl Iterator<Item = (&str, &str)> {
-    let adds_header = |directive: &snippet::Directive| {
-        directive.block.is_none()
-            && directive.words.first().is_some_and(|name| name == "add_header" || name == "more_set_headers")
-    };
-    ingress.nginx_annotations().filter(move |(name, value)| match Annotation::from_name(name) {
-        Some(Annotation::ConfigurationSnippet) => {
-            !snippet::parse(value).is_ok_and(|all| all.iter().all(adds_header))
-        }
+    ingress.nginx_annotations().filter(|(name, value)| match Annotation::from_name(name) {
+        Some(Annotation::ConfigurationSnippet) => !only_adds_headers(value),
         Some(annotation) => annotation.definition().role != Role::Neutral,
         None => true,
+    })
+}
+
+/// Whether a snippet only adds response headers. Like a route's header modifier, it then protects nothing.
+fn only_adds_headers(text: &str) -> bool {
+    let Ok(directives) = snippet::parse(text) else { return false };
+    directives.iter().all(|directive| {
+        directive.block.is_none()
+            && directive.words.first().is_some_and(|name| name == "add_header" || name == "more_set_headers")
     })
 }
 
@@ -144,7 +163,7 @@ fn ingress_content(ingress: &Ingress) -> Value {
     let paths = ingress
         .rules
         .iter()
-        .flat_map(|rule| rule.paths.iter().map(|one| (&rule.host, &one.path, one.path_type)));
+        .flat_map(|rule| rule.paths.iter().map(|path| (&rule.host, &path.path, path.path_type)));
     json!({
         "annotations": protecting_annotations(ingress).collect::<BTreeMap<_, _>>(),
         "class": ingress.class,
@@ -168,6 +187,7 @@ fn contains(whole: &Value, part: &Value) -> bool {
             part.iter().all(|(name, part)| whole.get(name).is_some_and(|whole| contains(whole, part)))
         }
         (Value::Array(whole), Value::Array(part)) => {
+            // The iterator is shared, so each item is sought only after the previous one.
             let mut whole = whole.iter();
             part.iter().all(|part| whole.any(|whole| contains(whole, part)))
         }

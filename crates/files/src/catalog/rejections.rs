@@ -26,10 +26,11 @@ impl Rejections {
         let Some(admission_error) = admission_error else {
             return self.0.remove(key).map(|_| Change::Retract(ReportKey::Refused(key.clone())));
         };
-        let is_known = self
-            .0
-            .insert(key.clone(), Arc::clone(&admission_error))
-            .is_some_and(|old| old == admission_error);
-        (!is_known).then(|| Change::Report(Report::Refused(key.clone(), admission_error)))
+
+        let old = self.0.insert(key.clone(), Arc::clone(&admission_error));
+        if old.is_some_and(|old| old == admission_error) {
+            return None;
+        }
+        Some(Change::Report(Report::Refused(key.clone(), admission_error)))
     }
 }

@@ -1,4 +1,5 @@
-//! What includes each file: kustomizations, Flux's Kustomizations and Argo CD's Applications.
+//! Finds how each file of a repository is deployed, by following what includes it: kustomizations, Flux's Kustomizations
+//! and Argo CD's Applications.
 
 use std::collections::{BTreeMap, HashMap, HashSet};
 use std::path::{Path, PathBuf};
@@ -15,14 +16,15 @@ const MAX_INCLUSIONS: usize = 256;
 /// How a file reaches a cluster.
 #[derive(Clone, Default)]
 pub(crate) struct Deployment {
-    /// What is applied as a whole. It cannot have an object twice.
+    /// The file or directory that is applied as a whole. It cannot have an object twice.
     pub(super) root: PathBuf,
-    /// Replaces the namespace of every object.
+    /// The namespace that replaces that of every object.
     pub(super) namespace: Option<String>,
-    /// For the objects without one.
+    /// The namespace for the objects without one.
     pub(super) default_namespace: Option<String>,
+    /// Whether the file is also deployed to other namespaces.
     pub(super) has_other_namespaces: bool,
-    /// The file is in a Kustomize Component, which adds to each of its users.
+    /// Whether the file is in a Kustomize Component, which adds its objects to each kustomization that uses it.
     pub(super) is_component: bool,
     /// Flux's `postBuild.substitute`.
     pub(super) variables: BTreeMap<String, String>,
@@ -38,119 +40,151 @@ impl Deployment {
         self.namespace == other.namespace && self.default_namespace == other.default_namespace
     }
 
-    /// Whether both make the same objects of this text.
+    /// Whether both deployments make the same objects of a file with this text: they have the same namespace, and the same
+    /// value for each variable that the text uses.
     fn reads_like(&self, other: &Deployment, text: &str) -> bool {
+        if !self.has_namespace_of(other) {
+            return false;
+        }
         let names = self.variables.keys().chain(other.variables.keys());
         let mut differing = names.filter(|name| self.variables.get(*name) != other.variables.get(*name));
-        self.has_namespace_of(other) && !differing.any(|name| text.contains(&format!("${{{name}")))
+        !differing.any(|name| text.contains(&format!("${{{name}")))
     }
 }
 
-/// Something that includes files and directories.
+/// A kustomization, a Kustomization of Flux or an Application of Argo CD, which includes files and directories.
 struct Includer {
-    /// The file that defines it.
+    /// The file that defines the includer.
     file: PathBuf,
     /// A kustomization can be included itself. Flux and Argo CD apply what they include.
     is_kustomization: bool,
+    /// What the includer does to the objects that it includes.
     settings: Deployment,
 }
 
+/// Which files and directories of a repository are included by what.
 #[derive(Default)]
 pub(super) struct Layout {
-    /// By the file or directory that they include.
+    /// The includers, by the file or directory that they include.
     includers: HashMap<PathBuf, Vec<Arc<Includer>>>,
-    /// By their directories.
+    /// The kustomizations, by their directories.
     kustomizations: HashMap<PathBuf, Arc<Includer>>,
     /// The components of each kustomization's directory. Their patches apply to its resources.
     components: HashMap<PathBuf, Vec<PathBuf>>,
+    /// The files that a kustomization names as patches.
     patch_files: HashSet<PathBuf>,
 }
 
 impl Layout {
+    /// Finds the includers in these files.
+    ///
     /// Errors are ignored here. They are reported when the files are read for their objects.
     pub(super) fn read(files: &[PathBuf]) -> Layout {
-        let (mut layout, all) = (Layout::default(), files.iter().flat_map(|file| file.ancestors()).collect());
+        let checked_paths = files.iter().flat_map(|file| file.ancestors()).collect();
+        let mut layout = Layout::default();
         for file in files {
-            let is_named = file.file_stem().is_some_and(|stem| stem.eq_ignore_ascii_case("kustomization"));
-            let may_include =
-                |text: &String| is_named || text.contains("kustomize.") || text.contains("argoproj.io/v");
-            let text = read_text(file).filter(may_include).unwrap_or_default();
-            yaml::parse(&text, |document| document.iter().for_each(|node| layout.add(file, node, &all)));
+            let text = read_text(file).filter(|text| may_define_includer(file, text)).unwrap_or_default();
+            yaml::parse(&text, |document| {
+                if let Ok(node) = &document {
+                    layout.add(file, node, &checked_paths);
+                }
+            });
         }
         layout
     }
 
-    /// `all` has the files that are checked, and their directories. Nothing else is read.
-    fn add(&mut self, file: &Path, node: &Node, all: &HashSet<&Path>) {
-        let group = text(node, "apiVersion").and_then(|version| version.split('/').next());
+    /// Adds the document `node` of `file`, if it is an includer.
+    ///
+    /// `checked_paths` has the files that are checked, and their directories. Nothing else is read.
+    fn add(&mut self, file: &Path, node: &Node, checked_paths: &HashSet<&Path>) {
         if let Some(Kustomization { patches, .. }) = Kustomization::parse(file, node) {
             self.patch_files.extend(patches.iter().map(|patch| resolve_relative(file, patch)));
-            self.add_kustomization(file, node, all);
-        } else if let (Some("kustomize.toolkit.fluxcd.io" | "argoproj.io"), Some(spec)) =
-            (group, node.get("spec"))
+            self.add_kustomization(file, node, checked_paths);
+            return;
+        }
+
+        let group = text(node, "apiVersion").and_then(|version| version.split('/').next());
+        if matches!(group, Some("kustomize.toolkit.fluxcd.io" | "argoproj.io"))
+            && let Some(spec) = node.get("spec")
         {
-            self.add_application(file, spec, all);
+            self.add_application(file, spec, checked_paths);
         }
     }
 
-    fn add_kustomization(&mut self, file: &Path, node: &Node, all: &HashSet<&Path>) {
+    /// Adds the kustomization `node`, whose paths are relative to its `file`.
+    fn add_kustomization(&mut self, file: &Path, node: &Node, checked_paths: &HashSet<&Path>) {
         let resolve = |name: &str| resolve_relative(file, name.as_ref());
         let paths = |key| list(node, key).iter().filter_map(Node::as_str).map(resolve);
         let folder = resolve(".");
+
         let settings = Deployment {
             root: folder.clone(),
             namespace: text(node, "namespace").map(str::to_owned),
             is_component: text(node, "kind") == Some("Component"),
-            patches: Patch::all(node, &|name| read_text(all.get(resolve(name).as_path())?)),
+            patches: Patch::all(node, &|name| read_text(checked_paths.get(resolve(name).as_path())?)),
             ..Deployment::default()
         };
         let includer = Arc::new(Includer { file: file.to_owned(), is_kustomization: true, settings });
+
         self.include(&includer, ["resources", "bases", "components"].into_iter().flat_map(paths));
         self.components.insert(folder.clone(), paths("components").collect());
         self.kustomizations.insert(folder, includer);
     }
 
     /// Adds a Kustomization of Flux or an Application of Argo CD. Their paths start at the repository's root.
-    fn add_application(&mut self, file: &Path, spec: &Node, all: &HashSet<&Path>) {
+    fn add_application(&mut self, file: &Path, spec: &Node, checked_paths: &HashSet<&Path>) {
         let sources = [spec].into_iter().chain(spec.get("source")).chain(list(spec, "sources"));
         for path in sources.filter_map(|source| text(source, "path")) {
+            // The repository's root is not known. It is taken to be the outermost directory in which the path exists.
             let candidates =
                 file.ancestors().map(|below| resolve_relative(below, path.trim_start_matches('/').as_ref()));
-            let Some(root) = candidates.filter(|it| all.contains(it.as_path())).last() else { continue };
-            let components = list(spec, "components").iter().filter_map(Node::as_str);
-            let components =
-                components.map(|name| resolve_relative(&root.join("kustomization.yaml"), name.as_ref()));
+            let Some(root) =
+                candidates.filter(|candidate| checked_paths.contains(candidate.as_path())).last()
+            else {
+                continue;
+            };
+
+            let destination_namespace =
+                spec.get("destination").and_then(|destination| text(destination, "namespace"));
             let settings = Deployment {
                 root: root.clone(),
                 namespace: text(spec, "targetNamespace").map(str::to_owned),
-                default_namespace: spec
-                    .get("destination")
-                    .and_then(|it| text(it, "namespace"))
-                    .map(str::to_owned),
+                default_namespace: destination_namespace.map(str::to_owned),
                 variables: variables(spec),
                 patches: Patch::all(spec, &|_| None),
                 ..Deployment::default()
             };
             let includer = Arc::new(Includer { file: file.to_owned(), is_kustomization: false, settings });
+
+            let component_names = list(spec, "components").iter().filter_map(Node::as_str);
+            let components =
+                component_names.map(|name| resolve_relative(&root.join("kustomization.yaml"), name.as_ref()));
             self.include(&includer, components.chain([root.clone()]));
         }
     }
 
+    /// Records that `includer` includes each of `paths`.
     fn include(&mut self, includer: &Arc<Includer>, paths: impl Iterator<Item = PathBuf>) {
-        paths.for_each(|path| self.includers.entry(path).or_default().push(Arc::clone(includer)));
+        for path in paths {
+            self.includers.entry(path).or_default().push(Arc::clone(includer));
+        }
     }
 
+    /// Whether a file is used only as a patch, and not as a resource too.
     pub(super) fn is_patch(&self, file: &Path) -> bool {
         self.patch_files.contains(file) && !self.includers.contains_key(file)
     }
 
-    /// The first way in which a file with this text is deployed, with the patches of all. Then those that give it another
-    /// namespace or other variables.
+    /// The ways in which a file with this text is deployed.
+    ///
+    /// The first deployment has the patches of all. The others are only those that make different objects of the text, by
+    /// another namespace or other variables.
     pub(super) fn deployments_of(&self, file: &Path, text: &str) -> (Deployment, Vec<Deployment>) {
         // A file that its directory's kustomization does not list is not applied with the others.
         let root = file.parent().filter(|folder| !self.kustomizations.contains_key(*folder)).unwrap_or(file);
         let start = Deployment { root: root.to_owned(), ..Deployment::default() };
-        let (mut all, mut budget) = (Vec::new(), MAX_INCLUSIONS);
+        let mut all = Vec::new();
+        let mut budget = MAX_INCLUSIONS;
         self.follow(file, start, &mut budget, &mut all);
 
         let mut all = all.into_iter();
@@ -168,46 +202,87 @@ impl Layout {
         (first, others)
     }
 
-    /// Collects the deployments of a path. `inner` has the settings of the kustomizations below it, which outer ones override.
+    /// Follows the includers of `path` outwards, and adds a deployment to `all` wherever that ends.
+    ///
+    /// `inner` has the settings of the kustomizations passed so far, which outer ones override. Each inclusion uses up one
+    /// of `budget`.
     fn follow(&self, path: &Path, inner: Deployment, budget: &mut usize, all: &mut Vec<Deployment>) {
-        // Without a kustomization, a directory includes all that is below it.
+        let includers = match self.includers_of(path) {
+            Some(includers) if *budget > 0 => includers,
+            _ => {
+                all.push(inner);
+                return;
+            }
+        };
+
+        for includer in includers.iter().take(*budget) {
+            *budget = budget.saturating_sub(1);
+            let mut outer = self.outer_deployment(&includer.settings, &inner);
+            if includer.is_kustomization {
+                self.follow(&includer.settings.root, outer, budget, all);
+                continue;
+            }
+
+            // Repositories commonly have kustomize copy a Flux Kustomization's own namespace to `targetNamespace`.
+            if outer.default_namespace.is_none() {
+                outer.default_namespace = self.kustomized_namespace(&includer.file);
+            }
+            all.push(outer);
+        }
+    }
+
+    /// What includes `path`, or else the closest directory above it that is included.
+    ///
+    /// Only a directory without a kustomization includes all that is below it, so the search stops at one that has one.
+    fn includers_of(&self, path: &Path) -> Option<&Vec<Arc<Includer>>> {
         let folders =
             path.ancestors().skip(1).take_while(|folder| !self.kustomizations.contains_key(*folder));
-        let includers = [path].into_iter().chain(folders).find_map(|path| self.includers.get(path));
-        let Some(includers) = includers.filter(|_| *budget > 0) else { return all.push(inner) };
-        for Includer { file, is_kustomization, settings } in includers.iter().take(*budget).map(Arc::as_ref) {
-            *budget = budget.saturating_sub(1);
-            let mut outer = settings.clone();
-            outer.is_component |= inner.is_component;
-            outer.namespace = outer.namespace.or_else(|| inner.namespace.clone());
-            let components = self
-                .components
-                .get(&settings.root)
-                .into_iter()
-                .flatten()
-                .filter_map(|it| self.kustomizations.get(it));
-            outer
-                .patches
-                .extend(components.flat_map(|it| &it.settings.patches).chain(&inner.patches).cloned());
-            if *is_kustomization {
-                self.follow(&settings.root, outer, budget, all);
-            } else {
-                // Repositories commonly have kustomize copy a Flux Kustomization's own namespace to `targetNamespace`.
-                let first = |path: &Path| self.includers.get(path)?.first().filter(|it| it.is_kustomization);
-                let mut outwards =
-                    std::iter::successors(first(file), |it| first(&it.settings.root)).take(MAX_INCLUSIONS);
-                let own_namespace = || outwards.find_map(|it| it.settings.namespace.clone());
-                all.push(Deployment {
-                    default_namespace: outer.default_namespace.or_else(own_namespace),
-                    ..outer
-                });
+        [path].into_iter().chain(folders).find_map(|path| self.includers.get(path))
+    }
+
+    /// The deployment that results when an includer with these `settings` includes `inner`.
+    fn outer_deployment(&self, settings: &Deployment, inner: &Deployment) -> Deployment {
+        let mut outer = settings.clone();
+        outer.is_component |= inner.is_component;
+        outer.namespace = outer.namespace.or_else(|| inner.namespace.clone());
+
+        for folder in self.components.get(&settings.root).into_iter().flatten() {
+            if let Some(component) = self.kustomizations.get(folder) {
+                outer.patches.extend_from_slice(&component.settings.patches);
             }
         }
+        outer.patches.extend_from_slice(&inner.patches);
+        outer
+    }
+
+    /// The namespace that the closest kustomization with one gives to the objects of `file`. At each level, only the first
+    /// includer is followed.
+    fn kustomized_namespace(&self, file: &Path) -> Option<String> {
+        let mut path = file;
+        for _ in 0..MAX_INCLUSIONS {
+            let includer = self.includers.get(path)?.first()?;
+            if !includer.is_kustomization {
+                return None;
+            }
+            if let Some(namespace) = &includer.settings.namespace {
+                return Some(namespace.clone());
+            }
+            path = &includer.settings.root;
+        }
+        None
     }
 }
 
+/// Whether a file with this text is worth parsing for includers.
+fn may_define_includer(file: &Path, text: &str) -> bool {
+    let is_named_kustomization =
+        file.file_stem().is_some_and(|stem| stem.eq_ignore_ascii_case("kustomization"));
+    is_named_kustomization || text.contains("kustomize.") || text.contains("argoproj.io/v")
+}
+
+/// The variables in Flux's `postBuild.substitute`. One whose value has a variable itself is left out, as unknown.
 fn variables(spec: &Node) -> BTreeMap<String, String> {
-    let substitute = spec.get("postBuild").and_then(|it| it.get("substitute"));
+    let substitute = spec.get("postBuild").and_then(|post_build| post_build.get("substitute"));
     let Some(Content::Mapping(entries)) = substitute.map(|node| &node.content) else {
         return BTreeMap::new();
     };
@@ -216,6 +291,9 @@ fn variables(spec: &Node) -> BTreeMap<String, String> {
     values.filter(|(_, value)| !value.contains("${")).collect()
 }
 
+/// A file's text. `None` if it cannot be read or decoded.
 fn read_text(file: &Path) -> Option<String> {
-    Some(contents::decode(&reader::read(file).ok()?.0).ok()?.into_owned())
+    let (bytes, _) = reader::read(file).ok()?;
+    let text = contents::decode(&bytes).ok()?;
+    Some(text.into_owned())
 }

@@ -7,42 +7,46 @@ use portcullis_api::{FieldPath, ObjectKey};
 use crate::kustomize::{list, text};
 use crate::yaml::{self, Content, Node};
 
+/// What one patch or replacement may change. Its values are not recorded.
 pub(crate) struct Patch {
-    /// `None` if it may be any.
+    /// The kind of the objects that it applies to. `None` if that may be any kind.
     kind: Option<String>,
+    /// The name of the objects that it applies to. `None` if that may be any name.
     name: Option<String>,
-    /// Of two steps at most, such as `spec.listeners`.
+    /// The changed fields, shortened to two steps at most, such as `spec.listeners`.
     fields: Vec<FieldPath>,
 }
 
 impl Patch {
-    /// Those of a kustomization. `read` gives the text of a file that it names.
+    /// All patches and replacements of a kustomization. `read` gives the text of a file that the kustomization names.
     pub(super) fn all(kustomization: &Node, read: &dyn Fn(&str) -> Option<String>) -> Vec<Arc<Patch>> {
         let mut all = Vec::new();
-        for patch in ["patches", "patchesJson6902", "patchesStrategicMerge"]
-            .iter()
-            .flat_map(|key| list(kustomization, key))
-        {
-            let written = text(patch, "patch").or(text(patch, "path")).or(patch.as_str()).unwrap_or_default();
-            yaml::parse(read(written).as_deref().unwrap_or(written), |document| {
-                all.extend(
-                    document
-                        .map(|body| Patch::new(patch.get("target").unwrap_or(&body), changed_fields(&body))),
-                );
-            });
+        for key in ["patches", "patchesJson6902", "patchesStrategicMerge"] {
+            for entry in list(kustomization, key) {
+                // This is the name of a file with the patch, or else the patch itself.
+                let written =
+                    text(entry, "patch").or(text(entry, "path")).or(entry.as_str()).unwrap_or_default();
+                let file_text = read(written);
+                yaml::parse(file_text.as_deref().unwrap_or(written), |document| {
+                    let Ok(body) = document else { return };
+                    let target = entry.get("target").unwrap_or(&body);
+                    all.push(Patch::new(target, changed_fields(&body)));
+                });
+            }
         }
-        for target in list(kustomization, "replacements").iter().flat_map(|it| list(it, "targets")) {
+
+        for target in
+            list(kustomization, "replacements").iter().flat_map(|replacement| list(replacement, "targets"))
+        {
+            let Some(selector) = target.get("select") else { continue };
             let fields = list(target, "fieldPaths").iter().filter_map(Node::as_str).map(shortened).collect();
-            all.extend(target.get("select").map(|selector| Patch::new(selector, fields)));
+            all.push(Patch::new(selector, fields));
         }
         all
     }
 
-    /// `target` is a selector, whose values may be regular expressions, or the patch itself.
+    /// A patch of `fields` in the objects that `target` names. That is a selector, or a strategic merge patch itself.
     fn new(target: &Node, fields: Vec<FieldPath>) -> Arc<Patch> {
-        let literal = |node, key| {
-            text(node, key).filter(|it| !it.contains(['*', '+', '|', '[', '(', '^', '$'])).map(str::to_owned)
-        };
         Arc::new(Patch {
             kind: literal(target, "kind"),
             name: literal(target.get("metadata").unwrap_or(target), "name"),
@@ -50,38 +54,44 @@ impl Patch {
         })
     }
 
+    /// The fields that this patch may change in the object `key`.
     pub(super) fn fields_of(&self, key: &ObjectKey) -> &[FieldPath] {
-        let fits =
-            |expected: &Option<String>, actual: &str| expected.as_deref().is_none_or(|it| it == actual);
-        if fits(&self.kind, key.kind.as_str()) && fits(&self.name, &key.name) { &self.fields } else { &[] }
+        let fits_kind = self.kind.as_deref().is_none_or(|kind| kind == key.kind.as_str());
+        let fits_name = self.name.as_deref().is_none_or(|name| name == &*key.name);
+        if fits_kind && fits_name { &self.fields } else { &[] }
     }
 }
 
-/// The fields of a JSON patch or a strategic merge patch.
+/// The value of `key` in a selector. `None` if it is missing or a regular expression, which is taken to match anything.
+fn literal(selector: &Node, key: &str) -> Option<String> {
+    let value = text(selector, key)?;
+    if value.contains(['*', '+', '|', '[', '(', '^', '$']) { None } else { Some(value.to_owned()) }
+}
+
+/// The fields that a JSON patch or a strategic merge patch changes.
 fn changed_fields(body: &Node) -> Vec<FieldPath> {
-    match &body.content {
-        Content::Sequence(operations) => {
-            operations.iter().filter_map(|it| text(it, "path")).map(shortened).collect()
-        }
-        _ if body.get("$patch").is_some() => vec![FieldPath::ROOT],
-        _ => {
-            let blocks = ["spec", "data", "stringData"].into_iter().filter_map(|name| {
-                match &body.get(name)?.content {
-                    Content::Mapping(entries) => {
-                        Some(entries.iter().map(move |entry| FieldPath::of(name).field(&entry.key)))
-                    }
-                    _ => None,
-                }
-            });
-            blocks.flatten().collect()
+    if let Content::Sequence(operations) = &body.content {
+        return operations.iter().filter_map(|operation| text(operation, "path")).map(shortened).collect();
+    }
+    // This directive deletes or replaces the whole object.
+    if body.get("$patch").is_some() {
+        return vec![FieldPath::ROOT];
+    }
+
+    let mut fields = Vec::new();
+    for name in ["spec", "data", "stringData"] {
+        if let Some(Node { content: Content::Mapping(entries), .. }) = body.get(name) {
+            fields.extend(entries.iter().map(|entry| FieldPath::of(name).field(&entry.key)));
         }
     }
+    fields
 }
 
-/// The start of a JSON Pointer or of a path with dots.
+/// The first two steps of a JSON Pointer or of a path with dots.
 fn shortened(path: &str) -> FieldPath {
-    path.split(['/', '.'])
-        .filter(|step| !step.is_empty())
-        .take(2)
-        .fold(FieldPath::ROOT, |path, step| path.field(step))
+    let mut start = FieldPath::ROOT;
+    for step in path.split(['/', '.']).filter(|step| !step.is_empty()).take(2) {
+        start = start.field(step);
+    }
+    start
 }

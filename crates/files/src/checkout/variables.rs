@@ -1,10 +1,12 @@
-//! Flux's `${VAR}` and `${VAR:=default}`. A variable without a value gets a stand-in that its field admits, so that the rest of
-//! the object can be checked.
+//! Substitutes Flux's `${VAR}` and `${VAR:=default}` in an object before admission.
+//!
+//! A variable without a value gets a *stand-in*, a made-up value, so that the rest of the object can be checked. If
+//! admission rejects a stand-in, one of another form is tried, until the field accepts it.
 
 use std::collections::BTreeMap;
 
 use portcullis_api::field_path::Step;
-use portcullis_api::{AdmissionResult, Diagnostic, FieldPath, admit};
+use portcullis_api::{AdmissionResult, Diagnostic, FieldPath, ObjectKey, admit};
 use serde_json::Value;
 
 use super::{Deployment, UnknownFields, is_known_kind, not_checked, note};
@@ -16,16 +18,19 @@ const STAND_INS: [&str; 8] =
 /// A longer value is not substituted, so that a small file cannot grow much.
 const MAX_VALUE_BYTES: usize = 256;
 
-/// A string with variables.
+/// A string field of an object that has variables.
 struct Template {
     path: FieldPath,
     text: String,
-    /// How many values its field has rejected.
+    /// How many values the field has rejected, which is also the index of the stand-in to try next.
     attempts: usize,
 }
 
 impl Deployment {
-    /// Admits an object with its namespace and variables, and adds its stand-ins to `unknown`. `namespace` is the last resort.
+    /// Admits an object as this deployment would apply it, with its namespace and variables.
+    ///
+    /// The fields whose variables have no known value are added to `unknown`. `namespace` is for an object that gets none
+    /// from itself or from the deployment.
     pub(crate) fn admit(
         &self,
         object: Value,
@@ -34,71 +39,117 @@ impl Deployment {
     ) -> AdmissionResult {
         let mut object = self.in_namespace(object, namespace);
         let mut templates = Vec::new();
-        if object
-            .get("kind")
-            .and_then(Value::as_str)
-            .is_some_and(|kind| is_known_kind(kind) || kind == "XListenerSet")
-        {
+        let kind = object.get("kind").and_then(Value::as_str);
+        if kind.is_some_and(|kind| is_known_kind(kind) || kind == "XListenerSet") {
             find_templates(&object, &FieldPath::ROOT, &mut templates);
         }
-        let mut admitted = self.fill(&mut object, &templates);
+
+        let mut admitted = self.fill_and_admit(&mut object, &templates);
         for _ in 0..=STAND_INS.len() {
-            let rejected = templates
-                .iter_mut()
-                .filter(|it| admitted.diagnostics.iter().any(|found| it.may_cause(found)));
-            if rejected.map(|template| template.attempts += 1).count() == 0 {
+            if !advance_rejected(&mut templates, &admitted.diagnostics) {
                 break;
             }
-            admitted = self.fill(&mut object, &templates);
+            admitted = self.fill_and_admit(&mut object, &templates);
         }
-        let Some(key) = admitted.key.clone().filter(|_| admitted.object.is_some()) else { return admitted };
-        let mut open =
-            templates.iter().filter_map(|it| Some((&it.path, it.render(&self.variables).1?))).peekable();
-        if let Some((path, name)) = open.peek().filter(|_| !key.kind.group().is_empty()) {
-            let note = note((*path).clone(), format!("the value of ${{{name}}} is not in these files"))
-                .about(key.clone());
-            admitted.diagnostics.push(not_checked(note, false));
+
+        if admitted.object.is_some()
+            && let Some(key) = admitted.key.clone()
+        {
+            self.report_unknown(key, &templates, &mut admitted.diagnostics, unknown);
         }
-        unknown.entry(key).or_default().extend(open.map(|(path, _)| path.clone()));
         admitted
     }
 
-    fn in_namespace(&self, mut object: Value, last_resort: Option<&str>) -> Value {
-        if let (Some(_), Some(Value::Object(metadata))) = (&self.namespace, object.get_mut("metadata")) {
-            metadata.remove("namespace");
+    /// Adds to `unknown` the fields of the object `key` that have a variable without a value. The first of them also gets
+    /// a note, unless the object is of the core API group.
+    fn report_unknown(
+        &self,
+        key: ObjectKey,
+        templates: &[Template],
+        diagnostics: &mut Vec<Diagnostic>,
+        unknown: &mut UnknownFields,
+    ) {
+        let mut fields = Vec::new();
+        for template in templates {
+            let (_, Some(name)) = template.render(&self.variables) else { continue };
+            if fields.is_empty() && !key.kind.group().is_empty() {
+                let note =
+                    note(template.path.clone(), format!("the value of ${{{name}}} is not in these files"));
+                diagnostics.push(not_checked(note.about(key.clone()), false));
+            }
+            fields.push(template.path.clone());
         }
-        let namespace = self.namespace.as_deref().or(self.default_namespace.as_deref());
-        in_namespace(object, namespace.filter(|name| !name.contains("{{")).or(last_resort))
+        unknown.entry(key).or_default().extend(fields);
     }
 
-    fn fill(&self, object: &mut Value, templates: &[Template]) -> AdmissionResult {
+    /// Puts an object into the namespace that this deployment gives it, or else into `last_resort` if it names none.
+    fn in_namespace(&self, mut object: Value, last_resort: Option<&str>) -> Value {
+        if self.namespace.is_some()
+            && let Some(Value::Object(metadata)) = object.get_mut("metadata")
+        {
+            metadata.remove("namespace");
+        }
+
+        let namespace = self.namespace.as_deref().or(self.default_namespace.as_deref());
+        // A namespace that is a template itself is not known.
+        let rendered_namespace = namespace.filter(|name| !name.contains("{{"));
+        in_namespace(object, rendered_namespace.or(last_resort))
+    }
+
+    /// Writes the current value of each template into `object`, and admits the result.
+    fn fill_and_admit(&self, object: &mut Value, templates: &[Template]) -> AdmissionResult {
         for template in templates {
-            let field = template.path.steps().iter().try_fold(&mut *object, |value, step| match step {
-                Step::Field(name) | Step::Key(name) => value.get_mut(&**name),
-                Step::Index(index) => value.get_mut(index),
-            });
+            let Some(field) = field_mut(object, &template.path) else { continue };
             let (text, _) = template.render(&self.variables);
-            // Flux substitutes before it parses, so the result need not be a string.
-            let parsed = serde_json::from_str(&text).ok().filter(|_| template.attempts > 0);
-            if let Some(field) = field {
-                *field = parsed.unwrap_or(Value::String(text));
-            }
+            *field = if template.attempts == 0 {
+                Value::String(text)
+            } else {
+                // Flux substitutes before it parses, so the result need not be a string.
+                serde_json::from_str(&text).unwrap_or(Value::String(text))
+            };
         }
         admit(object.clone())
     }
 }
 
+/// Moves each template that may have caused one of the errors in `diagnostics` on to its next value. Returns whether
+/// there was any.
+fn advance_rejected(templates: &mut [Template], diagnostics: &[Diagnostic]) -> bool {
+    let mut has_advanced = false;
+    for template in templates {
+        if diagnostics.iter().any(|diagnostic| template.may_cause(diagnostic)) {
+            template.attempts += 1;
+            has_advanced = true;
+        }
+    }
+    has_advanced
+}
+
+/// The field of `object` at `path`.
+fn field_mut<'v>(object: &'v mut Value, path: &FieldPath) -> Option<&'v mut Value> {
+    let mut value = object;
+    for step in path.steps() {
+        value = match step {
+            Step::Field(name) | Step::Key(name) => value.get_mut(&**name)?,
+            Step::Index(index) => value.get_mut(index)?,
+        };
+    }
+    Some(value)
+}
 impl Template {
-    /// Whether an error is about its field, or about the form of the entry whose `value` it is.
-    fn may_cause(&self, found: &Diagnostic) -> bool {
-        found.is_error() && (found.path == self.path || found.path.field("value") == self.path)
+    /// Whether `diagnostic` is an error about this field, or about the form of the entry whose `value` this field is.
+    fn may_cause(&self, diagnostic: &Diagnostic) -> bool {
+        diagnostic.is_error() && (diagnostic.path == self.path || diagnostic.path.field("value") == self.path)
     }
 
-    /// The text with its variables replaced, and the first of them whose value is not known. A default may be overridden.
+    /// The text with its variables replaced, and the name of the first variable whose value is not known.
+    ///
+    /// A variable with only a default counts as not known, since a cluster may override the default.
     fn render(&self, values: &BTreeMap<String, String>) -> (String, Option<&str>) {
         self.substitute(&self.text, values)
     }
 
+    /// Does the work of `render` for `source`, which is the template's text or a default within it.
     fn substitute<'t>(
         &self,
         source: &'t str,
@@ -113,31 +164,40 @@ impl Template {
             let modifier = expression.trim_start_matches(|c: char| c.is_ascii_alphanumeric() || c == '_');
             let name = expression.strip_suffix(modifier).unwrap_or_default();
             let default = [":=", ":-", "=", "-"].iter().find_map(|operator| modifier.strip_prefix(operator));
-            let value = values
-                .get(name)
-                .filter(|it| it.len() <= MAX_VALUE_BYTES && (modifier.is_empty() || default.is_some()));
-            unknown = unknown.or(value.is_none().then_some(name));
+
+            // Other modifiers transform the value, which is not done here.
+            let is_supported = modifier.is_empty() || default.is_some();
+            let value = values.get(name).filter(|value| is_supported && value.len() <= MAX_VALUE_BYTES);
+            if value.is_none() && unknown.is_none() {
+                unknown = Some(name);
+            }
 
             text.push_str(before);
-            match (value, default.filter(|_| self.attempts < 2)) {
+            match (value, default) {
                 (Some(value), _) => text.push_str(value),
-                (None, Some(default)) => text.push_str(&self.substitute(default, values).0),
-                (None, None) => text.push_str(&self.stand_in(name)),
+                // A default gets two attempts, as a string and parsed, before stand-ins take over.
+                (None, Some(default)) if self.attempts < 2 => {
+                    text.push_str(&self.substitute(default, values).0);
+                }
+                (None, _) => text.push_str(&self.stand_in(name)),
             }
             rest = after;
         }
         (text + rest, unknown)
     }
 
-    /// If none fits, the first is used again.
+    /// The stand-in for `variable` in the current attempt. Once all forms are rejected, the first is used again.
     fn stand_in(&self, variable: &str) -> String {
+        // A hash from 1 to 251, which fits an IPv4 address and keeps most variables apart.
         let number = variable.bytes().fold(0, |hash, byte| (hash * 31 + usize::from(byte)) % 251) + 1;
         let form = STAND_INS.get(self.attempts).unwrap_or(&"NAME").replace("NUMBER", &number.to_string());
         form.replace("NAME", variable.to_ascii_lowercase().replace('_', "-").trim_matches('-'))
     }
 }
 
-/// Splits what follows `${` at the brace that closes it. If a long or unbalanced expression has none, that is the first.
+/// Splits the text after `${` at the brace that closes the expression, skipping nested pairs.
+///
+/// If the expression is too long or unbalanced, the text is split at its first closing brace.
 fn split_expression(text: &str) -> Option<(&str, &str)> {
     let mut depth = 0_usize;
     for (index, byte) in text.bytes().enumerate().take(MAX_VALUE_BYTES) {
@@ -151,20 +211,21 @@ fn split_expression(text: &str) -> Option<(&str, &str)> {
     text.split_once('}')
 }
 
-fn find_templates(value: &Value, path: &FieldPath, found: &mut Vec<Template>) {
+/// Adds to `templates` each string with a variable in `value`, which is at `path`. Annotations are left out.
+fn find_templates(value: &Value, path: &FieldPath, templates: &mut Vec<Template>) {
     match value {
         Value::String(text) if text.contains("${") => {
-            found.push(Template { path: path.clone(), text: text.clone(), attempts: 0 });
+            templates.push(Template { path: path.clone(), text: text.clone(), attempts: 0 });
         }
         Value::Array(items) => {
-            items
-                .iter()
-                .enumerate()
-                .for_each(|(index, item)| find_templates(item, &path.index(index), found));
+            for (index, item) in items.iter().enumerate() {
+                find_templates(item, &path.index(index), templates);
+            }
         }
         Value::Object(fields) => {
-            let read = fields.iter().filter(|(name, _)| *name != "annotations");
-            read.for_each(|(name, field)| find_templates(field, &path.field(name), found));
+            for (name, field) in fields.iter().filter(|(name, _)| *name != "annotations") {
+                find_templates(field, &path.field(name), templates);
+            }
         }
         _ => {}
     }

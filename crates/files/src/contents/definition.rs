@@ -14,12 +14,12 @@ const QUOTED_ERRORS: usize = 3;
 #[derive(Clone, Debug)]
 pub(crate) struct Definition {
     pub(crate) key: ObjectKey,
-    /// `None` if admission rejected it.
+    /// The object. `None` if admission rejected it.
     pub(crate) object: Option<Object>,
-    /// Why it was rejected, if the traffic that it covers must therefore be denied.
+    /// Why the object was rejected, if the traffic that it covers must therefore be denied.
     pub(crate) admission_error: Option<Arc<AdmissionError>>,
-    /// Whether it only stands in for a document that has no valid key or is in an unusable file. A substitute never
-    /// becomes a last good version.
+    /// Whether this definition only stands in for a document that has no valid key or is in an unusable file. Such a
+    /// substitute never becomes a last good version.
     pub(crate) is_substitute: bool,
     pub(crate) source: Source,
 }
@@ -29,35 +29,40 @@ impl Definition {
         Self { key, object: Some(object), admission_error: None, is_substitute: false, source }
     }
 
-    /// A rejected document under its own key, if it has one, and under a substitute key if its own is unusable.
+    /// The definitions for a rejected document: one under its own `key`, if it has one, and then one under a substitute
+    /// key, if its own is unusable.
     pub(super) fn rejected(
         key: Option<ObjectKey>,
         diagnostics: &[Diagnostic],
         node: &Node,
         source: &Source,
     ) -> Vec<Self> {
-        let fails_closed = key.as_ref().is_none_or(|key| is_salvaged(key.kind))
-            && diagnostics.iter().any(Diagnostic::is_error);
+        let covers_traffic = key.as_ref().is_none_or(|key| is_salvaged(key.kind));
+        let fails_closed = covers_traffic && diagnostics.iter().any(Diagnostic::is_error);
         let admission_error = fails_closed.then(|| admission_error(diagnostics, node));
         let substitute =
             admission_error.as_ref().and_then(|admission_error| substitute_key(&admission_error.written));
-        let definition = |key, admission_error, is_substitute| Self {
+
+        let rejected = |key| Self {
             key,
             object: None,
-            admission_error,
-            is_substitute,
+            admission_error: None,
+            is_substitute: false,
             source: source.clone(),
         };
-        // Only one of the two definitions carries the error: the substitute, if there is one.
-        let under_own_key =
-            key.map(|key| definition(key, admission_error.clone().filter(|_| substitute.is_none()), false));
-        under_own_key
-            .into_iter()
-            .chain(substitute.map(|key| definition(key, admission_error, true)))
-            .collect()
+        // Only one definition carries the error: the substitute, if there is one.
+        match (key, substitute) {
+            (None, None) => Vec::new(),
+            (Some(key), None) => vec![Self { admission_error, ..rejected(key) }],
+            (key, Some(substitute)) => {
+                let mut definitions = Vec::from_iter(key.map(rejected));
+                definitions.push(Self { admission_error, is_substitute: true, ..rejected(substitute) });
+                definitions
+            }
+        }
     }
 
-    /// Marks a policy as coming from a file that is unusable for these reasons.
+    /// Turns a policy into a rejected substitute, because its file is unusable for the reasons in `diagnostics`.
     pub(super) fn unusable(self, node: &Node, diagnostics: &[Diagnostic]) -> Self {
         Self {
             object: None,
@@ -68,6 +73,7 @@ impl Definition {
     }
 }
 
+/// What the store is told about a rejected object: its first errors, and the object as it is written.
 fn admission_error(diagnostics: &[Diagnostic], node: &Node) -> Arc<AdmissionError> {
     let errors = diagnostics.iter().filter(|diagnostic| diagnostic.is_error()).take(QUOTED_ERRORS);
     Arc::new(AdmissionError { diagnostics: errors.cloned().collect(), written: node.to_json() })

@@ -12,11 +12,13 @@ pub(super) fn with_cause(diagnostic: Diagnostic, object: &Node) -> Diagnostic {
     let Some(Content::Scalar(scalar)) = object.at(&diagnostic.path).map(|node| &node.content) else {
         return diagnostic;
     };
+
     let is_unexplained = diagnostic.is_error() && diagnostic.rule != &INVISIBLE_CHARACTER;
-    if let Some(character) = invisible::find(&scalar.text).filter(|_| is_unexplained) {
+    if is_unexplained && let Some(character) = invisible::find(&scalar.text) {
         let message = format!("{}; the value contains {character}", diagnostic.message);
         return Diagnostic { message, ..diagnostic }.with_hint(invisible::HINT);
     }
+
     // YAML parsed a plain scalar as a boolean or number. The hint quotes the text (`on`), not its value (`true`).
     let expects_string =
         [&WRONG_TYPE, &UNREADABLE].contains(&diagnostic.rule) && diagnostic.message.contains("string");
@@ -31,39 +33,46 @@ pub(super) fn with_cause(diagnostic: Diagnostic, object: &Node) -> Diagnostic {
 /// No-break spaces do not count as indentation, so the field moves to the top level and its contents would be
 /// dropped.
 pub(super) fn invisible_name(object: &Node, diagnostics: &[Diagnostic]) -> Option<Diagnostic> {
-    let in_type = ["apiVersion", "kind"].into_iter().find_map(|field| {
-        let character = invisible::find(object.get(field)?.as_str()?)?;
-        Some(Diagnostic::new(
-            &INVISIBLE_CHARACTER,
-            FieldPath::of(field),
-            format!("{field} contains {character}"),
-        ))
-    });
-    let in_key = |path: &FieldPath| {
-        let (Step::Field(key) | Step::Key(key)) = path.steps().last()? else { return None };
-        let character = invisible::find(key)?;
-        let message = format!("the key {:?} is written with {character}", invisible::removed(key).trim());
-        Some(Diagnostic::new(&INVISIBLE_CHARACTER, path.clone(), message))
-    };
+    for field in ["apiVersion", "kind"] {
+        if let Some(character) = object.get(field).and_then(Node::as_str).and_then(invisible::find) {
+            let message = format!("{field} contains {character}");
+            return Some(Diagnostic::new(&INVISIBLE_CHARACTER, FieldPath::of(field), message));
+        }
+    }
+
+    if let Some(error) = diagnostics.iter().find_map(|diagnostic| invisible_in_key(&diagnostic.path)) {
+        return Some(error);
+    }
+
     // Admission stops at a missing `apiVersion` or `kind`, without naming the misspelt key.
-    let in_top_level_key = || {
-        let Content::Mapping(entries) = &object.content else { return None };
-        diagnostics.iter().find(|diagnostic| diagnostic.is_error())?;
-        entries.iter().find_map(|entry| in_key(&FieldPath::of(&entry.key)))
-    };
-    in_type
-        .or_else(|| diagnostics.iter().find_map(|diagnostic| in_key(&diagnostic.path)))
-        .or_else(in_top_level_key)
+    if !diagnostics.iter().any(Diagnostic::is_error) {
+        return None;
+    }
+    let Content::Mapping(entries) = &object.content else { return None };
+    entries.iter().find_map(|entry| invisible_in_key(&FieldPath::of(&entry.key)))
+}
+
+/// The error for an invisible character in the last key of `path`, if it has one.
+fn invisible_in_key(path: &FieldPath) -> Option<Diagnostic> {
+    let (Step::Field(key) | Step::Key(key)) = path.steps().last()? else { return None };
+    let character = invisible::find(key)?;
+    let message = format!("the key {:?} is written with {character}", invisible::removed(key).trim());
+    Some(Diagnostic::new(&INVISIBLE_CHARACTER, path.clone(), message))
 }
 
 /// Extends a syntax error with any copy-and-paste debris in the preceding lines: an invisible character or a code
 /// fence.
 pub(crate) fn syntax_error(diagnostic: &mut Diagnostic, lines: &[(u32, &str)]) {
-    let in_line = |(number, line): &(u32, &str)| Some((*number, invisible::find(line.split('#').next()?)?));
-    if let Some((number, character)) = lines.iter().rev().find_map(in_line) {
-        diagnostic.message = format!("{}; line {number} contains {character}", diagnostic.message);
-        diagnostic.hint = Some(invisible::HINT.to_owned());
-    } else if lines.last().is_some_and(|(_, line)| line.starts_with("```")) {
+    for (number, line) in lines.iter().rev() {
+        let before_comment = line.split('#').next().unwrap_or_default();
+        if let Some(character) = invisible::find(before_comment) {
+            diagnostic.message = format!("{}; line {number} contains {character}", diagnostic.message);
+            diagnostic.hint = Some(invisible::HINT.to_owned());
+            return;
+        }
+    }
+
+    if lines.last().is_some_and(|(_, line)| line.starts_with("```")) {
         diagnostic.hint = Some("remove the lines with ```: they are Markdown's code fence".to_owned());
     }
 }

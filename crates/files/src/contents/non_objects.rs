@@ -17,15 +17,17 @@ pub(super) fn is_damaged_object(node: &Node, follows_object: bool) -> bool {
         Content::Mapping(entries) => {
             let has = |key| node.get(key).is_some();
             let has_body = has("spec") || has("data") || has("stringData");
-            let is_misspelt = |key: &str| invisible::removed(key).trim().eq_ignore_ascii_case("apiVersion");
-            (has("metadata") && has_body)
-                || (follows_object && (has("metadata") || has("spec")))
-                || entries.iter().any(|entry| is_misspelt(&entry.key))
-                || is_cut_off
+            let lacks_only_type = has("metadata") && has_body;
+            let continues_object = follows_object && (has("metadata") || has("spec"));
+            let has_misspelt_type = entries
+                .iter()
+                .any(|entry| invisible::removed(&entry.key).trim().eq_ignore_ascii_case("apiVersion"));
+            lacks_only_type || continues_object || has_misspelt_type || is_cut_off
         }
         // Objects in a JSON array, which kubectl rejects too.
         Content::Sequence(items) => {
-            is_cut_off || items.iter().any(|item| item.get("apiVersion").and(item.get("kind")).is_some())
+            is_cut_off
+                || items.iter().any(|item| item.get("apiVersion").is_some() && item.get("kind").is_some())
         }
         // A file truncated in its first word, or one without an ordinary space after its colons.
         Content::Scalar(scalar) => {

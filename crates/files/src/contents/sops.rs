@@ -13,7 +13,9 @@ const CIPHERTEXT: &str = "ENC[AES256_GCM,";
 /// For a Secret or ConfigMap it is only a warning, because anything that refers to a missing one gets its own
 /// error.
 pub(super) fn encrypted(file: &Path, object: &Node, kind: Option<Kind>) -> Option<Diagnostic> {
-    object.get("sops").filter(|_| has_ciphertext(object))?;
+    if object.get("sops").is_none() || !has_ciphertext(object) {
+        return None;
+    }
     let rule = match kind {
         Some(Kind::Secret | Kind::ConfigMap) => &ENCRYPTED_SECRET,
         Some(_) => &ENCRYPTED_OBJECT,
@@ -27,6 +29,7 @@ pub(super) fn encrypted(file: &Path, object: &Node, kind: Option<Kind>) -> Optio
     Some(Diagnostic::new(rule, FieldPath::ROOT, "encrypted with SOPS, and not used").with_hint(hint))
 }
 
+/// Whether any value at or below `node` is encrypted.
 fn has_ciphertext(node: &Node) -> bool {
     match &node.content {
         Content::Scalar(scalar) => scalar.text.starts_with(CIPHERTEXT),

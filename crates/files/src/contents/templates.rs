@@ -26,15 +26,17 @@ pub(super) fn chart(file: &Path, node: &Node) -> Option<Diagnostic> {
 /// syntax error.
 pub(super) fn syntax_error_cause(file: &Path, text: &str, lines: &[(u32, &str)]) -> Option<Diagnostic> {
     let (_, failing) = lines.last()?;
-    let is_action = |line: &str| line.starts_with("{{") || line.starts_with("{%");
     let in_chart = chart_of(file).is_some();
+
+    // An action that begins a line counts anywhere in the file, and an indented one only near the error.
     let is_template = failing.contains("{{")
-        || lines.iter().any(|(_, line)| is_action(line.trim_start()))
-        || text.lines().any(is_action)
+        || lines.iter().any(|(_, line)| starts_with_action(line.trim_start()))
+        || text.lines().any(starts_with_action)
         || (in_chart && text.contains("{{"));
     if !is_template {
         return placeholder(failing).map(|name| unsubstituted(file, FieldPath::ROOT, name));
     }
+
     let diagnostic = if may_render_routing(text, in_chart) {
         Diagnostic::new(&TEMPLATE, FieldPath::ROOT, "a template that has not been rendered")
     } else {
@@ -43,11 +45,30 @@ pub(super) fn syntax_error_cause(file: &Path, text: &str, lines: &[(u32, &str)])
     Some(with_template_hint(diagnostic, file))
 }
 
+/// Whether a line begins with an action of a Go or Jinja template.
+fn starts_with_action(line: &str) -> bool {
+    line.starts_with("{{") || line.starts_with("{%")
+}
 /// Whether a template may produce an object whose absence changes how traffic is served. Services, Secrets and the
 /// like do not count, because references to missing ones fail closed.
 fn may_render_routing(text: &str, in_chart: bool) -> bool {
+    if super::mentions_gateway_api(text) {
+        return true;
+    }
+
+    let written_kinds = text.lines().filter_map(|line| line.strip_prefix("kind:"));
+    let mut kinds = written_kinds.map(|kind| kind.trim().trim_matches(['"', '\''])).peekable();
+    if kinds.peek().is_none() {
+        // A chart's template without a kind of its own may include anything.
+        return in_chart;
+    }
+    kinds.any(|kind| kind.contains("{{") || is_routing_kind(kind))
+}
+
+/// Whether the absence of an object of this kind changes how traffic is served.
+fn is_routing_kind(name: &str) -> bool {
     // Most charts have an Ingress template, usually for another controller.
-    let referenced = [
+    const OTHERS: [Kind; 6] = [
         Kind::Service,
         Kind::Secret,
         Kind::ConfigMap,
@@ -55,13 +76,7 @@ fn may_render_routing(text: &str, in_chart: bool) -> bool {
         Kind::Ingress,
         Kind::IngressClass,
     ];
-    let is_routing =
-        |name: &str| Kind::ALL.iter().any(|kind| kind.as_str() == name && !referenced.contains(kind));
-    let kinds = text.lines().filter_map(|line| line.strip_prefix("kind:"));
-    let mut kinds = kinds.map(|kind| kind.trim().trim_matches(['"', '\''])).peekable();
-    super::mentions_gateway_api(text)
-        || (in_chart && kinds.peek().is_none())
-        || kinds.any(|kind| kind.contains("{{") || is_routing(kind))
+    Kind::ALL.iter().any(|kind| kind.as_str() == name && !OTHERS.contains(kind))
 }
 
 /// Replaces the errors that placeholders and template actions cause in an object with a single one. Returns whether
@@ -70,41 +85,47 @@ fn may_render_routing(text: &str, in_chart: bool) -> bool {
 /// A placeholder in a policy's target counts even though admission accepts it, since the policy would protect
 /// nothing.
 pub(super) fn replace_errors(file: &Path, object: &Node, diagnostics: &mut Vec<Diagnostic>) -> bool {
-    let mut first = None;
+    let mut first_cause = None;
     diagnostics.retain(|diagnostic| {
-        let is_about_value =
-            diagnostic.is_error() && diagnostic.rule != &UNKNOWN_FIELD && !diagnostic.path.is_root();
-        let node = object.at(&diagnostic.path).filter(|_| is_about_value);
-        let cause = node.and_then(|node| unrendered(file, node, &diagnostic.path, 1));
-        let is_kept = cause.is_none();
-        first = first.take().or(cause);
-        is_kept
+        let Some(cause) = unrendered_cause(file, object, diagnostic) else { return true };
+        first_cause.get_or_insert(cause);
+        false
     });
-    // Three levels reach the deepest value of a target: `targetSelectors[i].matchLabels.key`.
-    let unrendered_target = || {
-        let spec = object.get("spec")?;
-        let mut written = TARGETS.into_iter().filter_map(|field| Some((field, spec.get(field)?)));
-        written.find_map(|(field, node)| unrendered(file, node, &FieldPath::of("spec").field(field), 3))
-    };
-    let is_gateway_api =
-        object.get("apiVersion").and_then(Node::as_str).is_some_and(super::mentions_gateway_api);
-    let Some(cause) = first.or_else(|| is_gateway_api.then(unrendered_target).flatten()) else {
-        return false;
-    };
+
+    let Some(cause) = first_cause.or_else(|| unrendered_target(file, object)) else { return false };
     diagnostics.insert(0, cause);
     true
+}
+
+/// If `diagnostic` is an error about a value of `object` that is unrendered, the error that says so.
+fn unrendered_cause(file: &Path, object: &Node, diagnostic: &Diagnostic) -> Option<Diagnostic> {
+    let is_about_value =
+        diagnostic.is_error() && diagnostic.rule != &UNKNOWN_FIELD && !diagnostic.path.is_root();
+    if !is_about_value {
+        return None;
+    }
+    unrendered(file, object.at(&diagnostic.path)?, &diagnostic.path, 1)
+}
+
+/// The error for the first unrendered value in the targets of a policy of the Gateway API or of Envoy Gateway.
+fn unrendered_target(file: &Path, object: &Node) -> Option<Diagnostic> {
+    /// Three levels reach the deepest value of a target: `targetSelectors[i].matchLabels.key`.
+    const DEPTH: usize = 3;
+
+    let api_version = object.get("apiVersion")?.as_str()?;
+    if !super::mentions_gateway_api(api_version) {
+        return None;
+    }
+    let spec = object.get("spec")?;
+    TARGETS
+        .into_iter()
+        .find_map(|field| unrendered(file, spec.get(field)?, &FieldPath::of("spec").field(field), DEPTH))
 }
 
 /// The error for the first unrendered scalar at most `depth` levels below a node.
 fn unrendered(file: &Path, node: &Node, path: &FieldPath, depth: usize) -> Option<Diagnostic> {
     match &node.content {
-        Content::Scalar(scalar) => match placeholder(&scalar.text) {
-            Some(name) => Some(unsubstituted(file, path.clone(), name)),
-            None => scalar.text.split_once("{{").filter(|(_, rest)| rest.contains("}}")).map(|_| {
-                let message = "a template action that has not been rendered";
-                with_template_hint(Diagnostic::new(&TEMPLATE, path.clone(), message), file)
-            }),
-        },
+        Content::Scalar(scalar) => unrendered_scalar(file, &scalar.text, path),
         _ if depth == 0 => None,
         Content::Sequence(items) => items
             .iter()
@@ -116,15 +137,35 @@ fn unrendered(file: &Path, node: &Node, path: &FieldPath, depth: usize) -> Optio
     }
 }
 
+/// The error for a scalar at `path`, if its `text` has a placeholder or a template action.
+fn unrendered_scalar(file: &Path, text: &str, path: &FieldPath) -> Option<Diagnostic> {
+    if let Some(name) = placeholder(text) {
+        return Some(unsubstituted(file, path.clone(), name));
+    }
+
+    let (_, after_opening) = text.split_once("{{")?;
+    if !after_opening.contains("}}") {
+        return None;
+    }
+    let message = "a template action that has not been rendered";
+    Some(with_template_hint(Diagnostic::new(&TEMPLATE, path.clone(), message), file))
+}
+
 /// The variable name of the first `${NAME}` or `${NAME:=default}`. The default is omitted because it may be a
 /// secret.
 fn placeholder(text: &str) -> Option<&str> {
-    text.split("${").skip(1).find_map(|rest| {
-        let (name, after) = rest.split_at(rest.find(|c: char| !c.is_ascii_alphanumeric() && c != '_')?);
-        (name.starts_with(|c: char| !c.is_ascii_digit()) && after.contains('}')).then_some(name)
-    })
+    for rest in text.split("${").skip(1) {
+        let Some(name_end) = rest.find(|c: char| !c.is_ascii_alphanumeric() && c != '_') else { continue };
+        let (name, after) = rest.split_at(name_end);
+        let is_valid_name = name.starts_with(|c: char| !c.is_ascii_digit());
+        if is_valid_name && after.contains('}') {
+            return Some(name);
+        }
+    }
+    None
 }
 
+/// The error for the variable `name`, which is still in the field at `path`.
 fn unsubstituted(file: &Path, path: FieldPath, name: &str) -> Diagnostic {
     let hint = format!("substitute variables first: envsubst < {} | portcullis check -", file.display());
     Diagnostic::new(&PLACEHOLDER, path, format!("${{{name}}} has not been substituted")).with_hint(hint)
@@ -135,6 +176,7 @@ fn chart_of(file: &Path) -> Option<&Path> {
     file.ancestors().find(|folder| folder.ends_with("templates"))?.parent()
 }
 
+/// Adds the hint on how to render `file`: with Helm if it is in a chart.
 fn with_template_hint(diagnostic: Diagnostic, file: &Path) -> Diagnostic {
     match chart_of(file) {
         Some(chart) => diagnostic.with_hint(helm_hint(Some(chart))),

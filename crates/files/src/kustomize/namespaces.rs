@@ -20,34 +20,43 @@ const FILE_NAMES: [&str; 3] = ["kustomization.yaml", "kustomization.yml", "Kusto
 
 /// A cache of each directory's namespace.
 pub(crate) struct FolderNamespaces {
-    /// Nothing above these is read.
+    /// The directories that were given. Nothing above them is read.
     roots: Vec<PathBuf>,
-    known: HashMap<PathBuf, Option<Arc<str>>>,
+    /// The namespace that each directory's own kustomization sets, if any.
+    by_folder: HashMap<PathBuf, Option<Arc<str>>>,
 }
 
 impl FolderNamespaces {
     pub(crate) fn new(roots: &[PathBuf]) -> Self {
-        Self { roots: roots.to_vec(), known: HashMap::new() }
+        Self { roots: roots.to_vec(), by_folder: HashMap::new() }
     }
 
     /// The `namespace` of the nearest kustomization beside or above a file that has one.
     pub(crate) fn for_file(&mut self, file: &Path) -> Option<Arc<str>> {
-        let Self { roots, known } = self;
+        let Self { roots, by_folder } = self;
         let mut folders =
             file.ancestors().skip(1).take_while(|folder| roots.iter().any(|root| folder.starts_with(root)));
-        folders.find_map(|folder| known.entry(folder.to_owned()).or_insert_with(|| read(folder)).clone())
+        folders.find_map(|folder| by_folder.entry(folder.to_owned()).or_insert_with(|| read(folder)).clone())
     }
 }
 
+/// The `namespace` of the kustomization in a directory. `None` if there is none, or it sets no valid one.
+///
 /// Errors are ignored here. They are reported when the kustomization is read as an ordinary file.
 fn read(folder: &Path) -> Option<Arc<str>> {
-    let is_readable =
-        |path: &PathBuf| path.metadata().is_ok_and(|file| file.is_file() && file.len() <= MAX_FILE_BYTES);
-    let bytes = std::fs::read(FILE_NAMES.iter().map(|name| folder.join(name)).find(is_readable)?).ok()?;
+    let mut candidates = FILE_NAMES.iter().map(|name| folder.join(name));
+    let path = candidates
+        .find(|path| path.metadata().is_ok_and(|file| file.is_file() && file.len() <= MAX_FILE_BYTES))?;
+    let bytes = std::fs::read(path).ok()?;
+    let text = encoding::decode(&bytes).ok()?;
+
     let mut namespace = None;
-    yaml::parse(&encoding::decode(&bytes).ok()?, |document| {
-        let written = document.ok().and_then(|node| Namespace::new(node.get("namespace")?.as_str()?).ok());
-        namespace = namespace.take().or(written);
+    yaml::parse(&text, |document| {
+        if namespace.is_none()
+            && let Ok(node) = document
+        {
+            namespace = super::text(&node, "namespace").and_then(|name| Namespace::new(name).ok());
+        }
     });
     namespace.map(|namespace| namespace.shared())
 }
@@ -58,9 +67,8 @@ pub(crate) fn in_namespace(mut object: Value, namespace: Option<&str>) -> Value 
     let kind = object.get("kind").and_then(Value::as_str);
     let is_cluster_wide =
         Kind::ALL.iter().any(|known| Some(known.as_str()) == kind && !known.is_namespaced());
-    if let Some(metadata) =
-        object.get_mut("metadata").and_then(Value::as_object_mut).filter(|_| !is_cluster_wide)
-    {
+
+    if !is_cluster_wide && let Some(Value::Object(metadata)) = object.get_mut("metadata") {
         // A template leaves the field empty if its value is not set.
         let written = metadata.entry("namespace").or_insert(Value::Null);
         if written.is_null() || written.as_str() == Some("") {

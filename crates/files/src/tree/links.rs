@@ -8,7 +8,7 @@ use std::path::{Component, Path, PathBuf};
 /// The maximum number of symlinks in one path, the same as in Linux.
 const MAX_LINKS: usize = 40;
 
-/// An entry in a canonical directory. If it changes, the path may resolve differently.
+/// An entry in a canonical directory, which some path depends on. If the entry changes, that path may resolve differently.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct PathEntry {
     pub(crate) folder: PathBuf,
@@ -32,8 +32,11 @@ pub(crate) fn resolve(path: &Path, watch: Watch<'_>) -> Vec<PathEntry> {
             }
             Step::Down(name) => name,
         };
+
+        // The directory is watched before its entry is looked at, so that no change is missed.
         watch(&canonical);
         path_entries.push(PathEntry { folder: canonical.clone(), name: name.clone() });
+
         let next = canonical.join(name);
         match fs::symlink_metadata(&next) {
             Ok(metadata) if metadata.is_symlink() => {
@@ -54,12 +57,13 @@ pub(crate) fn resolve(path: &Path, watch: Watch<'_>) -> Vec<PathEntry> {
     path_entries
 }
 
+/// One component of a path: `..`, or a name.
 enum Step {
     Up,
     Down(OsString),
 }
 
-/// The steps of a path, in reverse order.
+/// The steps of a path in reverse order, so that `pop` gives the next one.
 fn steps(path: &Path) -> Vec<Step> {
     let steps = path.components().rev().filter_map(|component| match component {
         Component::Normal(name) => Some(Step::Down(name.to_owned())),

@@ -41,10 +41,20 @@ impl<'a> Scan<'a> {
         busy: &'a dyn Fn(&Path) -> bool,
         watch: Watch<'a>,
     ) -> Self {
-        let (result, present, kept) = Default::default();
-        Self { tree, busy, watch, cause, visited: None, deferred: VecDeque::new(), result, present, kept }
+        Self {
+            tree,
+            busy,
+            watch,
+            cause,
+            visited: None,
+            deferred: VecDeque::new(),
+            result: ScanResult::default(),
+            present: BTreeSet::new(),
+            kept: Vec::new(),
+        }
     }
 
+    /// Visits `paths`, and then the symlinks to directories that were met on the way.
     pub(super) fn visit_all(&mut self, paths: &[&PathBuf]) {
         for path in paths {
             let depth = path
@@ -55,11 +65,11 @@ impl<'a> Scan<'a> {
             self.visit(path, depth);
         }
         while let Some((link, depth)) = self.deferred.pop_front() {
-            self.folder(&link, depth);
+            self.visit_folder(&link, depth);
         }
     }
 
-    /// `depth` is the number of directories above the path, starting at its root.
+    /// Visits a path of any type. `depth` is the number of directories above it, starting at its root.
     fn visit(&mut self, path: &Path, depth: usize) {
         let is_root = self.tree.is_root(path);
         let is_link = fs::symlink_metadata(path).is_ok_and(|metadata| metadata.is_symlink());
@@ -68,13 +78,14 @@ impl<'a> Scan<'a> {
             let path_entries = links::resolve(path, self.watch);
             self.tree.links.insert(path.to_owned(), path_entries);
         }
+
         match fs::metadata(path) {
             Ok(metadata) if metadata.is_dir() && is_link && !is_root => {
                 self.deferred.push_back((path.to_owned(), depth));
             }
-            Ok(metadata) if metadata.is_dir() => self.folder(path, depth),
+            Ok(metadata) if metadata.is_dir() => self.visit_folder(path, depth),
             Ok(metadata) if is_root || (metadata.is_file() && is_manifest(name)) => {
-                self.file(path, &metadata);
+                self.visit_file(path, &metadata);
             }
             Ok(_) if is_manifest(name) => {
                 self.skip(path, &NOT_A_FILE, "a pipe, socket or device, which is not read");
@@ -99,11 +110,13 @@ impl<'a> Scan<'a> {
         }
     }
 
+    /// Records an entry that is not read, with a diagnostic that says why.
     fn skip(&mut self, path: &Path, rule: &'static Rule, message: &str) {
         let diagnostic = self.tree.path_error(path, rule, message);
         self.tree.skipped.insert(path.to_owned(), diagnostic);
     }
 
+    /// Records a symlink that cannot be followed.
     fn broken_link(&mut self, path: &Path, message: &str) {
         self.path_error(path, &UNREADABLE, message.to_owned());
         if let Some(path_error) = self.tree.errors.get_mut(path) {
@@ -112,7 +125,7 @@ impl<'a> Scan<'a> {
     }
 
     /// Visits a directory's entries, unless it was already reached by another path or is too deep.
-    fn folder(&mut self, path: &Path, depth: usize) {
+    fn visit_folder(&mut self, path: &Path, depth: usize) {
         if self.tree.folders.contains_key(path) {
             return; // a root inside another root
         }
@@ -131,6 +144,7 @@ impl<'a> Scan<'a> {
                 format!("more than {MAX_FOLDERS} directories deep; skipped"),
             );
         }
+
         (self.watch)(&canonical);
         let mut entries = match fs::read_dir(path).and_then(Iterator::collect::<io::Result<Vec<_>>>) {
             Ok(entries) => entries,
@@ -139,37 +153,44 @@ impl<'a> Scan<'a> {
         };
         self.visited().insert(canonical.clone());
         self.tree.folders.insert(path.to_owned(), canonical);
+
         entries.sort_by_cached_key(DirEntry::file_name);
         for entry in entries {
             let name = entry.file_name();
             let is_plain_file = entry.file_type().is_ok_and(|kind| kind.is_file());
-            if !is_hidden(&name) && (!is_plain_file || is_manifest(&name) || is_template(&name)) {
+            // A directory or a symlink is visited whatever its name, since it may lead to manifests.
+            let may_matter = !is_plain_file || is_manifest(&name) || is_template(&name);
+            if may_matter && !is_hidden(&name) {
                 self.visit(&entry.path(), depth + 1);
             }
         }
     }
 
+    /// The canonical paths of the directories that the tree already has.
     fn visited(&mut self) -> &mut HashSet<PathBuf> {
         self.visited.get_or_insert_with(|| self.tree.folders.values().cloned().collect())
     }
 
     /// Lists a file as changed, unless it is being written or its fingerprint shows that it is unchanged.
-    fn file(&mut self, path: &Path, metadata: &Metadata) {
+    fn visit_file(&mut self, path: &Path, metadata: &Metadata) {
         if !self.present.insert(path.to_owned()) || (self.busy)(path) {
             return;
         }
+
         let known = self.tree.files.get(path).copied();
-        let fingerprint = Fingerprint::of(metadata);
+        let fingerprint = Fingerprint::new(metadata);
         let is_unread = self.tree.unread.remove(path).is_some();
         if known.is_some() && !metadata.is_file() {
             return; // a pipe can be read only once
         }
+
         let is_recent = changed_within(metadata, RACY_WINDOW);
         if self.cause == ScanCause::Created && known.is_none() && is_recent {
             self.result.still_being_written.push(path.to_owned());
             return;
         }
-        // `racy`: it had just been modified when last seen, so a further write may have left the same fingerprint.
+
+        // A `racy` file had just been modified when last seen, so a further write may have left the same fingerprint.
         let is_unchanged = known.is_some_and(|known| known.fingerprint == fingerprint && !known.racy);
         if is_unchanged && !is_unread && self.cause != ScanCause::EventsLost {
             return;
@@ -198,6 +219,10 @@ impl<'a> Scan<'a> {
 
 /// Whether a file was modified within this time. Clock skew (on network file systems) only causes an extra read.
 fn changed_within(metadata: &Metadata, time: std::time::Duration) -> bool {
-    let modified = metadata.modified().ok();
-    modified.is_some_and(|modified| SystemTime::now().duration_since(modified).map_or(true, |age| age < time))
+    let Ok(modified) = metadata.modified() else { return false };
+    match SystemTime::now().duration_since(modified) {
+        Ok(age) => age < time,
+        // The modification is in the future.
+        Err(_) => true,
+    }
 }

@@ -2,10 +2,11 @@
 
 use std::time::Instant;
 
+/// The source of the current time.
 #[derive(Clone, Copy)]
 pub(super) enum Clock {
     System,
-    /// Stands at this time until it is replaced.
+    /// A clock that stands at this time until it is replaced.
     Manual(Instant),
 }
 

@@ -11,6 +11,7 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Instant;
 
+/// Which files are open or have just changed, and so which changes must wait.
 #[derive(Default)]
 pub(super) struct Deferral {
     /// Files that were written to and not closed since.
@@ -19,10 +20,12 @@ pub(super) struct Deferral {
     blocking: BTreeMap<Arc<Path>, ObjectKey>,
     /// The removals that wait for the files to settle, and since when they have been the same.
     removals: Option<(Vec<PendingChange>, Instant)>,
+    /// When any file last changed.
     last_change: Option<Instant>,
 }
 
 impl Deferral {
+    /// Records that a file is being written.
     pub(super) fn opened(&mut self, path: PathBuf) {
         self.open.insert(path);
     }
@@ -42,11 +45,14 @@ impl Deferral {
         self.last_change = Some(now);
     }
 
+    /// The open files whose changes are deferred, each with an object that is the reason.
     pub(super) fn blocking_files(&self) -> impl Iterator<Item = (&Path, &ObjectKey)> {
         self.blocking.iter().map(|(path, key)| (&**path, key))
     }
 
-    /// When the waiting removals are due, if there are any and nothing else happens.
+    /// When the waiting removals are due if nothing else happens. `None` if none is waiting.
+    ///
+    /// They are due once no file has changed for `SETTLE_TIME` and none is open, and at the latest after `MAX_SETTLE_TIME`.
     pub(super) fn deadline(&self) -> Option<Instant> {
         let (_, since) = self.removals.as_ref()?;
         let latest = *since + MAX_SETTLE_TIME;
@@ -63,31 +69,41 @@ impl Deferral {
         }
     }
 
-    /// The changes that must wait.
-    pub(super) fn defer(&mut self, pending: Vec<PendingChange>, now: Instant) -> Vec<PendingChange> {
+    /// Selects the `pending` changes that must wait.
+    pub(super) fn defer(&mut self, mut pending: Vec<PendingChange>, now: Instant) -> Vec<PendingChange> {
         self.find_blocking_files(&pending);
-        let is_settling = self.is_settling(&pending, now);
-        let is_complete_policy = |change: &PendingChange| match change.impact {
-            Impact::Overrides => !self.is_blocked(change),
-            impact => impact == Impact::Protects,
-        };
-        let adds_policy = pending.iter().any(is_complete_policy);
+        let is_settling = self.track_removals(&pending, now);
+        let adds_policy = pending.iter().any(|change| self.is_complete_policy(change));
         let awaits_policy =
             pending.iter().any(|change| change.impact == Impact::Overrides && self.is_blocked(change));
-        let waits = |change: &PendingChange| match change.impact {
-            Impact::Protects | Impact::Overrides => !is_complete_policy(change),
+
+        pending.retain(|change| match change.impact {
+            Impact::Protects | Impact::Overrides => !self.is_complete_policy(change),
+            // A policy that is passed on may need this object.
             Impact::Supports if adds_policy => false,
+            // The policy that is still being written may be meant for this new traffic.
             Impact::Exposes if awaits_policy => true,
             _ => is_settling || self.is_blocked(change),
-        };
-        pending.into_iter().filter(waits).collect()
+        });
+        pending
+    }
+
+    /// Whether a change adds or extends a protecting policy, and can be passed on at once.
+    fn is_complete_policy(&self, change: &PendingChange) -> bool {
+        match change.impact {
+            Impact::Protects => true,
+            Impact::Overrides => !self.is_blocked(change),
+            _ => false,
+        }
     }
 
     /// Records the open files that may allow more than they will when they are complete.
     fn find_blocking_files(&mut self, pending: &[PendingChange]) {
         self.blocking.clear();
-        let may_allow_more = |impact| matches!(impact, Impact::Removes | Impact::Overrides | Impact::Exposes);
-        for change in pending.iter().filter(|change| may_allow_more(change.impact)) {
+        for change in pending {
+            if !matches!(change.impact, Impact::Removes | Impact::Overrides | Impact::Exposes) {
+                continue;
+            }
             for file in change.files.iter().filter(|file| self.open.contains(&***file)) {
                 self.blocking.entry(Arc::clone(file)).or_insert_with(|| change.key.clone());
             }
@@ -100,12 +116,18 @@ impl Deferral {
     }
 
     /// Records the removals from closed files, and returns whether they must still wait.
-    fn is_settling(&mut self, changes: &[PendingChange], now: Instant) -> bool {
-        let is_removal =
-            |change: &&PendingChange| change.impact == Impact::Removes && !self.is_blocked(change);
-        let removals: Vec<_> = changes.iter().filter(is_removal).cloned().collect();
-        let unchanged = self.removals.take().filter(|(known, _)| *known == removals);
-        self.removals = unchanged.or_else(|| (!removals.is_empty()).then_some((removals, now)));
+    fn track_removals(&mut self, changes: &[PendingChange], now: Instant) -> bool {
+        let removals: Vec<PendingChange> = changes
+            .iter()
+            .filter(|change| change.impact == Impact::Removes && !self.is_blocked(change))
+            .cloned()
+            .collect();
+
+        // The wait starts again whenever the removals differ from those that were waiting.
+        let is_unchanged = self.removals.as_ref().is_some_and(|(waiting, _)| *waiting == removals);
+        if !is_unchanged {
+            self.removals = if removals.is_empty() { None } else { Some((removals, now)) };
+        }
         if self.deadline().is_some_and(|deadline| deadline <= now) {
             self.removals = None;
         }

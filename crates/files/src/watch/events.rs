@@ -10,19 +10,19 @@ pub(super) enum Effect {
     FileCreated,
     /// A directory was created, and its contents may follow.
     DirectoryCreated,
-    /// It is being written.
+    /// The file is being written.
     Written,
-    /// The writer closed it, or a complete file or directory was moved here.
+    /// The writer closed the file, or a complete file or directory was moved here.
     Completed,
-    /// Its permissions or timestamps changed, or the event is unspecific.
+    /// The permissions or timestamps changed, or the event is unspecific.
     Touched,
-    /// It was deleted or moved away.
+    /// The file or directory was deleted or moved away.
     Removed,
 }
 
 impl Effect {
     /// The effect of an event, or `None` if it is irrelevant.
-    pub(super) fn of(kind: &EventKind) -> Option<Self> {
+    pub(super) fn from_event(kind: &EventKind) -> Option<Self> {
         match kind {
             EventKind::Access(AccessKind::Close(AccessMode::Write)) => Some(Self::Completed),
             EventKind::Access(_) => None,

@@ -4,7 +4,7 @@ use crate::tree::{Tree, is_hidden};
 use std::collections::{HashMap, HashSet};
 use std::path::{Path, PathBuf};
 
-/// Keyed by canonical path, as in events. Rebuilt when directories or symlinks change.
+/// The tree's paths by canonical path, which is what events have. It is rebuilt when directories or symlinks change.
 #[derive(Debug, Default)]
 pub(super) struct WatchIndex {
     /// The tree's paths that resolve to each directory.
@@ -21,11 +21,8 @@ impl WatchIndex {
         }
         for (link, path_entries) in &tree.links {
             for path_entry in path_entries {
-                index
-                    .path_entries
-                    .entry(path_entry.folder.join(&path_entry.name))
-                    .or_default()
-                    .push(link.clone());
+                let entry_path = path_entry.folder.join(&path_entry.name);
+                index.path_entries.entry(entry_path).or_default().push(link.clone());
             }
         }
         index
@@ -38,7 +35,8 @@ impl WatchIndex {
         self.folders.keys().cloned().chain(entry_parents).collect()
     }
 
-    /// The paths that an event at this path affects.
+    /// The tree's paths that an event at this canonical path affects: the roots and symlinks that depend on it, and the
+    /// entry itself under each path to its directory.
     pub(super) fn affected(&self, path: &Path) -> HashSet<PathBuf> {
         let mut affected: HashSet<PathBuf> =
             self.path_entries.get(path).into_iter().flatten().cloned().collect();
@@ -51,7 +49,7 @@ impl WatchIndex {
         affected
     }
 
-    /// The paths that resolve to, or through, a directory at or under this path.
+    /// The tree's paths that resolve to, or through, a directory at or under this canonical path.
     pub(super) fn within(&self, path: &Path) -> HashSet<PathBuf> {
         let folders = self.folders.iter().filter(|(canonical, _)| canonical.starts_with(path));
         let path_entries = self

@@ -18,7 +18,9 @@ pub struct ManualWatcher {
     reloader: Reloader,
     messages: Receiver<Message>,
     started: Instant,
+    /// Where marker files are created, whose events show that all earlier events have arrived.
     marker_folder: PathBuf,
+    /// How many marker files have been created.
     markers: u64,
 }
 
@@ -41,13 +43,13 @@ impl ManualWatcher {
         Ok((loaded, Self { reloader, messages, started, marker_folder, markers: 0 }))
     }
 
-    /// The time that has passed on its clock.
+    /// The time that has passed on this watcher's clock.
     #[must_use]
     pub fn time(&self) -> Duration {
         self.reloader.clock.now() - self.started
     }
 
-    /// Advances the clock to the next update, but by no more than `limit`.
+    /// Advances the clock to the next update, but by no more than `limit`. `None` if there is no update in that time.
     ///
     /// # Errors
     /// If no marker file can be created.
@@ -56,21 +58,28 @@ impl ManualWatcher {
         Ok(advance(&mut self.reloader, limit))
     }
 
+    /// Hands the reloader the events of all edits so far.
+    ///
     /// Events arrive from another thread, in order. So those of all earlier edits precede that of a new marker file.
     fn handle_past_events(&mut self) -> io::Result<()> {
         self.reloader.notifier.ensure_watched(&self.marker_folder);
         if !self.reloader.notifier.is_watched(&self.marker_folder) {
             return Ok(()); // the files are polled
         }
+
         self.markers += 1;
         let marker = self.marker_folder.join(self.markers.to_string());
         File::create(&marker)?;
         while let Ok(Message::Event(event)) = self.messages.recv() {
-            let is_last = event.as_ref().map_or(true, |event| {
-                let is_marker =
-                    event.paths.contains(&marker) && Effect::of(&event.kind) == Some(Effect::Completed);
-                is_marker || event.need_rescan() // the marker's event may be among the lost ones
-            });
+            let is_last = match &event {
+                // The marker's event may be among the lost ones.
+                Err(_) => true,
+                Ok(event) if event.need_rescan() => true,
+                Ok(event) => {
+                    event.paths.contains(&marker)
+                        && Effect::from_event(&event.kind) == Some(Effect::Completed)
+                }
+            };
             self.reloader.handle_event(event);
             if is_last {
                 break;

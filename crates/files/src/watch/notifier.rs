@@ -18,12 +18,12 @@ const ALWAYS_POLL: bool = cfg!(any(not(target_os = "linux"), feature = "portable
 pub(super) struct Notifier {
     /// `None` if notifications are unavailable.
     watcher: Option<RecommendedWatcher>,
-    /// Where a watcher sends its events. `None` if there is never to be one.
+    /// Where a watcher sends its events. `None` if files are always polled.
     messages: Option<Sender<Message>>,
     watched: HashSet<PathBuf>,
     /// The directories that could not be watched, with the reason.
     unwatched: BTreeMap<PathBuf, notify::Error>,
-    /// Only reports: every poll is a retry.
+    /// Reports failed watches. Its schedule is not used, since every poll tries them again.
     retry: Retry,
 }
 
@@ -32,7 +32,7 @@ impl Notifier {
     pub(super) fn new(messages: Option<Sender<Message>>) -> Self {
         let mut notifier = Self {
             watcher: None,
-            messages: messages.filter(|_| !ALWAYS_POLL),
+            messages: if ALWAYS_POLL { None } else { messages },
             watched: HashSet::new(),
             unwatched: BTreeMap::new(),
             retry: Retry::new(Operation::WatchManifests, ""),
@@ -41,21 +41,28 @@ impl Notifier {
         notifier
     }
 
-    /// Creates the watcher, unless there is one. Only a full scan adds its watches.
+    /// Creates the watcher, unless there is one. A new one has no watches until the next full scan adds them.
     pub(super) fn ensure_started(&mut self) {
-        let Some(messages) = self.messages.clone().filter(|_| self.watcher.is_none()) else { return };
+        if self.watcher.is_some() {
+            return;
+        }
+        let Some(messages) = self.messages.clone() else { return };
         let watcher = notify::recommended_watcher(move |event: notify::Result<notify::Event>| {
             // Every `open` causes an event. Drop those before they wake the reloader.
-            let is_relevant =
-                event.as_ref().map_or(true, |event| event.need_rescan() || Effect::of(&event.kind).is_some());
+            let is_relevant = match &event {
+                Ok(event) => event.need_rescan() || Effect::from_event(&event.kind).is_some(),
+                Err(_) => true,
+            };
             if is_relevant {
                 // Sending fails only once the reloader has stopped.
                 let _ = messages.send(Message::Event(event));
             }
         });
+
         match watcher {
             Ok(watcher) => self.watcher = Some(watcher),
             Err(error) => {
+                // Only the first of a series of failures is logged.
                 if self.retry.due().is_none() {
                     tracing::warn!(%error, "cannot watch files; polling instead");
                 }
@@ -64,8 +71,8 @@ impl Notifier {
         }
     }
 
-    /// Whether some directory is not watched.
-    pub(super) fn incomplete(&self) -> bool {
+    /// Whether some directory is not watched, so that the files must be polled.
+    pub(super) fn needs_polling(&self) -> bool {
         self.watcher.is_none() || !self.unwatched.is_empty()
     }
 
@@ -74,9 +81,10 @@ impl Notifier {
         !ALWAYS_POLL && (self.watcher.is_none() || self.failed_watch().is_some())
     }
 
+    /// The first directory that could not be watched, and why.
+    ///
     /// A denied watch does not count. It is normal for a directory above the files, and the scan reports any other.
     fn failed_watch(&self) -> Option<(&PathBuf, &notify::Error)> {
-        let is_denied = |error: &notify::Error| matches!(&error.kind, ErrorKind::Io(error) if error.kind() == io::ErrorKind::PermissionDenied);
         self.unwatched.iter().find(|(_, error)| !is_denied(error))
     }
 
@@ -105,10 +113,14 @@ impl Notifier {
         }
         self.unwatched.remove(folder);
         match watcher.watch(folder, RecursiveMode::NonRecursive) {
-            Ok(()) => drop(self.watched.insert(folder.to_owned())),
+            Ok(()) => {
+                self.watched.insert(folder.to_owned());
+            }
             // The watch of its parent reports a directory that was just deleted.
             Err(error) if is_gone(&error) => {}
-            Err(error) => drop(self.unwatched.insert(folder.to_owned(), error)),
+            Err(error) => {
+                self.unwatched.insert(folder.to_owned(), error);
+            }
         }
     }
 
@@ -144,6 +156,11 @@ impl Notifier {
     }
 }
 
+fn is_denied(error: &notify::Error) -> bool {
+    matches!(&error.kind, ErrorKind::Io(error) if error.kind() == io::ErrorKind::PermissionDenied)
+}
+
+/// Whether a watch failed because its directory does not exist.
 fn is_gone(error: &notify::Error) -> bool {
     match &error.kind {
         ErrorKind::Io(error) => portcullis_io::is_absent(error),

@@ -24,6 +24,7 @@ use std::sync::mpsc::{Receiver, RecvTimeoutError};
 use std::time::Instant;
 use tokio::sync::mpsc;
 
+/// What the reloader's thread receives.
 pub(super) enum Message {
     Event(notify::Result<notify::Event>),
     Stop,
@@ -46,8 +47,9 @@ pub(super) struct Reloader {
     retry: Retry,
     /// The tracker IDs of renames whose second event has not arrived yet.
     pending_renames: HashSet<usize>,
+    /// When all roots were last scanned.
     last_scan: Instant,
-    /// Those last reported, so that an update that changes nothing is not sent.
+    /// The diagnostics that were last reported, so that an update that changes nothing is not sent.
     last_diagnostics: Vec<Diagnostic>,
 }
 
@@ -57,19 +59,21 @@ struct Batch {
     first: Instant,
     /// When the latest event arrived.
     last: Instant,
-    /// Whether one of them is a removal, which may be half of a replacement.
-    removal: bool,
+    /// Whether one of the events is a removal, which may be half of a replacement.
+    has_removal: bool,
 }
 
 impl Batch {
     /// When to process the batch: once events pause, or at the end of the window. After a removal it waits for the
     /// whole window, or for the timeout of an unfinished rename, since the file may come back.
-    fn end(&self, pending_renames: bool) -> Instant {
-        let latest = self.first + COALESCE_WINDOW;
-        match self.removal {
-            true if pending_renames => self.first + RENAME_TIMEOUT,
-            true => latest,
-            false => latest.min(self.last + DEBOUNCE),
+    fn end(&self, has_pending_rename: bool) -> Instant {
+        let end_of_window = self.first + COALESCE_WINDOW;
+        if !self.has_removal {
+            end_of_window.min(self.last + DEBOUNCE)
+        } else if has_pending_rename {
+            self.first + RENAME_TIMEOUT
+        } else {
+            end_of_window
         }
     }
 }
@@ -99,6 +103,7 @@ impl Reloader {
             last_scan: clock.now(),
             last_diagnostics: Vec::new(),
         };
+
         reloader.notifier.report();
         reloader.record_reads();
         loaded.diagnostics = reloader.diagnostics();
@@ -109,11 +114,8 @@ impl Reloader {
     /// Runs until it is stopped or the update receiver is dropped.
     pub(super) fn run(mut self, messages: &Receiver<Message>, updates: &mpsc::Sender<Update>) {
         loop {
-            let wait = self
-                .next_deadline()
-                .map(|next_deadline| next_deadline.saturating_duration_since(self.clock.now()));
-            let message = match wait {
-                Some(wait) => messages.recv_timeout(wait),
+            let message = match self.next_deadline() {
+                Some(deadline) => messages.recv_timeout(deadline.saturating_duration_since(self.clock.now())),
                 None => messages.recv().map_err(|_| RecvTimeoutError::Disconnected),
             };
             match message {
@@ -121,6 +123,7 @@ impl Reloader {
                 Ok(Message::Stop) | Err(RecvTimeoutError::Disconnected) => return,
                 Err(RecvTimeoutError::Timeout) => {}
             }
+
             if let Some(update) = self.run_due_work()
                 && updates.blocking_send(update).is_err()
             {
@@ -132,8 +135,8 @@ impl Reloader {
     /// Does what is due by the clock, and returns the update that results, if any.
     pub(super) fn run_due_work(&mut self) -> Option<Update> {
         let now = self.clock.now();
-        // A poll is often late, but it reads the files again.
-        if !self.notifier.incomplete() {
+        // While polling, the wait is not restarted: a poll is often late, but it reads the files again.
+        if !self.notifier.needs_polling() {
             self.deferral.restart_if_overdue(now);
         }
         self.check_timers(now);
@@ -147,35 +150,44 @@ impl Reloader {
         [reload, idle_deadline, self.next_poll()].into_iter().flatten().min()
     }
 
-    /// `None` if every directory is watched, or the poll's scan is already scheduled.
+    /// When to poll next. `None` if every directory is watched, or the poll's scan is already scheduled.
     fn next_poll(&self) -> Option<Instant> {
-        let is_needed = self.notifier.incomplete() && !self.is_full_scan_pending();
+        let is_needed = self.notifier.needs_polling() && !self.is_full_scan_pending();
         is_needed.then(|| self.last_scan + POLL_INTERVAL)
     }
 
-    /// When the batch ends or, without one, deferred changes or a retry are due. Without notifications only the next poll can
-    /// show that the files have settled.
+    /// When to reload next: when the batch ends or, without one, when deferred changes or a retry are due.
     fn next_reload(&self) -> Option<Instant> {
-        let settled = self.deferral.deadline().filter(|_| !self.notifier.incomplete());
-        self.batch_end().or_else(|| settled.into_iter().chain(self.retry.due()).min())
+        if let Some(end) = self.batch_end() {
+            return Some(end);
+        }
+
+        // Without notifications, only the next poll can show that the files have settled.
+        let settled = if self.notifier.needs_polling() { None } else { self.deferral.deadline() };
+        [settled, self.retry.due()].into_iter().flatten().min()
     }
 
+    /// When to process the current batch, if there is one.
     fn batch_end(&self) -> Option<Instant> {
         self.batch.as_ref().map(|batch| batch.end(!self.pending_renames.is_empty()))
     }
 
+    /// Records an event, and schedules the scans that it calls for.
     pub(super) fn handle_event(&mut self, event: notify::Result<notify::Event>) {
         let event = match event {
             Ok(event) if !event.need_rescan() => event,
             _ => {
+                // Events were lost, so nothing is known any more about open files or about the watches.
                 self.deferral.retain_open(|_| false);
                 self.notifier.forget_all();
                 return self.schedule_full_scan(ScanCause::EventsLost);
             }
         };
-        let Some(effect) = Effect::of(&event.kind) else { return };
+
+        let Some(effect) = Effect::from_event(&event.kind) else { return };
         self.track_rename(&event);
         for path in &event.paths {
+            // A watched directory is gone, and with it whatever was reached through it.
             if effect == Effect::Removed && self.notifier.is_watched(path) {
                 for tree_path in self.watch_index.within(path) {
                     self.schedule_scan(tree_path, ScanCause::Changed);
@@ -195,8 +207,12 @@ impl Reloader {
             return;
         };
         match half {
-            RenameMode::From => drop(self.pending_renames.insert(tracker_id)),
-            RenameMode::To => drop(self.pending_renames.remove(&tracker_id)),
+            RenameMode::From => {
+                self.pending_renames.insert(tracker_id);
+            }
+            RenameMode::To => {
+                self.pending_renames.remove(&tracker_id);
+            }
             RenameMode::Both | RenameMode::Any | RenameMode::Other => {}
         }
     }
@@ -208,19 +224,7 @@ impl Reloader {
         }
         match effect {
             Effect::FileCreated if is_complete(&path) => self.schedule_scan(path, ScanCause::Changed),
-            Effect::FileCreated | Effect::Written => {
-                if path.file_name().is_some_and(is_manifest) || self.reader.tree.links.contains_key(&path) {
-                    // A file that appears with contents and without a write was linked here, and is never closed.
-                    if effect == Effect::Written || fs::metadata(&path).is_ok_and(|file| file.len() == 0) {
-                        self.deferral.opened(path.clone());
-                    }
-                    self.pending_scans.remove(&path);
-                    self.busy.insert(path, self.clock.now());
-                    if let Some(batch) = &mut self.batch {
-                        batch.last = self.clock.now();
-                    }
-                }
-            }
+            Effect::FileCreated | Effect::Written => self.mark_busy(path, effect),
             Effect::DirectoryCreated => self.schedule_scan(path, ScanCause::Created),
             Effect::Touched => {
                 if !self.busy.contains_key(&path) {
@@ -235,18 +239,39 @@ impl Reloader {
                 self.busy.remove(&path);
                 self.schedule_scan(path, ScanCause::Changed);
                 if let Some(batch) = &mut self.batch {
-                    batch.removal = true;
+                    batch.has_removal = true;
                 }
             }
         }
     }
 
-    /// Adds a path to the current batch.
+    /// Puts off reading a file that was created or written to. Does nothing unless it is a manifest, a root or a symlink.
+    fn mark_busy(&mut self, path: PathBuf, effect: Effect) {
+        let is_read = path.file_name().is_some_and(is_manifest) || self.reader.tree.links.contains_key(&path);
+        if !is_read {
+            return;
+        }
+
+        // A file that appears with contents and without a write was linked here, and is never closed.
+        let is_open = effect == Effect::Written || fs::metadata(&path).is_ok_and(|file| file.len() == 0);
+        if is_open {
+            self.deferral.opened(path.clone());
+        }
+
+        self.pending_scans.remove(&path);
+        self.busy.insert(path, self.clock.now());
+        if let Some(batch) = &mut self.batch {
+            batch.last = self.clock.now();
+        }
+    }
+    /// Adds a path to the current batch, and starts one if there is none. Of several causes for a path, the strongest counts.
     fn schedule_scan(&mut self, path: PathBuf, cause: ScanCause) {
         let now = self.clock.now();
         let strongest = self.pending_scans.entry(path).or_insert(cause);
         *strongest = cause.max(*strongest);
-        self.batch.get_or_insert(Batch { first: now, last: now, removal: false }).last = now;
+
+        let batch = self.batch.get_or_insert(Batch { first: now, last: now, has_removal: false });
+        batch.last = now;
     }
 
     fn schedule_full_scan(&mut self, cause: ScanCause) {
@@ -267,15 +292,19 @@ impl Reloader {
             self.busy.remove(&path);
             self.schedule_scan(path, ScanCause::Changed);
         }
+
         if self.next_poll().is_some_and(|due| due <= now) {
             self.notifier.ensure_started();
             self.schedule_full_scan(ScanCause::Changed);
         }
     }
 
+    /// Schedules a scan of each path that could not be read.
     fn schedule_retries(&mut self) {
         // A directory that cannot be listed is not watched, so its files may have been closed unnoticed.
-        self.reader.tree.unscanned().for_each(|path| self.deferral.closed(path));
+        for path in self.reader.tree.unscanned() {
+            self.deferral.closed(path);
+        }
         let paths: Vec<PathBuf> = self.reader.tree.unreadable().map(|(path, _)| path.clone()).collect();
         for path in paths {
             self.schedule_scan(path, ScanCause::Changed);
@@ -299,6 +328,7 @@ impl Reloader {
         if self.is_full_scan_pending() {
             self.last_scan = self.clock.now();
         }
+
         let Self { reader, notifier, busy, deferral, clock, .. } = self;
         let mut structure_changed = false;
         let mut still_being_written = Vec::new();
@@ -311,49 +341,59 @@ impl Reloader {
             }
             still_being_written.extend(result.still_being_written);
         }
+
         let now = self.clock.now();
         self.busy.extend(still_being_written.into_iter().map(|path| (path, now)));
         if structure_changed {
             self.watch_index = WatchIndex::new(&self.reader.tree);
             self.notifier.retain(&self.watch_index.watched());
         }
+
         self.notifier.report();
         self.record_reads();
         self.take_update()
     }
 
-    /// Only such a scan counts as a poll. Frequent events or retries must not put the next one off.
+    /// Whether a scan of all roots is scheduled.
+    ///
+    /// Only such a scan counts as a poll, so that frequent events or retries cannot put the next one off.
     fn is_full_scan_pending(&self) -> bool {
         self.reader.tree.roots().iter().all(|root| self.pending_scans.contains_key(&root.path))
     }
 
-    /// The update, if objects or diagnostics changed.
+    /// Passes on the changes that need not wait. `None` if neither objects nor diagnostics have changed.
     fn take_update(&mut self) -> Option<Update> {
+        // A file that no longer exists will never be reported as closed.
         self.deferral.retain_open(|path| path.try_exists().unwrap_or(true));
+
         let mut deferred = unreadable::waiting_objects(&self.reader);
         let mut pending = self.reader.pending_changes();
         pending.retain(|change| !deferred.contains(&change.key));
         let mut waiting = self.deferral.defer(pending, self.clock.now());
+
+        // Endpoints do not wait with unrelated changes, but only for their own file.
         let unrelated = self.reader.unrelated_endpoints(&waiting);
         waiting.retain(|change| !unrelated.contains(&change.key) || self.deferral.is_blocked(change));
         deferred.extend(waiting.into_iter().map(|change| change.key));
+
         let changes = self.reader.take_changes(&deferred);
         let diagnostics = self.diagnostics();
         // The diagnostics of files that are settling are reported with their changes.
-        if changes.is_empty() && (diagnostics == self.last_diagnostics || self.deferral.deadline().is_some())
-        {
+        let is_settling = self.deferral.deadline().is_some();
+        if changes.is_empty() && (is_settling || diagnostics == self.last_diagnostics) {
             return None;
         }
         self.last_diagnostics.clone_from(&diagnostics);
         Some(Update { changes, diagnostics })
     }
 
+    /// The reader's diagnostics, and then those about deferred changes and about watching.
     fn diagnostics(&self) -> Vec<Diagnostic> {
         let mut diagnostics = self.reader.diagnostics();
-        diagnostics.extend(self.deferral.blocking_files().map(|(path, key)| {
+        for (path, key) in self.deferral.blocking_files() {
             let message = format!("still open for writing; {key} stays as it was until the file is closed");
-            self.reader.tree.path_error(path, &STILL_OPEN, message)
-        }));
+            diagnostics.push(self.reader.tree.path_error(path, &STILL_OPEN, message));
+        }
         diagnostics.extend(unreadable::deferred_deletions(&self.reader));
         if self.notifier.has_failed() {
             let message = "file system notifications are unavailable for some paths";

@@ -1,4 +1,5 @@
-//! What waits while a file or directory cannot be read. Its contents are unknown, which is not the same as empty.
+//! Decides which changes wait while a file or directory cannot be read. Its contents are then unknown, which is not the
+//! same as empty.
 
 use crate::reader::Reader;
 use crate::rules::REMOVAL_DEFERRED;
@@ -7,7 +8,8 @@ use portcullis_io::is_exhaustion;
 use std::collections::HashSet;
 use std::io;
 
-/// The error to report for all unreadable paths. Exhaustion comes first, since it holds up the most.
+/// The one error to report for all unreadable paths. Exhaustion of file descriptors or memory is preferred, since it
+/// holds up the most.
 pub(super) fn worst_error(reader: &Reader) -> Option<&io::Error> {
     reader.tree.unreadable().map(|(_, error)| error).max_by_key(|error| is_exhaustion(error))
 }

@@ -31,7 +31,7 @@ pub(super) struct Budget {
 
 impl Budget {
     /// The budget for a text of this many bytes.
-    pub(super) fn of_text(bytes: usize) -> Self {
+    pub(super) fn for_text(bytes: usize) -> Self {
         let limit = Size {
             nodes: ALIAS_NODES + bytes / FILE_BYTES_PER_ALIAS_NODE,
             bytes: ALIAS_BYTES + bytes,
@@ -40,12 +40,13 @@ impl Budget {
         Self { limit, spent: Size::default() }
     }
 
-    /// Charges an expansion.
+    /// Charges the expansion of an alias or merge key at `location`. Fails once the budget is exceeded.
     pub(super) fn spend(&mut self, size: Size, location: Location) -> Result<(), ParseError> {
         self.spent += Size { nodes: size.nodes.saturating_add(size.defaults), ..size };
         if !self.is_exhausted() {
             return Ok(());
         }
+
         let limit = if self.spent.nodes > self.limit.nodes {
             format!("{} nodes", with_separators(self.limit.nodes))
         } else {

@@ -17,34 +17,39 @@ use std::collections::HashMap;
 pub(super) fn parse(text: &str, start: Location, budget: &mut Budget, emit: &mut dyn FnMut(Document)) {
     let mut parser = Parser::new_from_str_with_options(text, options());
     while let Some(event) = parser.next_event() {
-        let document = match event {
+        let composed = match event {
             Ok((Event::DocumentStart(..), _)) => Composer::new(start, budget).document(&mut parser),
             Ok(_) => continue, // start and end of the stream and of documents
             Err(error) => Err(syntax_error(&error, start)),
         };
-        match document {
-            Ok(Ok(node)) if node.is_null() => {}
-            Ok(document) => emit(document),
-            Err(FatalError(parse_error)) => {
-                let is_past_limit = parse_error.rule == &TOO_LARGE || budget.is_exhausted();
-                emit(Err(parse_error.into()));
-                if is_past_limit {
-                    break;
-                }
-                match parser.proceed_next_document() {
-                    Ok(true) => {}
-                    Ok(false) => break,
-                    Err(error) => {
-                        emit(Err(syntax_error(&error, start).0.into()));
-                        break;
-                    }
-                }
+        let parse_error = match composed {
+            Ok(Ok(node)) if node.is_null() => continue,
+            Ok(document) => {
+                emit(document);
+                continue;
+            }
+            Err(FatalError(parse_error)) => parse_error,
+        };
+
+        let is_past_limit = parse_error.rule == &TOO_LARGE || budget.is_exhausted();
+        emit(Err(parse_error.into()));
+        if is_past_limit {
+            break;
+        }
+
+        // Skip the rest of the broken document.
+        match parser.proceed_next_document() {
+            Ok(true) => {}
+            Ok(false) => break,
+            Err(error) => {
+                emit(Err(syntax_error(&error, start).0.into()));
+                break;
             }
         }
     }
 }
 
-/// Follows go-yaml where it differs from the YAML 1.2 specification.
+/// The parser's options, which follow go-yaml where that differs from the YAML 1.2 specification.
 fn options() -> Options {
     granit_parser::options! {
         strict_indentation: false,
@@ -57,6 +62,7 @@ fn options() -> Options {
 /// An error that ends the parsing of a document.
 struct FatalError(ParseError);
 
+/// A syntax error of the parser, in a stream that begins at `start` in its file.
 fn syntax_error(error: &ScanError, start: Location) -> FatalError {
     FatalError(ParseError::new(
         location(error.marker()).offset_by(start),
@@ -64,6 +70,7 @@ fn syntax_error(error: &ScanError, start: Location) -> FatalError {
     ))
 }
 
+/// A position of the parser, which counts columns from 0, as a location within the stream.
 fn location(mark: &Marker) -> Location {
     let number = |n: usize| u32::try_from(n).unwrap_or(u32::MAX);
     Location { line: number(mark.line().max(1)), column: number(mark.col()).saturating_add(1) }
@@ -72,15 +79,17 @@ fn location(mark: &Marker) -> Location {
 /// The prefix of the tags that YAML itself defines, written `!!`.
 const CORE: &str = "tag:yaml.org,2002:";
 
+/// The anchor ID that the parser gives a node without an anchor.
+const NO_ANCHOR: usize = 0;
 /// A collection that is still being parsed.
 struct OpenCollection {
     location: Location,
-    /// The parser's ID of its anchor; 0 if it has none.
+    /// The parser's ID of the collection's anchor, or `NO_ANCHOR`.
     anchor: usize,
     size: Size,
     /// The part of `size` that is in the items of a `List`, each of which has its own limit.
     list_item_nodes: usize,
-    /// Whether it is the value of an `items` key.
+    /// Whether the collection is the value of an `items` key, and so may hold the objects of a `List`.
     is_items: bool,
     items: Items,
 }
@@ -94,6 +103,7 @@ struct FinishedNode {
 }
 
 impl FinishedNode {
+    /// A scalar with this many bytes of text.
     fn scalar(node: Node, bytes: usize) -> Self {
         Self { node, size: Size { nodes: 1, bytes, defaults: 0 }, list_item_nodes: 0 }
     }
@@ -107,6 +117,7 @@ enum Items {
 
 /// Builds one document from its events, with a stack of open collections instead of recursion.
 struct Composer<'b> {
+    /// Where the stream begins in its file.
     start: Location,
     budget: &'b mut Budget,
     /// The anchored nodes so far, by the parser's anchor ID.
@@ -123,7 +134,8 @@ impl<'b> Composer<'b> {
     }
 
     /// Reads one document up to its end.
-    /// The outer error ends parsing early; the inner one is a document that was read to its end but is invalid.
+    ///
+    /// The outer error ends parsing early. The inner one is a document that was read to its end, but is invalid.
     fn document<'a>(mut self, parser: &mut Parser<'a, StrInput<'a>>) -> Result<Document, FatalError> {
         while let Some(event) = parser.next_event() {
             let (event, span) = event.map_err(|error| syntax_error(&error, self.start))?;
@@ -144,34 +156,37 @@ impl<'b> Composer<'b> {
         let location = location(&span.start).offset_by(self.start);
         match event {
             Event::Scalar(text, style, anchor, tag) => {
-                let plain = style == ScalarStyle::Plain;
-                let merge = plain && text == mapping::MERGE && tag.is_none();
+                let is_plain = style == ScalarStyle::Plain;
+                let is_merge_key = is_plain && text == mapping::MERGE && tag.is_none();
                 let bytes = text.len();
-                let node = self.scalar(text, tag.as_deref(), plain, location);
-                self.finish(FinishedNode::scalar(node, bytes), anchor, merge)
+                let node = self.scalar(text, tag.as_deref(), is_plain, location);
+                self.finish(FinishedNode::scalar(node, bytes), anchor, is_merge_key)
             }
             Event::Alias(anchor) => self.alias(anchor, location),
             Event::UnresolvedAlias(name) => {
                 self.unresolved(location, format!("there is no anchor &{name} before this alias"))
             }
-            Event::SequenceStart(_, anchor, _) => self.start(location, anchor, Items::Sequence(Vec::new())),
-            Event::MappingStart(_, anchor, _) => {
-                self.start(location, anchor, Items::Mapping { pairs: Vec::new(), key: None })
+            Event::SequenceStart(_, anchor, _) => {
+                self.open_collection(location, anchor, Items::Sequence(Vec::new()))
             }
-            Event::SequenceEnd | Event::MappingEnd => self.end(),
+            Event::MappingStart(_, anchor, _) => {
+                self.open_collection(location, anchor, Items::Mapping { pairs: Vec::new(), key: None })
+            }
+            Event::SequenceEnd | Event::MappingEnd => self.close_collection(),
             _ => Ok(None), // comments, and end events that complete no node
         }
     }
 
+    /// The node for a scalar. If the scalar is invalid, an error is recorded, and parsing goes on.
     fn scalar(
         &mut self,
         text: Cow<'_, str>,
         tag: Option<&granit_parser::Tag>,
-        plain: bool,
+        is_plain: bool,
         location: Location,
     ) -> Node {
         let tag = tag.map(|tag| if tag.handle() == CORE { Tag::Core(tag.suffix()) } else { Tag::Other });
-        let content = match scalar::resolve(text, tag, plain) {
+        let content = match scalar::resolve(text, tag, is_plain) {
             Ok(scalar) => {
                 if scalar.value == ScalarValue::NotFinite {
                     let message = format!("{} is a number that JSON cannot hold", scalar.text);
@@ -188,29 +203,39 @@ impl<'b> Composer<'b> {
         Node { location, content }
     }
 
-    /// A copy of the anchor's node, at the alias's location.
+    /// Adds a copy of the anchor's node at the alias's location, and charges the budget for it.
     fn alias(&mut self, anchor: usize, location: Location) -> Result<Option<Node>, FatalError> {
+        // An anchor is recorded only when its node is finished.
         let Some(mut anchored) = self.anchors.get(&anchor).cloned() else {
             return self.unresolved(location, "the alias refers to an anchor that contains it".to_owned());
         };
+
         self.budget.spend(anchored.size, location).map_err(FatalError)?;
         anchored.node.location = location;
         if self.open.len() + anchored.node.depth() > MAX_DEPTH {
             return Err(too_deep(location));
         }
-        self.finish(anchored, 0, false)
+        self.finish(anchored, NO_ANCHOR, false)
     }
 
     /// Records the error of an alias without a usable anchor, and puts a null in its place.
     fn unresolved(&mut self, location: Location, message: String) -> Result<Option<Node>, FatalError> {
         self.parse_errors.push(ParseError::new(location, message));
-        self.finish(FinishedNode::scalar(Node { location, content: Content::null() }, 0), 0, false)
+        let null = FinishedNode::scalar(Node { location, content: Content::null() }, 0);
+        self.finish(null, NO_ANCHOR, false)
     }
 
-    fn start(&mut self, location: Location, anchor: usize, items: Items) -> Result<Option<Node>, FatalError> {
+    /// Begins a sequence or a mapping, whose `items` are still empty.
+    fn open_collection(
+        &mut self,
+        location: Location,
+        anchor: usize,
+        items: Items,
+    ) -> Result<Option<Node>, FatalError> {
         if self.open.len() >= MAX_DEPTH {
             return Err(too_deep(location));
         }
+
         let is_items = match self.open.last().map(|open| &open.items) {
             Some(Items::Mapping { key: Some(key), .. }) => key.node.as_str() == Some("items"),
             _ => false,
@@ -226,7 +251,8 @@ impl<'b> Composer<'b> {
         Ok(None)
     }
 
-    fn end(&mut self) -> Result<Option<Node>, FatalError> {
+    /// Ends the innermost open collection, and adds it to its parent.
+    fn close_collection(&mut self) -> Result<Option<Node>, FatalError> {
         let Some(OpenCollection { location, anchor, mut size, list_item_nodes, items, .. }) = self.open.pop()
         else {
             return Ok(None);
@@ -246,19 +272,22 @@ impl<'b> Composer<'b> {
         self.finish(FinishedNode { node: Node { location, content }, size, list_item_nodes }, anchor, false)
     }
 
-    /// Adds a finished node to its parent. `merge` says whether, as a key, it is the merge key.
+    /// Adds a finished node to its parent, and checks the limits on size. `is_merge_key` says whether it is a plain `<<`.
+    ///
     /// Returns the node if it has no parent, which makes it the root.
     fn finish(
         &mut self,
         finished: FinishedNode,
         anchor: usize,
-        merge: bool,
+        is_merge_key: bool,
     ) -> Result<Option<Node>, FatalError> {
-        if anchor > 0 {
+        if anchor != NO_ANCHOR {
             self.anchors.insert(anchor, finished.clone());
         }
         let FinishedNode { node, size, list_item_nodes } = finished;
         let Some(open) = self.open.last_mut() else { return Ok(Some(node)) };
+
+        // The objects in a `List` do not count against the limit for the `List` as an object.
         let is_listed_object = open.is_items && matches!(node.content, Content::Mapping(_));
         open.size += size;
         open.list_item_nodes += if is_listed_object { size.nodes } else { list_item_nodes };
@@ -269,10 +298,12 @@ impl<'b> Composer<'b> {
             let message = format!("a document with more than {} nodes", with_separators(MAX_DOCUMENT_NODES));
             return Err(FatalError(ParseError::with_rule(&TOO_LARGE, open.location, message)));
         }
+
         match &mut open.items {
             Items::Sequence(items) => items.push(node),
+            // In a mapping, keys and values alternate.
             Items::Mapping { pairs, key } => match key.take() {
-                None => *key = Some(mapping::Key { node, merge }),
+                None => *key = Some(mapping::Key { node, is_merge: is_merge_key }),
                 Some(key) => pairs.push(mapping::Pair { key, value: node }),
             },
         }

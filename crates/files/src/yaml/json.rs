@@ -36,6 +36,7 @@ impl Scalar {
     }
 }
 
+/// A float as JSON, which is an integer if the value is integral.
 fn float(value: f64) -> Value {
     if value.fract() == 0.0 && value.abs() < INTEGRAL_BELOW { (value as i64).into() } else { value.into() }
 }

@@ -9,15 +9,19 @@ pub(super) fn split(text: &str) -> Option<Vec<(&str, Location)>> {
     if !text.trim_start().starts_with('{') {
         return None;
     }
+
     let mut values = Vec::new();
     let mut stream = Deserializer::from_str(text).into_iter::<IgnoredAny>();
-    let (mut begin, mut start) = (0, Location::START);
+    let mut begin = 0;
+    let mut start = Location::START;
     while let Some(value) = stream.next() {
-        value.ok()?;
+        if value.is_err() {
+            return None;
+        }
         let end = stream.byte_offset();
-        let text = text.get(begin..end)?;
-        values.push((text, start));
-        start = start.after(text);
+        let value_text = text.get(begin..end)?;
+        values.push((value_text, start));
+        start = start.after(value_text);
         begin = end;
     }
     (values.len() > 1).then_some(values)

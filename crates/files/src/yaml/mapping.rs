@@ -10,12 +10,14 @@ use std::rc::Rc;
 /// The merge key of YAML 1.1.
 pub(super) const MERGE: &str = "<<";
 
+/// A key of a mapping, as it is written.
 pub(super) struct Key {
     pub(super) node: Node,
-    /// Whether it is `<<`, unquoted and untagged.
-    pub(super) merge: bool,
+    /// Whether the key is `<<`, unquoted and untagged.
+    pub(super) is_merge: bool,
 }
 
+/// A key and its value as they are written, before merge keys are expanded.
 pub(super) struct Pair {
     pub(super) key: Key,
     pub(super) value: Node,
@@ -28,21 +30,16 @@ pub(super) struct Pair {
 pub(super) fn entries(pairs: Vec<Pair>, parse_errors: &mut Vec<ParseError>) -> Vec<Entry> {
     let mut mapping = Mapping::default();
     for Pair { key, value } in pairs {
-        if key.merge {
+        if key.is_merge {
             mapping.merge(value, parse_errors);
-        } else {
-            match text(&key.node) {
-                Ok(name) => {
-                    mapping.insert_explicit(
-                        Entry { key: name, location: key.node.location, value },
-                        parse_errors,
-                    );
-                }
-                Err((message, hint)) => {
-                    let hint = hint.map(str::to_owned);
-                    parse_errors.push(ParseError { hint, ..ParseError::new(key.node.location, message) });
-                }
+            continue;
+        }
+        match key_text(&key.node) {
+            Ok(name) => {
+                let entry = Entry { key: name, location: key.node.location, value };
+                mapping.insert_explicit(entry, parse_errors);
             }
+            Err(parse_error) => parse_errors.push(parse_error),
         }
     }
     mapping.entries
@@ -58,47 +55,59 @@ pub(super) fn merged_entries(pairs: &[Pair]) -> usize {
         Content::Sequence(items) => items.iter().map(entry_count).sum(),
         Content::Mapping(_) | Content::Scalar(_) => entry_count(&pair.value),
     };
-    pairs.iter().filter(|pair| pair.key.merge).map(merged_count).sum()
+    pairs.iter().filter(|pair| pair.key.is_merge).map(merged_count).sum()
 }
 
 /// The hint for files that were concatenated without a separator.
 const SEPARATOR_HINT: &str = "remove one of them, or write --- before it if another object begins here";
 
+/// A mapping that is being built from its pairs.
 #[derive(Default)]
 struct Mapping {
     entries: Vec<Entry>,
-    /// Each key's index in `entries`, and its location if it was written in this mapping itself.
-    index: HashMap<Rc<str>, (usize, Option<Location>)>,
+    index: HashMap<Rc<str>, KnownKey>,
+}
+
+/// A key that a mapping already has.
+struct KnownKey {
+    /// The key's index in the mapping's entries.
+    position: usize,
+    /// Where the key is written in this mapping itself. `None` if it was only merged in.
+    written_at: Option<Location>,
 }
 
 impl Mapping {
+    /// Adds an entry that is written in this mapping. It overrides a merged one, but a second written one is an error.
     fn insert_explicit(&mut self, entry: Entry, parse_errors: &mut Vec<ParseError>) {
         let location = entry.location;
         match self.index.entry(entry.key.clone()) {
-            Slot::Occupied(mut slot) => {
-                if let (_, Some(first)) = slot.get() {
+            Slot::Occupied(slot) => {
+                let known = slot.into_mut();
+                if let Some(first) = known.written_at {
                     let message = format!("the key {:?} is already set at {first}", entry.key);
                     let hint = (&*entry.key == "apiVersion").then(|| SEPARATOR_HINT.to_owned());
                     parse_errors.push(ParseError { hint, ..ParseError::new(location, message) });
                     return;
                 }
-                slot.get_mut().1 = Some(location);
-                replace(&mut self.entries, slot.get().0, entry);
+                known.written_at = Some(location);
+                replace(&mut self.entries, known.position, entry);
             }
             Slot::Vacant(slot) => {
-                slot.insert((self.entries.len(), Some(location)));
+                slot.insert(KnownKey { position: self.entries.len(), written_at: Some(location) });
                 self.entries.push(entry);
             }
         }
     }
 
+    /// Expands a merge key, whose `value` must be a mapping or a list of mappings.
     fn merge(&mut self, value: Node, parse_errors: &mut Vec<ParseError>) {
         match value.content {
             Content::Mapping(entries) => self.insert_merged(&entries),
             Content::Sequence(items) => {
+                // In reverse, so that an earlier mapping overrides a later one.
                 for item in items.iter().rev() {
                     match &item.content {
-                        Content::Mapping(entries) => self.insert_merged(entries), // the earlier mapping wins
+                        Content::Mapping(entries) => self.insert_merged(entries),
                         _ => parse_errors.push(ParseError::new(item.location, INVALID_MERGE_VALUE)),
                     }
                 }
@@ -107,12 +116,13 @@ impl Mapping {
         }
     }
 
+    /// Adds the entries of a merged mapping, which override those that this mapping has so far.
     fn insert_merged(&mut self, entries: &[Entry]) {
         for entry in entries.iter().cloned() {
             match self.index.entry(entry.key.clone()) {
-                Slot::Occupied(slot) => replace(&mut self.entries, slot.get().0, entry),
+                Slot::Occupied(slot) => replace(&mut self.entries, slot.get().position, entry),
                 Slot::Vacant(slot) => {
-                    slot.insert((self.entries.len(), None));
+                    slot.insert(KnownKey { position: self.entries.len(), written_at: None });
                     self.entries.push(entry);
                 }
             }
@@ -129,10 +139,9 @@ fn replace(entries: &mut [Entry], at: usize, entry: Entry) {
 }
 
 /// A key as a JSON string, even if YAML resolves it to a boolean (`on:` is `true`) or a number.
-/// The error is a message and an optional hint.
-fn text(node: &Node) -> Result<Rc<str>, (String, Option<&'static str>)> {
+fn key_text(node: &Node) -> Result<Rc<str>, ParseError> {
     let Content::Scalar(Scalar { text, value }) = &node.content else {
-        return Err(("a key must be a scalar".into(), Some(TEMPLATE_HINT)));
+        return Err(ParseError::new(node.location, "a key must be a scalar").with_hint(TEMPLATE_HINT));
     };
     match value {
         ScalarValue::Text => Ok(text.clone()),
@@ -140,17 +149,17 @@ fn text(node: &Node) -> Result<Rc<str>, (String, Option<&'static str>)> {
         ScalarValue::Number(Number::Signed(value)) => Ok(value.to_string().into()),
         ScalarValue::Number(Number::Float(value)) => Ok(short_float(*value).into()),
         ScalarValue::Number(Number::Unsigned(_)) => {
-            Err((format!("{text} is too large a number for a key"), None))
+            Err(ParseError::new(node.location, format!("{text} is too large a number for a key")))
         }
-        ScalarValue::Null => Err(("a key must not be null".into(), None)),
+        ScalarValue::Null => Err(ParseError::new(node.location, "a key must not be null")),
         ScalarValue::NotFinite => Ok(text.to_lowercase().into()), // already reported
     }
 }
 
-/// `{{ .Values.name }}` is, to YAML, a mapping whose key is a mapping.
+/// The hint for a key that is not a scalar. To YAML, `{{ .Values.name }}` is a mapping whose key is a mapping.
 const TEMPLATE_HINT: &str = "if the file is a template, render it first; if the braces are text, quote them";
 
-/// As Go's `FormatFloat(value, 'g', -1, 32)`: shortest digits that give the same 32-bit float.
+/// Formats a float as Go's `FormatFloat(value, 'g', -1, 32)` does: the shortest digits that give the same 32-bit float.
 fn short_float(value: f64) -> String {
     let value = value as f32;
     let scientific = format!("{value:e}");

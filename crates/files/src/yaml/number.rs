@@ -8,8 +8,8 @@ pub(crate) enum Number {
     Float(f64),
 }
 
-/// An integer in any base Go knows (`0x`, `0o`, `0b`, leading `0` for octal; underscores anywhere), or a
-/// decimal float.
+/// Parses an integer in any base that Go knows (`0x`, `0o`, `0b`, or a leading `0` for octal), or a decimal float.
+/// Underscores are ignored. `None` if the text is not a number.
 pub(crate) fn parse(text: &str) -> Option<Number> {
     if text.starts_with('.') {
         return float(text); // go-yaml leaves underscores in: `._5` is text
@@ -18,25 +18,31 @@ pub(crate) fn parse(text: &str) -> Option<Number> {
     integer(&plain).or_else(|| float(&plain))
 }
 
+/// Parses an integer as an `i64`, or else as a `u64`.
 fn integer(text: &str) -> Option<Number> {
     let (sign, digits) = match text.as_bytes().first()? {
         b'-' => ("-", text.get(1..)?),
         b'+' => ("", text.get(1..)?),
         _ => ("", text),
     };
-    let (digits, radix) = base(digits);
+    let (digits, radix) = split_radix(digits);
     if !digits.starts_with(|c: char| c.is_ascii_alphanumeric()) {
         return None; // a second sign, or nothing
     }
+
     if let Ok(value) = i64::from_str_radix(&format!("{sign}{digits}"), radix) {
         return Some(Number::Signed(value));
     }
+
     // Go's ParseUint takes no sign, not even `+`.
-    let unsigned = text.starts_with(|c: char| c.is_ascii_digit());
-    unsigned.then(|| u64::from_str_radix(digits, radix).ok()).flatten().map(Number::Unsigned)
+    if !text.starts_with(|c: char| c.is_ascii_digit()) {
+        return None;
+    }
+    u64::from_str_radix(digits, radix).ok().map(Number::Unsigned)
 }
 
-fn base(digits: &str) -> (&str, u32) {
+/// The digits without their prefix, and the radix that the prefix stands for.
+fn split_radix(digits: &str) -> (&str, u32) {
     let prefixed = |radix| (digits.get(2..).unwrap_or_default(), radix);
     match digits.as_bytes() {
         [b'0', b'x' | b'X', ..] => prefixed(16),
@@ -47,12 +53,15 @@ fn base(digits: &str) -> (&str, u32) {
     }
 }
 
-/// `^[-+]?(\.[0-9]+|[0-9]+(\.[0-9]*)?)([eE][-+]?[0-9]+)?$`, and finite.
+/// Parses a finite float that matches `^[-+]?(\.[0-9]+|[0-9]+(\.[0-9]*)?)([eE][-+]?[0-9]+)?$`.
 fn float(text: &str) -> Option<Number> {
     let unsigned = text.strip_prefix(['-', '+']).unwrap_or(text);
     let starts_with_digit =
         unsigned.strip_prefix('.').unwrap_or(unsigned).starts_with(|c: char| c.is_ascii_digit());
     // Beyond the pattern, Rust accepts only words (`inf`, `nan`), which do not start with a digit.
-    let value: f64 = if starts_with_digit { text.parse().ok()? } else { return None };
+    if !starts_with_digit {
+        return None;
+    }
+    let value: f64 = text.parse().ok()?;
     value.is_finite().then_some(Number::Float(value))
 }

@@ -46,10 +46,12 @@ pub(crate) enum Tag<'a> {
     Other,
 }
 
-/// Resolves a scalar according to its tag. `plain` means that it is neither quoted nor a block.
-pub(crate) fn resolve(text: Cow<'_, str>, tag: Option<Tag<'_>>, plain: bool) -> Result<Scalar, String> {
+/// Resolves a scalar according to its tag. `is_plain` means that it is neither quoted nor a block.
+///
+/// The error is a message, for a text that does not fit its tag.
+pub(crate) fn resolve(text: Cow<'_, str>, tag: Option<Tag<'_>>, is_plain: bool) -> Result<Scalar, String> {
     let value = match tag {
-        None if plain => implicit(&text),
+        None if is_plain => implicit(&text),
         None | Some(Tag::Other | Tag::Core("str")) => ScalarValue::Text,
         Some(Tag::Core("binary")) => {
             let text = binary(&text).ok_or("the value of a !!binary is not base64")?;
@@ -60,6 +62,7 @@ pub(crate) fn resolve(text: Cow<'_, str>, tag: Option<Tag<'_>>, plain: bool) -> 
     Ok(Scalar { text: text.into(), value })
 }
 
+/// Resolves a scalar with the tag `!!name`. Fails if the text is not of that type.
 fn tagged(text: &str, name: &str) -> Result<ScalarValue, String> {
     let value = implicit(text);
     let fits = match (name, value) {
@@ -91,7 +94,8 @@ fn implicit(text: &str) -> ScalarValue {
     }
 }
 
-/// Standard base64, line breaks ignored; bytes that are not UTF-8 are replaced, as Go's JSON does.
+/// Decodes a `!!binary` value: standard base64, in which line breaks are ignored. Bytes that are not UTF-8 are replaced,
+/// as Go's JSON does.
 fn binary(text: &str) -> Option<String> {
     let bytes = BASE64_STANDARD.decode(text.replace(['\r', '\n'], "")).ok()?;
     Some(String::from_utf8_lossy(&bytes).into_owned())
