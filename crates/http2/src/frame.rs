@@ -10,6 +10,8 @@ use crate::error::ConnectionError;
 pub const PREFACE: &[u8] = b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n";
 
 pub(crate) const HEADER_BYTES: usize = 9;
+/// The size of one setting in a SETTINGS frame: its identifier and its value.
+pub(crate) const SETTING_BYTES: usize = 6;
 /// The largest payload that is accepted or sent: the default of SETTINGS_MAX_FRAME_SIZE.
 pub(crate) const MAX_PAYLOAD: usize = 16 * 1024;
 /// The largest stream identifier, window and window increment.

@@ -4,39 +4,43 @@
 use std::task::Waker;
 
 use crate::error::ErrorCode;
-use crate::frame::{FrameHeader, HEADER_BYTES, MAX_PAYLOAD, StreamId, flag, kind};
+use crate::frame::{FrameHeader, HEADER_BYTES, MAX_PAYLOAD, SETTING_BYTES, StreamId, flag, kind};
 use crate::pool;
 
 /// The position of the flags in a frame.
 const FLAGS_OFFSET: usize = 4;
 
+/// A connection's output buffer, with a method to append each kind of frame.
 #[derive(Default)]
 pub(crate) struct Output {
     buffer: Vec<u8>,
+    /// How many bytes at the start of `buffer` have been written to the transport.
     written: usize,
     /// The stream and position of the last DATA frame, while nothing has been written since.
     last_data: Option<(StreamId, usize)>,
-    /// The acknowledgements and WINDOW_UPDATE frames since the peer last kept up with the output.
+    /// The number of acknowledgements and WINDOW_UPDATE frames that were queued since the peer last kept up with the
+    /// output.
     pub(crate) replies: usize,
     /// The control frames that the peer may send without being counted: one for each DATA and HEADERS frame. gRPC
     /// clients answer DATA with a PING to measure the path, and browsers reprioritize their requests.
     pub(crate) free_control_frames: u64,
     /// The last write found the transport full.
     pub(crate) is_blocked: bool,
-    /// Counts the writes that succeeded after that.
+    /// Counts the writes that succeeded after the transport had been full.
     pub(crate) resumed_writes: u32,
     /// The task that writes.
     waker: Option<Waker>,
-    /// That task is running or about to.
+    /// The writing task is running or about to, so it need not be woken.
     is_awake: bool,
 }
 
 impl Output {
+    /// The bytes that are still to be written.
     pub(crate) fn pending(&self) -> &[u8] {
         self.buffer.get(self.written..).unwrap_or_default()
     }
 
-    /// The memory that it takes, in bytes.
+    /// The memory that the buffer takes, in bytes.
     pub(crate) fn capacity(&self) -> usize {
         self.buffer.capacity()
     }
@@ -45,36 +49,46 @@ impl Output {
     pub(crate) fn advance(&mut self, bytes: usize) {
         self.written = self.buffer.len().min(self.written + bytes);
         self.last_data = None;
+
         if self.is_blocked {
             self.is_blocked = false;
             self.resumed_writes = self.resumed_writes.wrapping_add(1);
         }
+
         if self.written == self.buffer.len() {
             pool::give_back_buffer(std::mem::take(&mut self.buffer));
             self.written = 0;
         } else if self.written > self.buffer.len() / 2 {
-            self.buffer.drain(..std::mem::take(&mut self.written));
+            // Moving the rest to the front is worthwhile only once it is the smaller part.
+            self.buffer.drain(..self.written);
+            self.written = 0;
         }
     }
 
+    /// Notes that the writing task is running, so that `wake` does nothing until `sleep` is called.
     pub(crate) fn stay_awake(&mut self) {
         self.is_awake = true;
     }
 
+    /// Registers the writing task, to be woken by the next `wake`.
     pub(crate) fn sleep(&mut self, waker: &Waker) {
         register(&mut self.waker, waker);
         self.is_awake = false;
     }
 
+    /// Wakes the writing task, unless it is awake already.
     pub(crate) fn wake(&mut self) {
-        if !std::mem::replace(&mut self.is_awake, true)
-            && let Some(waker) = &self.waker
-        {
+        if self.is_awake {
+            return;
+        }
+
+        self.is_awake = true;
+        if let Some(waker) = &self.waker {
             waker.wake_by_ref();
         }
     }
 
-    /// The buffer to append to.
+    /// The buffer to append to. This also wakes the writing task, which will find the new output.
     pub(crate) fn tail(&mut self) -> &mut Vec<u8> {
         self.wake();
         if self.buffer.capacity() == 0 {
@@ -89,6 +103,7 @@ impl Output {
         buffer.extend_from_slice(payload);
     }
 
+    /// Appends `data` as DATA frames. The caller has checked the flow-control windows.
     pub(crate) fn data(&mut self, stream: StreamId, data: &[u8]) {
         for payload in data.chunks(MAX_PAYLOAD) {
             self.last_data = Some((stream, self.buffer.len()));
@@ -97,38 +112,50 @@ impl Output {
         }
     }
 
-    /// Sets END_STREAM on the stream's last DATA frame if that is still here, or else adds an empty one.
+    /// Sets END_STREAM on the stream's last DATA frame if that has not been written yet, or else adds an empty one.
     pub(crate) fn end_stream(&mut self, stream: StreamId) {
-        let last = self.last_data.take_if(|(id, _)| *id == stream);
-        match last.and_then(|(_, start)| self.buffer.get_mut(start + FLAGS_OFFSET)) {
-            Some(flags) => *flags |= flag::END_STREAM,
-            None => {
-                self.free_control_frames += 1;
-                self.frame(kind::DATA, flag::END_STREAM, stream, &[]);
-            }
+        if let Some((_, start)) = self.last_data.take_if(|(id, _)| *id == stream)
+            && let Some(flags) = self.buffer.get_mut(start + FLAGS_OFFSET)
+        {
+            *flags |= flag::END_STREAM;
+            return;
         }
+
+        self.free_control_frames += 1;
+        self.frame(kind::DATA, flag::END_STREAM, stream, &[]);
     }
 
-    /// Adds the header block that `encode` appends.
+    /// Adds a HEADERS frame with the block that `encode` appends. A block that is too large for one frame continues in
+    /// CONTINUATION frames.
     pub(crate) fn headers(&mut self, stream: StreamId, ends_stream: bool, encode: impl FnOnce(&mut Vec<u8>)) {
         self.free_control_frames += 1;
+
+        // The block is encoded in place, after room for the frame header, which needs its length.
         let buffer = self.tail();
         let start = buffer.len();
         buffer.extend_from_slice(&[0; HEADER_BYTES]);
         encode(buffer);
+
         let len = (buffer.len() - start - HEADER_BYTES).min(MAX_PAYLOAD);
         let is_whole = start + HEADER_BYTES + len == buffer.len();
-        let flags =
-            if ends_stream { flag::END_STREAM } else { 0 } | if is_whole { flag::END_HEADERS } else { 0 };
+        let mut flags = 0;
+        if ends_stream {
+            flags |= flag::END_STREAM;
+        }
+        if is_whole {
+            flags |= flag::END_HEADERS;
+        }
         if let Some(header) = buffer.get_mut(start..).and_then(<[u8]>::first_chunk_mut) {
             *header = FrameHeader { len, kind: kind::HEADERS, flags, stream }.to_bytes();
         }
+
         if !is_whole {
             let rest = buffer.split_off(start + HEADER_BYTES + len);
             self.continuations(stream, &rest);
         }
     }
 
+    /// Appends the rest of a header block as CONTINUATION frames.
     #[cold]
     fn continuations(&mut self, stream: StreamId, rest: &[u8]) {
         let mut parts = rest.chunks(MAX_PAYLOAD).peekable();
@@ -138,9 +165,14 @@ impl Output {
         }
     }
 
+    /// Appends a SETTINGS frame with these pairs of identifier and value.
     pub(crate) fn settings(&mut self, settings: &[(u16, u32)]) {
-        let bytes = |(id, value): &(u16, u32)| id.to_be_bytes().into_iter().chain(value.to_be_bytes());
-        self.frame(kind::SETTINGS, 0, 0, &settings.iter().flat_map(bytes).collect::<Vec<u8>>());
+        let mut payload = Vec::with_capacity(settings.len() * SETTING_BYTES);
+        for (id, value) in settings {
+            payload.extend_from_slice(&id.to_be_bytes());
+            payload.extend_from_slice(&value.to_be_bytes());
+        }
+        self.frame(kind::SETTINGS, 0, 0, &payload);
     }
 
     pub(crate) fn window_update(&mut self, stream: StreamId, increment: u32) {

@@ -16,10 +16,15 @@ thread_local! {
     static HEADER_BLOCKS: RefCell<Vec<(Fields, Vec<u8>)>> = const { RefCell::new(Vec::new()) };
 }
 
+/// An empty buffer, which is a spare one if the thread has any.
 pub(crate) fn take_buffer() -> Vec<u8> {
-    BUFFERS.try_with(|spare| spare.borrow_mut().pop()).ok().flatten().unwrap_or_default()
+    match BUFFERS.try_with(|spare| spare.borrow_mut().pop()) {
+        Ok(Some(buffer)) => buffer,
+        Ok(None) | Err(_) => Vec::new(),
+    }
 }
 
+/// Keeps a buffer for reuse, unless it has no allocation, is too large, or the thread has enough.
 pub(crate) fn give_back_buffer(mut buffer: Vec<u8>) {
     if (1..=MAX_BUFFER_BYTES).contains(&buffer.capacity()) {
         buffer.clear();
@@ -30,16 +35,22 @@ pub(crate) fn give_back_buffer(mut buffer: Vec<u8>) {
 
 /// Empty buffers for the fields and the pseudo-headers of a header block.
 pub(crate) fn take_header_block() -> (Fields, Vec<u8>) {
-    HEADER_BLOCKS.try_with(|spare| spare.borrow_mut().pop()).ok().flatten().unwrap_or_default()
+    match HEADER_BLOCKS.try_with(|spare| spare.borrow_mut().pop()) {
+        Ok(Some(buffers)) => buffers,
+        Ok(None) | Err(_) => (Fields::default(), Vec::new()),
+    }
 }
 
 pub(crate) fn give_back_header_block(mut fields: Fields, mut text: Vec<u8>) {
     fields.clear();
     text.clear();
+
+    // This fails only while the thread ends.
     let _ = HEADER_BLOCKS.try_with(|spare| keep(spare, (fields, text), MAX_HEADER_BLOCKS));
 }
 
-/// Frees this thread's spare buffers, except for as many as `kept` returns for their number.
+/// Frees some of this thread's spare buffers. `kept` is given the number of spares in a pool, and returns how many of
+/// them to keep.
 pub fn trim_pools(kept: impl Fn(usize) -> usize) {
     BUFFERS.with_borrow_mut(|spare| spare.truncate(kept(spare.len())));
     HEADER_BLOCKS.with_borrow_mut(|spare| spare.truncate(kept(spare.len())));

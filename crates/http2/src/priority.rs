@@ -3,7 +3,7 @@
 /// The name of the request header.
 pub const PRIORITY_HEADER: &[u8] = b"priority";
 
-/// RFC 9218 §4.1: from 0, which is sent first, to 7.
+/// Urgencies run from 0, which is sent first, to 7 (RFC 9218 §4.1).
 const DEFAULT_URGENCY: u8 = 3;
 const LEAST_URGENT: u8 = 7;
 
@@ -11,7 +11,7 @@ const LEAST_URGENT: u8 = 7;
 /// priority of a page, so it would otherwise hold up the pages that are opened meanwhile.
 const PRIORITIZED_BYTES: u64 = 2 << 20;
 
-/// The values of [`Precedence`] that each urgency has. Responses that are not incremental get one each.
+/// How many values of [`Precedence`] each urgency has. Responses that are not incremental get one each.
 const PRECEDENCES_PER_URGENCY: i32 = 1 << 27;
 
 /// What a client has asked for with a `priority` header or a PRIORITY_UPDATE frame.
@@ -31,7 +31,8 @@ impl Precedence {
     /// be for different users of a proxy in front (RFC 9218 §13.1).
     pub const DEFAULT: Precedence = Precedence(0);
 
-    /// `stream_number` counts the connection's requests. `sent_bytes` is how much of the response has been sent.
+    /// The precedence of a response with this priority. `stream_number` counts the connection's requests. `sent_bytes` is
+    /// how much of the response has been sent.
     #[must_use]
     pub fn new(priority: Option<ResponsePriority>, stream_number: u64, sent_bytes: u64) -> Precedence {
         let Some(mut priority) = priority else { return Precedence::DEFAULT };
@@ -44,7 +45,7 @@ impl Precedence {
         if priority.is_incremental {
             return Precedence(urgency_base);
         }
-        // RFC 9218 §10: the others are sent one after the other, in the order of their requests.
+        // RFC 9218 §10: responses that are not incremental are sent one after the other, in the order of their requests.
         let earlier_streams = i32::try_from(stream_number).unwrap_or(i32::MAX);
         Precedence(urgency_base + (PRECEDENCES_PER_URGENCY - 1 - earlier_streams).max(1))
     }

@@ -24,8 +24,9 @@ use crate::output::Output;
 use crate::priority::Precedence;
 use crate::window::{DEFAULT_WINDOW, ReceiveWindow};
 
-/// The payloads of this end's PING frames.
+/// The payload of the PING that `Connection::ping` sends.
 const USER_PING: [u8; 8] = *b"\0\0\0\0ping";
+/// The payload of the PING that measures the round trip of a graceful shutdown.
 const SHUTDOWN_PING: [u8; 8] = *b"shutdown";
 
 /// How far a connection has come.
@@ -43,14 +44,18 @@ pub(crate) enum Phase {
 
 /// What the peer has announced.
 pub(crate) struct PeerSettings {
+    /// The peer's first SETTINGS frame has arrived.
     pub(crate) has_arrived: bool,
     pub(crate) max_streams: usize,
     pub(crate) allows_extended_connect: bool,
     /// The last stream that a server processes, according to its GOAWAY.
     pub(crate) goaway_stream: Option<StreamId>,
+    /// The peer's SETTINGS_INITIAL_WINDOW_SIZE: the send window that a new stream starts with.
     stream_window: u32,
 }
 
+/// The state that a `Connection` and its `Stream`s share. The fields are grouped by the connection as a whole,
+/// receiving, sending, and the streams.
 pub(crate) struct State {
     pub(crate) role: Role,
     config: Config,
@@ -58,7 +63,7 @@ pub(crate) struct State {
     pub(crate) error: Option<ConnectionError>,
     pub(crate) exceeded_limit: Option<ExceededLimit>,
     pub(crate) peer: PeerSettings,
-    /// Until then the peer may use the default stream window.
+    /// The peer has acknowledged this end's SETTINGS. Until then it may use the default stream window.
     are_settings_acknowledged: bool,
     pub(crate) is_ping_outstanding: bool,
 
@@ -68,7 +73,9 @@ pub(crate) struct State {
     pub(crate) head_since: Option<Instant>,
     pub(crate) last_received: Instant,
     decoder: Decoder,
+    /// The size of each stream's receive window, in bytes.
     stream_window_size: u32,
+    /// The size of the connection's receive window, in bytes.
     window_size: u32,
     window: ReceiveWindow,
     pub(crate) resets: ResetLimit,
@@ -76,18 +83,21 @@ pub(crate) struct State {
 
     pub(crate) output: Output,
     encoder: Encoder,
+    /// The connection's send window, in bytes.
     send_window: i64,
     /// When the peer last added to `send_window`.
     last_credit: Instant,
-    /// The streams that wait to send, by their precedence and then longest first.
+    /// The streams that wait to send, ordered by their precedence, and then by how long they have waited.
     blocked: VecDeque<(Precedence, StreamId)>,
-    /// Counts how often the output has become short. Each stream may send a frame in each round.
+    /// Counts how often the output has drained to half the send buffer. Each stream may add one frame to a full buffer in
+    /// each round.
     round: u32,
 
     /// The streams that have a handle, or wait in `incoming` for one.
     pub(crate) streams: HashMap<StreamId, StreamState>,
-    /// Those of them that are not closed, and so count against the limit (RFC 9113 §5.1.2).
+    /// The number of `streams` that are not closed, and so count against the limit (RFC 9113 §5.1.2).
     open_streams: usize,
+    /// The requests that a server has received and not yet handed to the application.
     incoming: VecDeque<(StreamId, HeaderBlock)>,
     /// The highest stream that the client has started.
     last_stream: StreamId,
@@ -143,6 +153,7 @@ impl State {
         state
     }
 
+    /// Queues this end's connection preface (RFC 9113 §3.4).
     fn send_preface(&mut self) {
         let window = (setting::INITIAL_WINDOW_SIZE, self.stream_window_size);
         let header_list = (setting::MAX_HEADER_LIST_SIZE, saturating_u31(self.config.max_header_list));
@@ -156,32 +167,43 @@ impl State {
                 self.output.settings(&[streams, window, header_list, (setting::ENABLE_CONNECT_PROTOCOL, 1)]);
             }
         }
+
+        // No setting changes the connection's window, so that takes a WINDOW_UPDATE.
         self.resize_window(saturating_u31(self.config.connection_window));
     }
 
+    /// Sets the size of the connection's receive window, and gives the peer any credit that results.
     fn resize_window(&mut self, size: u32) {
-        self.window.resize(std::mem::replace(&mut self.window_size, size), size);
+        self.window.resize(self.window_size, size);
+        self.window_size = size;
         if let Some(credit) = self.window.take_credit() {
             self.output.window_update(0, credit);
         }
     }
 
+    /// Raises the receive windows of the streams and of the connection to these sizes, in bytes. Neither shrinks.
     pub(crate) fn grow_windows(&mut self, stream: usize, connection: usize) {
-        if saturating_u31(stream) > self.stream_window_size {
-            self.stream_window_size = saturating_u31(stream);
-            self.output.settings(&[(setting::INITIAL_WINDOW_SIZE, self.stream_window_size)]);
+        let stream_size = saturating_u31(stream);
+        if stream_size > self.stream_window_size {
+            self.stream_window_size = stream_size;
+            self.output.settings(&[(setting::INITIAL_WINDOW_SIZE, stream_size)]);
         }
-        if saturating_u31(connection) > self.window_size {
-            self.resize_window(saturating_u31(connection));
+
+        let connection_size = saturating_u31(connection);
+        if connection_size > self.window_size {
+            self.resize_window(connection_size);
         }
     }
 
+    /// How far the connection's receive window should be extended, so that the peer can send half the configured window
+    /// besides the data that is unread.
     #[inline]
     pub(crate) fn wanted_window_extension(&self) -> usize {
         let headroom = self.config.connection_window / 2;
         self.window.wanted_extension(self.window_size, saturating_u31(headroom).into())
     }
 
+    /// Extends the connection's receive window to `bytes` beyond its size.
     pub(crate) fn extend_window(&mut self, bytes: usize) {
         if self.phase != Phase::Closed
             && let Some(credit) = self.window.extend(bytes)
@@ -190,21 +212,27 @@ impl State {
         }
     }
 
+    /// Whether unread data leaves too little of the connection's receive window for another stream.
     pub(crate) fn is_window_full(&self) -> bool {
         let needed = self.stream_window_size.min(self.window_size / 2);
         self.window.unread() > i64::from(self.window_size - needed)
     }
 
+    /// When the peer last added to the connection's send window. `None` unless that window is used up.
     pub(crate) fn without_credit_since(&self) -> Option<Instant> {
         (self.send_window <= 0).then_some(self.last_credit)
     }
 
+    /// Sends a PING, unless one is outstanding.
     pub(crate) fn ping(&mut self) {
-        if !std::mem::replace(&mut self.is_ping_outstanding, true) {
+        if !self.is_ping_outstanding {
+            self.is_ping_outstanding = true;
             self.output.frame(kind::PING, 0, 0, &USER_PING);
         }
     }
 
+    /// Begins a graceful shutdown. A server first announces it, and drains once its PING is acknowledged, by which time
+    /// the requests that were in flight have arrived. A client drains at once.
     pub(crate) fn shut_down(&mut self) {
         match (self.phase, self.role) {
             (Phase::Open, Role::Server) => {
@@ -234,14 +262,20 @@ impl State {
         }
     }
 
+    /// Closes the connection, and fails all streams with `error`.
     pub(crate) fn close(&mut self, error: StreamError) {
         self.phase = Phase::Closed;
         self.output.wake();
-        (self.unfinished_block, self.head_since) = (None, None);
+        self.unfinished_block = None;
+        self.head_since = None;
+
+        // These streams have no handle yet, whose drop would remove them.
         for (id, _) in self.incoming.drain(..) {
             self.streams.remove(&id);
         }
-        self.streams.values_mut().for_each(|stream| stream.fail(error, &mut self.open_streams));
+        for stream in self.streams.values_mut() {
+            stream.fail(error, &mut self.open_streams);
+        }
     }
 
     /// The next request, and whether it has no body. One that the client has already cancelled is skipped.
@@ -259,7 +293,9 @@ impl State {
 
     /// Resets a stream, unless it is closed.
     pub(crate) fn reset(&mut self, id: StreamId, code: ErrorCode, error: StreamError) {
-        if let Some(stream) = self.streams.get_mut(&id).filter(|stream| stream.is_open) {
+        if let Some(stream) = self.streams.get_mut(&id)
+            && stream.is_open
+        {
             stream.fail(error, &mut self.open_streams);
             self.send_reset(id, code);
         }
@@ -273,22 +309,30 @@ impl State {
     /// Forgets a stream, and resets it if it is open.
     pub(crate) fn remove_stream(&mut self, id: StreamId) {
         let Some(stream) = self.streams.remove(&id) else { return };
+
         if stream.is_open {
             self.open_streams -= 1;
             // RFC 9113 §8.1: a server may respond before the request ends.
             let has_responded = self.role == Role::Server && stream.has_sent_end;
             self.send_reset(id, if has_responded { ErrorCode::NO_ERROR } else { ErrorCode::CANCEL });
         }
+
         if stream.is_blocked {
             self.blocked.retain(|(_, blocked)| *blocked != id);
         }
         if stream.buffered() > 0 {
             self.consume(stream.buffered());
         }
+
         if self.streams.is_empty() {
-            (self.streams, self.incoming, self.blocked) = Default::default(); // frees their memory
+            // An idle connection holds no memory for streams.
+            self.streams = HashMap::new();
+            self.incoming = VecDeque::new();
+            self.blocked = VecDeque::new();
             self.output.wake();
-            // Not after a complete response: on an error, Node.js drops what the application has yet to read.
+
+            // A connection that was draining for an exceeded limit now reports the error. That is skipped after a complete
+            // response, because on an error Node.js drops what the application has yet to read.
             if let Some(error) = self.error
                 && !stream.has_sent_end
             {

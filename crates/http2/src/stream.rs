@@ -1,4 +1,4 @@
-//! The handle of a stream.
+//! `Stream`, the public handle of one HTTP/2 stream. The work is done in the `state` module.
 
 use std::cell::RefCell;
 use std::rc::Rc;
@@ -24,9 +24,9 @@ pub struct Stream {
 /// The next part of a body.
 #[derive(Debug)]
 pub enum Body {
-    /// At most 16 KiB of it.
+    /// At most 16 KiB of the body.
     Data(Bytes),
-    /// Its end, with the trailers if there are any. Its length has matched its Content-Length.
+    /// The end of the body, with the trailers if there are any. The body's length has matched its Content-Length.
     End(Option<HeaderBlock>),
 }
 
@@ -37,7 +37,9 @@ impl Stream {
 
     /// A client's next response head. Call it again after a 1xx, and [`poll_body`](Self::poll_body) after any other.
     pub fn poll_response(&mut self, cx: &Context<'_>) -> Poll<Result<HeaderBlock, StreamError>> {
-        self.connection.borrow_mut().streams.get_mut(&self.id).ok_or(StreamError::Closed)?.poll_head(cx)
+        let mut connection = self.connection.borrow_mut();
+        let stream = connection.streams.get_mut(&self.id).ok_or(StreamError::Closed)?;
+        stream.poll_head(cx)
     }
 
     /// Takes up to `max` bytes of the body, or its end. The peer gets credit for what is taken, so a slow reader slows
@@ -53,8 +55,8 @@ impl Stream {
         self.connection.borrow().streams.get(&self.id).map_or(0, StreamState::buffered)
     }
 
-    /// An equal part of the memory that the connection's unwritten output takes, in bytes. `transport_bytes` is what the
-    /// transport holds when it is full.
+    /// This stream's equal share of the memory that the connection's unwritten output takes, in bytes. `transport_bytes`
+    /// is what the transport holds when it is full.
     #[doc(hidden)]
     #[must_use]
     pub fn output_bytes(&self, transport_bytes: usize) -> usize {
@@ -66,7 +68,7 @@ impl Stream {
         bytes.div_ceil(connection.streams.len().max(1))
     }
 
-    /// Changes whenever the peer reads while this stream waits for its turn behind others.
+    /// A counter that changes whenever the peer reads while this stream waits for its turn behind others.
     #[doc(hidden)]
     #[must_use]
     pub fn rounds_waited(&self) -> u32 {
@@ -92,7 +94,8 @@ impl Stream {
         self.connection.borrow().streams.get(&self.id).is_some_and(StreamState::is_at_end)
     }
 
-    /// Like [`is_at_end`](Self::is_at_end), but trailers may be left.
+    /// Whether the peer's message has ended, and no data is left to read. Unlike with [`is_at_end`](Self::is_at_end),
+    /// trailers may be left.
     #[must_use]
     pub fn is_at_end_of_data(&self) -> bool {
         self.connection.borrow().streams.get(&self.id).is_some_and(StreamState::is_at_end_of_data)
@@ -107,10 +110,10 @@ impl Stream {
     /// Ready when the stream has failed.
     pub fn poll_error(&mut self, cx: &Context<'_>) -> Poll<StreamError> {
         let mut connection = self.connection.borrow_mut();
-        connection
-            .streams
-            .get_mut(&self.id)
-            .map_or(Poll::Ready(StreamError::Closed), |stream| stream.poll_error(cx))
+        match connection.streams.get_mut(&self.id) {
+            Some(stream) => stream.poll_error(cx),
+            None => Poll::Ready(StreamError::Closed),
+        }
     }
 
     /// Notes that the request is being sent to a backend: see [`ResetLimit`](crate::ResetLimit).

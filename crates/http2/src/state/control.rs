@@ -3,20 +3,33 @@
 use super::{Phase, SHUTDOWN_PING, State, USER_PING};
 use crate::config::Role;
 use crate::error::{ConnectionError, ErrorCode, StreamError};
-use crate::frame::{FrameHeader, MAX_PAYLOAD, MAX_U31, flag, kind, read_u31, setting};
+use crate::frame::{FrameHeader, MAX_PAYLOAD, MAX_U31, SETTING_BYTES, flag, kind, read_u31, setting};
 use crate::priority::ResponsePriority;
 
 /// The payload of a frame that has a fixed size.
-fn fixed<const N: usize>(payload: &[u8]) -> Result<[u8; N], ConnectionError> {
+fn fixed_payload<const N: usize>(payload: &[u8]) -> Result<[u8; N], ConnectionError> {
     payload.try_into().map_err(|_| ConnectionError::FRAME_SIZE)
 }
 
+/// Adds a WINDOW_UPDATE's increment to a send window. An increment of 0, and a window above 2³¹ − 1, are errors (§6.9).
+fn grow_send_window(window: &mut i64, increment: u32) -> Result<(), ErrorCode> {
+    *window += i64::from(increment);
+
+    if increment == 0 {
+        return Err(ErrorCode::PROTOCOL_ERROR);
+    }
+    if *window > MAX_U31.into() {
+        return Err(ErrorCode::FLOW_CONTROL_ERROR);
+    }
+    Ok(())
+}
 impl State {
-    /// Counts a frame that must be on stream 0.
+    /// Checks that a frame which concerns the whole connection is on stream 0, and counts it as a control frame.
     fn on_connection_frame(&mut self, header: FrameHeader) -> Result<(), ConnectionError> {
         if header.stream == 0 { self.count_control_frame() } else { Err(ConnectionError::PROTOCOL) }
     }
 
+    /// Queues the acknowledgement of a SETTINGS or PING frame.
     fn acknowledge(&mut self, kind: u8, payload: &[u8]) {
         self.output.replies += 1;
         self.output.frame(kind, flag::ACK, 0, payload);
@@ -26,12 +39,19 @@ impl State {
         self.on_connection_frame(header)?;
         if header.has(flag::ACK) {
             self.are_settings_acknowledged = true;
-            return fixed::<0>(payload).map(drop);
+            let [] = fixed_payload(payload)?; // an acknowledgement is empty
+            return Ok(());
         }
-        let (settings, []) = payload.as_chunks::<6>() else { return Err(ConnectionError::FRAME_SIZE) };
-        if !std::mem::replace(&mut self.peer.has_arrived, true) {
+
+        let (settings, []) = payload.as_chunks::<SETTING_BYTES>() else {
+            return Err(ConnectionError::FRAME_SIZE);
+        };
+        if !self.peer.has_arrived {
+            self.peer.has_arrived = true;
+            // The configured limit applied only until now. A peer that names no limit has none (§6.5.2).
             self.peer.max_streams = usize::MAX;
         }
+
         let mut window = self.peer.stream_window;
         for [high, low, value @ ..] in settings {
             let value = u32::from_be_bytes(*value);
@@ -50,14 +70,17 @@ impl State {
                 _ => {}
             }
         }
+
         self.resize_send_windows(window)?;
         self.acknowledge(kind::SETTINGS, &[]);
         Ok(())
     }
 
-    /// §6.9.2: the windows of open streams change by as much as the initial one, and may become negative.
+    /// Applies the peer's initial window size. The send windows of open streams change by as much as the initial one, and
+    /// may become negative (§6.9.2).
     fn resize_send_windows(&mut self, size: u32) -> Result<(), ConnectionError> {
-        let growth = i64::from(size) - i64::from(std::mem::replace(&mut self.peer.stream_window, size));
+        let growth = i64::from(size) - i64::from(self.peer.stream_window);
+        self.peer.stream_window = size;
         for stream in self.streams.values_mut().filter(|stream| stream.is_open) {
             stream.send_window += growth;
             if stream.send_window > MAX_U31.into() {
@@ -75,60 +98,60 @@ impl State {
         header: FrameHeader,
         payload: &[u8],
     ) -> Result<(), ConnectionError> {
-        let (id, increment) = (header.stream, read_u31(fixed(payload)?));
-        let grow = |window: &mut i64| {
-            *window += i64::from(increment);
-            match increment {
-                0 => Err(ErrorCode::PROTOCOL_ERROR),
-                _ if *window > MAX_U31.into() => Err(ErrorCode::FLOW_CONTROL_ERROR),
-                _ => Ok(()),
-            }
-        };
+        let id = header.stream;
+        let increment = read_u31(fixed_payload(payload)?);
         if id == 0 {
             self.last_credit = self.last_received;
-            return grow(&mut self.send_window).map_err(ConnectionError::Protocol);
+            return grow_send_window(&mut self.send_window, increment).map_err(ConnectionError::Protocol);
         }
+
         self.check_started(id)?;
         let Some(stream) = self.streams.get_mut(&id).filter(|stream| stream.is_open) else { return Ok(()) };
         if stream.is_blocked {
             stream.wake();
         }
-        grow(&mut stream.send_window).or_else(|code| self.stream_error(id, code))
+        match grow_send_window(&mut stream.send_window, increment) {
+            Ok(()) => Ok(()),
+            Err(code) => self.stream_error(id, code),
+        }
     }
 
+    /// Handles RST_STREAM. It counts as a cancellation only if this end had not finished sending.
     pub(super) fn on_reset(&mut self, header: FrameHeader, payload: &[u8]) -> Result<(), ConnectionError> {
-        let code = ErrorCode(u32::from_be_bytes(fixed(payload)?));
+        let code = ErrorCode(u32::from_be_bytes(fixed_payload(payload)?));
         self.check_started(header.stream)?;
         let Some(stream) = self.streams.get_mut(&header.stream) else { return Ok(()) };
+
         let was_unfinished = stream.is_open && !stream.has_sent_end;
         stream.fail(StreamError::Reset(code), &mut self.open_streams);
         if !was_unfinished {
             return Ok(());
         }
+
         self.resets.count_cancel(stream.opened, self.last_received);
         self.check_resets()
     }
 
+    /// Validates a PRIORITY frame, which has no other effect: its scheme is deprecated (§5.3.2).
     pub(super) fn on_priority(&mut self, header: FrameHeader, payload: &[u8]) -> Result<(), ConnectionError> {
         if header.stream == 0 {
             return Err(ConnectionError::PROTOCOL);
         }
-        let [dependency @ .., _weight] = fixed::<5>(payload)?;
+        let [dependency @ .., _weight] = fixed_payload::<5>(payload)?;
         if read_u31(dependency) == header.stream {
-            Err(ConnectionError::PROTOCOL)
-        } else {
-            self.count_control_frame()
+            return Err(ConnectionError::PROTOCOL);
         }
+        self.count_control_frame()
     }
 
-    /// RFC 9218 §7.1. A frame that names no open stream of a server has no effect.
+    /// Handles PRIORITY_UPDATE (RFC 9218 §7.1). A frame that names no open stream of a server has no effect.
     pub(super) fn on_priority_update(&mut self, payload: &[u8]) -> Result<(), ConnectionError> {
         if self.role == Role::Server
             && let Some((id, value)) = payload.split_first_chunk()
             && let Some(stream) = self.streams.get_mut(&read_u31(*id))
         {
             stream.priority = Some(ResponsePriority::parse(value));
-            // It takes its new place in the queue when it asks for capacity again.
+            // A blocked stream leaves the queue, and takes its new place when it asks for capacity again.
             if std::mem::take(&mut stream.is_blocked) {
                 self.blocked.retain(|(_, blocked)| *blocked != read_u31(*id));
                 stream.wake();
@@ -139,8 +162,13 @@ impl State {
 
     pub(super) fn on_ping(&mut self, header: FrameHeader, payload: &[u8]) -> Result<(), ConnectionError> {
         self.on_connection_frame(header)?;
-        match fixed(payload)? {
-            _ if !header.has(flag::ACK) => self.acknowledge(kind::PING, payload),
+        let opaque_data = fixed_payload(payload)?;
+        if !header.has(flag::ACK) {
+            self.acknowledge(kind::PING, payload);
+            return Ok(());
+        }
+
+        match opaque_data {
             USER_PING => self.is_ping_outstanding = false,
             SHUTDOWN_PING if self.phase == Phase::ShutdownAnnounced => self.drain(),
             _ => {}
@@ -148,18 +176,24 @@ impl State {
         Ok(())
     }
 
-    /// The streams that the peer still processes continue, until it closes the transport.
+    /// Handles GOAWAY. A server starts to drain. A client fails the streams that the server will not process, and the
+    /// others continue until the server closes the transport.
     pub(super) fn on_goaway(&mut self, header: FrameHeader, payload: &[u8]) -> Result<(), ConnectionError> {
         self.on_connection_frame(header)?;
-        let [a, b, c, d, ..] = *payload.first_chunk::<8>().ok_or(ConnectionError::FRAME_SIZE)?;
+        let [last_stream @ .., _, _, _, _] =
+            *payload.first_chunk::<8>().ok_or(ConnectionError::FRAME_SIZE)?;
         if self.role == Role::Server {
             self.drain();
             return Ok(());
         }
+
         self.phase = Phase::Draining;
-        let last_stream = *self.peer.goaway_stream.insert(read_u31([a, b, c, d]));
-        for (_, stream) in self.streams.iter_mut().filter(|(id, _)| **id > last_stream) {
-            stream.fail(StreamError::Unprocessed, &mut self.open_streams);
+        let last_stream = read_u31(last_stream);
+        self.peer.goaway_stream = Some(last_stream);
+        for (id, stream) in &mut self.streams {
+            if *id > last_stream {
+                stream.fail(StreamError::Unprocessed, &mut self.open_streams);
+            }
         }
         Ok(())
     }

@@ -18,6 +18,7 @@ impl State {
         self.check_resets()
     }
 
+    /// Drains or fails the connection if the peer has exceeded the limit on resets.
     pub(super) fn check_resets(&mut self) -> Result<(), ConnectionError> {
         if !self.resets.is_exceeded() {
             return Ok(());
@@ -25,18 +26,25 @@ impl State {
         self.on_exceeded(ExceededLimit::Resets, ConnectionError::TooManyResets)
     }
 
+    /// Counts a frame that advances no request, unless the peer has earned a free one. Above the limit the connection
+    /// drains, and if the peer goes on far beyond it, the connection fails.
     pub(super) fn count_control_frame(&mut self) -> Result<(), ConnectionError> {
         if self.output.free_control_frames > 0 {
             self.output.free_control_frames -= 1;
             return Ok(());
         }
+
         self.control_frames.count(self.last_received);
         if self.control_frames.is_exceeded() {
             self.on_exceeded(ExceededLimit::ControlFrames, ConnectionError::ExcessiveLoad)?;
         }
-        if self.control_frames.is_far_exceeded() { Err(ConnectionError::ExcessiveLoad) } else { Ok(()) }
+        if self.control_frames.is_far_exceeded() {
+            return Err(ConnectionError::ExcessiveLoad);
+        }
+        Ok(())
     }
 
+    /// Fails the connection if the peer keeps causing replies without reading them.
     pub(super) fn check_unsent_replies(&mut self) -> Result<(), ConnectionError> {
         if self.output.replies <= MAX_UNSENT_REPLIES {
             return Ok(());
@@ -58,7 +66,7 @@ impl State {
         Ok(())
     }
 
-    /// Records the limit if it is the size of a header block that causes the error.
+    /// Returns `error`, after recording the exceeded limit if a header block was too large.
     #[cold]
     pub(super) fn on_block_error(&mut self, error: ConnectionError) -> ConnectionError {
         if error == ConnectionError::ExcessiveLoad {

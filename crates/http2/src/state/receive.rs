@@ -12,20 +12,29 @@ use crate::stream::Body;
 use crate::window::DEFAULT_WINDOW;
 
 impl State {
+    /// Handles all frames in `input`. An error fails the connection.
     pub(crate) fn receive(&mut self, input: &[u8], now: Instant) {
         if self.phase == Phase::Closed {
             return;
         }
+
         self.last_received = now;
-        let send_window = self.send_window;
+        let had_no_credit = self.send_window <= 0;
         if let Err(error) = self.receive_frames(input) {
-            return self.fail(error);
+            self.fail(error);
+            return;
         }
+
         let is_in_head =
             self.unfinished_block.is_some() || self.reader.incomplete_kind() == Some(kind::HEADERS);
-        self.head_since = is_in_head.then(|| self.head_since.unwrap_or(now));
-        // Once for all frames, so that a flood of WINDOW_UPDATE frames does not multiply with the streams.
-        if send_window <= 0 && self.send_window > 0 {
+        if !is_in_head {
+            self.head_since = None;
+        } else if self.head_since.is_none() {
+            self.head_since = Some(now);
+        }
+
+        // The streams are woken once for all frames, so that a flood of WINDOW_UPDATE frames does not multiply with them.
+        if had_no_credit && self.send_window > 0 {
             self.wake_blocked();
         }
     }
@@ -36,9 +45,11 @@ impl State {
                 self.on_continuation(header, &payload)?;
                 continue;
             }
+
             match header.kind {
                 kind::SETTINGS => self.on_settings(header, &payload)?,
-                _ if !self.peer.has_arrived => return Err(ConnectionError::PROTOCOL), // §3.4
+                // The first frame must be SETTINGS (§3.4).
+                _ if !self.peer.has_arrived => return Err(ConnectionError::PROTOCOL),
                 kind::DATA => self.on_data(header, payload)?,
                 kind::HEADERS => self.on_headers(header, &payload)?,
                 kind::PRIORITY => self.on_priority(header, &payload)?,
@@ -70,69 +81,88 @@ impl State {
         if self.config.closes_on_malformed_message {
             return Err(ConnectionError::Protocol(code));
         }
-        if let Some(stream) = self.streams.get_mut(&id).filter(|stream| stream.is_open) {
+
+        if let Some(stream) = self.streams.get_mut(&id)
+            && stream.is_open
+        {
             stream.fail(StreamError::Malformed, &mut self.open_streams);
             let unread = stream.discard();
             self.consume(unread);
         }
+
         self.send_reset(id, code);
         self.count_violation(self.last_received)
     }
 
+    /// Checks a DATA frame against the windows and the declared length, and queues its data for the stream's reader.
+    ///
+    /// Flow control counts the whole payload (`header.len`), and Content-Length only the data without padding.
     fn on_data(&mut self, header: FrameHeader, payload: Payload<'_>) -> Result<(), ConnectionError> {
-        let (id, ends_stream) = (header.stream, header.has(flag::END_STREAM));
+        let id = header.stream;
+        let ends_stream = header.has(flag::END_STREAM);
         self.check_started(id)?;
-        let len = header.unpadded(&payload)?.len();
+        let data_len = header.unpadded(&payload)?.len();
         if !self.window.receive(header.len, self.window_size) {
             return Err(ConnectionError::FLOW_CONTROL);
         }
-        if len == 0 && !ends_stream {
-            self.count_control_frame()?; // CVE-2019-9518
+        if data_len == 0 && !ends_stream {
+            self.count_control_frame()?; // a flood of empty frames: CVE-2019-9518
         }
-        let window_size = match self.are_settings_acknowledged {
-            true => self.stream_window_size,
-            false => self.stream_window_size.max(DEFAULT_WINDOW),
+
+        let window_size = if self.are_settings_acknowledged {
+            self.stream_window_size
+        } else {
+            self.stream_window_size.max(DEFAULT_WINDOW)
         };
         let Some(stream) = self.streams.get_mut(&id).filter(|stream| stream.is_open) else {
             self.consume(header.len);
-            return if self.ignores_closed(id) {
-                Ok(())
-            } else {
-                self.stream_error(id, ErrorCode::STREAM_CLOSED)
-            };
+            if self.ignores_closed(id) {
+                return Ok(());
+            }
+            return self.stream_error(id, ErrorCode::STREAM_CLOSED);
         };
+
         let has_credit = stream.window.receive(header.len, window_size);
-        match stream.receive_state.after_data(len, ends_stream) {
+        match stream.receive_state.after_data(data_len, ends_stream) {
             Ok(receive_state) if has_credit => stream.receive_state = receive_state,
-            Err(_) if has_credit && stream.may_end_early(len) => {
+            Err(_) if has_credit && stream.may_end_early(data_len) => {
                 stream.receive_state = ReceiveState::Ended;
                 stream.is_truncated = true;
             }
-            checked => {
+            result => {
+                // If the data itself was acceptable, the fault is that it exceeded the stream's window.
+                let code = result.err().unwrap_or(ErrorCode::FLOW_CONTROL_ERROR);
                 self.consume(header.len);
-                return self.stream_error(id, checked.err().unwrap_or(ErrorCode::FLOW_CONTROL_ERROR));
+                return self.stream_error(id, code);
             }
         }
-        match header.has(flag::PADDED) {
-            true => stream.push_data(Payload::Borrowed(header.unpadded(&payload)?)),
-            false => stream.push_data(payload),
+
+        if header.has(flag::PADDED) {
+            stream.push_data(Payload::Borrowed(header.unpadded(&payload)?));
+        } else {
+            stream.push_data(payload);
         }
         stream.close_if_complete(&mut self.open_streams);
         stream.wake();
-        // Also without padding: the credit that is withheld becomes due as the windows fill.
-        stream.window.consume(header.len - len);
+
+        // Nobody reads the padding, so it is consumed now. This runs even without padding, because credit that was
+        // withheld becomes due as the windows fill.
+        let padding_len = header.len - data_len;
+        stream.window.consume(padding_len);
         if !ends_stream && let Some(credit) = stream.window.take_due_credit(self.stream_window_size) {
             self.output.window_update(id, credit);
         }
-        self.consume(header.len - len);
+        self.consume(padding_len);
         Ok(())
     }
 
-    /// Returns bytes to the connection's window.
+    /// Returns bytes that were read or dropped to the connection's receive window, and sends any credit that is due.
     pub(super) fn consume(&mut self, bytes: usize) {
         if self.window.extension() > 0 {
-            self.output.wake(); // this pays some of it back, and the driving task decides whether to renew it
+            // The extension is about to shrink, and the driving task decides whether to renew it.
+            self.output.wake();
         }
+
         self.window.consume(bytes);
         if self.phase != Phase::Closed
             && let Some(credit) = self.window.take_due_credit(self.window_size)
@@ -141,6 +171,7 @@ impl State {
         }
     }
 
+    /// Takes up to `max` bytes of a stream's body, or its end, and gives the peer credit for what is taken.
     pub(crate) fn poll_body(
         &mut self,
         id: StreamId,
@@ -149,6 +180,7 @@ impl State {
     ) -> Poll<Result<Body, StreamError>> {
         let stream = self.streams.get_mut(&id).ok_or(StreamError::Closed)?;
         let body = ready!(stream.poll_body(cx, max))?;
+
         if let Body::Data(data) = &body {
             stream.window.consume(data.len());
             if stream.is_open
@@ -174,10 +206,13 @@ impl ReceiveState {
                 Some(left.checked_sub(len as u64).ok_or(ErrorCode::PROTOCOL_ERROR)?)
             }
         };
-        match (ends_stream, left) {
-            (false, _) => Ok(ReceiveState::Body(left)),
-            (true, None | Some(0)) => Ok(ReceiveState::Ended),
-            (true, Some(_)) => Err(ErrorCode::PROTOCOL_ERROR),
+
+        if !ends_stream {
+            return Ok(ReceiveState::Body(left));
+        }
+        match left {
+            None | Some(0) => Ok(ReceiveState::Ended),
+            Some(_) => Err(ErrorCode::PROTOCOL_ERROR),
         }
     }
 }

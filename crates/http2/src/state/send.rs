@@ -21,18 +21,26 @@ use crate::priority::Precedence;
 const MAX_BACKLOG: usize = 1 << 20;
 
 impl StreamState {
+    /// Fails if the stream has failed, or this end has ended it.
     fn check_sendable(&self) -> Result<(), StreamError> {
-        self.error.or(self.has_sent_end.then_some(StreamError::Closed)).map_or(Ok(()), Err)
+        if let Some(error) = self.error {
+            return Err(error);
+        }
+        if self.has_sent_end {
+            return Err(StreamError::Closed);
+        }
+        Ok(())
     }
 
     fn precedence(&self, id: StreamId) -> Precedence {
-        Precedence::new(self.priority, (id / 2).into(), self.sent_bytes.into())
+        let stream_number = id / 2; // a client's identifiers are 1, 3, 5 and so on
+        Precedence::new(self.priority, stream_number.into(), self.sent_bytes.into())
     }
 
-    /// Whether it may add a frame to a full buffer, so that a large body delays no small one. `first_waiting` is the
-    /// precedence of the first stream in the queue.
+    /// Whether this stream may add a frame to a full buffer, ahead of the streams in the queue. That keeps a large body
+    /// from delaying a small one. `first_waiting` is the precedence of the first stream in the queue.
     ///
-    /// Streams with a priority do not overtake their equals. A frame for each image of a page would delay its next script.
+    /// Streams with a priority do not overtake their equals: a frame for each image of a page would delay its next script.
     fn may_overtake(&self, id: StreamId, first_waiting: Option<Precedence>) -> bool {
         match first_waiting {
             None => true,
@@ -43,23 +51,27 @@ impl StreamState {
 }
 
 impl State {
-    /// A client always reads, so that two such ends cannot wait for each other.
+    /// Whether to read more input. A server stops while its client leaves too much output unread. A client always reads,
+    /// so that two such ends cannot wait for each other.
     pub(crate) fn wants_input(&self) -> bool {
         let max_output = self.config.send_buffer.saturating_add(MAX_BACKLOG);
         self.phase != Phase::Closed && (self.role == Role::Client || self.output.pending().len() < max_output)
     }
 
-    /// Each open stream may have a frame beyond the send buffer, even if the peer reads.
+    /// Whether the peer has left too much output unread. The limit allows each open stream one frame beyond the send
+    /// buffer, because that happens even if the peer reads.
     pub(crate) fn is_backlogged(&self) -> bool {
         let max_output =
             self.config.send_buffer.saturating_add(MAX_BACKLOG + self.open_streams * MAX_PAYLOAD);
         self.output.pending().len() >= max_output
     }
 
+    /// Drops output that has been written. Once at most half the send buffer is left, a new round starts.
     pub(crate) fn advance_output(&mut self, bytes: usize) {
         self.output.advance(bytes);
         if self.output.pending().len() <= self.config.send_buffer / 2 {
-            (self.round, self.output.replies) = (self.round.wrapping_add(1), 0);
+            self.round = self.round.wrapping_add(1);
+            self.output.replies = 0;
             self.wake_blocked();
         }
     }
@@ -83,6 +95,7 @@ impl State {
         self.role == Role::Client && self.phase == Phase::Open && self.last_stream < MAX_U31
     }
 
+    /// Opens a client's stream and queues its request head. `None` if the connection takes no more streams now.
     pub(crate) fn send_request<'f>(
         &mut self,
         line: &RequestLine<'_>,
@@ -92,12 +105,14 @@ impl State {
         if !self.accepts_requests() || self.open_streams >= self.peer.max_streams {
             return None;
         }
-        let id = (self.last_stream + 1) | 1;
+
+        let id = (self.last_stream + 1) | 1; // the next odd number
         let receive_state = ReceiveState::Head { interim: 0, method: Method::from_bytes(line.method) };
         let mut stream = StreamState::new(receive_state, self.peer.stream_window, self.last_received);
         stream.has_sent_end = ends_stream;
         self.streams.insert(id, stream);
-        (self.last_stream, self.open_streams) = (id, self.open_streams + 1);
+        self.last_stream = id;
+        self.open_streams += 1;
         self.output.headers(id, ends_stream, |out| {
             self.encoder.start(out);
             self.encoder.request_line(out, line);
@@ -116,20 +131,25 @@ impl State {
     ) -> Result<(), StreamError> {
         let stream = self.streams.get_mut(&id).ok_or(StreamError::Closed)?;
         stream.check_sendable()?;
+
         stream.has_sent_end = ends_stream;
         stream.close_if_complete(&mut self.open_streams);
         if let Some(status) = status {
             stream.is_rejected = status >= 300;
             self.resets.note_response(status);
         }
+
         self.output.headers(id, ends_stream, |out| {
             self.encoder.start(out);
-            status.into_iter().for_each(|status| Encoder::status(out, status));
+            if let Some(status) = status {
+                Encoder::status(out, status);
+            }
             fields.for_each(|field| self.encoder.field(out, field));
         });
         Ok(())
     }
 
+    /// How many bytes the stream should send now. If none, the stream waits in the queue of blocked streams.
     pub(crate) fn poll_capacity(
         &mut self,
         id: StreamId,
@@ -137,29 +157,40 @@ impl State {
     ) -> Poll<Result<usize, StreamError>> {
         let stream = self.streams.get_mut(&id).ok_or(StreamError::Closed)?;
         stream.check_sendable()?;
+
+        // Even a full buffer takes one frame from each stream in each round.
         let free = self.config.send_buffer.saturating_sub(self.output.pending().len());
+        let has_sent_in_round = stream.last_round == Some(self.round);
         let first_waiting = || self.blocked.front().map(|(precedence, _)| *precedence);
-        let has_turn =
-            free > 0 || (stream.last_round != Some(self.round) && stream.may_overtake(id, first_waiting()));
+        let has_turn = free > 0 || (!has_sent_in_round && stream.may_overtake(id, first_waiting()));
         let room = if has_turn { free.max(MAX_PAYLOAD) } else { 0 };
-        let capacity = room.min(usize::try_from(stream.send_window.min(self.send_window)).unwrap_or(0));
-        match (std::mem::replace(&mut stream.is_blocked, capacity == 0), capacity) {
-            (false, 0) => {
+
+        let window = usize::try_from(stream.send_window.min(self.send_window)).unwrap_or(0);
+        let capacity = room.min(window);
+        if capacity == 0 {
+            if !stream.is_blocked {
+                stream.is_blocked = true;
                 let precedence = stream.precedence(id);
                 let place = self.blocked.partition_point(|(other, _)| *other >= precedence);
                 self.blocked.insert(place, (precedence, id));
             }
-            (true, 1..) => self.blocked.retain(|(_, blocked)| *blocked != id),
-            _ => {}
+            return stream.wait(cx);
         }
-        if capacity == 0 { stream.wait(cx) } else { Poll::Ready(Ok(capacity)) }
+
+        if stream.is_blocked {
+            stream.is_blocked = false;
+            self.blocked.retain(|(_, blocked)| *blocked != id);
+        }
+        Poll::Ready(Ok(capacity))
     }
 
+    /// Queues as much of `data` as the send windows allow, and returns how many bytes that is.
     pub(crate) fn send_data(&mut self, id: StreamId, data: &[u8]) -> Result<usize, StreamError> {
         let stream = self.streams.get_mut(&id).ok_or(StreamError::Closed)?;
         stream.check_sendable()?;
         let window = usize::try_from(stream.send_window.min(self.send_window)).unwrap_or(0);
         let data = data.get(..window).unwrap_or(data);
+
         stream.send_window -= data.len() as i64;
         stream.sent_bytes = stream.sent_bytes.saturating_add(u32::try_from(data.len()).unwrap_or(u32::MAX));
         stream.last_round = Some(self.round);

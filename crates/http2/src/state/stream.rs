@@ -22,7 +22,7 @@ pub(super) enum ReceiveState {
     Head {
         /// The 1xx responses so far.
         interim: usize,
-        /// That of the request.
+        /// The method of the request.
         method: Method,
     },
     /// Data, trailers or the end, with the bytes that are left of a declared length.
@@ -30,6 +30,7 @@ pub(super) enum ReceiveState {
     Ended,
 }
 
+/// Something that the stream has received and its reader has not taken yet.
 enum Event {
     Headers(HeaderBlock),
     Data(BytesMut),
@@ -47,18 +48,18 @@ pub(crate) struct StreamState {
     pub(super) window: ReceiveWindow,
     pub(super) send_window: i64,
     pub(super) has_sent_end: bool,
-    /// It is in the connection's queue of streams that wait to send.
+    /// The stream is in the connection's queue of streams that wait to send.
     pub(super) is_blocked: bool,
-    /// The connection's round in which it last sent data.
+    /// The connection's round in which the stream last sent data.
     pub(super) last_round: Option<u32>,
-    /// How often it could have sent by its own window while it waited in that queue.
+    /// How often the stream was woken in that queue while its own window allowed it to send.
     pub(crate) rounds_waited: u32,
     pub(super) priority: Option<ResponsePriority>,
-    /// The bytes of data that it has sent, or `u32::MAX` if those are more.
+    /// The bytes of data that the stream has sent, saturating at `u32::MAX`.
     pub(super) sent_bytes: u32,
-    /// A server has responded with a status that is no success.
+    /// A server has responded with a status of 300 or above.
     pub(super) is_rejected: bool,
-    /// The client has then ended its body before its declared length. A reader never sees that end.
+    /// After such a response, the client has ended its body before its declared length. A reader never sees that end.
     pub(super) is_truncated: bool,
     pub(super) is_open: bool,
     pub(crate) error: Option<StreamError>,
@@ -103,6 +104,7 @@ impl StreamState {
         self.is_rejected && !self.has_sent_end && self.receive_state.after_data(len, false).is_ok()
     }
 
+    /// Whether the peer's whole message has arrived.
     fn is_complete(&self) -> bool {
         !self.is_receiving() && !self.is_truncated
     }
@@ -118,9 +120,12 @@ impl StreamState {
     }
 
     pub(super) fn wake(&self) {
-        self.waker.iter().for_each(Waker::wake_by_ref);
+        if let Some(waker) = &self.waker {
+            waker.wake_by_ref();
+        }
     }
 
+    /// Registers the stream's task, and returns `Pending`.
     pub(super) fn wait<T>(&mut self, cx: &Context<'_>) -> Poll<T> {
         register(&mut self.waker, cx.waker());
         Poll::Pending
@@ -128,14 +133,16 @@ impl StreamState {
 
     /// Closes the stream if both directions have ended. `open_streams` is the connection's count.
     pub(super) fn close_if_complete(&mut self, open_streams: &mut usize) {
-        if self.has_sent_end && !self.is_receiving() {
-            *open_streams -= usize::from(std::mem::take(&mut self.is_open));
+        if self.has_sent_end && !self.is_receiving() && self.is_open {
+            self.is_open = false;
+            *open_streams -= 1;
         }
     }
 
     /// Closes the stream with an error, if it is open. What it has received can still be read.
     pub(super) fn fail(&mut self, error: StreamError, open_streams: &mut usize) {
-        if std::mem::take(&mut self.is_open) {
+        if self.is_open {
+            self.is_open = false;
             *open_streams -= 1;
             self.error = Some(error);
             self.wake();
@@ -144,7 +151,8 @@ impl StreamState {
 
     /// Drops what is unread, so that the message does not look complete. Returns the bytes of its data.
     pub(super) fn discard(&mut self) -> usize {
-        (self.receive_state, self.events) = (ReceiveState::Body(None), VecDeque::new());
+        self.receive_state = ReceiveState::Body(None);
+        self.events = VecDeque::new();
         std::mem::take(&mut self.buffered)
     }
 
@@ -152,23 +160,36 @@ impl StreamState {
         self.events.push_back(Event::Headers(block));
     }
 
-    /// Small frames are joined, so that the memory of a stream is proportional to its window.
+    /// Queues data for the reader. Small frames are joined, so that the memory of a stream is proportional to its window.
     pub(super) fn push_data(&mut self, data: Payload<'_>) {
+        if data.is_empty() {
+            return;
+        }
         self.buffered += data.len();
-        match (self.events.back_mut(), data) {
-            (_, data) if data.is_empty() => {}
-            (Some(Event::Data(last)), data) if last.len() + data.len() <= MAX_PAYLOAD => {
-                last.extend_from_slice(&data);
-            }
-            (_, Payload::Borrowed(data)) => self.events.push_back(Event::Data(data.into())),
-            (_, Payload::Owned(data)) => self.events.push_back(Event::Data(data)),
+
+        if let Some(Event::Data(last)) = self.events.back_mut()
+            && last.len() + data.len() <= MAX_PAYLOAD
+        {
+            last.extend_from_slice(&data);
+            return;
+        }
+
+        let owned = match data {
+            Payload::Borrowed(data) => data.into(),
+            Payload::Owned(data) => data,
+        };
+        self.events.push_back(Event::Data(owned));
+    }
+
+    /// Ready when the stream has failed.
+    pub(crate) fn poll_error(&mut self, cx: &Context<'_>) -> Poll<StreamError> {
+        match self.error {
+            Some(error) => Poll::Ready(error),
+            None => self.wait(cx),
         }
     }
 
-    pub(crate) fn poll_error(&mut self, cx: &Context<'_>) -> Poll<StreamError> {
-        self.error.map_or_else(|| self.wait(cx), Poll::Ready)
-    }
-
+    /// Takes the next response head, or else waits for one or for the stream's error.
     pub(crate) fn poll_head(&mut self, cx: &Context<'_>) -> Poll<Result<HeaderBlock, StreamError>> {
         match self.events.pop_front_if(|event| matches!(event, Event::Headers(_))) {
             Some(Event::Headers(head)) => Poll::Ready(Ok(head)),
@@ -176,6 +197,7 @@ impl StreamState {
         }
     }
 
+    /// Takes up to `max` bytes of the body, or its end. The stream's error is returned only once nothing is left to read.
     pub(super) fn poll_body(&mut self, cx: &Context<'_>, max: usize) -> Poll<Result<Body, StreamError>> {
         if let Some(Event::Data(data)) = self.events.front_mut()
             && data.len() > max
@@ -183,14 +205,16 @@ impl StreamState {
             self.buffered -= max;
             return Poll::Ready(Ok(Body::Data(data.split_to(max).freeze())));
         }
-        Poll::Ready(Ok(match self.events.pop_front() {
+
+        let body = match self.events.pop_front() {
             Some(Event::Data(data)) => {
                 self.buffered -= data.len();
                 Body::Data(data.freeze())
             }
             Some(Event::Headers(trailers)) => Body::End(Some(trailers)),
-            None if !self.is_complete() => return self.poll_error(cx).map(Err),
-            None => Body::End(None),
-        }))
+            None if self.is_complete() => Body::End(None),
+            None => return self.poll_error(cx).map(Err),
+        };
+        Poll::Ready(Ok(body))
     }
 }
