@@ -78,10 +78,12 @@ pub(super) fn for_certificate_users(certificate: &CertificateSummary) -> Vec<Pro
     problems
 }
 
-/// A backend whose requests succeed is not down, whatever its health check says.
+/// Removes the "down" problem of each backend whose requests succeed although its health check fails, and marks the backend
+/// as only degraded.
 pub(super) fn clear_serving_backends(overview: &mut Overview, traffic: &[TrafficProblem]) {
-    let serving = traffic.iter().filter(|found| found.problem.code == CHECK_FAILS_ALONE.code);
-    for object in serving.filter_map(|found| found.problem.object.as_ref()) {
+    let serving =
+        traffic.iter().filter(|traffic_problem| traffic_problem.problem.code == CHECK_FAILS_ALONE.code);
+    for object in serving.filter_map(|traffic_problem| traffic_problem.problem.object.as_ref()) {
         overview
             .problems
             .retain(|problem| problem.code != BACKEND_DOWN.code || problem.object.as_ref() != Some(object));
@@ -91,143 +93,176 @@ pub(super) fn clear_serving_backends(overview: &mut Overview, traffic: &[Traffic
     }
 }
 
-/// Where a backend is down for no known cause, the reason of its failing requests tells more than the general hint.
+/// Replaces the general hint for a backend that is down by the advice for the reason of its failing requests.
 pub(super) fn refine_hints(problems: &mut [Problem], traffic: &[TrafficProblem]) {
-    let errors = traffic.iter().filter(|found| found.problem.code == TRAFFIC_ERRORS.code);
-    // A problem names only its object, so the advice for all of that object's ports must agree.
-    let mut advice: HashMap<&Origin, Option<&String>> = HashMap::new();
-    for found in errors {
-        let Some(backend) = &found.backend else { continue };
-        let known = advice.entry(&backend.object).or_insert(Some(&found.advice));
-        if *known != Some(&found.advice) {
-            *known = None;
+    // A problem names only its object, so the advice for all of that object's ports must agree. `None` marks a conflict.
+    let mut advice_by_backend: HashMap<&Origin, Option<&String>> = HashMap::new();
+    for TrafficProblem { problem, backend, advice, .. } in traffic {
+        if problem.code != TRAFFIC_ERRORS.code {
+            continue;
+        }
+        let Some(backend) = backend else { continue };
+        let agreed = advice_by_backend.entry(&backend.object).or_insert(Some(advice));
+        if *agreed != Some(advice) {
+            *agreed = None;
         }
     }
 
-    for problem in problems
-        .iter_mut()
-        .filter(|problem| problem.code == BACKEND_DOWN.code && problem.hint == BACKEND_DOWN.hint)
-    {
-        if let Some(advice) = problem.object.as_ref().and_then(|backend| *advice.get(backend)?) {
+    for problem in problems {
+        let has_general_hint = problem.code == BACKEND_DOWN.code && problem.hint == BACKEND_DOWN.hint;
+        if has_general_hint
+            && let Some(backend) = &problem.object
+            && let Some(Some(advice)) = advice_by_backend.get(backend)
+        {
             problem.hint.clone_from(advice);
         }
     }
 }
 
-/// Worst first. Outages that began without an edit come before errors in the configuration, which may be many and old.
+/// Sorts problems worst first. Among equals, outages come before errors in the configuration, which may be many and old.
 pub(super) fn sorted(problems: impl Iterator<Item = Problem>) -> Vec<Problem> {
     let mut problems: Vec<Problem> = problems.collect();
-    let is_outage = |problem: &Problem| {
-        [BACKEND_DOWN.code, CERTIFICATE_EXPIRED.code].contains(&problem.code)
-            || traffic::CODES.contains(&problem.code)
-    };
     problems.sort_by_key(|problem| (Reverse(problem.health), !is_outage(problem), problem.code));
     problems
 }
 
-/// The objects that have a problem, or depend on something that is not healthy.
+/// Whether a problem is of a kind that can begin without an edit.
+fn is_outage(problem: &Problem) -> bool {
+    [BACKEND_DOWN.code, CERTIFICATE_EXPIRED.code].contains(&problem.code)
+        || traffic::CODES.contains(&problem.code)
+}
+
+/// The objects that have a problem, or depend on something that is not healthy, each with its worst health.
 pub(super) fn unhealthy_objects(overview: &Overview) -> HashMap<Origin, Health> {
-    let by_problems =
-        overview.problems.iter().filter_map(|problem| Some((problem.object.as_ref()?, problem.health)));
-    let listeners = overview.gateways.iter().flat_map(|gateway| &gateway.listeners);
-    let by_listeners = listeners.flat_map(|listener| {
-        [(&listener.id.gateway, listener.health), (&listener.id.owner, listener.health)]
-    });
-    let by_rules = overview.routes.iter().flat_map(|route| {
-        route.rules.iter().map(move |rule| (&route.object, action_health(&rule.action, overview)))
-    });
-    let by_services = overview
-        .routes
-        .iter()
-        .filter_map(|route| Some((&route.object, services::worst(&route.object, overview)?.0)));
-    // An engine that does not count by route reports on the backend.
-    let by_backend_traffic = overview.traffic_problems.iter().flat_map(|found| {
-        let own =
-            found.backend.as_ref().filter(|backend| found.problem.object.as_ref() == Some(&backend.object));
-        let routes =
-            own.and_then(|backend| overview.backend(backend)).map_or(&[][..], |backend| &backend.routes);
-        routes.iter().map(|route| (route, Health::Degraded))
-    });
-    let mut unhealthy: HashMap<Origin, Health> = HashMap::new();
-    for (object, health) in
-        by_problems.chain(by_listeners).chain(by_rules).chain(by_services).chain(by_backend_traffic)
-    {
-        if health != Health::Healthy {
-            unhealthy.entry(object.clone()).and_modify(|known| *known = health.max(*known)).or_insert(health);
+    let mut unhealthy = HashMap::new();
+    for problem in &overview.problems {
+        if let Some(object) = &problem.object {
+            record_health(&mut unhealthy, object, problem.health);
+        }
+    }
+
+    for listener in overview.gateways.iter().flat_map(|gateway| &gateway.listeners) {
+        record_health(&mut unhealthy, &listener.id.gateway, listener.health);
+        record_health(&mut unhealthy, &listener.id.owner, listener.health);
+    }
+
+    for route in overview.routes.iter() {
+        for rule in &route.rules {
+            record_health(&mut unhealthy, &route.object, action_health(&rule.action, overview));
+        }
+        if let Some((health, _)) = services::worst(&route.object, overview) {
+            record_health(&mut unhealthy, &route.object, health);
+        }
+    }
+
+    // An engine that does not count by route reports on the backend. That degrades each route that uses the backend.
+    for TrafficProblem { problem, backend, .. } in &overview.traffic_problems {
+        let Some(id) = backend else { continue };
+        let is_about_backend = problem.object.as_ref() == Some(&id.object);
+        if is_about_backend && let Some(backend) = overview.backend(id) {
+            for route in backend.routes.iter() {
+                record_health(&mut unhealthy, route, Health::Degraded);
+            }
         }
     }
     unhealthy
 }
 
-/// The backends that problems of traffic name. One route of several does not make a backend fail.
+/// Records an object's health, if that is worse than what is known.
+fn record_health(unhealthy: &mut HashMap<Origin, Health>, object: &Origin, health: Health) {
+    if health != Health::Healthy {
+        let worst = unhealthy.entry(object.clone()).or_insert(health);
+        *worst = health.max(*worst);
+    }
+}
+
+/// The health of the backends that problems of traffic name. A problem of one route among several only degrades a backend.
 pub(super) fn backends_by_traffic(overview: &Overview) -> HashMap<BackendId, Health> {
     let mut unhealthy: HashMap<BackendId, Health> = HashMap::new();
     for TrafficProblem { problem, backend, .. } in &overview.traffic_problems {
         let Some(backend) = backend.as_ref().and_then(|id| overview.backend(id)) else { continue };
         let is_all_traffic = backend.routes.len() == 1 || problem.object.as_ref() == Some(&backend.id.object);
-        let known = unhealthy.entry(backend.id.clone()).or_insert(Health::Degraded);
+        let worst = unhealthy.entry(backend.id.clone()).or_insert(Health::Degraded);
         if is_all_traffic {
-            *known = problem.health.max(*known);
+            *worst = problem.health.max(*worst);
         }
     }
     unhealthy
 }
 
-/// The health of a route's worst rule, and the reason in words. `None` if every rule is healthy.
+/// The health of a route's worst rule or service, and the reason in words. `None` if all are healthy.
 pub(super) fn worst_rule(route: &RouteSummary, overview: &Overview) -> Option<(Health, String)> {
     let rules = route.rules.iter().map(|rule| (action_health(&rule.action, overview), rule));
+    // Unlike `max_by_key`, this gives the first among equals.
     let (health, rule) = rules.min_by_key(|(health, _)| Reverse(*health))?;
-    if let Some((by_service, service)) =
-        services::worst(&route.object, overview).filter(|(worst, _)| *worst > health)
+
+    if let Some((service_health, service)) = services::worst(&route.object, overview)
+        && service_health > health
     {
-        return Some((by_service, format!("its filters call {service}, which is not healthy")));
+        return Some((service_health, format!("its filters call {service}, which is not healthy")));
     }
+    if health == Health::Healthy {
+        return None;
+    }
+
     let reason = match &rule.action {
-        _ if health == Health::Healthy => return None,
         RuleAction::Fail { status, message } => format!("responds with {status}: {message}"),
-        RuleAction::Forward(shares) => {
-            let shares = shares.iter().filter(|share| share.weight > 0);
-            let shares = shares.map(|share| (share_health(share, overview), &share.backend));
-            match shares.min_by_key(|(health, _)| Reverse(*health)) {
-                Some((_, pool)) if picker_health(pool, overview) == Health::Failing => {
-                    format!("forwards to {pool}, whose endpoint picker is down")
-                }
-                Some((Health::Failing, backend)) => format!("forwards to {backend}, which is down"),
-                Some((_, backend)) if overview.backend(backend).is_some_and(BackendSummary::is_unknown) => {
-                    format!("forwards to {backend}, whose state is unknown")
-                }
-                Some((_, backend)) => format!("forwards to {backend}, which has failing endpoints"),
-                None => "has no backend that takes traffic".to_owned(),
-            }
-        }
+        RuleAction::Forward(shares) => describe_worst_backend(shares, overview),
         RuleAction::Redirect { .. } | RuleAction::Respond { .. } => return None,
     };
     Some((health, format!("rule {} {reason}", rule.index)))
 }
 
-fn share_health(share: &BackendShare, overview: &Overview) -> Health {
-    let backend = overview.backend(&share.backend).filter(|_| share.error.is_none());
-    backend.map_or(Health::Failing, |backend| backend.health.max(picker_health(&backend.id, overview)))
+/// Says what is wrong with the first of a rule's least healthy backends.
+fn describe_worst_backend(shares: &[BackendShare], overview: &Overview) -> String {
+    let with_weight = shares.iter().filter(|share| share.weight > 0);
+    let healths = with_weight.map(|share| (share_health(share, overview), &share.backend));
+    let Some((health, backend)) = healths.min_by_key(|(health, _)| Reverse(*health)) else {
+        return "has no backend that takes traffic".to_owned();
+    };
+
+    if picker_health(backend, overview) == Health::Failing {
+        format!("forwards to {backend}, whose endpoint picker is down")
+    } else if health == Health::Failing {
+        format!("forwards to {backend}, which is down")
+    } else if overview.backend(backend).is_some_and(BackendSummary::is_unknown) {
+        format!("forwards to {backend}, whose state is unknown")
+    } else {
+        format!("forwards to {backend}, which has failing endpoints")
+    }
 }
 
-/// Healthy unless the backend is a pool that needs its picker.
+/// The health of a rule's reference to a backend, including the endpoint picker that the backend may need.
+fn share_health(share: &BackendShare, overview: &Overview) -> Health {
+    if share.error.is_some() {
+        return Health::Failing;
+    }
+    let Some(backend) = overview.backend(&share.backend) else { return Health::Failing };
+    backend.health.max(picker_health(&backend.id, overview))
+}
+
+/// The health of the endpoint picker that a pool cannot do without. Healthy for any other backend.
 fn picker_health(backend: &BackendId, overview: &Overview) -> Health {
     let picker = overview.configuration.required_pickers.get(backend);
     picker.and_then(|picker| overview.backend(picker)).map_or(Health::Healthy, |picker| picker.health)
 }
 
-/// A rule fails if all of its traffic does.
+/// The health of a rule's action. It is failing if all of the rule's traffic fails, and degraded if any backend is not healthy.
 pub(super) fn action_health(action: &RuleAction, overview: &Overview) -> Health {
     let shares = match action {
         RuleAction::Forward(shares) => shares,
         RuleAction::Redirect { .. } | RuleAction::Respond { .. } => return Health::Healthy,
         RuleAction::Fail { .. } => return Health::Failing,
     };
+
     let healths =
         || shares.iter().filter(|share| share.weight > 0).map(|share| share_health(share, overview));
-    match (healths().min(), healths().max()) {
-        (Some(Health::Healthy), Some(Health::Healthy)) => Health::Healthy,
-        (Some(Health::Failing) | None, _) => Health::Failing,
-        _ => Health::Degraded,
+    // A rule without any weighted backend fails too.
+    if healths().all(|health| health == Health::Failing) {
+        Health::Failing
+    } else if healths().all(|health| health == Health::Healthy) {
+        Health::Healthy
+    } else {
+        Health::Degraded
     }
 }

@@ -1,4 +1,4 @@
-//! What happened between two readings, by subject.
+//! What happened between two readings of the proxies' counters, summed by subject, such as a route or a backend.
 
 use std::collections::{BTreeMap, HashMap};
 use std::net::IpAddr;
@@ -17,12 +17,14 @@ use super::{BackendId, Moment, Subject};
 /// Counts by reason code.
 pub(super) type Reasons = BTreeMap<String, u64>;
 
+/// The traffic between two readings.
 pub(super) struct Interval {
     pub(super) period: Period,
-    /// Of the subjects that had any request, finished or not.
+    /// The counts of each subject that had any request, finished or not.
     pub(super) counts: HashMap<Subject, Counts>,
 }
 
+/// The time of an interval, and what holds for all its subjects.
 #[derive(Clone, Copy)]
 pub(super) struct Period {
     pub(super) start: Timestamp,
@@ -38,22 +40,22 @@ pub(super) struct Period {
 #[derive(Default)]
 pub(super) struct Counts {
     pub(super) finished: TrafficTotals,
-    /// The proxy's failures, and the backends' 5xx responses. Those have the reason `ok`, as in the access log.
+    /// The proxy's failures, and the backends' 5xx responses. The latter have the reason `ok`, as in the access log.
     pub(super) errors: Reasons,
     pub(super) refusals: Reasons,
-    /// With the 4xx responses that have no reason code, as `ok`.
+    /// The requests that a filter or the backend rejected. 4xx responses without a reason code count as `ok`.
     pub(super) rejections: Reasons,
     pub(super) unchecked: Reasons,
-    /// All that are not in `finished`, since they have no status or duration.
+    /// The requests and connections that are not in `finished`, since they have no status or duration.
     untimed: u64,
     /// The connections and flows whose client left or fell silent. They are not among the requests.
     pub(super) abandoned_connections: u64,
-    /// At its end.
+    /// The responses that were stalled at the end of the interval.
     pub(super) stalled: u64,
     pub(super) unmatched: u64,
     /// See [`SeriesReport::response_heads`].
     pub(super) response_heads: u64,
-    /// At its end.
+    /// The requests that were open at the end of the interval.
     pub(super) open: OpenRequests,
 }
 
@@ -66,7 +68,8 @@ impl Counts {
         self.open.add(&series.open);
     }
 
-    /// Adds each count to those of its class. Returns how many say anything about health.
+    /// Adds each count to the class of its outcome. Returns how many of them say anything about health, which abandoned
+    /// connections do not.
     fn add_outcomes(&mut self, counts: &Reasons) -> u64 {
         let mut judged = total(counts);
         for (code, count) in counts {
@@ -91,34 +94,37 @@ impl Counts {
     /// Adds the 4xx responses that no reason code accounts for.
     fn add_other_rejections(&mut self) {
         let [.., client_errors, server_errors] = self.finished.responses;
-        let explained = [&self.errors, &self.refusals, &self.rejections].into_iter().map(total);
-        let others = explained.fold(client_errors.saturating_add(server_errors), u64::saturating_sub);
-        add(&mut self.rejections, Reason::Ok.as_str(), others.min(client_errors));
+        let mut unexplained = client_errors.saturating_add(server_errors);
+        for reasons in [&self.errors, &self.refusals, &self.rejections] {
+            unexplained = unexplained.saturating_sub(total(reasons));
+        }
+        add(&mut self.rejections, Reason::Ok.as_str(), unexplained.min(client_errors));
     }
 
-    /// Envoy may count a failure under another subject than its request.
+    /// The number of finished requests. It is at least the number of failures, because Envoy may count a failure under
+    /// another subject than its request.
     pub(super) fn requests(&self) -> u64 {
-        let own = self.finished.requests().saturating_add(self.untimed);
-        own.max(total(&self.errors)).max(most(&self.unchecked)).saturating_add(self.unmatched)
+        let counted = self.finished.requests().saturating_add(self.untimed);
+        counted.max(total(&self.errors)).max(most(&self.unchecked)).saturating_add(self.unmatched)
     }
 
     pub(super) fn rejected_with(&self, outcome: Outcome) -> u64 {
         self.rejections.get(outcome.as_str()).copied().unwrap_or_default()
     }
 
-    /// Those that failed, or that got no response.
+    /// The number of requests that failed, or that got no response.
     pub(super) fn unsuccessful(&self) -> u64 {
         let [abandoned, ..] = self.finished.responses;
         abandoned.saturating_add(total(&self.errors))
     }
 }
 
-/// The latest reading.
+/// The latest reading and its time, from which the next interval is measured.
 #[derive(Default)]
 pub(super) struct Readings(Option<(Moment, OutcomeReport)>);
 
 impl Readings {
-    /// The interval that a report ends. `None` for the first, and for one that comes too soon.
+    /// The interval that ends with this report. `None` for the first report, and for one that comes too soon.
     pub(super) fn next(
         &mut self,
         report: &OutcomeReport,
@@ -129,6 +135,7 @@ impl Readings {
         if self.0.as_ref().is_some_and(|(start, _)| since(*start) < MIN_INTERVAL) {
             return None;
         }
+
         let (start, earlier) = self.0.replace((now, report.clone()))?;
         let has_waits = !report.traffic.coverage.missing.contains(&MissingFigure::Waits);
         let period =
@@ -144,15 +151,16 @@ impl Readings {
 }
 
 impl Interval {
-    fn of(&mut self, subject: Subject) -> &mut Counts {
+    fn counts_of(&mut self, subject: Subject) -> &mut Counts {
         self.counts.entry(subject).or_default()
     }
 
     fn add_untimed(&mut self, subject: Subject, count: u64) {
-        let counts = self.of(subject);
+        let counts = self.counts_of(subject);
         counts.untimed = counts.untimed.saturating_add(count);
     }
 
+    /// Adds the requests that are counted by route and backend.
     fn add_series(&mut self, added: &OutcomeReport) {
         for series in &added.traffic.series {
             let requests = series.totals.requests();
@@ -160,30 +168,37 @@ impl Interval {
                 continue;
             }
             for subject in subjects(&series.key) {
-                self.of(subject).add_series(series);
+                self.counts_of(subject).add_series(series);
             }
+
+            // Requests without a route are judged as a share of all requests, of the process and of their Gateway.
             self.add_untimed(Subject::Unrouted(None), requests);
             if series.key.gateway.is_some() {
                 self.add_untimed(Subject::Unrouted(series.key.gateway.clone()), requests);
             }
         }
+
         for (key, stalled) in &added.stalled {
             for subject in subjects(key) {
-                let counts = self.of(subject);
+                let counts = self.counts_of(subject);
                 counts.stalled = counts.stalled.saturating_add(*stalled);
             }
         }
     }
 
+    /// Adds the outcomes that are counted by reason code.
     fn add_outcomes(&mut self, added: &OutcomeReport) {
         for (key, counts) in &added.counts {
             let Some(subject) = subject_of_outcomes(key) else { continue };
-            let judged = self.of(subject.clone()).add_outcomes(counts);
+            let judged = self.counts_of(subject.clone()).add_outcomes(counts);
+
+            // The requests of a series have been counted already.
             let is_in_series = key.stage == Stage::Call || matches!(subject, Subject::Route(_));
             if !is_in_series {
                 self.add_untimed(subject, judged);
             }
         }
+
         for (subject, counts) in &mut self.counts {
             if matches!(subject, Subject::Route(_)) {
                 counts.add_other_rejections();
@@ -191,28 +206,31 @@ impl Interval {
         }
     }
 
-    /// Leaves out the requests for IP addresses, which scanners send all day.
+    /// Adds the requests that match no rule. Those for IP addresses are left out, because scanners send them all day.
     fn add_unmatched(&mut self, added: &OutcomeReport) {
         for UnmatchedRequests { gateway, host, requests } in &added.traffic.unmatched {
             let for_addresses = match host {
                 Some(host) if is_address(host) => *requests,
                 Some(_) => 0,
-                None => self.of(Subject::Unrouted(gateway.clone())).rejected_with(Outcome::BareAddress),
+                None => {
+                    self.counts_of(Subject::Unrouted(gateway.clone())).rejected_with(Outcome::BareAddress)
+                }
             };
             for subject in [Subject::All, Subject::Unmatched { gateway: gateway.clone(), host: host.clone() }]
             {
-                let counts = self.of(subject);
+                let counts = self.counts_of(subject);
                 counts.unmatched = counts.unmatched.saturating_add(requests.saturating_sub(for_addresses));
             }
         }
     }
 }
 
+/// Whether a request's host is an IP address, or missing.
 fn is_address(host: &str) -> bool {
     host.is_empty() || host.trim_matches(['[', ']']).parse::<IpAddr>().is_ok()
 }
 
-/// `None` for a stage of a later release.
+/// The subject that outcomes with this key count towards. `None` for a stage that only a later release knows.
 fn subject_of_outcomes(key: &OutcomeKey) -> Option<Subject> {
     let SeriesKey { gateway, route, backend } = key.series.clone();
     Some(match (key.stage, route, backend) {
@@ -227,7 +245,7 @@ fn subject_of_outcomes(key: &OutcomeKey) -> Option<Subject> {
     })
 }
 
-/// Those that a series counts towards.
+/// The subjects that a series counts towards.
 fn subjects(key: &SeriesKey) -> Vec<Subject> {
     let backend = key.backend.clone().map(|(object, port)| BackendId { object, port });
     let mut subjects = match (key.route.clone(), backend) {
@@ -248,7 +266,7 @@ pub(super) fn total(reasons: &Reasons) -> u64 {
     reasons.values().fold(0, |sum, count| sum.saturating_add(*count))
 }
 
-/// The highest count. One request can have several reasons for being unchecked.
+/// The highest count of any reason. It replaces the total where one request can have several reasons, as for being unchecked.
 pub(super) fn most(reasons: &Reasons) -> u64 {
     reasons.values().copied().max().unwrap_or_default()
 }

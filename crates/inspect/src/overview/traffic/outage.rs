@@ -1,4 +1,6 @@
-//! The one rule that needs no rate: a subject that is being asked, and where nothing succeeds, has a problem.
+//! Detects outages: a subject, such as a route, gets requests and none succeeds.
+//!
+//! Unlike the other symptoms, this needs no share of many requests, so it also works for a site with little traffic.
 
 use std::time::{Duration, Instant};
 
@@ -11,7 +13,7 @@ use super::intervals::{Counts, Period, Reasons, total};
 use super::thresholds::{MIN_OUTAGE, MIN_SLOW, OUTAGE_LIFETIME, OUTAGE_MEMORY, WINDOW};
 use super::{Moment, Subject};
 
-/// What a symptom has if nothing has succeeded since it began.
+/// The further details of a symptom during which nothing has succeeded.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Outage {
     pub(super) last_failure: Timestamp,
@@ -19,13 +21,14 @@ pub(super) struct Outage {
     pub(super) may_be_mended: bool,
 }
 
+/// Follows one subject's failures since its last success.
 #[derive(Default)]
 pub(super) struct OutageWatch {
     failures: Option<FailureRun>,
     last_success: Option<Instant>,
     /// The responses that were streaming at the last reading.
     streams: u64,
-    /// The latest median. Envoy reports durations up to a reading after their requests.
+    /// The latest median duration. It is kept because Envoy reports durations up to a reading later than their requests.
     duration: Duration,
 }
 
@@ -33,20 +36,21 @@ pub(super) struct OutageWatch {
 struct FailureRun {
     since: Timestamp,
     last: Moment,
-    /// The longest time between two failures, which tells how often the subject is asked.
+    /// The longest time between two failures, which tells how often the subject gets requests.
     longest_gap: Duration,
     /// The failures of each kind, by their reason.
     kinds: Vec<(SymptomKind, Reasons)>,
 }
 
 impl OutageWatch {
+    /// Adds an interval. A success ends the run of failures.
     pub(super) fn record(&mut self, subject: &Subject, period: Period, counts: &Counts) {
         let now = period.end;
         self.duration = counts.finished.durations.quantile(0.5).unwrap_or(self.duration);
         let failures = failures(counts, self.duration);
-        let failed = failures.iter().map(|(_, reasons)| total(reasons)).fold(0, u64::saturating_add);
+        let failed = total_failures(&failures);
 
-        // A stream is counted only at its end, which may be hours away.
+        // A stream is counted only at its end, which may be hours away. So a new one counts as a success at once.
         let streams = counts.open.in_flight.saturating_sub(counts.open.waiting);
         let has_new_stream = period.has_waits && streams > self.streams && failed == 0;
         self.streams = streams;
@@ -62,23 +66,34 @@ impl OutageWatch {
             return;
         }
 
-        self.failures.take_if(|run| run.silence(now) >= memory(subject));
-        if failed > 0 {
-            // The many failures before a change must not hide the reason of those after it.
-            self.failures.take_if(|run| run.precedes_change(period) && !run.has_all_reasons(&failures));
-            self.failures.get_or_insert_with(|| FailureRun::new(period)).add(failures, now);
+        if self.failures.as_ref().is_some_and(|run| run.silence(now) >= memory(subject)) {
+            self.failures = None;
         }
+        if failed == 0 {
+            return;
+        }
+
+        // A new reason after a change starts a new run, so that the many failures before the change do not hide it.
+        if self
+            .failures
+            .as_ref()
+            .is_some_and(|run| run.precedes_change(period) && !run.has_all_reasons(&failures))
+        {
+            self.failures = None;
+        }
+        self.failures.get_or_insert_with(|| FailureRun::new(period)).add(failures, now);
     }
 
-    /// The outage, while the subject counts as being asked.
+    /// The outage as a symptom, with its most frequent kind and reason. `None` if there are too few failures, or if the subject
+    /// has had no request for too long.
     pub(super) fn symptom(&self, subject: &Subject, period: Period) -> Option<Symptom> {
         let run = self.failures.as_ref()?;
-        let failed = run.kinds.iter().map(|(_, reasons)| total(reasons)).fold(0, u64::saturating_add);
-        let silence = run.silence(period.end);
-        if failed < MIN_OUTAGE || silence >= lifetime(subject)?.max(run.longest_gap * 2) {
+        let failed = total_failures(&run.kinds);
+        // A subject that rarely gets requests keeps its outage until two of them have stayed away.
+        let max_silence = lifetime(subject)?.max(run.longest_gap * 2);
+        if failed < MIN_OUTAGE || run.silence(period.end) >= max_silence {
             return None;
         }
-
         let (kind, reasons) = run.kinds.iter().max_by_key(|(_, reasons)| total(reasons))?;
         let (reason, _) = reasons.iter().max_by_key(|(_, count)| **count)?;
         Some(Symptom {
@@ -103,8 +118,8 @@ impl OutageWatch {
 
     /// Whether a request has succeeded of late, and none has failed since.
     pub(super) fn is_succeeding(&self, now: Moment) -> bool {
-        let is_recent = |success| now.instant.saturating_duration_since(success) < OUTAGE_LIFETIME;
-        self.failures.is_none() && self.last_success.is_some_and(is_recent)
+        let Some(success) = self.last_success else { return false };
+        self.failures.is_none() && now.instant.saturating_duration_since(success) < OUTAGE_LIFETIME
     }
 }
 
@@ -113,24 +128,27 @@ impl FailureRun {
         FailureRun { since: period.start, last: period.end, longest_gap: Duration::ZERO, kinds: Vec::new() }
     }
 
+    /// The time since the last failure.
     fn silence(&self, now: Moment) -> Duration {
         now.instant.saturating_duration_since(self.last.instant)
     }
 
+    /// Whether the configuration has changed since the last failure.
     fn precedes_change(&self, period: Period) -> bool {
         period.last_change.is_some_and(|change| change >= self.last.timestamp)
     }
 
+    /// Whether the run already has every reason code of these failures.
     fn has_all_reasons(&self, failures: &[(SymptomKind, Reasons)]) -> bool {
         let mut codes = failures.iter().flat_map(|(_, reasons)| reasons.keys());
-        codes.all(|code| self.kinds.iter().any(|(_, known)| known.contains_key(code)))
+        codes.all(|code| self.kinds.iter().any(|(_, earlier)| earlier.contains_key(code)))
     }
 
     fn add(&mut self, failures: Vec<(SymptomKind, Reasons)>, now: Moment) {
         self.longest_gap = self.longest_gap.max(self.silence(now));
         self.last = now;
         for (kind, reasons) in failures {
-            match self.kinds.iter_mut().find(|(known, _)| *known == kind) {
+            match self.kinds.iter_mut().find(|(earlier, _)| *earlier == kind) {
                 Some((_, sums)) => add_by_reason(sums, &reasons),
                 None => self.kinds.push((kind, reasons)),
             }
@@ -138,7 +156,8 @@ impl FailureRun {
     }
 }
 
-/// The least time for which an outage outlasts its last failure. `None` for the subjects that are no host, route or listener.
+/// The least time for which an outage outlasts its last failure. `None` for a subject that cannot have an outage, because it is
+/// no host, route or listener.
 fn lifetime(subject: &Subject) -> Option<Duration> {
     match subject {
         // A session is counted only at its end, so a recovery may not show for hours.
@@ -156,24 +175,30 @@ fn lifetime(subject: &Subject) -> Option<Duration> {
     }
 }
 
-/// How long failures wait for the next one. Clients choose the unmatched hosts, so those must not pile up.
+/// How long a run of failures is kept without a further one. Clients choose the unmatched hosts, so those must not pile up.
 fn memory(subject: &Subject) -> Duration {
     if matches!(subject, Subject::Unmatched { .. }) { OUTAGE_LIFETIME } else { OUTAGE_MEMORY }
 }
 
-/// The requests or connections that count towards an outage, without empty kinds.
+fn total_failures(failures: &[(SymptomKind, Reasons)]) -> u64 {
+    failures.iter().map(|(_, reasons)| total(reasons)).fold(0, u64::saturating_add)
+}
+
+/// The counts of only those reasons that can mean an outage.
+fn outage_reasons(reasons: &Reasons) -> Reasons {
+    let mut kept = reasons.clone();
+    kept.retain(|code, _| Outcome::from_code(code).is_some_and(Outcome::can_be_outage));
+    kept
+}
+
+/// The requests or connections that count towards an outage, without empty kinds. `duration` is the latest median.
 fn failures(counts: &Counts, duration: Duration) -> Vec<(SymptomKind, Reasons)> {
-    let of_outage = |reasons: &Reasons| {
-        let mut kept = reasons.clone();
-        kept.retain(|code, _| Outcome::from_code(code).is_some_and(Outcome::can_be_outage));
-        kept
-    };
     let with_reason = |reason: Reason, count| Reasons::from([(reason.as_str().to_owned(), count)]);
 
     let mut failures = vec![
         (SymptomKind::Errors, counts.errors.clone()),
-        (SymptomKind::Refusals, of_outage(&counts.refusals)),
-        (SymptomKind::Rejected, of_outage(&counts.rejections)),
+        (SymptomKind::Refusals, outage_reasons(&counts.refusals)),
+        (SymptomKind::Rejected, outage_reasons(&counts.rejections)),
         (SymptomKind::Unmatched, with_reason(Reason::NoRule, counts.unmatched)),
     ];
     // A client that leaves at once has not waited for a response.
@@ -185,17 +210,24 @@ fn failures(counts: &Counts, duration: Duration) -> Vec<(SymptomKind, Reasons)> 
     failures
 }
 
+/// The requests that have certainly succeeded: all but those that failed, were turned away or got a 4xx response.
 fn successes(subject: &Subject, counts: &Counts) -> u64 {
-    let mut others =
-        vec![counts.unsuccessful(), total(&counts.refusals), total(&counts.rejections), counts.unmatched];
-    // A route has the application's 4xx responses among its rejections.
-    if !matches!(subject, Subject::Route(_)) {
-        others.push(other_client_errors(subject, counts));
+    let successes = counts
+        .requests()
+        .saturating_sub(counts.unsuccessful())
+        .saturating_sub(total(&counts.refusals))
+        .saturating_sub(total(&counts.rejections))
+        .saturating_sub(counts.unmatched);
+
+    // A route already has the application's 4xx responses among its rejections.
+    if matches!(subject, Subject::Route(_)) {
+        return successes;
     }
-    others.into_iter().fold(counts.requests(), u64::saturating_sub)
+    successes.saturating_sub(other_client_errors(subject, counts))
 }
 
-/// What has reached the application, and is neither a success nor a failure: its 4xx responses, and sessions without a reply.
+/// How many requests reached the application, and are neither a success nor a failure: its 4xx responses, and L4 sessions
+/// without a reply.
 fn inconclusive(subject: &Subject, counts: &Counts) -> u64 {
     match subject {
         Subject::L4Route(_) => counts.abandoned_connections,

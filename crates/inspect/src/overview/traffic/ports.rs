@@ -7,9 +7,9 @@ use super::{Subject, TrafficMonitor};
 /// A port whose connections have a symptom.
 #[derive(Clone, Debug)]
 pub(in crate::overview) struct TroubledPort {
-    /// `None` if that is not known.
+    /// The port's Gateway. `None` if that is not known.
     pub(in crate::overview) gateway: Option<Origin>,
-    /// With the port offset.
+    /// The port, including the port offset.
     pub(in crate::overview) port: u16,
     /// The server name, if only its handshakes are affected.
     pub(in crate::overview) host: Option<String>,

@@ -1,4 +1,4 @@
-//! Symptoms as problems, with the tap that shows their requests.
+//! Turns the symptoms that traffic shows into problems, each with a hint and the `tap` command that shows its requests.
 
 use std::collections::{BTreeSet, HashSet};
 use std::slice;
@@ -46,20 +46,20 @@ const CHANGED_HOST_ADVICE: &str =
 /// A problem that traffic shows.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct TrafficProblem {
-    /// What it is. It is among the overview's problems too.
+    /// The problem itself, which is among the overview's problems too.
     pub problem: Problem,
-    /// Its hint, without the command that shows its requests.
+    /// The problem's hint, without the command that shows its requests.
     pub advice: String,
-    /// When it began, to within the time between two readings.
+    /// When the problem began, to within the time between two readings.
     pub since: Timestamp,
     /// The backend that is at fault, if one is.
     pub backend: Option<BackendId>,
-    /// The parameters of `/tap` that select its requests. Empty if none do.
+    /// The parameters of `/tap` that select the problem's requests. Empty if none do.
     pub tap_filter: Vec<(&'static str, String)>,
 }
 
 impl TrafficMonitor {
-    /// The problems of what a configuration still has.
+    /// The current problems of traffic. Routes and backends that the configuration no longer has are left out.
     pub(in crate::overview) fn problems(&self, configuration: &Configuration) -> Vec<TrafficProblem> {
         let mut problems = Vec::new();
         for (subject, symptoms) in self.symptoms() {
@@ -77,22 +77,13 @@ impl TrafficMonitor {
         problems
     }
 
+    /// Whether a symptom is worth reporting, given the configuration.
     fn is_problem(&self, subject: &Subject, symptom: &Symptom, configuration: &Configuration) -> bool {
         match subject {
             Subject::Unmatched { host, .. } => {
-                let host = host.as_deref();
-                // Bots ask for names that were never served.
-                if !self.changed_hosts.includes(host)
-                    && !host.is_some_and(|name| is_named(name, configuration))
-                {
-                    return false;
-                }
-                // The history of an unmatched host has none of its successes.
-                if symptom.outage.is_some() {
-                    return host.is_some_and(|name| routes_for(name, configuration).next().is_none());
-                }
-                reaches(symptom.affected, symptom.requests, UNMATCHED_PERCENT)
+                self.is_unmatched_problem(host.as_deref(), symptom, configuration)
             }
+            // Aborted requests are history once the route no longer aborts any.
             Subject::Route(route) if symptom.outcome() == Some(Reason::FaultAbort.into()) => {
                 configuration.aborting_routes.contains_key(route)
             }
@@ -104,6 +95,27 @@ impl TrafficMonitor {
         }
     }
 
+    /// Whether the requests for a host that match no rule are a problem. `host` is `None` if the engine does not tell it.
+    fn is_unmatched_problem(
+        &self,
+        host: Option<&str>,
+        symptom: &Symptom,
+        configuration: &Configuration,
+    ) -> bool {
+        // Bots ask for names that were never served.
+        let is_or_was_served =
+            self.changed_hosts.includes(host) || host.is_some_and(|name| is_named(name, configuration));
+        if !is_or_was_served {
+            return false;
+        }
+
+        // The history of an unmatched host has none of its successes, so an outage is only real if no route can take the host.
+        if symptom.outage.is_some() {
+            return host.is_some_and(|name| routes_for(name, configuration).next().is_none());
+        }
+        reaches(symptom.affected, symptom.requests, UNMATCHED_PERCENT)
+    }
+
     /// Marks the listeners whose connections have a problem.
     pub(in crate::overview) fn mark_listeners(
         &self,
@@ -111,28 +123,22 @@ impl TrafficMonitor {
         configuration: &Configuration,
     ) {
         for (subject, symptoms) in self.symptoms() {
+            let Subject::Port { host, .. } = subject else { continue };
             let healths = symptoms.iter().map(|symptom| self.health(subject, symptom, configuration));
-            let (Subject::Port { .. }, Some(health)) = (subject, healths.max()) else { continue };
+            let Some(health) = healths.max() else { continue };
+
             let listeners = Arc::make_mut(gateways).iter_mut().flat_map(|gateway| &mut gateway.listeners);
             for listener in listeners.filter(|listener| takes_connections(listener, subject, configuration)) {
                 // A listener for several hosts does not fail with one of them.
-                let is_whole_listener = match subject {
-                    Subject::Port { host: Some(host), .. } => listener.hostname.as_ref() == Some(host),
-                    _ => true,
-                };
+                let is_whole_listener = host.is_none() || *host == listener.hostname;
                 let health = if is_whole_listener { health } else { Health::Degraded };
                 listener.health = listener.health.max(health);
             }
         }
     }
 
-    /// The backends whose endpoints all fail their health check, while their requests succeed. They still get requests,
-    /// because of panic mode.
-    pub(in crate::overview) fn misleading_checks(
-        &self,
-        summaries: &[BackendSummary],
-        configuration: &Configuration,
-    ) -> Vec<TrafficProblem> {
+    /// The backends, as an object and a port, whose requests have been succeeding of late.
+    fn succeeding_backends(&self) -> HashSet<(&Origin, Option<u16>)> {
         let mut succeeding = HashSet::new();
         for (subject, history) in &self.histories {
             if let Subject::Backend(backend) = subject
@@ -142,25 +148,37 @@ impl TrafficMonitor {
                 succeeding.extend([(&backend.object, backend.port), (&backend.object, None)]);
             }
         }
+
         // The application may have stopped since its last request.
         for (key, fault) in &self.endpoints {
             if let (Some((object, port)), EndpointFault::Unreachable { .. }) = (&key.backend, fault) {
                 succeeding.remove(&(object, *port));
             }
         }
+        succeeding
+    }
 
+    /// A problem for each backend whose endpoints all fail their health check, while its requests succeed. Such endpoints still
+    /// get requests because of panic mode.
+    pub(in crate::overview) fn misleading_checks(
+        &self,
+        summaries: &[BackendSummary],
+        configuration: &Configuration,
+    ) -> Vec<TrafficProblem> {
+        let succeeding = self.succeeding_backends();
         let (serving, down): (Vec<_>, Vec<_>) =
             summaries.iter().filter(|backend| backend.health == Health::Failing).partition(|backend| {
                 backends::fails_only_checks(backend)
                     && succeeding.contains(&(&backend.id.object, backend.id.port))
             });
-        // The problem takes the place of those that say that its object is down, so no other port of the object may be.
-        let down: HashSet<&Origin> = down.iter().map(|backend| &backend.id.object).collect();
+
+        // This problem replaces all that say that its object is down. So it is only reported if no other port of the object is.
+        let down_objects: HashSet<&Origin> = down.iter().map(|backend| &backend.id.object).collect();
         let causes = backends::causes(&self.endpoints);
 
         let mut problems = Vec::new();
         for BackendSummary { id, .. } in
-            serving.into_iter().filter(|backend| !down.contains(&backend.id.object))
+            serving.into_iter().filter(|backend| !down_objects.contains(&backend.id.object))
         {
             let cause = causes.get(id).map(|cause| format!("; {}", cause.words)).unwrap_or_default();
             let message =
@@ -178,8 +196,9 @@ impl TrafficMonitor {
         problems
     }
 
-    /// Adds the matched requests to an unmatched host's: those of the routes for its name. If the host is not known, it is
-    /// all requests.
+    /// The symptom, with the right total for an unmatched host, whose own history has only the unmatched requests.
+    ///
+    /// The total gains the requests of the routes for the host's name. If the host is not known, it is all requests.
     fn with_all_requests(
         &self,
         subject: &Subject,
@@ -191,6 +210,7 @@ impl TrafficMonitor {
         let Some(name) = host.as_deref() else {
             return Symptom { requests: self.requests_since(&Subject::All, since), ..symptom.clone() };
         };
+
         let mut requests = symptom.affected;
         for route in routes_for(name, configuration) {
             let matched = self.requests_since(&Subject::Route(route.object.clone()), since);
@@ -229,13 +249,13 @@ impl TrafficMonitor {
             format!("{advice}; `{}` shows the requests", tap_command(&tap_filter, symptom))
         };
 
-        let backend = backend(subject)
-            .filter(|_| !matches!(symptom.kind, SymptomKind::Refusals | SymptomKind::Unchecked))
-            .cloned();
+        // A limit or a skipped check is not the backend's fault.
+        let may_blame_backend = !matches!(symptom.kind, SymptomKind::Refusals | SymptomKind::Unchecked);
+        let backend = if may_blame_backend { backend(subject).cloned() } else { None };
         TrafficProblem { problem, advice, since: symptom.since, backend, tap_filter }
     }
 
-    /// What is more to the point than the hint of its code.
+    /// Advice that is more to the point than the general hint of the problem's code, if there is any.
     fn advice(&self, subject: &Subject, symptom: &Symptom) -> Option<&'static str> {
         if let Subject::Unmatched { host, .. } = subject
             && self.changed_hosts.includes(host.as_deref())
@@ -248,26 +268,31 @@ impl TrafficMonitor {
         }
     }
 
+    /// Whether a symptom makes its subject fail, or only degrades it.
     fn health(&self, subject: &Subject, symptom: &Symptom, configuration: &Configuration) -> Health {
         // A slow response is still a response, and nobody may have meant to serve an unmatched host.
         if matches!(symptom.kind, SymptomKind::Slow | SymptomKind::Unmatched) {
             return Health::Degraded;
         }
-        let is_failing = match (symptom.outage, subject) {
-            (None, _) => self.is_failing(subject, symptom),
-            (Some(outage), _) if outage.may_be_mended => false,
-            (Some(_), Subject::RouteBackend(route, _)) => {
-                let is_route_succeeding =
-                    self.histories.get(&Subject::Route(route.clone())).is_some_and(History::is_succeeding);
-                backends_of(route, configuration).len() == 1 || !is_route_succeeding
-            }
-            (Some(_), _) => true,
+
+        let is_failing = match symptom.outage {
+            Some(outage) => !outage.may_be_mended && self.fails_by_outage(subject, configuration),
+            None => self.fails_by_share(subject, symptom),
         };
         if is_failing { Health::Failing } else { Health::Degraded }
     }
 
-    /// A route does not fail with a backend that gets little of its traffic.
-    fn is_failing(&self, subject: &Subject, symptom: &Symptom) -> bool {
+    /// Whether an outage makes its subject fail. That of one backend does not, while the route succeeds with its others.
+    fn fails_by_outage(&self, subject: &Subject, configuration: &Configuration) -> bool {
+        let Subject::RouteBackend(route, _) = subject else { return true };
+        let is_route_succeeding =
+            self.histories.get(&Subject::Route(route.clone())).is_some_and(History::is_succeeding);
+        backends_of(route, configuration).len() == 1 || !is_route_succeeding
+    }
+
+    /// Whether a symptom affects enough requests to make its subject fail. For one backend of a route, all of the route's
+    /// requests count, so that it does not fail with a backend that gets little of its traffic.
+    fn fails_by_share(&self, subject: &Subject, symptom: &Symptom) -> bool {
         let mut requests = symptom.requests;
         if let Subject::RouteBackend(route, _) = subject {
             requests =
@@ -276,29 +301,37 @@ impl TrafficMonitor {
         reaches(symptom.affected, requests, FAILING_PERCENT)
     }
 
-    /// The slow endpoints of the backends that have had requests of late.
-    fn slow_endpoints(&self, configuration: &Configuration) -> impl Iterator<Item = TrafficProblem> {
-        self.endpoints.iter().filter_map(|(key, fault)| {
-            let EndpointFault::Slow { address, own_millis, others_millis } = fault else { return None };
-            let backend = key.backend.clone().map(|(object, port)| BackendId { object, port })?;
-            if self.requests_since(&Subject::Backend(backend.clone()), Timestamp::MIN) == 0 {
-                return None;
+    /// A problem for each slow endpoint of the backends that have had requests of late.
+    fn slow_endpoints(&self, configuration: &Configuration) -> Vec<TrafficProblem> {
+        let mut problems = Vec::new();
+        for (key, fault) in &self.endpoints {
+            let EndpointFault::Slow { address, own_millis, others_millis } = fault else { continue };
+            let Some((object, port)) = key.backend.clone() else { continue };
+            let Some(&since) = self.endpoints_since.get(key) else { continue };
+
+            let backend = BackendId { object, port };
+            let has_recent_requests =
+                self.requests_since(&Subject::Backend(backend.clone()), Timestamp::MIN) > 0;
+            if !has_recent_requests {
+                continue;
             }
 
             let others = format!("the other endpoints mostly under {others_millis} ms");
             let message = format!("{address} of {backend} takes over {own_millis} ms, and {others}");
             let problem = positioned(&ENDPOINT_SLOW, Some(&backend.object), message, configuration);
-            Some(TrafficProblem {
+            problems.push(TrafficProblem {
                 advice: problem.hint.clone(),
                 problem,
-                since: *self.endpoints_since.get(key)?,
+                since,
                 tap_filter: vec![("backend", backend.to_string())],
                 backend: Some(backend),
-            })
-        })
+            });
+        }
+        problems
     }
 }
 
+/// A problem about an object, with the position of that object in its file.
 fn positioned(
     rule: &'static Rule,
     object: Option<&Origin>,
@@ -327,10 +360,11 @@ fn failing_services<'c>(
     services::causing(outcome, routes, &configuration.needed_services)
 }
 
+/// Whether the configuration still has the subject's route or backend.
 fn is_configured(subject: &Subject, configuration: &Configuration) -> bool {
     match subject {
         Subject::Route(route) | Subject::RouteBackend(route, _) | Subject::L4Route(route) => {
-            configuration.routes.binary_search_by(|known| known.object.cmp(route)).is_ok()
+            configuration.routes.binary_search_by(|summary| summary.object.cmp(route)).is_ok()
         }
         Subject::Backend(backend) => configuration.backend_uses.contains_key(backend),
         Subject::All
@@ -342,6 +376,7 @@ fn is_configured(subject: &Subject, configuration: &Configuration) -> bool {
     }
 }
 
+/// The diagnostic rule under which a symptom is reported.
 fn rule(subject: &Subject, kind: SymptomKind) -> &'static Rule {
     match kind {
         SymptomKind::Errors | SymptomKind::Refusals if subject.has_connections() => &CONNECTIONS_FAIL,
@@ -391,11 +426,13 @@ fn is_named(name: &str, configuration: &Configuration) -> bool {
 
 /// The objects to which a route forwards.
 fn backends_of<'c>(route: &Origin, configuration: &'c Configuration) -> BTreeSet<&'c Origin> {
-    let index = configuration.routes.binary_search_by(|known| known.object.cmp(route)).ok();
-    let rules =
-        index.and_then(|index| configuration.routes.get(index)).into_iter().flat_map(|route| &route.rules);
+    let index = configuration.routes.binary_search_by(|summary| summary.object.cmp(route)).ok();
+    let Some(summary) = index.and_then(|index| configuration.routes.get(index)) else {
+        return BTreeSet::new();
+    };
+
     let mut objects = BTreeSet::new();
-    for rule in rules {
+    for rule in &summary.rules {
         if let RuleAction::Forward(shares) = &rule.action {
             objects.extend(shares.iter().filter(|share| share.weight > 0).map(|share| &share.backend.object));
         }
@@ -406,12 +443,16 @@ fn backends_of<'c>(route: &Origin, configuration: &'c Configuration) -> BTreeSet
 /// Whether the connections of a port's subject can be for this listener.
 fn takes_connections(listener: &ListenerSummary, subject: &Subject, configuration: &Configuration) -> bool {
     let Subject::Port { gateway, port: Some(port), host } = subject else { return false };
-    let names = listener.hostname.as_deref().zip(host.as_deref());
-    listener.port.checked_add(configuration.snapshot.port_offset) == Some(*port)
-        && gateway.as_ref().is_none_or(|gateway| *gateway == listener.id.gateway)
-        && names.is_none_or(|(own, host)| HostPattern::parse(own).matches(host))
+    let is_same_port = listener.port.checked_add(configuration.snapshot.port_offset) == Some(*port);
+    let may_be_same_gateway = gateway.as_ref().is_none_or(|gateway| *gateway == listener.id.gateway);
+    let may_serve_host = match (&listener.hostname, host) {
+        (Some(hostname), Some(host)) => HostPattern::parse(hostname).matches(host),
+        _ => true,
+    };
+    is_same_port && may_be_same_gateway && may_serve_host
 }
 
+/// The object that a subject's problems are about, if there is one.
 fn object<'a>(subject: &'a Subject, configuration: &'a Configuration) -> Option<&'a Origin> {
     match subject {
         Subject::Route(object)
@@ -443,12 +484,13 @@ fn backend(subject: &Subject) -> Option<&BackendId> {
     }
 }
 
-/// Empty for connections, which the tap does not show.
+/// The parameters of the tap that select a symptom's requests. Empty for connections, which the tap does not show.
 fn tap_filter(subject: &Subject, symptom: &Symptom) -> Vec<(&'static str, String)> {
     let mut filter = Vec::new();
     if subject.has_connections() {
         return filter;
     }
+
     match subject {
         Subject::Route(route) | Subject::RouteBackend(route, _) => {
             filter.push(("route", route.qualified_name().to_string()));
@@ -457,6 +499,8 @@ fn tap_filter(subject: &Subject, symptom: &Symptom) -> Vec<(&'static str, String
         _ => {}
     }
     filter.extend(backend(subject).map(|backend| ("backend", backend.to_string())));
+
+    // An outcome that is no reason code of the access log is selected by its status, or by the reason that the log has for it.
     match (symptom.kind, symptom.outcome()) {
         (SymptomKind::Errors, Some(Outcome::Reason(Reason::Ok))) => filter.push(("status", "5xx".to_owned())),
         (SymptomKind::Rejected, Some(Outcome::Reason(Reason::Ok))) => {

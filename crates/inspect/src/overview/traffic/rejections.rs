@@ -8,17 +8,27 @@ use portcullis_telemetry::Outcome;
 use super::intervals::{Counts, Period, total};
 use super::thresholds::{CHANGE_DELAY, MIN_AFFECTED, REJECTED_PERCENT, SERVED_DECLINE, WINDOW, reaches};
 
+/// Decides whether a subject's rejections are a symptom, or only the usual noise of scanners and wrong passwords.
 #[derive(Default)]
 pub(super) struct RejectionWatch {
+    /// How many requests were served, in the intervals that did not mostly reject.
     served: u64,
-    /// The last interval in which clients were served: its start, and how many in a second.
-    last_served: Option<(Timestamp, f64)>,
-    /// Whether the rejections since then began with a change. `None` without any.
+    last_served: Option<ServedInterval>,
+    /// Whether the rejections since `last_served` began with a change to the configuration. `None` without such rejections.
     follows_change: Option<bool>,
     not_found: NotFoundWatch,
 }
 
-/// A scanner gets only 404s too, but a scan does not begin just as steady successes end.
+/// The last interval in which clients were served as usual.
+#[derive(Clone, Copy)]
+struct ServedInterval {
+    start: Timestamp,
+    /// Served requests per second.
+    rate: f64,
+}
+
+/// Detects that 404s have replaced successes. A scanner gets only 404s too, but a scan does not begin just as steady successes
+/// end.
 #[derive(Default)]
 struct NotFoundWatch {
     /// How long every interval has had a success.
@@ -45,7 +55,7 @@ impl NotFoundWatch {
 }
 
 impl RejectionWatch {
-    /// Whether the rejections of this interval count.
+    /// Adds an interval. Returns whether its rejections count as a symptom.
     pub(super) fn next(&mut self, period: Period, counts: &Counts) -> bool {
         let rejected = total(&counts.rejections);
         let served = counts.requests().saturating_sub(rejected).saturating_sub(counts.unsuccessful());
@@ -57,22 +67,31 @@ impl RejectionWatch {
             return false;
         }
 
-        let earlier = self.last_served.filter(|(_, usual)| rate * SERVED_DECLINE < *usual);
-        let Some((start, _)) =
-            earlier.filter(|_| reaches(rejected, rejected.saturating_add(served), REJECTED_PERCENT))
-        else {
-            self.served = self.served.saturating_add(served);
-            self.last_served = Some((period.start, rate));
-            self.follows_change = None;
-            return false;
-        };
+        let rejects_nearly_all = reaches(rejected, rejected.saturating_add(served), REJECTED_PERCENT);
+        if let Some(last_served) = self.last_served
+            && rejects_nearly_all
+            && rate * SERVED_DECLINE < last_served.rate
+        {
+            if self.served < MIN_AFFECTED {
+                return false;
+            }
+            // The first interval of rejections decides, so that a later change does not alter the verdict.
+            return *self.follows_change.get_or_insert(began_with_change(last_served.start, period));
+        }
 
-        // After a long silence, a change and the next scanner have nothing to do with each other.
-        let is_cause = |change: Timestamp| {
-            start.duration_since(change).as_secs_f64() <= CHANGE_DELAY.as_secs_f64()
-                && period.start.duration_since(change).as_secs_f64() <= WINDOW.as_secs_f64()
-        };
-        self.served >= MIN_AFFECTED
-            && *self.follows_change.get_or_insert(period.last_change.is_some_and(is_cause))
+        self.served = self.served.saturating_add(served);
+        self.last_served = Some(ServedInterval { start: period.start, rate });
+        self.follows_change = None;
+        false
     }
+}
+
+/// Whether the last change to the configuration can be the cause of rejections that begin in `period`.
+///
+/// Clients must not have been served long after the change. And the change must be recent: after a long silence, a change and
+/// the next scanner have nothing to do with each other.
+fn began_with_change(last_served_start: Timestamp, period: Period) -> bool {
+    let Some(change) = period.last_change else { return false };
+    last_served_start.duration_since(change).as_secs_f64() <= CHANGE_DELAY.as_secs_f64()
+        && period.start.duration_since(change).as_secs_f64() <= WINDOW.as_secs_f64()
 }

@@ -39,7 +39,8 @@ pub(crate) fn json(problems: &[TrafficProblem]) -> Value {
     serde_json::to_value(Vec::from_iter(reported)).unwrap_or_default()
 }
 
-/// Those of the process with this admin address. An earlier release has none, and neither has one without a dashboard.
+/// Fetches the traffic problems of the process with this admin address. Empty if that fails, as it does for an earlier release
+/// and for a process without a dashboard.
 pub(crate) fn fetch(admin: SocketAddr) -> Vec<TrafficProblem> {
     let body =
         RunningView::Status.fetch(admin, &[("format", RunningView::TRAFFIC_FORMAT)]).unwrap_or_default();
@@ -48,6 +49,7 @@ pub(crate) fn fetch(admin: SocketAddr) -> Vec<TrafficProblem> {
 }
 
 impl ReportedProblem {
+    /// `None` for a code that this release does not know.
     fn into_problem(self) -> Option<TrafficProblem> {
         let rule = rule_with_code(&self.code)?;
         let problem = Problem {
@@ -61,7 +63,7 @@ impl ReportedProblem {
     }
 }
 
-/// Those of the process with this admin address, for output that has no health.
+/// Fetches the traffic problems of the process with this admin address as diagnostics, for output that has no health.
 pub(crate) fn diagnostics(admin: SocketAddr) -> Vec<Diagnostic> {
     let problems = fetch(admin).into_iter();
     let diagnostics = problems.filter_map(|TrafficProblem { problem, .. }| {

@@ -35,9 +35,9 @@ pub(super) const UNMATCHED_PERCENT: u64 = 5;
 /// From this percentage on, the subject is failing rather than degraded.
 pub(super) const FAILING_PERCENT: u64 = 50;
 
-/// Nearly all clients are rejected if this percentage is,
+/// The percentage of rejected requests from which nearly all clients count as rejected. `SERVED_DECLINE` must hold too.
 pub(super) const REJECTED_PERCENT: u64 = 90;
-/// and this many times fewer are served than before. A scanner only adds rejections.
+/// How many times fewer requests must be served than before, for rejections to count. A scanner only adds rejections.
 pub(super) const SERVED_DECLINE: f64 = 5.0;
 /// How long a change may take to show in the traffic.
 pub(super) const CHANGE_DELAY: Duration = Duration::from_secs(30);
@@ -48,9 +48,9 @@ pub(super) const LONG_POLL: Duration = Duration::from_secs(65);
 pub(super) const MIN_OVERDUE: u64 = 3;
 /// The longest wait must be this many times the longest recent request that went well, as long polls do.
 pub(super) const OVERDUE_FACTOR: f64 = 2.0;
-/// Requests are slow if their median is this many times the usual one,
+/// Requests are slow if their median is this many times the usual one, and at least `MIN_SLOW`.
 pub(super) const SLOW_FACTOR: f64 = 10.0;
-/// and at least this.
+/// The shortest median that can count as slow.
 pub(super) const MIN_SLOW: Duration = Duration::from_secs(1);
 /// After this long, a duration counts half as much towards what is usual.
 pub(super) const HALF_LIFE: Duration = Duration::from_mins(30);

@@ -14,6 +14,7 @@ use crate::overview::BackendId;
 /// The most services that a message names.
 const MAX_SERVICES: usize = 3;
 
+/// Says what happens to how many of a subject's requests, and for which reason.
 pub(super) fn description(subject: &Subject, symptom: &Symptom, coverage: &TrafficCoverage) -> String {
     let scope = scope(subject);
     let noun = if subject.has_connections() { "connections" } else { "requests" };
@@ -63,7 +64,7 @@ pub(super) fn period(symptom: &Symptom) -> String {
     }
 }
 
-/// What follows the reason. Empty without a service.
+/// The clause that names the services whose failure may be the cause. It follows the reason, and is empty without a service.
 pub(super) fn failing_services(services: &BTreeSet<&BackendId>) -> String {
     if services.is_empty() {
         return String::new();
@@ -75,23 +76,25 @@ pub(super) fn failing_services(services: &BTreeSet<&BackendId>) -> String {
     format!(", from calls to {}", names.join(" or "))
 }
 
+/// The clause that names a symptom's most frequent reason. Empty if it has none.
 fn reason(symptom: &Symptom, coverage: &TrafficCoverage) -> String {
-    let class = if symptom.kind == SymptomKind::Rejected { "4xx" } else { "5xx" };
-    match symptom.reason.as_deref() {
-        None => String::new(),
-        Some(reason) if reason != Reason::Ok.as_str() => format!(", mostly with the reason {reason}"),
-        // The engine's own responses may be among them, and so may those of a script.
-        Some(_)
-            if coverage.missing.contains(&MissingFigure::Reasons)
-                || symptom.kind == SymptomKind::Rejected =>
-        {
-            format!(" with a {class} status")
-        }
-        Some(_) => format!(", mostly with a {class} status from the backend itself"),
+    let Some(reason) = symptom.reason.as_deref() else { return String::new() };
+    if reason != Reason::Ok.as_str() {
+        return format!(", mostly with the reason {reason}");
+    }
+
+    // The reason `ok` usually means that the backend sent the status. But an engine without reason codes may have sent it
+    // itself, and a rejection may come from a script.
+    let is_rejection = symptom.kind == SymptomKind::Rejected;
+    let class = if is_rejection { "4xx" } else { "5xx" };
+    if is_rejection || coverage.missing.contains(&MissingFigure::Reasons) {
+        format!(" with a {class} status")
+    } else {
+        format!(", mostly with a {class} status from the backend itself")
     }
 }
 
-/// What follows "the requests", beyond the object of the problem.
+/// The words after "the requests" that narrow them down. Empty if the problem's object already says which they are.
 fn scope(subject: &Subject) -> String {
     match subject {
         Subject::RouteBackend(_, backend) | Subject::Backend(backend) => format!(" to {backend}"),
