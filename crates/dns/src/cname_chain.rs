@@ -26,7 +26,7 @@ impl<'a> CnameChain<'a> {
         CnameChain { answers, names }
     }
 
-    /// The last CNAME record's target. There is none without a CNAME record, or if the chain is endless.
+    /// The name at the end of the chain. `None` without a CNAME record, or if the chain is too long, as a loop is.
     pub(crate) fn target(&self) -> Option<&'a Name> {
         if self.names.len() > MAX_CNAMES {
             return None;
@@ -44,6 +44,7 @@ impl<'a> CnameChain<'a> {
     }
 }
 
+/// The target of the CNAME record for `name` among `answers`.
 fn cname_target<'a>(name: &Name, answers: &'a [Record]) -> Option<&'a Name> {
     answers.iter().find_map(|record| match &record.data {
         RData::CNAME(target) if record.name == *name && record.dns_class == DNSClass::IN => Some(&target.0),

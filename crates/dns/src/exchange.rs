@@ -12,7 +12,7 @@ use tokio::time::timeout;
 use crate::limits::{FIRST_RETRANSMISSION_DELAY, MAX_DATAGRAM_BYTES};
 use crate::response::{Response, ResponseError};
 
-/// A recursive query with a random ID. The name must be absolute.
+/// Builds a recursive query with a random ID. The name must be absolute.
 #[must_use]
 pub fn request(name: &Name, kind: RecordType) -> Message {
     let mut request = Message::query();
@@ -32,6 +32,8 @@ pub async fn query(server: SocketAddr, request: &Message) -> io::Result<Response
     }
 }
 
+/// Queries over UDP, and sends the query again at growing intervals until a response arrives.
+///
 /// Returns `None` if the response is incomplete.
 async fn query_over_udp(server: SocketAddr, request: &Message) -> io::Result<Option<Response>> {
     // Each query has its own random port, and the kernel drops datagrams from other senders (RFC 5452 §9).
@@ -51,6 +53,7 @@ async fn query_over_udp(server: SocketAddr, request: &Message) -> io::Result<Opt
     }
 }
 
+/// Waits for the response to `request`, and ignores other datagrams. Returns `None` if the response is incomplete.
 async fn receive(socket: &UdpSocket, request: &Message) -> io::Result<Option<Response>> {
     loop {
         // Thousands of queries may wait at once, so the buffer is allocated only when there is a datagram.

@@ -9,7 +9,7 @@ use hickory_proto::rr::Name;
 pub(crate) struct Hosts(HashMap<Name, Vec<IpAddr>>);
 
 impl Hosts {
-    /// Skips invalid lines and names.
+    /// Parses the text of a hosts file. Invalid lines and names are skipped.
     pub(crate) fn parse(text: &str) -> Hosts {
         let mut addresses: HashMap<Name, Vec<IpAddr>> = HashMap::new();
         for line in text.trim_start_matches('\u{feff}').lines() {
@@ -25,7 +25,7 @@ impl Hosts {
         Hosts(addresses)
     }
 
-    /// The addresses of a name, IPv4 first.
+    /// The addresses of a name, IPv4 first. `None` if the file does not have the name.
     pub(crate) fn addresses(&self, name: &Name) -> Option<Vec<IpAddr>> {
         let mut absolute = name.clone();
         absolute.set_fqdn(true);

@@ -36,7 +36,9 @@ pub use resolver::{Answer, LookupError, Resolver};
 pub use response::{Response, ResponseError};
 pub use settings::Settings;
 
-/// The addresses of a name or an IP address, IPv4 first. It reads the system's files each time, and caches nothing.
+/// Resolves a name or an IP address to socket addresses, IPv4 first.
+///
+/// Each call reads `/etc/hosts` and `/etc/resolv.conf` again, and nothing is cached.
 ///
 /// # Errors
 /// When the name has no address, or no nameserver says which.
@@ -44,20 +46,20 @@ pub async fn lookup_host(host: &str, port: u16) -> io::Result<Vec<SocketAddr>> {
     if let Ok(ip) = host.parse::<IpAddr>() {
         return Ok(vec![SocketAddr::new(ip, port)]);
     }
-    let LoadAttempt { value: settings, error: unreadable } = Settings::system();
-    let mut addresses = first_answer(&settings, host)
-        .await
-        .map_err(|error| match unreadable {
-            Some(cause) => io::Error::other(format!("cannot resolve {host}: {error} ({cause})")),
-            None => io::Error::other(format!("cannot resolve {host}: {error}")),
-        })?
-        .addresses;
 
+    let LoadAttempt { value: settings, error: unreadable } = Settings::system();
+    let answer = first_answer(&settings, host).await.map_err(|error| match unreadable {
+        Some(cause) => io::Error::other(format!("cannot resolve {host}: {error} ({cause})")),
+        None => io::Error::other(format!("cannot resolve {host}: {error}")),
+    })?;
+
+    let mut addresses = answer.addresses;
     addresses.sort_by_key(IpAddr::is_ipv6);
     Ok(addresses.into_iter().map(|ip| SocketAddr::new(ip, port)).collect())
 }
 
-/// IPv4 addresses do not wait for IPv6 ones, since some nameservers drop AAAA queries.
+/// Looks up `host`, and returns early with only its IPv4 addresses if the IPv6 ones are slow. Some nameservers drop
+/// AAAA queries.
 async fn first_answer(settings: &Settings, host: &str) -> Result<Answer, LookupError> {
     let resolver = Resolver::new(settings)?;
     let (sender, mut early) = mpsc::unbounded_channel();

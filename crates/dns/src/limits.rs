@@ -13,16 +13,16 @@ pub(crate) const QUICK_TIMEOUT: Duration = Duration::from_secs(1);
 /// nameserver's whole timeout.
 pub(crate) const FIRST_RETRANSMISSION_DELAY: Duration = Duration::from_millis(333);
 
-/// The TTL of an answer for which a nameserver was passed over.
+/// The TTL of an answer that was obtained by skipping a slow nameserver.
 pub(crate) const PROVISIONAL_TTL: Duration = Duration::from_secs(1);
 
 /// The longest TTL. It is also the TTL of `localhost` and of the hosts file.
 pub(crate) const MAX_TTL: Duration = Duration::from_secs(24 * 60 * 60);
 
-/// The CNAME records that are followed within one response. It also ends a loop.
+/// The most CNAME records that are followed within one response. This limit also ends a loop.
 pub(crate) const MAX_CNAMES: usize = 16;
 
-/// The responses that one CNAME chain may be spread over.
+/// The most responses that one CNAME chain may be spread over.
 pub(crate) const MAX_CHAIN_RESPONSES: usize = 8;
 
 /// The largest UDP payload. Some nameservers exceed 512 bytes without EDNS and without the TC bit.
@@ -34,7 +34,7 @@ pub(crate) const EDNS_PAYLOAD_BYTES: u16 = 1232;
 /// The port of every nameserver in `resolv.conf`.
 pub(crate) const DNS_PORT: u16 = 53;
 
-/// The `nameserver` lines that count. This limit and the next three are those of resolv.conf(5).
+/// The most `nameserver` lines that count. This limit and the next three are those of resolv.conf(5).
 pub(crate) const MAX_NAMESERVERS: usize = 3;
 
 /// The highest `ndots`.

@@ -1,4 +1,4 @@
-//! The addresses that one nameserver has for a name.
+//! Asks one nameserver for the addresses of a name.
 
 use std::io;
 use std::net::{IpAddr, SocketAddr};
@@ -24,7 +24,7 @@ impl Nameserver {
         Nameserver { address, timeout: settings.timeout, edns0: settings.edns0, is_tcp_only: settings.use_vc }
     }
 
-    /// The A or AAAA records of an absolute name.
+    /// Looks up the A or AAAA records of an absolute name, following CNAME records. The answer has the lowest TTL of the chain.
     pub(crate) async fn lookup(&self, name: &Name, kind: RecordType) -> Result<Answer, LookupError> {
         let mut current = name.clone();
         let mut ttl = MAX_TTL;
@@ -50,7 +50,7 @@ impl Nameserver {
         Err(LookupError::NotFound)
     }
 
-    /// Returns only a response with the code NOERROR.
+    /// Sends one query. Any response code but NOERROR is an error, and so is a response from a server that cannot know.
     async fn query(&self, name: &Name, kind: RecordType) -> Result<Response, LookupError> {
         let mut request = exchange::request(name, kind);
         if self.edns0 {
@@ -65,6 +65,7 @@ impl Nameserver {
             timeout(self.timeout, exchange::query(self.address, &request)).await
         };
         let response = result.map_err(|_| self.timed_out())?.map_err(|error| self.no_response(&error))?;
+
         match response.code {
             ResponseCode::NoError if response.is_lame => {
                 Err(LookupError::ErrorResponse(format!("{} does not offer recursion", self.address)))

@@ -12,7 +12,7 @@ use crate::limits::{DNS_PORT, MAX_ATTEMPTS, MAX_NAMESERVERS, MAX_NDOTS, MAX_TIME
 
 const BLANKS: [char; 3] = [' ', '\t', '\r'];
 
-/// Applies the lines of a file. A comment is a line without a known keyword at its very start.
+/// Applies the lines of a `resolv.conf`. A line without a known keyword at its very start counts as a comment.
 pub(crate) fn apply_file(settings: &mut Settings, text: &str) {
     for line in text.lines() {
         let Some((keyword, value)) = line.split_once(BLANKS) else { continue };
@@ -59,6 +59,8 @@ pub(crate) fn apply_options(settings: &mut Settings, text: &str) {
     }
 }
 
+/// Turns on the option without a value that `word` names, if any.
+///
 /// glibc compares only the start of a word, so `rotate,` is `rotate`.
 fn apply_flag(settings: &mut Settings, word: &str) {
     let flags = [
@@ -70,6 +72,8 @@ fn apply_flag(settings: &mut Settings, word: &str) {
         ("single-request", &mut settings.single_request),
         ("use-vc", &mut settings.use_vc),
     ];
+
+    // glibc accepts this older spelling too.
     let word = word.replace("no_tld_query", "no-tld-query");
     for (name, flag) in flags {
         if word.starts_with(name) {
@@ -82,13 +86,17 @@ fn words(text: &str) -> impl Iterator<Item = &str> {
     text.split(BLANKS).filter(|word| !word.is_empty())
 }
 
-/// The number that the text starts with, or 0. It saturates, as every option has a lower maximum.
+/// The number that the text starts with, or 0. It saturates at 255, which is above the maximum of every option.
 fn leading_number(text: &str) -> u8 {
     let unsigned = text.strip_prefix('+').unwrap_or(text);
-    let digits = unsigned.bytes().take_while(u8::is_ascii_digit);
-    digits.fold(0, |number: u8, digit| number.saturating_mul(10).saturating_add(digit - b'0'))
+    let mut number: u8 = 0;
+    for digit in unsigned.bytes().take_while(u8::is_ascii_digit) {
+        number = number.saturating_mul(10).saturating_add(digit - b'0');
+    }
+    number
 }
 
+/// Parses the address of a `nameserver` line: IPv4, or IPv6 with an optional `%zone`.
 fn nameserver_address(word: &str) -> Option<SocketAddr> {
     if let Some(address) = ipv4_address(word) {
         return Some((address, DNS_PORT).into());
@@ -102,7 +110,7 @@ fn nameserver_address(word: &str) -> Option<SocketAddr> {
     Some(SocketAddrV6::new(address.parse().ok()?, DNS_PORT, 0, interface.unwrap_or(0)).into())
 }
 
-/// An address in any notation of inet_aton(3), such as `127.1`: the last number fills the remaining bytes.
+/// Parses an IPv4 address in any notation of inet_aton(3), such as `127.1`: the last number fills the remaining bytes.
 fn ipv4_address(word: &str) -> Option<Ipv4Addr> {
     let numbers: Vec<u32> = word.split('.').map(c_number).collect::<Option<_>>()?;
     let (last, leading) = numbers.split_last()?;
@@ -112,6 +120,7 @@ fn ipv4_address(word: &str) -> Option<Ipv4Addr> {
 
     let mut octets = last.to_be_bytes();
     for (octet, number) in octets.iter_mut().zip(leading) {
+        // The last number must not reach into the bytes of the leading ones.
         if *octet != 0 {
             return None;
         }
@@ -122,6 +131,7 @@ fn ipv4_address(word: &str) -> Option<Ipv4Addr> {
 
 /// A decimal, octal or hexadecimal number, as C writes it.
 fn c_number(text: &str) -> Option<u32> {
+    // Rust's parser would accept a sign.
     if text.contains('+') {
         return None;
     }

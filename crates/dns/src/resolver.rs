@@ -28,11 +28,11 @@ pub struct Resolver {
 #[derive(Clone, Debug)]
 #[non_exhaustive]
 pub struct Answer {
-    /// The absolute name that has them, with its search domain.
+    /// The absolute name that has the addresses, with its search domain.
     pub name: String,
-    /// Never empty.
+    /// The IPv4 and IPv6 addresses. Never empty.
     pub addresses: Vec<IpAddr>,
-    /// The end of their TTL.
+    /// When the TTL of the addresses ends.
     pub valid_until: Instant,
     /// Whether the query for the other address family has failed or is still pending.
     pub is_partial: bool,
@@ -53,7 +53,7 @@ pub enum LookupError {
     /// NXDOMAIN, or no record of either address family.
     #[error("the name does not exist or has no address")]
     NotFound,
-    /// Such as SERVFAIL or REFUSED.
+    /// A nameserver responded with an error, such as SERVFAIL or REFUSED.
     #[error("the DNS server responded with an error: {0}")]
     ErrorResponse(String),
     /// No nameserver could be reached in time.
@@ -62,7 +62,7 @@ pub enum LookupError {
 }
 
 impl Resolver {
-    /// Opens no socket yet.
+    /// Creates a resolver with these settings. It opens no socket until the first lookup.
     ///
     /// # Errors
     /// None at present.
@@ -107,19 +107,21 @@ impl Resolver {
         if let Some(addresses) = self.hosts.addresses(&name) {
             return Ok(Answer::new(name.to_ascii(), addresses, Instant::now() + MAX_TTL));
         }
-        // RFC 6761 §6.3.
+        // `localhost` and the names below it never go to a nameserver (RFC 6761 §6.3).
         if name.is_localhost() {
             let loopback = vec![Ipv4Addr::LOCALHOST.into(), Ipv6Addr::LOCALHOST.into()];
             return Ok(Answer::new(name.to_ascii(), loopback, Instant::now() + MAX_TTL));
         }
 
+        // Requests are waiting for a name's first lookup, so that does not wait long for a silent nameserver.
         if previous.is_none() {
             let quick = self.search(SearchMode::Quick(AtomicUsize::new(0)));
             let result = quick.run(self.search_list.candidates(&name), None, &on_partial).await;
             if quick.mode.skipped_nameservers() == 0 {
                 return result;
             }
-            // A nameserver that was only slow may know better. A cache asks it when this answer expires.
+            // A skipped nameserver that was only slow may know better. So the answer expires soon, and the next lookup waits
+            // for that nameserver.
             if let Ok(answer) = result {
                 return Ok(Answer { valid_until: Instant::now() + PROVISIONAL_TTL, ..answer });
             }
@@ -127,6 +129,7 @@ impl Resolver {
         self.search(SearchMode::Strict).run(self.search_list.candidates(&name), previous, &on_partial).await
     }
 
+    /// Prepares a search over the nameservers, which with `rotate` starts at the next one.
     fn search(&self, mode: SearchMode) -> Search<'_> {
         let mut nameservers: Vec<&Nameserver> = self.nameservers.iter().collect();
         if let Some(rotation) = &self.rotation

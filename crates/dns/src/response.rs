@@ -25,7 +25,7 @@ pub enum ResponseError {
     /// The message has another ID or question, or is no response at all.
     #[error("the response is for another query")]
     Unrelated,
-    /// The TC bit is set.
+    /// The response has the TC bit, so it is incomplete.
     #[error("the response is truncated")]
     Truncated,
     /// The answer section cannot be decoded.
@@ -51,6 +51,7 @@ impl Response {
         if is_rejection && counts.queries == 0 {
             return Ok(Response { code, answers: Vec::new(), has_soa: false, is_lame: false });
         }
+
         let questions = Message::read_queries(&mut decoder, counts.queries.into());
         if !questions.is_ok_and(|questions| questions == request.queries) {
             return Err(ResponseError::Unrelated);

@@ -17,13 +17,15 @@ type LookupResult = Result<Answer, LookupError>;
 
 /// How long a search waits for a silent nameserver.
 pub(crate) enum SearchMode {
-    /// For its timeout, in every query.
+    /// Waits for the nameserver's whole timeout, in every query.
     Strict,
-    /// Once, for [`QUICK_TIMEOUT`]. This many nameservers have been passed over since.
+    /// Waits only for [`QUICK_TIMEOUT`], except for the last nameserver, and then skips the silent one in later queries.
+    /// The number says how many nameservers at the start of the list are skipped by now.
     Quick(AtomicUsize),
 }
 
 impl SearchMode {
+    /// How many nameservers at the start of the list are no longer queried.
     pub(crate) fn skipped_nameservers(&self) -> usize {
         match self {
             SearchMode::Strict => 0,
@@ -45,15 +47,19 @@ pub(crate) enum AddressQueries {
 
 /// The nameservers of one search, and how they are queried.
 pub(crate) struct Search<'a> {
-    /// In the order in which they are queried.
+    /// The nameservers, in the order in which they are queried.
     pub(crate) nameservers: Vec<&'a Nameserver>,
+    /// How often the list of nameservers is gone through for one query.
     pub(crate) attempts: usize,
     pub(crate) address_queries: AddressQueries,
     pub(crate) mode: SearchMode,
 }
 
 impl Search<'_> {
-    /// The addresses of the first candidate that has any. A failure never leads past `previous`.
+    /// The addresses of the first candidate that has any.
+    ///
+    /// `previous` is the name that had the last answer. If its query fails, the search ends, since a later candidate would
+    /// be another host.
     pub(crate) async fn run(
         &self,
         mut candidates: VecDeque<Candidate>,
@@ -64,11 +70,14 @@ impl Search<'_> {
         let mut failure = LookupError::NotFound;
         while let Some(candidate) = candidates.pop_front() {
             let (first, second) = self.query_families(&candidate.name, on_partial).await;
+
+            // No nameserver has responded to any query for this candidate.
             let is_silent = match (&first, &second) {
                 (Err(LookupError::NoResponse(_)), Err(LookupError::NoResponse(_))) => true,
                 (Err(LookupError::NoResponse(_)), _) => self.address_queries == AddressQueries::Ipv4Only,
                 _ => false,
             };
+
             match merge(first, second) {
                 Ok(answer) => return Ok(answer),
                 Err(LookupError::NotFound) => continue,
@@ -80,6 +89,7 @@ impl Search<'_> {
 
             // Each further search domain would cost another timeout. The name itself is still tried.
             if is_silent && candidate.has_search_domain {
+                // Skipping them would skip `previous`, and so lead past it.
                 if candidates.iter().any(|later| later.has_search_domain && is_previous(later)) {
                     break;
                 }
@@ -89,7 +99,9 @@ impl Search<'_> {
         Err(failure)
     }
 
-    /// The results for A and AAAA, in the order of their arrival.
+    /// Queries A and AAAA for a name, and returns the results in the order of their arrival.
+    ///
+    /// If the second is slow, `on_partial` gets the addresses of the first meanwhile.
     async fn query_families(
         &self,
         name: &Name,
@@ -112,18 +124,22 @@ impl Search<'_> {
         (first, other.await)
     }
 
-    /// Queries the nameservers in order. The first that knows decides, also that the name does not exist: a public
-    /// fallback does not know private names.
+    /// Queries the nameservers in order, for one type of record.
+    ///
+    /// The first nameserver that knows decides, even if it says that the name does not exist. A later one may be a public
+    /// fallback, which does not know private names.
     async fn query(&self, name: &Name, kind: RecordType) -> LookupResult {
         let mut failure = LookupError::NoResponse("no nameserver is configured".to_owned());
         let nameservers = self.nameservers.iter().enumerate().skip(self.mode.skipped_nameservers());
         let queries = nameservers.len().saturating_mul(self.attempts);
+
         for (index, nameserver) in nameservers.cycle().take(queries) {
             let querying = nameserver.lookup(name, kind);
+            let is_last = index + 1 >= self.nameservers.len();
             let result = match &self.mode {
-                SearchMode::Quick(skipped) if index + 1 < self.nameservers.len() => {
+                SearchMode::Quick(skipped) if !is_last => {
                     let result = timeout(QUICK_TIMEOUT, querying).await;
-                    // Some nameservers drop only AAAA queries.
+                    // Some nameservers drop only AAAA queries, so only an A query shows that one is silent.
                     if result.is_err() && kind == RecordType::A {
                         skipped.fetch_max(index + 1, Ordering::Relaxed);
                     }
@@ -131,9 +147,10 @@ impl Search<'_> {
                 }
                 SearchMode::Quick(_) | SearchMode::Strict => querying.await,
             };
+
             match result {
                 Ok(_) | Err(LookupError::NotFound) => return result,
-                // An error response lets the search continue, even if another nameserver is silent.
+                // An error response is kept over a later silence, since it lets the search go on to the next domain.
                 Err(_) if matches!(failure, LookupError::ErrorResponse(_)) => {}
                 Err(error) => failure = error,
             }
@@ -143,6 +160,8 @@ impl Search<'_> {
 }
 
 /// Combines the results of the two address families.
+///
+/// The answer is partial if one family has failed. Without any address, a failure wins over "not found".
 fn merge(one: LookupResult, other: LookupResult) -> LookupResult {
     match (one, other) {
         (Ok(mut one), Ok(other)) => {

@@ -17,12 +17,12 @@ pub(crate) struct SearchList {
 /// An absolute name to query.
 pub(crate) struct Candidate {
     pub(crate) name: Name,
-    /// False for the name as it was given.
+    /// Whether a search domain was appended. False for the name as it was given.
     pub(crate) has_search_domain: bool,
 }
 
 impl SearchList {
-    /// Skips the domains that are no valid names.
+    /// The search list of these settings. Domains that are not valid names are skipped.
     pub(crate) fn new(settings: &Settings) -> SearchList {
         // Without its leading dot, `.` is empty, and so stands for the name as it is.
         let parse = |domain: &String| Name::from_ascii(domain.strip_prefix('.').unwrap_or(domain)).ok();
@@ -33,7 +33,9 @@ impl SearchList {
         }
     }
 
-    /// A name with at least `ndots` dots is tried as it is before the search domains, and any other after them.
+    /// The absolute names to query for `name`, in order and without repetitions.
+    ///
+    /// A name with at least `ndots` dots is tried as it is before the search domains, and any other name after them.
     pub(crate) fn candidates(&self, name: &Name) -> VecDeque<Candidate> {
         let mut absolute = name.clone();
         absolute.set_fqdn(true);
@@ -60,7 +62,7 @@ impl SearchList {
     }
 }
 
-/// Names that no nameserver may be asked for (RFC 6761 §6.4, RFC 7686 §2).
+/// Whether a name is one that no nameserver may be asked for (RFC 6761 §6.4, RFC 7686 §2).
 fn is_reserved(name: &Name) -> bool {
     let Some(top_level) = name.iter().next_back() else { return false };
     top_level.eq_ignore_ascii_case(b"invalid") || top_level.eq_ignore_ascii_case(b"onion")

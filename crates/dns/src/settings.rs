@@ -13,7 +13,7 @@ use crate::resolv_conf;
 #[derive(Clone, Debug)]
 #[non_exhaustive]
 pub struct Settings {
-    /// In the order in which they are queried.
+    /// The nameservers, in the order in which they are queried.
     pub nameservers: Vec<SocketAddr>,
     /// The search domains.
     pub search: Vec<String>,
@@ -73,7 +73,7 @@ impl Settings {
             Err(error) => failure = Some(format!("/etc/hosts: {error}")),
         }
 
-        // Each source overrides those before it.
+        // The search list defaults to the domain of the hostname. Each later source overrides those before it.
         if let Some((_host, domain)) = rustix::system::uname().nodename().to_string_lossy().split_once('.') {
             settings.search = vec![domain.to_owned()];
         }
@@ -98,7 +98,7 @@ impl Settings {
         LoadAttempt { value: settings, error: failure }
     }
 
-    /// What the text of a `resolv.conf` says by itself.
+    /// The settings in the text of a `resolv.conf` alone, without the hosts file and the environment.
     #[doc(hidden)]
     #[must_use]
     pub fn from_resolv_conf(text: &str) -> Settings {
@@ -108,7 +108,7 @@ impl Settings {
     }
 }
 
-/// A comment in another encoding must not make the file unreadable.
+/// Reads a file, and replaces what is not UTF-8. A comment in another encoding must not make the file unreadable.
 fn read_text(path: &str) -> io::Result<String> {
     Ok(String::from_utf8_lossy(&fs::read(path)?).into_owned())
 }
