@@ -22,10 +22,19 @@ impl ActiveReports {
     pub(crate) fn replace(&mut self, reports: impl IntoIterator<Item = Report>) -> Vec<Change> {
         let reports: BTreeMap<ReportKey, Report> =
             reports.into_iter().map(|report| (report.key(), report)).collect();
-        let gone = self.reports.keys().filter(|key| !reports.contains_key(*key));
-        let mut changes: Vec<Change> = gone.cloned().map(Change::Retract).collect();
-        let new = reports.iter().filter(|(key, report)| self.reports.get(*key) != Some(*report));
-        changes.extend(new.map(|(_, report)| Change::Report(report.clone())));
+
+        let mut changes = Vec::new();
+        for key in self.reports.keys() {
+            if !reports.contains_key(key) {
+                changes.push(Change::Retract(key.clone()));
+            }
+        }
+        for (key, report) in &reports {
+            if self.reports.get(key) != Some(report) {
+                changes.push(Change::Report(report.clone()));
+            }
+        }
+
         self.reports = reports;
         changes
     }

@@ -78,22 +78,29 @@ impl ClusterController {
         let locality = options.locality.clone();
         let client = connect(&self.access).await?;
         let mut signals = Signals::listen()?;
+
         let (proxy, reports) = native::start(options, InheritedFds::default())?;
         let (watcher, election) =
             self.start_watcher_and_election(&client, installation.namespaces.clone(), &proxy);
         let data_plane = Arc::clone(&proxy) as Arc<dyn DataPlane>;
-        let (engine, data_plane) = self.rate_limits.attach(engine, data_plane, false)?;
+        let reuse_port = false;
+        let (engine, data_plane) = self.rate_limits.attach(engine, data_plane, reuse_port)?;
         let zone_lookup = spawn_zone_lookup(locality, &client, &proxy);
+
+        let has_fleets = false;
         let mut control_loop =
-            ControlLoop::new(self, false, engine, data_plane, client, watcher, election.leading());
+            ControlLoop::new(self, has_fleets, engine, data_plane, client, watcher, election.leading());
         let reader = native_reader(control_loop.reconciler.snapshot_reader(), &proxy);
         proxy.serve_ui(PageHandler::new(self.dashboard, reader));
         proxy.report_controller_metrics(control_loop.metrics_reader());
+
         let mut engines = Engines::Embedded(Arc::clone(&proxy), reports);
         let outcome = control_loop.run_until_shutdown(&mut engines, &mut signals).await;
+
         // Release the lease first, so that another controller can write while this one drains.
         election.end().await;
-        drop((control_loop, zone_lookup));
+        drop(control_loop);
+        drop(zone_lookup);
         outcome?;
         native::shutdown(&proxy, drain, &mut signals).await;
         Ok(())
@@ -109,13 +116,16 @@ impl ClusterController {
         config.check_namespaces(&installation.namespaces)?;
         let client = connect(&self.access).await?;
         let mut signals = Signals::listen()?;
+
         // This proxy only serves the controller's own health and metrics.
         let (health, _) =
             native::start(ProxyOptions { workers: 1, access_log: None, ..options }, InheritedFds::default())?;
         health.disable_tap("a controller of fleets serves no requests: tap a pod of a native fleet instead");
+
         // The fleets that GatewayClasses own are in the namespace of the xDS Secret.
         let namespaces = installation.namespaces.clone().including(&config.ca_secret.namespace);
         let (watcher, election) = self.start_watcher_and_election(&client, namespaces, &health);
+
         let engine = match config.engine {
             FleetEngine::Envoy(_) => {
                 bootstrap::with_validation(Engine::envoy_fleets(config.upstreams.clone()))
@@ -128,26 +138,32 @@ impl ClusterController {
             refuses_lua_and_wasm: self.refuses_lua_and_wasm,
             ..self.with_names(engine, installation)
         };
+
         let (fleets, reported) = Fleets::new(config.engine.clone());
         fleets.follow(Arc::new(ClusterSource(watcher.freshness())));
         fleets.share_replies(config, &client, self.candidate.identity.clone(), election.leading());
         let controllers = engine.controllers();
         let objects = fleets.serve(config, defaults, controllers, client.clone(), election.leading()).await?;
         let data_plane = Arc::clone(&fleets) as Arc<dyn DataPlane>;
-        let (engine, data_plane) = self.rate_limits.attach(engine, data_plane, false)?;
+        let reuse_port = false;
+        let (engine, data_plane) = self.rate_limits.attach(engine, data_plane, reuse_port)?;
+
+        let has_fleets = true;
         let mut control_loop =
-            ControlLoop::new(self, true, engine, data_plane, client, watcher, election.leading());
+            ControlLoop::new(self, has_fleets, engine, data_plane, client, watcher, election.leading());
         if !installation.namespaces.is_limited() {
             objects.prefetch();
         }
+
         let reader = fleets_reader(control_loop.reconciler.snapshot_reader(), objects.traffic());
         control_loop.objects = Some(objects);
         health.serve_ui(PageHandler::new(self.dashboard, reader));
-        let own_metrics = control_loop.metrics_reader();
-        let of_fleets = Arc::clone(&fleets);
+        let loop_metrics = control_loop.metrics_reader();
+        let measured_fleets = Arc::clone(&fleets);
         health.report_controller_metrics(move || {
-            own_metrics().into_iter().chain(of_fleets.metrics()).collect()
+            loop_metrics().into_iter().chain(measured_fleets.metrics()).collect()
         });
+
         let mut engines = Engines::Fleets { health, fleets: Arc::clone(&fleets), reported };
         let outcome = control_loop.run_until_shutdown(&mut engines, &mut signals).await;
         fleets.close();
@@ -191,7 +207,9 @@ impl ClusterController {
 fn spawn_zone_lookup(locality: Locality, client: &Client, proxy: &Arc<ProxyHandle>) -> JoinSet<()> {
     let mut zone_lookup = JoinSet::new();
     let Locality { zone: None, node: Some(node) } = locality else { return zone_lookup };
-    let (client, proxy) = (client.clone(), Arc::clone(proxy));
+
+    let client = client.clone();
+    let proxy = Arc::clone(proxy);
     zone_lookup.spawn(async move {
         let zone = portcullis_cluster::zone_of(client, &node).await;
         proxy.locate(Locality { zone, node: Some(node) });
@@ -213,11 +231,14 @@ enum Engines {
 
 /// A report from the data plane.
 enum EngineEvent {
+    /// The embedded proxy's report, such as the result of binding a port.
     Report(Report),
+    /// The fleets' reports, as store changes.
     Changes(Vec<Change>),
 }
 
 impl Engines {
+    /// Waits for the data plane's next report. `None` once its channel is closed.
     async fn next(&mut self) -> Option<EngineEvent> {
         match self {
             Self::Embedded(_, reports) => reports.recv().await.map(EngineEvent::Report),
@@ -228,7 +249,8 @@ impl Engines {
         }
     }
 
-    /// Marks the controller ready once the initial sync is complete.
+    /// Marks the controller ready once the initial sync is complete. A controller of fleets gives its own proxy an empty
+    /// model for that, since only the embedded proxy gets one from the reconciler.
     fn mark_ready(&self) {
         if let Self::Fleets { health, .. } = self {
             health.apply(&Arc::default());
@@ -251,6 +273,14 @@ impl Engines {
     }
 }
 
+/// Which addresses, Services, finalizers and fleets a reconcile step recomputes.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Recompute {
+    /// Only what the changes affect.
+    Affected,
+    /// Everything, as a new leader must.
+    Everything,
+}
 /// The event loop, and everything that reacts to a change in the cluster.
 struct ControlLoop {
     watcher: ClusterWatcher,
@@ -280,11 +310,14 @@ impl ControlLoop {
         leading: watch::Receiver<bool>,
     ) -> Self {
         let controllers = engine.controllers();
+
         // The Secret is named after the Lease, which all replicas of an installation share.
         let Candidate { namespace, name, .. } = &config.candidate;
         let (secret, oidc_key) = KeySecret::new(client.clone(), namespace, &format!("{name}-oidc"));
         let key_source = KeySource::Secret(Box::new(secret));
+        // A cluster has no port offset, echo backends, source files or state directory.
         let reconciler = Reconciler::new(engine, data_plane, 0, None, SourceMap::default(), key_source, None);
+
         let reconnect_grace = if has_fleets { fleets::RECONNECT_GRACE } else { Duration::ZERO };
         let statuses = Statuses::start(client.clone(), controllers.clone(), leading.clone(), reconnect_grace);
         let own_name = controllers.first().cloned().unwrap_or_default();
@@ -292,6 +325,7 @@ impl ControlLoop {
         let class_finalizer = ClassFinalizer::new(client.clone(), controllers.clone(), leading.clone());
         let events = EventWriter::start(client.clone(), leading.clone());
         let gateways = Gateways::new(&config.addresses, has_fleets, &controllers, client, leading.clone());
+
         Self {
             watcher,
             reconciler,
@@ -311,9 +345,10 @@ impl ControlLoop {
     /// A function that reads the controller's metrics, from any thread.
     fn metrics_reader(&self) -> impl Fn() -> Vec<MetricFamily> + Send + Sync + use<> {
         let reconciler = self.reconciler.metrics().reader();
-        let (writes, leading) = (self.statuses.write_counts(), self.leading.clone());
+        let write_counts = self.statuses.write_counts();
+        let leading = self.leading.clone();
         move || {
-            let WriteCounts { written, conflicts, failures, pending } = *writes.borrow();
+            let WriteCounts { written, conflicts, failures, pending } = *write_counts.borrow();
             let is_leader = *leading.borrow();
             let writes =
                 StatusWriteMetrics { is_leader, written, conflicts, failures, pending: pending as u64 };
@@ -321,6 +356,7 @@ impl ControlLoop {
         }
     }
 
+    /// Handles one event at a time, until a signal asks for shutdown or a reconcile step fails.
     async fn run_until_shutdown(
         &mut self,
         engines: &mut Engines,
@@ -335,9 +371,9 @@ impl ControlLoop {
                 Some(event) = engines.next() => match event {
                     EngineEvent::Report(report) => {
                         let result = self.reconciler.apply_bind_reports(vec![report]).await?;
-                        self.publish(result, false);
+                        self.publish(result, Recompute::Affected);
                     }
-                    EngineEvent::Changes(changes) => self.reconcile(changes, false).await?,
+                    EngineEvent::Changes(changes) => self.reconcile(changes, Recompute::Affected).await?,
                 },
                 batch = self.watcher.next() => {
                     let is_initial_sync = batch.synced && self.buffered.is_some();
@@ -346,35 +382,43 @@ impl ControlLoop {
                         engines.mark_ready();
                     }
                 }
-                changes = self.reconciler.next_reports() => self.reconcile(changes, false).await?,
-                Some(report) = self.oidc_key.next() => self.reconcile(vec![report], false).await?,
+                changes = self.reconciler.next_reports() => self.reconcile(changes, Recompute::Affected).await?,
+                Some(report) = self.oidc_key.next() => self.reconcile(vec![report], Recompute::Affected).await?,
                 overdue = self.statuses.overdue() => self.statuses.update_desired(&self.reconciler, overdue),
                 // A new leader must recheck everything.
                 Ok(()) = self.leading.changed() => {
-                    self.reconcile(Vec::new(), true).await?;
+                    self.reconcile(Vec::new(), Recompute::Everything).await?;
                     self.write_events(self.reconciler.diagnostics().keys());
                 }
-                status = next_fleet_status(&mut self.objects) => self.reconcile(engines.observe(&status), false).await?,
+                status = next_fleet_status(&mut self.objects) => {
+                    self.reconcile(engines.observe(&status), Recompute::Affected).await?;
+                }
                 report = self.gateways.published() => {
                     self.statuses.resume_addresses();
-                    self.reconcile(vec![Change::Report(report)], false).await?;
+                    self.reconcile(vec![Change::Report(report)], Recompute::Affected).await?;
                 }
             }
         }
     }
 
+    /// Applies a batch of the cluster's changes. The first synced one is applied together with all that was buffered.
     async fn apply_batch(&mut self, batch: Batch) -> Result<(), FatalError> {
-        if self.read_problems.update(batch.problems, self.watcher.waiting(), batch.synced) {
+        let have_problems_changed =
+            self.read_problems.update(batch.problems, self.watcher.waiting(), batch.synced);
+        if have_problems_changed {
             self.reconciler.set_read_problems(self.read_problems.diagnostics(), self.read_problems.count());
         }
-        let mut reallocate = self.gateways.observe(&batch.seen);
+
+        let must_reallocate = self.gateways.observe(&batch.seen);
+        let mut recompute = if must_reallocate { Recompute::Everything } else { Recompute::Affected };
         self.statuses.observe(batch.seen);
+
         let mut changes = batch.changes;
         if batch.synced
             && let Some(buffered) = self.buffered.take()
         {
             tracing::info!("initial cluster sync complete");
-            reallocate = true;
+            recompute = Recompute::Everything;
             let addresses = self.gateways.initial_addresses().await;
             if addresses.is_published_unknown {
                 tracing::warn!(
@@ -384,64 +428,82 @@ impl ControlLoop {
             }
             changes = [addresses.reports, buffered, changes].concat();
         }
-        self.reconcile(changes, reallocate).await
+        self.reconcile(changes, recompute).await
     }
 
-    /// Applies changes and publishes the results. Addresses are allocated in the same step, so that no Gateway is
-    /// resolved without the address it is about to get. With `resync`, addresses, Services and fleets are
-    /// recomputed even if no change affects them.
-    async fn reconcile(&mut self, changes: Vec<Change>, resync: bool) -> Result<(), FatalError> {
+    /// Applies changes and publishes the results. Before the initial sync is complete, only buffers the changes.
+    ///
+    /// Addresses are allocated in the same step, so that no Gateway is resolved without the address it is about to get.
+    async fn reconcile(&mut self, changes: Vec<Change>, recompute: Recompute) -> Result<(), FatalError> {
         if let Some(buffered) = &mut self.buffered {
             buffered.extend(changes);
             return Ok(());
         }
-        let (gateways, objects) = (&mut self.gateways, &mut self.objects);
+
+        let resync = recompute == Recompute::Everything;
         let allocate = |store: &Store, changes: &ChangeSet| {
-            let mut reports = gateways.allocate(store, changes, resync);
-            reports.extend(objects.iter_mut().flat_map(|objects| objects.track_services(store, changes)));
+            let mut reports = self.gateways.allocate(store, changes, resync);
+            if let Some(objects) = &mut self.objects {
+                reports.extend(objects.track_services(store, changes));
+            }
             reports
         };
         let result = self.reconciler.apply_with(changes, allocate).await?;
-        self.publish(result, resync);
+        self.publish(result, recompute);
         Ok(())
     }
 
     /// Updates the statuses, the finalizers, the Services and the fleets' objects after a reconcile step.
-    fn publish(&mut self, result: ApplyResult, resync: bool) {
+    fn publish(&mut self, result: ApplyResult, recompute: Recompute) {
         if self.buffered.is_some() {
             return;
         }
+        let resync = recompute == Recompute::Everything;
+
         self.update_xbackend_services(&result, resync);
         if resync || ClassFinalizer::is_affected_by(&result.changes) {
             self.class_finalizer.update(self.reconciler.store());
         }
+
         self.write_events(&result.changed_objects);
         self.statuses.update_desired(&self.reconciler, result.changed_objects);
+
         self.gateways.update_services(&self.reconciler, &result.changes, resync);
-        if let Some(objects) =
-            self.objects.as_ref().filter(|objects| resync || objects.is_affected_by(&result.changes))
+        if let Some(objects) = &self.objects
+            && (resync || objects.is_affected_by(&result.changes))
         {
             objects.update(&self.reconciler);
         }
     }
 
+    /// Queues Events for the diagnostics of those objects whose kind gets Events.
     fn write_events<'k>(&self, keys: impl IntoIterator<Item = &'k portcullis_api::ObjectKey>) {
         let store = self.reconciler.store();
-        for key in keys.into_iter().filter(|key| EventWriter::reports(key.kind)) {
-            if let Some(object) = store.get(key).filter(|_| store.is_watched(EventWriter::namespace(key))) {
-                self.events.update(object, self.reconciler.diagnostics().get(key).map_or(&[], |found| found));
+        for key in keys {
+            // We write only in the namespaces that we watch.
+            if !EventWriter::reports(key.kind) || !store.is_watched(EventWriter::namespace(key)) {
+                continue;
             }
+            let Some(object) = store.get(key) else { continue };
+            let diagnostics = self.reconciler.diagnostics().get(key);
+            self.events.update(object, diagnostics.map_or(&[], |diagnostics| diagnostics));
         }
     }
 
+    /// Updates the Services of XBackends, if a changed object or status affects them or `resync` is set.
     fn update_xbackend_services(&mut self, result: &ApplyResult, resync: bool) {
         let store = self.reconciler.store();
         let mut changed = result.changes.objects.iter().chain(&result.changed_objects);
-        if resync || changed.any(|key| self.xbackend_services.is_affected_by(store, key)) {
-            // The status has an ancestor for each of our Gateways that uses the XBackend.
-            let is_used = |backend: &_| matches!(self.reconciler.status(backend), Some(Status::Policy(status)) if !status.ancestors.is_empty());
-            self.xbackend_services.update(store, &is_used);
+        if !resync && !changed.any(|key| self.xbackend_services.is_affected_by(store, key)) {
+            return;
         }
+
+        // The status has an ancestor for each of our Gateways that uses the XBackend.
+        let is_used = |backend: &_| match self.reconciler.status(backend) {
+            Some(Status::Policy(status)) => !status.ancestors.is_empty(),
+            _ => false,
+        };
+        self.xbackend_services.update(store, &is_used);
     }
 }
 

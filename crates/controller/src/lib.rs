@@ -2,10 +2,14 @@
 //!
 //! No command line and no printing: callers pass plain configuration, and progress goes to `tracing`.
 //!
-//! Start with [`reconciler`], the step that all modes share. Then the three modes: [`Standalone`] (files), [`ClusterController`]
-//! (Kubernetes, with an embedded proxy or fleets) and [`RemoteProxy`] (one native proxy of a fleet). The engines are in [`native`]
-//! and [`envoy`]; [`takeover`] is the hot restart, and [`echo`] the demo backend. A dashboard sees the process
-//! through a [`ProcessReader`], and the proxies outside it through [`traffic`].
+//! Start with [`reconciler`], the step that all modes share. Then the three modes:
+//!
+//! - [`Standalone`]: the configuration comes from files.
+//! - [`ClusterController`]: Kubernetes, with an embedded proxy or with fleets of proxy pods.
+//! - [`RemoteProxy`]: one native proxy of a fleet.
+//!
+//! The engines are in [`native`] and [`envoy`]; [`takeover`] is the hot restart, and [`echo`] the demo backend. A
+//! dashboard sees the process through a [`ProcessReader`], and the proxies outside it through [`traffic`].
 #![forbid(unsafe_code)]
 
 mod active_reports;

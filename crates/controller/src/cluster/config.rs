@@ -54,8 +54,8 @@ pub struct FleetConfig {
 }
 
 impl FleetConfig {
-    /// Fails for the mesh with only some namespaces. Its pods call Services anywhere, and would bypass the routes and
-    /// policies of those that are not watched.
+    /// Fails if the mesh is on while only some namespaces are watched. The mesh's pods call Services anywhere, and would
+    /// bypass the routes and policies of the namespaces that are not watched.
     pub(super) fn check_namespaces(&self, namespaces: &NamespaceScope) -> Result<(), FatalError> {
         if self.mesh.is_some() && namespaces.is_limited() {
             let failure = FatalError::usage(
@@ -77,7 +77,7 @@ pub struct NamespacedName {
 }
 
 impl NamespacedName {
-    /// A name in the pod's own namespace.
+    /// A name in the pod's own namespace: `$POD_NAMESPACE`, or else `portcullis`.
     pub fn here(name: &str) -> Self {
         let namespace = std::env::var("POD_NAMESPACE").unwrap_or_else(|_| "portcullis".to_owned());
         Self { namespace, name: name.to_owned() }

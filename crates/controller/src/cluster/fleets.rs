@@ -61,12 +61,13 @@ pub(super) struct Fleets {
     deadline_changed: Arc<Notify>,
     /// Set once the server runs, if the mesh is on.
     mesh: OnceLock<Mesh>,
-    /// What each fleet serves, for views, which must not wait for a translation.
+    /// The ports that each fleet serves. They are kept outside `state` for views, which must not wait for a translation.
     ports: watch::Sender<Arc<BTreeMap<Origin, Arc<Ports>>>>,
-    /// For metrics, which must not wait either.
+    /// The numbers of each fleet's proxies. They are kept outside `state` for metrics, which must not wait either.
     proxy_counts: watch::Sender<Vec<FleetProxyCounts>>,
 }
 
+/// What the control loop and the task that handles xDS events share.
 struct State {
     fleets: HashMap<Origin, PublishedFleet>,
     /// Where the pods of each fleet run, by the fleet's owner.
@@ -77,7 +78,7 @@ struct State {
     local_nacks: watch::Sender<NackMessages>,
     /// The reports that the control loop has not taken yet, in order.
     changes: Vec<Change>,
-    /// Notified whenever some are added.
+    /// Notified whenever reports are added to `changes`.
     reported: watch::Sender<()>,
 }
 
@@ -104,6 +105,7 @@ impl Fleets {
             reported,
         };
         let state = Arc::new(Mutex::new(state));
+
         let deadline_changed = Arc::new(Notify::new());
         tokio::spawn(process_events(
             events,
@@ -111,14 +113,14 @@ impl Fleets {
             Arc::clone(&state),
             Arc::clone(&deadline_changed),
         ));
-        let ports = watch::Sender::default();
+
         let fleets = Self {
             server,
             translation,
             state,
             deadline_changed,
             mesh: OnceLock::new(),
-            ports,
+            ports: watch::Sender::default(),
             proxy_counts: watch::Sender::default(),
         };
         (Arc::new(fleets), receiver)
@@ -142,6 +144,7 @@ impl Fleets {
                 CaManager::start(secret, leading.clone(), config.ca_overlap)
             }
         };
+
         let address = config.listen;
         let listener = bind_dual_stack(address).and_then(TcpListener::from_std).map_err(|error| {
             FatalError::new(format!("cannot listen on {address}: {error}"))
@@ -149,12 +152,14 @@ impl Fleets {
         })?;
         tracing::info!(%address, "xDS server listening");
         tokio::spawn(serve(self.server.clone(), listener, tls_state.clone()));
+
         if config.mesh.is_some() {
             let controller = controllers.first().cloned().unwrap_or_default();
             self.mesh.get_or_init(|| {
                 Mesh::start(self.server.clone(), &controller, client.clone(), leading.clone())
             });
         }
+
         let objects =
             FleetObjects::start(Arc::clone(self), config, defaults, controllers, client, leading, tls_state);
         let monitor = ConnectionMonitor::new(
@@ -167,7 +172,7 @@ impl Fleets {
         Ok(objects)
     }
 
-    /// Exchanges ACKs and NACKs with the other controllers.
+    /// Exchanges ACKs and NACKs with the other controllers, through two Secrets beside that of the CA.
     pub(super) fn share_replies(
         self: &Arc<Self>,
         config: &FleetConfig,
@@ -176,13 +181,15 @@ impl Fleets {
         leading: watch::Receiver<bool>,
     ) {
         let NamespacedName { namespace, name } = &config.ca_secret;
-        let secret = |suffix| ManagedSecret::new(client.clone(), namespace, &format!("{name}-{suffix}"));
-        let peer_acks = PeerAckStore::new(secret("acks"), identity.clone(), leading.clone());
+        let secret_with_suffix =
+            |suffix| ManagedSecret::new(client.clone(), namespace, &format!("{name}-{suffix}"));
+
+        let peer_acks = PeerAckStore::new(secret_with_suffix("acks"), identity.clone(), leading.clone());
         tokio::spawn(peer_acks.run(Arc::clone(self)));
 
-        let secret = secret("refusals");
-        let peer_nacks =
-            PeerNackStore { secret, identity, leading, local_messages: self.state().local_nacks.subscribe() };
+        let secret = secret_with_suffix("refusals");
+        let local_messages = self.state().local_nacks.subscribe();
+        let peer_nacks = PeerNackStore { secret, identity, leading, local_messages };
         let fleets = Arc::clone(self);
         tokio::spawn(peer_nacks.run(move |from_peers| {
             let mut state = fleets.state();
@@ -191,7 +198,8 @@ impl Fleets {
         }));
     }
 
-    /// Records what the other controllers know, and returns what this one knows then. `None` before the first model.
+    /// Records the ACKs that the other controllers know of, and returns this controller's summary. `None` before the
+    /// first model.
     fn exchange_acks(&self, peers: PeerAcks, now: Instant) -> Option<AckSummary> {
         let mut state = self.state();
         let changes = state.acks.set_peers(peers, now);
@@ -211,7 +219,11 @@ impl Fleets {
         let reports =
             state.acks.observe(&identity::name(&status.fleet), status.awaits.as_ref(), Instant::now());
         self.deadline_changed.notify_one();
-        state.send(objects::status_changes(status).into_iter().chain(reports).collect());
+
+        let mut changes: Vec<Change> = objects::status_changes(status).into_iter().collect();
+        changes.extend(reports);
+        state.send(changes);
+        // Earlier reports that are still queued go with these, so that the order is kept.
         std::mem::take(&mut state.changes)
     }
 
@@ -220,18 +232,23 @@ impl Fleets {
         if self.translation.has_fixed_locality() {
             return;
         }
+
         let mut state = self.state();
         let previous = std::mem::replace(&mut state.pods, pods);
         let has_moved = |fleet: &&Origin| {
             object_key(fleet).is_some_and(|owner| previous.get(&owner) != state.pods.get(&owner))
         };
         let moved: Vec<Origin> = state.fleets.keys().filter(has_moved).cloned().collect();
+
         let now = Instant::now();
-        let changes = moved.iter().flat_map(|fleet| state.publish(&self.server, fleet, now)).collect();
+        let mut changes = Vec::new();
+        for fleet in &moved {
+            changes.extend(state.publish(&self.server, fleet, now));
+        }
         state.send(changes);
     }
 
-    /// See [`Server::follow`].
+    /// Tells the xDS server the source of its configuration. See [`Server::follow`].
     pub(super) fn follow(&self, source: Arc<dyn portcullis_ads::Source>) {
         self.server.follow(source);
     }
@@ -247,51 +264,53 @@ impl Fleets {
     }
 }
 
-/// Serves once certificates are available. Proxies that connect earlier retry.
+/// Serves xDS once certificates are available, and follows their renewals. Proxies that connect earlier retry.
 async fn serve(server: Server, listener: TcpListener, mut tls_state: TlsReceiver) {
-    let Ok(Some(first)) = tls_state.wait_for(Option::is_some).await.map(|current_tls| current_tls.clone())
-    else {
-        return;
-    };
-    let (send, tls) = watch::channel(Arc::clone(&first.server));
-    let follow = async move {
+    // Cloned at once, so that the channel's lock is not held.
+    let available = tls_state.wait_for(Option::is_some).await.map(|current_tls| current_tls.clone());
+    let Ok(Some(first_tls)) = available else { return };
+
+    let (tls_sender, tls) = watch::channel(Arc::clone(&first_tls.server));
+    let follow_renewals = async move {
         while tls_state.changed().await.is_ok() {
             if let Some(current_tls) = &*tls_state.borrow_and_update() {
-                send.send_replace(Arc::clone(&current_tls.server));
+                tls_sender.send_replace(Arc::clone(&current_tls.server));
             }
         }
         pending::<()>().await; // keep the last certificates
     };
+
     tokio::select! {
         result = server.serve_tls(listener, tls, server_tls::authorizer()) => if let Err(error) = result {
             tracing::error!("{error}");
         },
-        () = follow => {}
+        () = follow_renewals => {}
     }
 }
 
 impl DataPlane for Fleets {
     fn apply(&self, model: &Arc<Model>) {
-        self.mesh.get().inspect(|mesh| mesh.set_model(model));
+        if let Some(mesh) = self.mesh.get() {
+            mesh.set_model(model);
+        }
         self.ports.send_replace(Arc::clone(&model.fleets));
+
         let mut state = self.state();
         let now = Instant::now();
         let mut changes = Vec::new();
+
         let removed: Vec<Origin> =
             state.fleets.keys().filter(|fleet| !model.fleets.contains_key(*fleet)).cloned().collect();
         for fleet in removed {
-            let Some(published) = state.fleets.remove(&fleet) else { continue };
-            // Its proxies keep their configuration until they are terminated.
-            self.server.withdraw(&Audience::Cluster(Arc::clone(&published.name)));
-            changes.extend(state.acks.withdraw(&published.name));
-            changes.extend(state.nacks.publish(Some(&published.name), None));
-            changes.extend(state.nacks.set_unsent(&published.name, &[], &[]));
+            changes.extend(state.withdraw(&self.server, &fleet));
         }
         for (fleet, ports) in model.fleets.iter() {
-            if self.set_model(&mut state, fleet, ports, model) {
+            let has_changed = self.set_model(&mut state, fleet, ports, model);
+            if has_changed {
                 changes.extend(state.publish(&self.server, fleet, now));
             }
         }
+
         state.acks.finish_model();
         self.deadline_changed.notify_one();
         state.send(changes);
@@ -303,46 +322,65 @@ impl DataPlane for Fleets {
 }
 
 impl Fleets {
-    /// Records a fleet's inputs. Returns whether they changed.
+    /// Records the model and the ports of a fleet. Returns whether the fleet is new, or its part of the model may have
+    /// changed.
     fn set_model(&self, state: &mut State, fleet: &Origin, ports: &Arc<Ports>, model: &Arc<Model>) -> bool {
         let Some(owner) = object_key(fleet) else { return false };
-        let published = state.fleets.entry(fleet.clone());
-        let mut is_new = false;
-        let published = published.or_insert_with(|| {
-            is_new = true;
-            PublishedFleet {
+        let Some(published) = state.fleets.get_mut(fleet) else {
+            let new_fleet = PublishedFleet {
                 name: identity::name(&owner).into(),
                 translator: self.translation.new_translator(),
                 ports: Arc::clone(ports),
                 model: Arc::clone(model),
-            }
-        });
-        let same = published.ports == *ports
+            };
+            state.fleets.insert(fleet.clone(), new_fleet);
+            return true;
+        };
+
+        let is_unchanged = published.ports == *ports
             && Arc::ptr_eq(&published.model.clusters, &model.clusters)
             && Arc::ptr_eq(&published.model.endpoints, &model.endpoints);
-        if !same {
-            (published.ports, published.model) = (Arc::clone(ports), Arc::clone(model));
+        if is_unchanged {
+            return false;
         }
-        is_new || !same
+        published.ports = Arc::clone(ports);
+        published.model = Arc::clone(model);
+        true
     }
 }
 
 impl State {
-    /// Publishes a fleet's snapshot, with a variant for each pod that prefers other endpoints.
+    /// Stops publishing for a fleet that the model no longer has, and returns the reports that changed. The fleet's
+    /// proxies keep their configuration until they are terminated.
+    fn withdraw(&mut self, server: &Server, fleet: &Origin) -> Vec<Change> {
+        let Some(published) = self.fleets.remove(fleet) else { return Vec::new() };
+        server.withdraw(&Audience::Cluster(Arc::clone(&published.name)));
+
+        let mut changes = Vec::new();
+        changes.extend(self.acks.withdraw(&published.name));
+        changes.extend(self.nacks.publish(Some(&published.name), None));
+        changes.extend(self.nacks.set_unsent(&published.name, &[], &[]));
+        changes
+    }
+
+    /// Publishes a fleet's snapshot, with a variant for each pod that prefers other endpoints. Returns the reports that
+    /// changed.
     fn publish(&mut self, server: &Server, fleet: &Origin, now: Instant) -> Vec<Change> {
-        let (Some(published), Some(owner)) = (self.fleets.get_mut(fleet), object_key(fleet)) else {
-            return Vec::new();
-        };
+        let Some(published) = self.fleets.get_mut(fleet) else { return Vec::new() };
+        let Some(owner) = object_key(fleet) else { return Vec::new() };
         let Some(model) = published.model.of_fleet(fleet).map(Arc::new) else { return Vec::new() };
+
         let over_limit = published.translator.over_limit(&model);
         let snapshot = Arc::new(published.translator.update(&model));
         let no_pods = PodLocations::new();
         let pods = self.pods.get(&owner).unwrap_or(&no_pods);
         let variants = published.translator.variants((&model, &snapshot), pods);
+
         let name = Arc::clone(&published.name);
         let audience = Audience::Cluster(Arc::clone(&name));
         let generation =
             server.update(SnapshotUpdate::new(audience, Arc::clone(&snapshot)).variants(variants));
+
         let mut changes = self.nacks.publish(Some(&name), Some(&snapshot));
         changes.extend(self.nacks.set_unsent(&name, &over_limit, published.translator.patch_failures()));
         let publication = Publication { generation, snapshot: &snapshot, ports: &published.ports };
@@ -350,23 +388,28 @@ impl State {
         changes
     }
 
+    /// Handles an event of the xDS server, such as a proxy's ACK or NACK.
     fn handle_event(&mut self, server: &Server, event: &Event) {
+        // If a proxy rejects a patch, the fleet's snapshot is published again without that patch.
         if let Some(fleet) = self.fleet_withdrawing_patch(event) {
             let changes = self.publish(server, &fleet, Instant::now());
             return self.send(changes);
         }
+
         log_nack(event);
         let mut changes = self.acks.handle_event(event, Instant::now());
         changes.extend(self.nacks.handle_event(event));
         self.send(changes);
     }
 
-    /// The fleet of the proxy, if the event is its rejection of a patch.
+    /// If the event is a proxy's rejection of an EnvoyPatchPolicy's patch, withdraws that patch and returns the proxy's
+    /// fleet.
     fn fleet_withdrawing_patch(&mut self, event: &Event) -> Option<Origin> {
         let Event::Refused { node, .. } = event else { return None };
         let (fleet, published) =
             self.fleets.iter_mut().find(|(_, published)| published.name == node.cluster)?;
-        published.translator.withdraws_patch(event).then(|| fleet.clone())
+        let has_withdrawn = published.translator.withdraws_patch(event);
+        has_withdrawn.then(|| fleet.clone())
     }
 
     /// Queues changes for the control loop, and sends NACKs to other controllers.
@@ -375,6 +418,7 @@ impl State {
         if *self.local_nacks.borrow() != local_messages {
             self.local_nacks.send_replace(local_messages);
         }
+
         if !changes.is_empty() {
             self.changes.extend(changes);
             self.reported.send_replace(());
@@ -382,7 +426,7 @@ impl State {
     }
 }
 
-/// Converts xDS events and absence timeouts to store changes.
+/// Converts the xDS server's events to store changes, and reports each fleet that has had no proxy until its deadline.
 async fn process_events(
     mut events: UnboundedReceiver<Event>,
     server: Server,
@@ -391,14 +435,14 @@ async fn process_events(
 ) {
     let locked = || state.lock().unwrap_or_else(PoisonError::into_inner);
     loop {
-        let next = locked().acks.next_deadline();
+        let deadline = locked().acks.next_deadline();
         tokio::select! {
             event = events.recv() => match event {
                 Some(event) => locked().handle_event(&server, &event),
                 None => return,
             },
             () = deadline_changed.notified() => {}
-            () = sleep_until_deadline(next) => {
+            () = sleep_until_deadline(deadline) => {
                 let mut state = locked();
                 let changes = state.acks.expire(Instant::now());
                 state.send(changes);
@@ -407,9 +451,9 @@ async fn process_events(
     }
 }
 
-async fn sleep_until_deadline(next: Option<Instant>) {
-    match next {
-        Some(next) => sleep_until(next.into()).await,
+async fn sleep_until_deadline(deadline: Option<Instant>) {
+    match deadline {
+        Some(deadline) => sleep_until(deadline.into()).await,
         None => pending().await,
     }
 }
