@@ -1,7 +1,11 @@
 //! Derives bind and readiness reports from the ACKs and NACKs of each fleet's proxies.
 //!
 //! A fleet is the set of proxy pods of a Gateway or GatewayClass. Reports are the facts in the store from which
-//! statuses are derived: here, which ports are bound, which [`listeners`] no proxy has, and whether a fleet has no proxy.
+//! statuses are derived: here, which ports are bound, which [`listeners`] no proxy has, and whether a fleet has no
+//! proxy.
+//!
+//! An xDS listener stands for one port, and serves one or more Gateway API listeners. A *generation* numbers the
+//! snapshots that were published. A proxy has *settled* a generation once it has replied to all of it.
 
 mod listeners;
 
@@ -41,27 +45,28 @@ const NOT_ACKNOWLEDGED: &str = "no proxy has acknowledged the listener";
 #[serde(rename_all = "camelCase")]
 pub(super) enum ProxyState {
     Current,
-    /// It has not replied to an update for [`RECONNECT_GRACE`].
+    /// The proxy has not replied to an update for [`RECONNECT_GRACE`].
     Outdated,
 }
 
 /// The connected proxies, by fleet and `node.id`.
 pub(super) type ConnectedProxies = BTreeMap<Arc<str>, BTreeMap<Arc<str>, ProxyState>>;
 
-/// What one controller knows, and shares with the others.
+/// The ACKs that one controller knows of, which it shares with the other controllers.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Deserialize, Serialize)]
 pub(super) struct AckSummary {
     /// The published listeners that a proxy has acknowledged, to this controller or to another.
     pub(super) listeners: BTreeSet<ListenerDigest>,
-    /// How many others have been waiting for [`RECONNECT_GRACE`].
+    /// How many listeners have been waiting for an acknowledgement for [`RECONNECT_GRACE`].
     pub(super) overdue: usize,
-    /// Its own proxies.
+    /// The proxies that are connected to this controller.
     pub(super) proxies: ConnectedProxies,
 }
 
-/// What other controllers, and earlier ones, know.
+/// The ACKs that other controllers, and earlier ones, know of.
 #[derive(Debug, Default, PartialEq, Eq)]
 pub(super) struct PeerAcks {
+    /// The listeners that a proxy has acknowledged.
     pub(super) listeners: BTreeSet<ListenerDigest>,
     /// The proxies of the controllers that are alive.
     pub(super) proxies: ConnectedProxies,
@@ -75,7 +80,7 @@ pub(super) struct PeerAcks {
 pub(super) struct Publication<'a> {
     pub(super) generation: Generation,
     pub(super) snapshot: &'a Snapshot,
-    /// What it was translated from.
+    /// The ports that the snapshot was translated from.
     pub(super) ports: &'a Ports,
 }
 
@@ -95,43 +100,47 @@ pub(super) struct FleetAckState {
 /// One published fleet: the listeners that it should have, and what its proxies replied.
 struct Fleet {
     owner: ObjectKey,
+    /// The generation of the fleet's latest snapshot.
     generation: Generation,
-    /// Its first generation, if it existed when this controller started.
+    /// The fleet's first generation, if the fleet existed when this controller started.
     initial_generation: Option<Generation>,
-    /// The listener versions that its proxies should have.
+    /// The xDS listener versions that the fleet's proxies should have.
     desired: Versions,
-    /// The first generation of each of these versions, by name.
+    /// The generation in which each desired version first appeared, by the xDS listener's name.
     desired_since: BTreeMap<Arc<str>, Generation>,
-    /// The Gateway API listeners that each of them serves, by name.
+    /// The Gateway API listeners that each xDS listener serves, by that one's name.
     ports: BTreeMap<Arc<str>, PortListeners>,
     /// The proxies connected to this controller, by `node.id`.
     proxies: HashMap<Arc<str>, Proxy>,
     /// When the fleet is reported absent if it still has no proxy.
     absent_after: Instant,
-    /// `None` until its pods are observed. Then `Some(None)` if a pod is ready, or else the reason why none is.
+    /// `None` until the fleet's pods are observed. Then `Some(None)` if a pod is ready, or else the reason why none is.
     pod_readiness: Option<Option<Arc<str>>>,
+    /// The reports about the whole fleet and about its ports.
     reported: ActiveReports,
     /// The reports about single Gateway API listeners.
     reported_listeners: ActiveReports,
 }
 
-/// Listener versions by name.
+/// The versions of xDS listeners, by name.
 type Versions = BTreeMap<Arc<str>, Arc<str>>;
 
+/// What one connected proxy has replied.
 #[derive(Default)]
 struct Proxy {
     /// The number of open streams. A new one may start before the old one's end is noticed.
     streams: usize,
-    /// The listener versions that it acknowledged.
+    /// The listener versions that the proxy acknowledged.
     applied: Versions,
-    /// Its latest NACK of each listener, by name.
+    /// The proxy's latest NACK of each listener, by name.
     rejected: BTreeMap<Arc<str>, Nack>,
-    /// The last generation to which it has replied in full.
+    /// The last generation to which the proxy has replied in full.
     settled: Generation,
-    /// Since when it has owed a reply and sent none.
+    /// Since when the proxy has owed a reply and sent none.
     silent_since: Option<Instant>,
 }
 
+/// A proxy's rejection of one version of a listener.
 struct Nack {
     version: Arc<str>,
     failure: BindFailure,
@@ -150,7 +159,7 @@ impl FleetAckState {
         }
     }
 
-    /// Records the snapshot that was published for a fleet.
+    /// Records the snapshot that was published for a fleet. Returns the reports that changed.
     pub(super) fn publish(
         &mut self,
         (name, owner): (&Arc<str>, &ObjectKey),
@@ -160,19 +169,18 @@ impl FleetAckState {
         let generation = publication.generation;
         let initial_generation = (!self.has_model).then_some(generation);
         // After a restart, give proxies time to reconnect.
-        let absent_after =
-            if now < self.started + RECONNECT_GRACE { self.started + RECONNECT_GRACE } else { now };
-        let (unpublished, pod_readiness, owner) = (&mut self.unpublished, &self.pod_readiness, owner.clone());
+        let absent_after = now.max(self.started + RECONNECT_GRACE);
+
         let fleet = self.fleets.entry(Arc::clone(name)).or_insert_with(|| Fleet {
-            owner,
+            owner: owner.clone(),
             generation,
             initial_generation,
             desired: Versions::new(),
             desired_since: BTreeMap::new(),
             ports: BTreeMap::new(),
-            proxies: unpublished.remove(name).unwrap_or_default(),
+            proxies: self.unpublished.remove(name).unwrap_or_default(),
             absent_after,
-            pod_readiness: pod_readiness.get(name).cloned(),
+            pod_readiness: self.pod_readiness.get(name).cloned(),
             reported: ActiveReports::default(),
             reported_listeners: ActiveReports::default(),
         });
@@ -206,25 +214,33 @@ impl FleetAckState {
 
     /// This controller's proxies. Fleets without any are left out.
     pub(super) fn proxies(&self, now: Instant) -> ConnectedProxies {
-        let states = |fleet: &Fleet| {
-            fleet.proxies.iter().map(|(id, proxy)| (Arc::clone(id), proxy.state(now))).collect()
-        };
-        let connected = self.fleets.iter().filter(|(_, fleet)| !fleet.proxies.is_empty());
-        connected.map(|(name, fleet)| (Arc::clone(name), states(fleet))).collect()
+        let mut connected = ConnectedProxies::new();
+        for (name, fleet) in &self.fleets {
+            if !fleet.proxies.is_empty() {
+                let states = fleet.proxies.iter().map(|(id, proxy)| (Arc::clone(id), proxy.state(now)));
+                connected.insert(Arc::clone(name), states.collect());
+            }
+        }
+        connected
     }
 
     /// What to share with other controllers. `None` before the first model.
     pub(super) fn summary(&self, now: Instant) -> Option<AckSummary> {
-        let ports = || self.fleets.values().flat_map(|fleet| fleet.ports.values());
-        let pending = ports().flat_map(PortListeners::pending);
-        self.has_model.then(|| AckSummary {
-            listeners: ports().flat_map(PortListeners::acknowledged).copied().collect(),
-            overdue: pending.filter(|listener| listener.published_at + RECONNECT_GRACE <= now).count(),
-            proxies: self.proxies(now),
-        })
+        if !self.has_model {
+            return None;
+        }
+
+        let mut listeners = BTreeSet::new();
+        let mut overdue = 0;
+        for port in self.fleets.values().flat_map(|fleet| fleet.ports.values()) {
+            listeners.extend(port.acknowledged());
+            overdue +=
+                port.pending().filter(|listener| listener.published_at + RECONNECT_GRACE <= now).count();
+        }
+        Some(AckSummary { listeners, overdue, proxies: self.proxies(now) })
     }
 
-    /// Records why a fleet has no ready pod: `None` if it has one.
+    /// Records why a fleet has no ready pod, or `None` if it has one. Returns the reports that changed.
     pub(super) fn observe(
         &mut self,
         name: &str,
@@ -237,7 +253,7 @@ impl FleetAckState {
         fleet.report_changes(&self.peers, now)
     }
 
-    /// Forgets a fleet.
+    /// Forgets a fleet, except for the proxies that are still connected. Returns the retractions of its reports.
     pub(super) fn withdraw(&mut self, name: &str) -> Vec<Change> {
         let Some((name, mut fleet)) = self.fleets.remove_entry(name) else { return Vec::new() };
         if !fleet.proxies.is_empty() {
@@ -254,16 +270,19 @@ impl FleetAckState {
         | Event::Refused { node, .. }
         | Event::Dropped { node, .. }
         | Event::Settled { node, .. }) = event;
+
         let Some(fleet) = self.fleets.get_mut(&node.cluster) else {
             let proxies = self.unpublished.entry(Arc::clone(&node.cluster)).or_default();
             update_proxy(proxies, node, event);
             self.unpublished.retain(|_, proxies| !proxies.is_empty());
             return Vec::new();
         };
+
         update_proxy(&mut fleet.proxies, node, event);
         if let Some(proxy) = fleet.proxies.get_mut(&node.id) {
             proxy.record_progress(event, fleet.generation, now);
         }
+
         match event {
             Event::Disconnected { .. } if fleet.proxies.is_empty() => {
                 fleet.absent_after = now + RECONNECT_GRACE;
@@ -284,9 +303,13 @@ impl FleetAckState {
         absent.map(|fleet| fleet.absent_after).min()
     }
 
-    /// Reports the fleets whose proxies did not connect in time.
+    /// Recomputes the reports of all fleets, which reports those whose proxies did not connect in time.
     pub(super) fn expire(&mut self, now: Instant) -> Vec<Change> {
-        self.fleets.values_mut().flat_map(|fleet| fleet.report_changes(&self.peers, now)).collect()
+        let mut changes = Vec::new();
+        for fleet in self.fleets.values_mut() {
+            changes.extend(fleet.report_changes(&self.peers, now));
+        }
+        changes
     }
 }
 
@@ -304,7 +327,9 @@ fn update_proxy(proxies: &mut HashMap<Arc<str>, Proxy>, node: &Node, event: &Eve
         }
         Event::Applied { kind, resources, .. } if LISTENER_TYPES.contains(kind) => {
             if let Some(proxy) = proxies.get_mut(&node.id) {
-                resources.iter().for_each(|resource| proxy.apply(resource));
+                for resource in resources {
+                    proxy.apply(resource);
+                }
             }
         }
         Event::Refused { kind, resource, reason, message, .. } if LISTENER_TYPES.contains(kind) => {
@@ -317,6 +342,8 @@ fn update_proxy(proxies: &mut HashMap<Arc<str>, Proxy>, node: &Node, event: &Eve
 }
 
 impl Proxy {
+    /// Records that the proxy has sent something, and whether it still owes a reply to the `newest` generation.
+    ///
     /// A proxy that keeps replying is current, even if snapshots follow each other too fast for it to settle.
     fn record_progress(&mut self, event: &Event, newest: Generation, now: Instant) {
         match event {
@@ -336,14 +363,22 @@ impl Proxy {
         }
     }
 
-    /// The last generation whose listeners it serves on a port. `version` is the port's, since the generation `since`.
+    /// The newest generation whose Gateway API listeners the proxy serves on the port `name`. `None` if the proxy lacks
+    /// the port, or has rejected its update.
+    ///
+    /// `version` is the port's desired version, which first appeared in the generation `since`.
     fn generation_on(&self, name: &str, version: &Arc<str>, since: Generation) -> Option<Generation> {
-        if self.applied.get(name)? == version {
+        let applied_version = self.applied.get(name)?;
+        if applied_version == version {
             return Some(self.settled.max(since));
         }
-        (!self.rejected.contains_key(name)).then_some(self.settled)
+        if self.rejected.contains_key(name) {
+            return None;
+        }
+        Some(self.settled)
     }
 
+    /// Records that the proxy has acknowledged a listener.
     fn apply(&mut self, resource: &Resource) {
         self.rejected.remove(&resource.name);
         self.applied.insert(Arc::clone(&resource.name), Arc::clone(&resource.version));
@@ -359,15 +394,15 @@ impl Proxy {
         self.rejected.insert(Arc::clone(&resource.name), rejected);
     }
 
-    /// The proxy is in sync: it has every resource that it did not reject.
+    /// Records that the proxy has settled the newest generation: it has every desired listener that it did not reject.
+    /// Of a rejected one, it keeps the version that it had.
     fn mark_in_sync(&mut self, desired: &Versions) {
         self.rejected.retain(|name, rejected| desired.get(name) == Some(&rejected.version));
+
         let previously_applied: Versions = std::mem::take(&mut self.applied);
         for (name, version) in desired {
-            let kept = match self.rejected.contains_key(name) {
-                true => previously_applied.get(name),
-                false => Some(version),
-            };
+            let is_rejected = self.rejected.contains_key(name);
+            let kept = if is_rejected { previously_applied.get(name) } else { Some(version) };
             if let Some(version) = kept {
                 self.applied.insert(Arc::clone(name), Arc::clone(version));
             }
@@ -376,10 +411,13 @@ impl Proxy {
 }
 
 impl Fleet {
+    /// Records a new snapshot: the listeners that it has, and that every proxy now owes a reply.
     fn publish(&mut self, Publication { generation, snapshot, ports }: Publication<'_>, now: Instant) {
-        let addresses = LISTENER_TYPES.into_iter().flat_map(|kind| snapshot.of(kind));
+        let resources = LISTENER_TYPES.into_iter().flat_map(|kind| snapshot.of(kind));
         let desired: Versions =
-            addresses.map(|one| (Arc::clone(&one.name), Arc::clone(&one.version))).collect();
+            resources.map(|resource| (Arc::clone(&resource.name), Arc::clone(&resource.version))).collect();
+
+        // A listener whose version has changed dates from this generation.
         self.desired_since.retain(|name, _| desired.get(name) == self.desired.get(name));
         for name in desired.keys() {
             self.desired_since.entry(Arc::clone(name)).or_insert(generation);
@@ -394,6 +432,7 @@ impl Fleet {
             listeners.publish(address, port, generation, now);
             self.ports.insert(name, listeners);
         }
+
         for proxy in self.proxies.values_mut() {
             proxy.silent_since.get_or_insert(now);
         }
@@ -421,83 +460,97 @@ impl Fleet {
         changes
     }
 
+    /// Marks the Gateway API listeners that some proxy has as acknowledged, whichever controller it is connected to.
     fn acknowledge_listeners(&mut self, peers: &PeerAcks) {
-        let assumed = self.initial_generation.filter(|_| peers.was_unrecorded && self.has_ready_pod());
+        // After an upgrade from a release that recorded no ACKs, ready pods count as having the first snapshot.
+        let assumed_generation =
+            if peers.was_unrecorded && self.has_ready_pod() { self.initial_generation } else { None };
+
         for (name, listeners) in &mut self.ports {
-            let Some((version, since)) = self.desired.get(name).zip(self.desired_since.get(name)) else {
-                continue;
-            };
+            let Some(version) = self.desired.get(name) else { continue };
+            let Some(since) = self.desired_since.get(name) else { continue };
             let served = self.proxies.values().filter_map(|proxy| proxy.generation_on(name, version, *since));
-            let newest = served.chain(assumed).max().unwrap_or_default();
+            let newest_served = served.chain(assumed_generation).max().unwrap_or_default();
             listeners.acknowledge(|digest, listener| {
-                listener.generation <= newest || peers.listeners.contains(digest)
+                listener.generation <= newest_served || peers.listeners.contains(digest)
             });
         }
     }
 
-    /// The reports about the listeners that no proxy has, on the ports that are bound for others.
+    /// The reports about the Gateway API listeners that no proxy has, although their port is reported as bound.
     fn pending_listeners(&self) -> Vec<Report> {
-        let is_bound = |name: &str| {
-            self.bound(name).is_some_and(|bound| self.reported.get(&bound.key()) == Some(&bound))
-        };
-        let bound_ports = self
-            .ports
-            .iter()
-            .filter(|(name, listeners)| listeners.pending().next().is_some() && is_bound(name));
-        let pending = bound_ports.flat_map(|(_, listeners)| listeners.pending());
-        let keys = pending
-            .filter_map(|listener| Some(listener_key(&object_key(&listener.id.owner)?, &listener.id.name)));
-        keys.map(|key| Report::FleetAwaits(key, NOT_ACKNOWLEDGED.into())).collect()
+        let mut reports = Vec::new();
+        for (name, listeners) in &self.ports {
+            let has_pending = listeners.pending().next().is_some();
+            if !has_pending || !self.is_reported_bound(name) {
+                continue;
+            }
+            for listener in listeners.pending() {
+                let Some(owner) = object_key(&listener.id.owner) else { continue };
+                let key = listener_key(&owner, &listener.id.name);
+                reports.push(Report::FleetAwaits(key, NOT_ACKNOWLEDGED.into()));
+            }
+        }
+        reports
+    }
+
+    fn is_reported_bound(&self, name: &str) -> bool {
+        let Some(bound) = self.bound_report(name) else { return false };
+        self.reported.get(&bound.key()) == Some(&bound)
     }
 
     /// Recomputes the reports about the fleet and its ports, and returns those that changed.
     fn report_ports(&mut self, now: Instant) -> Vec<Change> {
-        let reports: Vec<Report> = match self.proxies.is_empty() {
+        let reports: Vec<Report> = if !self.proxies.is_empty() {
+            self.desired.iter().filter_map(|(name, version)| self.bind_report(name, version)).collect()
+        } else if self.has_ready_pod() {
             // The proxies are connected to another controller, or to none.
-            true if self.has_ready_pod() => {
-                self.desired.keys().filter_map(|name| self.bound_elsewhere(name)).collect()
-            }
+            self.desired.keys().filter_map(|name| self.bound_elsewhere(name)).collect()
+        } else if now < self.absent_after && !self.is_reported_absent() {
             // Proxies may still reconnect, so the earlier reports stand.
-            true if now < self.absent_after && !self.is_reported_absent() => return Vec::new(),
-            true => {
-                let reason = self.pod_readiness.clone().flatten().unwrap_or_else(|| NO_PROXY.into());
-                vec![Report::FleetAwaits(self.owner.clone(), reason)]
-            }
-            false => self.desired.iter().filter_map(|(name, version)| self.report(name, version)).collect(),
+            return Vec::new();
+        } else {
+            let reason = self.pod_readiness.clone().flatten().unwrap_or_else(|| NO_PROXY.into());
+            vec![Report::FleetAwaits(self.owner.clone(), reason)]
         };
         self.reported.replace(reports)
     }
 
-    fn bound(&self, name: &str) -> Option<Report> {
+    /// The report that says that a port is bound. `None` if the name encodes no address.
+    fn bound_report(&self, name: &str) -> Option<Report> {
         Some(Report::FleetBind(self.owner.clone(), bind_point(address_of(name)?), BindOutcome::Bound))
     }
 
     /// The bind report of a port that no proxy of this controller has: bound if it was acknowledged and a pod is ready.
     fn bound_elsewhere(&self, name: &str) -> Option<Report> {
         let is_acknowledged = !self.ports.get(name)?.acknowledged().is_empty();
-        self.bound(name).filter(|_| is_acknowledged && self.has_ready_pod())
+        if is_acknowledged && self.has_ready_pod() { self.bound_report(name) } else { None }
     }
 
-    /// The bind report of a listener: bound if a proxy has it and none rejects it. During an update, the previous
-    /// version keeps serving.
-    fn report(&self, name: &Arc<str>, version: &Arc<str>) -> Option<Report> {
+    /// The bind report of a port whose desired version is `version`. `None` while nothing is known about the port.
+    fn bind_report(&self, name: &Arc<str>, version: &Arc<str>) -> Option<Report> {
         let bind_point = bind_point(address_of(name)?);
-        let key = ReportKey::FleetBind(self.owner.clone(), bind_point);
-        let rejects = |proxy: &&Proxy| proxy.rejected.get(name).is_some_and(|one| one.version == *version);
-        let rejecting_proxy =
-            self.proxies.values().find(|proxy| rejects(proxy) && !proxy.applied.contains_key(name));
-        if let Some(rejected) = rejecting_proxy.and_then(|proxy| proxy.rejected.get(name)) {
-            let outcome =
-                BindOutcome::Failed { failure: rejected.failure, message: Arc::clone(&rejected.message) };
-            return Some(Report::FleetBind(self.owner.clone(), bind_point, outcome));
+
+        // A rejection fails the port only on a proxy that has no earlier version to keep serving.
+        for proxy in self.proxies.values() {
+            if let Some(nack) = proxy.rejected.get(name)
+                && nack.version == *version
+                && !proxy.applied.contains_key(name)
+            {
+                let outcome =
+                    BindOutcome::Failed { failure: nack.failure, message: Arc::clone(&nack.message) };
+                return Some(Report::FleetBind(self.owner.clone(), bind_point, outcome));
+            }
         }
-        let has_version = |proxy: &Proxy| proxy.applied.get(name) == Some(version);
-        let serves = |proxy: &Proxy| proxy.applied.contains_key(name);
-        match self.proxies.values().any(has_version) {
-            true => self.bound(name),
-            false if self.proxies.values().any(serves) => self.reported.get(&key).cloned(),
-            false => self.bound_elsewhere(name),
+
+        if self.proxies.values().any(|proxy| proxy.applied.get(name) == Some(version)) {
+            return self.bound_report(name);
         }
+        // During an update, the previous version keeps serving, so the previous report stands.
+        if self.proxies.values().any(|proxy| proxy.applied.contains_key(name)) {
+            return self.reported.get(&ReportKey::FleetBind(self.owner.clone(), bind_point)).cloned();
+        }
+        self.bound_elsewhere(name)
     }
 }
 

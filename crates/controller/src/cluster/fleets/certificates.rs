@@ -33,9 +33,9 @@ pub(super) struct Certificates {
     leading: watch::Receiver<bool>,
     desired: watch::Receiver<Arc<DesiredSecrets>>,
     secret_events: broadcast::Receiver<SecretEvent>,
-    /// The mesh's Secret has no fleet's label, and so a watch of its own.
+    /// The watch of the mesh's Secret. That has no fleet's label, so `secret_events` does not cover it.
     mesh_secret: Option<SecretReceiver>,
-    /// The last known content of each Secret, by fleet name.
+    /// The metadata and the last known content of each Secret, by fleet name.
     cached: BTreeMap<String, (Value, IssuedCertificate)>,
 }
 
@@ -56,23 +56,28 @@ impl Certificates {
         desired_tx
     }
 
+    /// Checks the Secrets after every change, after a failure, and periodically. Ends when a channel is closed.
     async fn run(mut self) {
         let mut check_at = Instant::now();
         let mut renew_at = Instant::now() + INTERVAL;
         loop {
+            // Each event asks for a check within its own delay.
             let delay = tokio::select! {
                 changed = self.desired.changed() => if changed.is_err() { return } else { Duration::ZERO },
                 changed = self.tls_state.changed() => if changed.is_err() { return } else { Duration::ZERO },
                 changed = self.leading.changed() => if changed.is_err() { return } else { Duration::ZERO },
                 event = self.secret_events.recv() => {
                     match event {
-                        Ok(SecretEvent::Deleted(key)) => self.cached.retain(|_, (metadata, _)| !names(metadata, &key)),
+                        Ok(SecretEvent::Deleted(key)) => {
+                            self.cached.retain(|_, (metadata, _)| !is_metadata_of(metadata, &key));
+                        }
+                        // Any Secret may have changed unnoticed.
                         Ok(_) | Err(RecvError::Lagged(_)) => self.cached.clear(),
                         Err(RecvError::Closed) => return,
                     }
                     DELETION_DELAY
                 }
-                () = deletion(&mut self.mesh_secret) => {
+                () = next_deletion(&mut self.mesh_secret) => {
                     self.cached.remove(MESH_CLUSTER);
                     DELETION_DELAY
                 }
@@ -91,14 +96,20 @@ impl Certificates {
         }
     }
 
-    /// Ensures that every fleet's Secret holds a current certificate, if this controller is the leader. Logs each failure.
+    /// Ensures that every fleet's Secret holds a current certificate, if this controller is the leader and has the CA.
+    /// Logs each failure, and fails if there was any.
     async fn issue_all(&mut self) -> Result<(), ()> {
         let desired = Arc::clone(&self.desired.borrow_and_update());
         let current_tls = self.tls_state.borrow_and_update().clone();
         let is_leader = *self.leading.borrow_and_update();
         self.cached.retain(|fleet, (metadata, _)| desired.get(fleet) == Some(metadata));
-        let issuer = current_tls.as_ref().and_then(|current_tls| current_tls.ca.as_ref());
-        let Some(issuer) = issuer.filter(|_| is_leader) else { return Ok(()) };
+
+        if !is_leader {
+            return Ok(());
+        }
+        let Some(issuer) = current_tls.as_ref().and_then(|current_tls| current_tls.ca.as_ref()) else {
+            return Ok(());
+        };
 
         let mut result = Ok(());
         for (fleet, metadata) in desired.iter() {
@@ -118,40 +129,40 @@ impl Certificates {
         metadata: &Value,
     ) -> Result<(), String> {
         let now = SystemTime::now();
-        let cached = self.cached.get(fleet).map(|(_, issued)| issued.clone());
         // `for_fleet` returns the existing certificate unless it has to be replaced.
-        let is_still_valid = |existing: &IssuedCertificate| {
-            issuer.for_fleet(fleet, Some(existing.clone()), now).is_ok_and(|one| one == *existing)
-        };
-        if cached.as_ref().is_some_and(is_still_valid) {
+        if let Some((_, cached)) = self.cached.get(fleet)
+            && issuer.for_fleet(fleet, Some(cached.clone()), now).is_ok_and(|current| current == *cached)
+        {
             return Ok(());
         }
+
         let secret =
             ManagedSecret::owned(self.client.clone(), metadata).map_err(|error| error.to_string())?;
         let observed = secret.read().await?;
-        let existing = observed.as_ref().and_then(issued);
+        let existing = observed.as_ref().and_then(certificate_in);
         let issued = issuer.for_fleet(fleet, existing.clone(), now).map_err(|error| error.to_string())?;
+
         if existing.as_ref() != Some(&issued) {
             secret.write(observed.as_ref(), &issued.data()).await?;
         } else if let Some(observed) = &observed
             && let Err(problem) = secret.adopt(observed).await
         {
-            // It serves as it is. After a write it is adopted at the next check instead.
+            // The Secret is usable without an owner. One that was just written is adopted at the next check instead.
             tracing::info!(fleet, "the restored Secret stays without an owner: {problem}");
         }
+
         self.cached.insert(fleet.to_owned(), (metadata.clone(), issued));
         Ok(())
     }
 }
 
-/// Whether this is the metadata of that Secret.
-fn names(metadata: &Value, secret: &ObjectKey) -> bool {
+fn is_metadata_of(metadata: &Value, secret: &ObjectKey) -> bool {
     let field = |name| metadata.get(name).and_then(Value::as_str);
     field("namespace") == Some(&secret.namespace) && field("name") == Some(&secret.name)
 }
 
 /// Completes when a watched Secret is next reported as missing. Cancel safe.
-async fn deletion(secret: &mut Option<SecretReceiver>) {
+async fn next_deletion(secret: &mut Option<SecretReceiver>) {
     if let Some(secret) = secret {
         while secret.changed().await.is_ok() {
             if matches!(*secret.borrow_and_update(), Some(None)) {
@@ -162,10 +173,12 @@ async fn deletion(secret: &mut Option<SecretReceiver>) {
     pending::<()>().await;
 }
 
-fn issued(observed: &ObservedSecret) -> Option<IssuedCertificate> {
+/// The certificate in a Secret. `None` if one of its parts is missing or is not text.
+fn certificate_in(observed: &ObservedSecret) -> Option<IssuedCertificate> {
     let mut data = observed.data();
-    IssuedCertificate::read(|name| {
-        data.remove(name).and_then(|bytes| String::from_utf8(bytes).ok()).ok_or(())
-    })
-    .ok()
+    let certificate = IssuedCertificate::read(|name| {
+        let bytes = data.remove(name).ok_or(())?;
+        String::from_utf8(bytes).map_err(drop)
+    });
+    certificate.ok()
 }

@@ -1,6 +1,7 @@
 //! Compares the pods of each fleet with the proxies that are connected, for metrics and problems.
 //!
-//! Metrics count the proxies of this controller, since Prometheus sums them. Problems consider those of all controllers.
+//! Metrics count the proxies of this controller, since Prometheus sums them. Problems consider the proxies of all
+//! controllers.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -52,22 +53,24 @@ impl ConnectionMonitor {
     /// Updates the problems, and returns the metrics.
     fn check(&mut self, acks: &FleetAckState, now: Instant) -> Vec<FleetProxyCounts> {
         let all_pods = self.pods.borrow().clone();
-        let mut own_proxies = acks.proxies(now);
+        let mut local_proxies_by_fleet = acks.proxies(now);
         let mut previous = std::mem::take(&mut self.fleets);
         let mut all_counts = Vec::new();
+
         for (name, owner) in acks.fleets() {
-            let own = own_proxies.remove(name).unwrap_or_default();
+            let local_proxies = local_proxies_by_fleet.remove(name).unwrap_or_default();
             let pods = all_pods.as_ref().map(|pods| running(pods.of(owner, &self.class_namespace)));
+
             let mut counts = FleetProxyCounts::default();
             counts.fleet = Arc::clone(name);
             counts.pods = pods.as_ref().map(Vec::len);
-            counts.connected = own.len();
-            counts.current = own.values().filter(|state| **state == ProxyState::Current).count();
+            counts.connected = local_proxies.len();
+            counts.current = local_proxies.values().filter(|state| **state == ProxyState::Current).count();
             counts.is_rollout_stalled = self.stalled_rollouts.borrow().contains_key(owner);
             all_counts.push(counts);
 
             let mut proxies = acks.peer_proxies().get(name).cloned().unwrap_or_default();
-            proxies.extend(own);
+            proxies.extend(local_proxies);
             let mut fleet = previous.remove(name).unwrap_or_else(|| FleetConnections::new(name));
             match fleet.problem(&pods.unwrap_or_default(), &proxies, now) {
                 Some(problem) => fleet.retry.failed(problem),
@@ -84,9 +87,11 @@ fn running(pods: &[FleetPod]) -> Vec<Arc<str>> {
     pods.iter().filter(|pod| !pod.is_terminating).map(|pod| Arc::clone(&pod.name)).collect()
 }
 
+/// The connection problems of one fleet.
 struct FleetConnections {
     /// Since when each pod has had no controller.
     disconnected: BTreeMap<Arc<str>, Instant>,
+    /// Reports the fleet's problem. Nothing is retried.
     retry: Retry,
 }
 
@@ -95,7 +100,8 @@ impl FleetConnections {
         Self { disconnected: BTreeMap::new(), retry: Retry::new(Operation::ConfigureProxies, fleet) }
     }
 
-    /// `proxies` are by `node.id`, which is `NAMESPACE/NAME` for a pod.
+    /// Describes the pods that have had no controller for too long, and the proxies that do not reply. `None` if there
+    /// are neither. `proxies` are by `node.id`, which is `NAMESPACE/NAME` for a pod.
     fn problem(
         &mut self,
         pods: &[Arc<str>],
@@ -104,33 +110,45 @@ impl FleetConnections {
     ) -> Option<String> {
         let connected: BTreeSet<&str> = proxies.keys().filter_map(|id| id.rsplit('/').next()).collect();
         let previous = std::mem::take(&mut self.disconnected);
-        for pod in pods.iter().filter(|pod| !connected.contains(&***pod)) {
-            self.disconnected.insert(Arc::clone(pod), previous.get(pod).copied().unwrap_or(now));
+        for pod in pods {
+            if !connected.contains(pod.as_ref()) {
+                let since = previous.get(pod).copied().unwrap_or(now);
+                self.disconnected.insert(Arc::clone(pod), since);
+            }
         }
 
-        let overdue = self.disconnected.iter().filter(|(_, since)| **since + DISCONNECTED_GRACE <= now);
-        let outdated = proxies.iter().filter(|(_, state)| **state == ProxyState::Outdated);
-        let parts = [
-            describe(overdue.map(|(pod, _)| &**pod), pods.len(), "pods are connected to no controller"),
-            describe(
-                outdated.map(|(id, _)| &**id),
-                proxies.len(),
-                "proxies do not acknowledge their configuration",
-            ),
-        ];
-        parts.into_iter().flatten().reduce(|first, second| format!("{first}; {second}"))
+        let overdue_pods = self
+            .disconnected
+            .iter()
+            .filter(|(_, since)| **since + DISCONNECTED_GRACE <= now)
+            .map(|(pod, _)| &**pod);
+        let pods_problem = describe(overdue_pods, pods.len(), "pods are connected to no controller");
+
+        let outdated_proxies =
+            proxies.iter().filter(|(_, state)| **state == ProxyState::Outdated).map(|(id, _)| &**id);
+        let proxies_problem =
+            describe(outdated_proxies, proxies.len(), "proxies do not acknowledge their configuration");
+
+        match (pods_problem, proxies_problem) {
+            (Some(first), Some(second)) => Some(format!("{first}; {second}")),
+            (first, second) => first.or(second),
+        }
     }
 }
 
-/// `None` without any names.
+/// A message such as `2 of 5 PROBLEM (a, b)`, with at most `MAX_NAMED` of the names. `None` if there are no names.
 fn describe<'a>(names: impl Iterator<Item = &'a str>, total: usize, problem: &str) -> Option<String> {
     let mut names: Vec<&str> = names.collect();
     let count = names.len();
+    if count == 0 {
+        return None;
+    }
+
     if count > MAX_NAMED {
         names.truncate(MAX_NAMED);
         names.push("…");
     }
-    (count > 0).then(|| format!("{count} of {total} {problem} ({})", names.join(", ")))
+    Some(format!("{count} of {total} {problem} ({})", names.join(", ")))
 }
 
 #[cfg(test)]

@@ -12,10 +12,21 @@ use portcullis_model::{EndpointState, Endpoints, Hints, Locality, Model, Selecti
 use portcullis_wire::NativeTranslator;
 use portcullis_xds::Translator;
 
-/// The memory address of an [`Endpoints`] allocation, whether they are selected by node, and that node or the zone.
-type CacheKey = (usize, bool, Option<Arc<str>>);
+/// Identifies the endpoints of one backend as selected for one node or zone.
+#[derive(PartialEq, Eq, Hash)]
+struct CacheKey {
+    /// The memory address of the [`Endpoints`] allocation.
+    address: usize,
+    selected_for: SelectedFor,
+}
 
-/// Each entry keeps its endpoints alive, so that their memory address is not reused.
+#[derive(PartialEq, Eq, Hash)]
+enum SelectedFor {
+    Node(Option<Arc<str>>),
+    Zone(Option<Arc<str>>),
+}
+
+/// Encoded endpoints. Each entry keeps its `Endpoints` alive, so that their memory address is not reused.
 type Cache = HashMap<CacheKey, (Arc<Endpoints>, Arc<Resource>)>;
 
 /// The snapshots of a native fleet's pods that differ from the translator's last one.
@@ -32,7 +43,9 @@ fn by_pod(pods: &PodLocations, mut snapshot_in: impl FnMut(&Locality) -> Option<
     for (pod, location) in pods {
         let snapshot =
             by_location.entry(location).or_insert_with(|| snapshot_in(&locality_of(location)).map(Arc::new));
-        variants.extend(snapshot.clone().map(|snapshot| (Arc::clone(pod), snapshot)));
+        if let Some(snapshot) = snapshot {
+            variants.insert(Arc::clone(pod), Arc::clone(snapshot));
+        }
     }
     variants
 }
@@ -59,42 +72,41 @@ impl EnvoyVariants {
         pods: &PodLocations,
     ) -> Variants {
         self.previous = std::mem::take(&mut self.current);
-        let hinted: Vec<&Arc<Endpoints>> = translator.endpoints().filter(|all| has_hints(all)).collect();
+        let hinted: Vec<&Arc<Endpoints>> =
+            translator.endpoints().filter(|endpoints| has_hints(endpoints)).collect();
+
         let variants = by_pod(pods, |locality| {
-            let endpoints = hinted.iter().filter_map(|all| self.preferred(all, locality));
-            let replacements = [
-                (
-                    ResourceType::Endpoints,
-                    endpoints.chain(translator.cluster_endpoints_in(locality)).collect(),
-                ),
-                (ResourceType::Cluster, translator.inline_clusters_in(model, locality)),
-            ];
-            with_replaced(common, replacements)
+            let preferred = hinted.iter().filter_map(|endpoints| self.preferred(endpoints, locality));
+            let endpoints = preferred.chain(translator.cluster_endpoints_in(locality)).collect();
+            let clusters = translator.inline_clusters_in(model, locality);
+            with_replaced(common, [(ResourceType::Endpoints, endpoints), (ResourceType::Cluster, clusters)])
         });
         self.previous.clear();
         variants
     }
 
     /// The resource with the endpoints that are preferred in a locality, or `None` if none are.
-    fn preferred(&mut self, all: &Arc<Endpoints>, locality: &Locality) -> Option<Arc<Resource>> {
-        let address = Arc::as_ptr(all).addr();
-        let key = match Selection::of(all, locality) {
-            Selection::SameNode => (address, true, locality.node.clone()),
-            Selection::SameZone => (address, false, locality.zone.clone()),
+    fn preferred(&mut self, endpoints: &Arc<Endpoints>, locality: &Locality) -> Option<Arc<Resource>> {
+        let selected_for = match Selection::of(endpoints, locality) {
+            Selection::SameNode => SelectedFor::Node(locality.node.clone()),
+            Selection::SameZone => SelectedFor::Zone(locality.zone.clone()),
             Selection::Ready | Selection::Draining => return None,
         };
-        let (_, resource) = self.current.entry(key).or_insert_with_key(|key| {
-            let encode = || (Arc::clone(all), Translator::endpoints_in(all, locality));
-            self.previous.remove(key).unwrap_or_else(encode)
-        });
+        let key = CacheKey { address: Arc::as_ptr(endpoints).addr(), selected_for };
+
+        let (_, resource) =
+            self.current.entry(key).or_insert_with_key(|key| match self.previous.remove(key) {
+                Some(cached) => cached,
+                None => (Arc::clone(endpoints), Translator::endpoints_in(endpoints, locality)),
+            });
         Some(Arc::clone(resource))
     }
 }
 
 /// Whether the endpoints may have topology hints. Hints apply only if all ready endpoints have them, so checking
 /// the first one rules out most backends.
-fn has_hints(all: &Endpoints) -> bool {
-    let first = all.endpoints.iter().find(|endpoint| endpoint.state == EndpointState::Ready);
+fn has_hints(endpoints: &Endpoints) -> bool {
+    let first = endpoints.endpoints.iter().find(|endpoint| endpoint.state == EndpointState::Ready);
     first.is_some_and(|endpoint| endpoint.hints != Hints::default())
 }
 

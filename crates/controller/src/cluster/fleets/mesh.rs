@@ -1,6 +1,7 @@
 //! The mesh's proxies, one on each node. All get the same routes, and each gets the enrolled pods of its node.
 //!
-//! A proxy's `node.id` is the name of its node.
+//! A pod is *enrolled* if it is a client of the mesh, which its namespace's label decides. A proxy's `node.id` is the
+//! name of its node.
 
 use std::collections::{BTreeSet, HashMap};
 use std::sync::Arc;
@@ -29,7 +30,7 @@ struct MeshInputs {
 pub(super) struct Mesh(watch::Sender<MeshInputs>);
 
 impl Mesh {
-    /// Spawns its tasks on the current runtime. `controller` is the `controllerName` of its XMesh.
+    /// Spawns the mesh's tasks on the current runtime. `controller` is the `controllerName` of its XMesh.
     pub(super) fn start(
         server: Server,
         controller: &str,
@@ -38,11 +39,12 @@ impl Mesh {
     ) -> Mesh {
         let description = MeshDescription {
             name: mesh_fleet().name.to_string(),
-            // A process has one mesh, until it ends.
+            // Leaked only once: a process has one mesh, until it ends.
             controller: controller.to_owned().leak(),
             features: &MESH_FEATURES,
         };
         tokio::spawn(maintain_xmesh(client.clone(), description, leading));
+
         let (sender, inputs) = watch::channel(MeshInputs::default());
         tokio::spawn(publish(server, client, inputs));
         Mesh(sender)
@@ -52,30 +54,35 @@ impl Mesh {
         self.0.send_modify(|inputs| inputs.model = model.of_fleet(&mesh_fleet()).map(Arc::new));
     }
 
+    /// Updates the set of enrolled namespaces, at the first call and whenever a Namespace has changed.
     pub(super) fn track_namespaces(&self, store: &Store, changes: &ChangeSet) {
         let is_known = self.0.borrow().enrolled_namespaces.is_some();
         if is_known && !changes.objects.iter().any(|key| key.kind == Kind::Namespace) {
             return;
         }
+
         let enrolled = store
             .list(Kind::Namespace)
-            .filter(|object| matches!(object, Object::Namespace(it) if is_enrolled(it)));
+            .filter(|object| matches!(object, Object::Namespace(namespace) if is_enrolled(namespace)));
         let names = Arc::new(enrolled.map(|namespace| Arc::clone(&namespace.key().name)).collect());
         self.0.send_modify(|inputs| inputs.enrolled_namespaces = Some(names));
     }
 }
 
+/// Publishes the snapshots of the mesh's proxies whenever the routes, the pods or the zones change.
+///
 /// Nothing is published before all inputs are known, so that a restarted controller unenrols no pod.
 async fn publish(server: Server, client: Client, mut inputs: watch::Receiver<MeshInputs>) {
     let mut pods = watch_client_pods(client.clone(), MESH_LABEL);
     let mut zones = Zones { client, by_node: HashMap::new(), lookups: JoinSet::new() };
     let mut translator = MeshTranslator::default();
     loop {
-        let known = (inputs.borrow_and_update().clone(), pods.borrow_and_update().clone());
-        if let (MeshInputs { model: Some(model), enrolled_namespaces: Some(namespaces) }, Some(pods)) = known
+        let MeshInputs { model, enrolled_namespaces } = inputs.borrow_and_update().clone();
+        let client_pods = pods.borrow_and_update().clone();
+        if let (Some(model), Some(namespaces), Some(client_pods)) = (model, enrolled_namespaces, client_pods)
         {
             let common = Arc::new(translator.routes.update(&model).clone());
-            let enrolled = pods.iter().filter(|(_, pod)| namespaces.contains(&pod.namespace));
+            let enrolled = client_pods.iter().filter(|(_, pod)| namespaces.contains(&pod.namespace));
             let variants = translator.by_node(&common, enrolled, &mut zones);
             server.update(
                 SnapshotUpdate::new(Audience::Cluster(MESH_CLUSTER.into()), common).variants(variants),
@@ -95,32 +102,46 @@ async fn publish(server: Server, client: Client, mut inputs: watch::Receiver<Mes
 /// The zones of the nodes that have enrolled pods, for topology-aware routing.
 struct Zones {
     client: Client,
-    /// Each zone is `None` until its lookup has ended.
-    by_node: HashMap<Arc<str>, (Option<Arc<str>>, AbortHandle)>,
+    by_node: HashMap<Arc<str>, NodeZone>,
+    /// The running lookups. Each returns its node and that node's zone.
     lookups: JoinSet<(Arc<str>, Option<Arc<str>>)>,
 }
 
+struct NodeZone {
+    /// `None` until the lookup has ended, and if the node has no zone.
+    zone: Option<Arc<str>>,
+    lookup: AbortHandle,
+}
+
 impl Zones {
-    /// Starts a lookup for a new node.
+    /// A node's locality, as far as it is known. Starts to look up the zone of a new node.
     fn locality(&mut self, node: &Arc<str>) -> Locality {
-        let (zone, _) = self.by_node.entry(Arc::clone(node)).or_insert_with(|| {
-            let (client, node) = (self.client.clone(), Arc::clone(node));
-            (None, self.lookups.spawn(async move { (Arc::clone(&node), zone_of(client, &node).await) }))
+        let entry = self.by_node.entry(Arc::clone(node)).or_insert_with(|| {
+            let client = self.client.clone();
+            let node = Arc::clone(node);
+            let lookup = self.lookups.spawn(async move {
+                let zone = zone_of(client, &node).await;
+                (node, zone)
+            });
+            NodeZone { zone: None, lookup }
         });
-        Locality { zone: zone.clone(), node: Some(Arc::clone(node)) }
+        Locality { zone: entry.zone.clone(), node: Some(Arc::clone(node)) }
     }
 
+    /// Forgets the nodes that are not used, and cancels their lookups.
     fn retain(&mut self, is_used: impl Fn(&Arc<str>) -> bool) {
-        self.by_node.extract_if(|node, _| !is_used(node)).for_each(|(_, (_, lookup))| lookup.abort());
+        for (_, unused) in self.by_node.extract_if(|node, _| !is_used(node)) {
+            unused.lookup.abort();
+        }
     }
 
     /// Waits until a zone has been found.
     async fn changed(&mut self) {
         while let Some(result) = self.lookups.join_next().await {
-            if let Ok((node, zone @ Some(_))) = result
-                && let Some((known, _)) = self.by_node.get_mut(&node)
+            if let Ok((node, Some(zone))) = result
+                && let Some(entry) = self.by_node.get_mut(&node)
             {
-                *known = zone;
+                entry.zone = Some(zone);
                 return;
             }
         }
@@ -128,6 +149,7 @@ impl Zones {
     }
 }
 
+/// Builds the snapshots of the mesh's proxies, and keeps what need not be encoded again.
 #[derive(Default)]
 struct MeshTranslator {
     routes: NativeTranslator,
@@ -143,7 +165,31 @@ impl MeshTranslator {
         enrolled: impl Iterator<Item = (&'p Arc<str>, &'p ClientPod)>,
         zones: &mut Zones,
     ) -> Variants {
-        let (mut previous, mut by_node) = (std::mem::take(&mut self.pods), HashMap::<_, Vec<_>>::new());
+        let pods_by_node = self.encode_pods(enrolled);
+
+        zones.retain(|node| pods_by_node.contains_key(node));
+        let localities: Vec<Locality> = pods_by_node.keys().map(|node| zones.locality(node)).collect();
+        self.routes.set_localities(&localities);
+
+        let mut variants = Variants::new();
+        for (node, pods) in pods_by_node {
+            let mut snapshot =
+                self.routes.snapshot_in(&zones.locality(&node)).unwrap_or_else(|| common.clone());
+            for pod in pods {
+                snapshot.insert(EnrolledPod::KIND, pod);
+            }
+            variants.insert(node, Arc::new(snapshot));
+        }
+        variants
+    }
+
+    /// The resources of the enrolled pods, by node. Only new pods are encoded, and those that are gone are forgotten.
+    fn encode_pods<'p>(
+        &mut self,
+        enrolled: impl Iterator<Item = (&'p Arc<str>, &'p ClientPod)>,
+    ) -> HashMap<Arc<str>, Vec<Arc<Resource>>> {
+        let mut previous = std::mem::take(&mut self.pods);
+        let mut by_node: HashMap<_, Vec<_>> = HashMap::new();
         for (uid, ClientPod { namespace, name, node }) in enrolled {
             let encode =
                 || EnrolledPod { namespace: Arc::clone(namespace), name: Arc::clone(name) }.resource(uid);
@@ -151,14 +197,6 @@ impl MeshTranslator {
             self.pods.insert(Arc::clone(uid), Arc::clone(&resource));
             by_node.entry(Arc::clone(node)).or_default().push(resource);
         }
-        zones.retain(|node| by_node.contains_key(node));
-        self.routes.set_localities(&by_node.keys().map(|node| zones.locality(node)).collect::<Vec<_>>());
-        let snapshot = |(node, pods): (Arc<str>, Vec<Arc<Resource>>)| {
-            let mut snapshot =
-                self.routes.snapshot_in(&zones.locality(&node)).unwrap_or_else(|| common.clone());
-            pods.into_iter().for_each(|pod| snapshot.insert(EnrolledPod::KIND, pod));
-            (node, Arc::new(snapshot))
-        };
-        by_node.into_iter().map(snapshot).collect()
+        by_node
     }
 }

@@ -1,6 +1,7 @@
 //! Which listeners of a fleet's port a proxy has acknowledged.
 //!
-//! An acknowledgement stands until the listener is removed, because proxies keep their configuration without a controller.
+//! An acknowledgement stands until the listener is removed, because proxies keep their configuration without a
+//! controller.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -16,14 +17,15 @@ use serde::{Deserialize, Serialize};
 pub(in crate::cluster) struct ListenerDigest(u64);
 
 impl ListenerDigest {
-    /// Enough to rule out accidental collisions, and exact in any JSON parser.
+    /// The length of a digest. It is enough to rule out accidental collisions, and exact in any JSON parser.
     const BYTES: usize = 6;
 
-    /// `None` for the copy of a listener that serves one host, since it has no status.
-    pub(in crate::cluster) fn of(address: &BindAddress, listener: &Listener) -> Option<Self> {
+    /// The digest of a listener. `None` for the copy of a listener that serves one host, since that has no status.
+    pub(in crate::cluster) fn new(address: &BindAddress, listener: &Listener) -> Option<Self> {
         if listener.id.listed_host().is_some() {
             return None;
         }
+
         let protocol = match listener.protocol {
             ListenerProtocol::Http => "http",
             ListenerProtocol::Https(_) => "https",
@@ -33,18 +35,24 @@ impl ListenerDigest {
             ListenerProtocol::Tcp(_) => "tcp",
             ListenerProtocol::Udp(_) => "udp",
         };
+
         let address = names::listener(address);
         let name = names::listener_id(&listener.id);
         let hash = digest(&SHA256, format!("{address} {name} {protocol} {}", listener.hostname).as_bytes());
-        let bytes = hash.as_ref().iter().take(Self::BYTES);
-        Some(Self(bytes.fold(0, |number, byte| (number << 8) | u64::from(*byte))))
+
+        // The first bytes of the hash, as a big-endian number.
+        let mut number = 0;
+        for byte in hash.as_ref().iter().take(Self::BYTES) {
+            number = (number << 8) | u64::from(*byte);
+        }
+        Some(Self(number))
     }
 }
 
 /// A listener that no proxy is known to have.
 pub(super) struct PendingListener {
     pub(super) id: ListenerId,
-    /// The first snapshot that has it.
+    /// The generation of the first snapshot that has the listener.
     pub(super) generation: Generation,
     pub(super) published_at: Instant,
 }
@@ -52,13 +60,14 @@ pub(super) struct PendingListener {
 /// The published listeners of one port.
 #[derive(Default)]
 pub(super) struct PortListeners {
+    /// The port as it was last published.
     port: Arc<Port>,
     acknowledged: BTreeSet<ListenerDigest>,
     pending: BTreeMap<ListenerDigest, PendingListener>,
 }
 
 impl PortListeners {
-    /// Records the port as it is in a snapshot. Its cost is that of the listeners that changed.
+    /// Records the port as it is in a snapshot. Only the listeners that changed are looked at.
     pub(super) fn publish(
         &mut self,
         address: &BindAddress,
@@ -69,18 +78,22 @@ impl PortListeners {
         if Arc::ptr_eq(&self.port, port) {
             return;
         }
-        let digest_of = |listener: Option<&Listener>| ListenerDigest::of(address, listener?);
+
+        let digest_of = |listener: Option<&Listener>| ListenerDigest::new(address, listener?);
         for change in port.since(&self.port) {
             let old = digest_of(change.old.as_deref());
             let new = digest_of(change.new.as_deref());
             if old == new {
                 continue;
             }
+
             if let Some(old) = old {
                 self.acknowledged.remove(&old);
                 self.pending.remove(&old);
             }
-            if let Some((new, id)) = new.zip(change.id()) {
+            if let Some(new) = new
+                && let Some(id) = change.id()
+            {
                 self.pending.insert(new, PendingListener { id: id.clone(), generation, published_at: now });
             }
         }

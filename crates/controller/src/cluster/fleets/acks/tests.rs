@@ -31,7 +31,7 @@ fn listener(name: &str, hostname: &str) -> Arc<ModelListener> {
 }
 
 fn digest(listener: &ModelListener) -> ListenerDigest {
-    ListenerDigest::of(&address_of(LISTENER).unwrap(), listener).unwrap()
+    ListenerDigest::new(&address_of(LISTENER).unwrap(), listener).unwrap()
 }
 
 struct Fixture {
