@@ -22,7 +22,8 @@ const PUBLISHED_SERVICE_TIMEOUT: Duration = Duration::from_secs(20);
 /// What is known of the addresses at the first resolution.
 pub(super) struct InitialAddresses {
     pub(super) reports: Vec<Change>,
-    /// The published Service could not be read. The reports then have no addresses for it, which no status may show.
+    /// Whether the published Service could not be read. The reports then have no addresses for it, so no status that
+    /// depends on them may be written.
     pub(super) is_published_unknown: bool,
 }
 
@@ -48,40 +49,43 @@ impl Gateways {
         client: Client,
         leading: watch::Receiver<bool>,
     ) -> Self {
-        let our_controllers = || controllers.to_vec();
-
-        let pool = &config.pool;
-        let allocator = (!pool.is_empty())
-            .then(|| AddressAllocator::new(AddressPool::new(pool.clone()), our_controllers()));
-        let node = match (&allocator, config.node.is_empty()) {
-            // With a pool there is no fallback: a Gateway without an allocation has no address.
-            (Some(_), _) => Vec::new(),
-            (None, false) => config.node.clone(),
-            // A fleet's proxies do not run on this node.
-            (None, true) if has_fleets => Vec::new(),
-            (None, true) => node_addresses(),
+        let allocator = if config.pool.is_empty() {
+            None
+        } else {
+            Some(AddressAllocator::new(AddressPool::new(config.pool.clone()), controllers.to_vec()))
         };
+
+        let node = default_addresses(config, has_fleets);
         let published = config.publish_service.as_ref().map(|service| {
             watch_published(client.clone(), (&service.namespace, &service.name), node.clone())
         });
-        let services = (!has_fleets).then(|| ServiceWriter::new(client, our_controllers(), leading.clone()));
+
+        let services = if has_fleets {
+            None
+        } else {
+            Some(ServiceWriter::new(client, controllers.to_vec(), leading.clone()))
+        };
         Self {
             allocator,
             published,
             node,
-            in_cluster: ClusterIpTracker::new(our_controllers()),
+            in_cluster: ClusterIpTracker::new(controllers.to_vec()),
             services,
             leading,
         }
     }
 
-    /// Waits a limited time for the published Service, so that traffic is served without it too.
+    /// The addresses for the first resolution. Waits only a limited time for the published Service, so that traffic is
+    /// served even if that cannot be read.
     pub(super) async fn initial_addresses(&mut self) -> InitialAddresses {
         let mut reports = vec![Report::DefaultAddresses(self.node.as_slice().into())];
         let mut is_published_unknown = false;
         if let Some(receiver) = &mut self.published {
-            let read = timeout(PUBLISHED_SERVICE_TIMEOUT, receiver.wait_for(Option::is_some)).await;
-            let published = read.ok().and_then(|read| read.ok()?.clone());
+            let published = match timeout(PUBLISHED_SERVICE_TIMEOUT, receiver.wait_for(Option::is_some)).await
+            {
+                Ok(Ok(report)) => report.clone(),
+                Ok(Err(_)) | Err(_) => None,
+            };
             is_published_unknown = published.is_none();
             reports.push(published.unwrap_or_else(|| Report::Published([].into())));
         }
@@ -121,16 +125,28 @@ impl Gateways {
         allocated
     }
 
-    /// Brings the Services up to date.
+    /// Brings the Services up to date, if `changes` affect them or `resync` is set.
     pub(super) fn update_services(&mut self, reconciler: &Reconciler, changes: &ChangeSet, resync: bool) {
-        if let Some(services) =
-            self.services.as_mut().filter(|services| resync || services.is_affected_by(changes))
-        {
+        let Some(services) = &mut self.services else { return };
+        if resync || services.is_affected_by(changes) {
             let http3_ports = |owner: &ObjectKey| reconciler.http3_ports(owner);
             let accepted = |set: &ObjectKey| is_accepted(reconciler, set);
             services.reconcile(&ServiceInputs::new(reconciler.store(), &accepted).http3_ports(&http3_ports));
         }
     }
+}
+
+/// The addresses of a Gateway that has none of its own.
+fn default_addresses(config: &AddressConfig, has_fleets: bool) -> Vec<std::net::IpAddr> {
+    // With a pool there is no fallback: a Gateway without an allocation has no address.
+    if !config.pool.is_empty() {
+        return Vec::new();
+    }
+    if !config.node.is_empty() {
+        return config.node.clone();
+    }
+    // A fleet's proxies do not run on this node.
+    if has_fleets { Vec::new() } else { node_addresses() }
 }
 
 /// Whether a ListenerSet is accepted.

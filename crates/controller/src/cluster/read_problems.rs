@@ -13,7 +13,7 @@ const MAX_NAMED: usize = 5;
 /// The current read errors and waiting changes.
 #[derive(Default)]
 pub(super) struct ReadProblems {
-    /// The cause of each.
+    /// What cannot be read, each with its cause.
     unreadable: BTreeMap<ProblemSubject, String>,
     waiting: BTreeSet<ObjectKey>,
     is_synced: bool,
@@ -44,30 +44,34 @@ impl ReadProblems {
         self.unreadable.len()
     }
 
-    /// One for each cause, since an outage affects every kind.
+    /// The problems as diagnostics. Read errors give one for each cause, since an outage affects every kind.
     pub(super) fn diagnostics(&self) -> Vec<Diagnostic> {
         let mut by_cause: BTreeMap<&str, Vec<&ProblemSubject>> = BTreeMap::new();
         for (subject, cause) in &self.unreadable {
             by_cause.entry(cause).or_default().push(subject);
         }
+
         let problem = |rule, message: String| Diagnostic::new(rule, FieldPath::ROOT, message);
-        let mut all = Vec::new();
+        let mut diagnostics = Vec::new();
         for (cause, subjects) in by_cause {
-            all.push(problem(&IO_FAILING, format!("cannot read {}: {cause}", names(subjects.iter()))));
+            diagnostics
+                .push(problem(&IO_FAILING, format!("cannot read {}: {cause}", names(subjects.iter()))));
         }
         if !self.is_synced {
-            all.push(problem(&IO_FAILING, "the cluster has not been read completely yet".to_owned()));
+            diagnostics.push(problem(&IO_FAILING, "the cluster has not been read completely yet".to_owned()));
         }
         if !self.waiting.is_empty() {
-            all.push(problem(&CHANGE_WAITS, format!("changes wait: {}", names(self.waiting.iter()))));
+            diagnostics.push(problem(&CHANGE_WAITS, format!("changes wait: {}", names(self.waiting.iter()))));
         }
-        all
+        diagnostics
     }
 }
 
-fn names(all: impl ExactSizeIterator<Item = impl Display>) -> String {
-    let omitted = all.len().saturating_sub(MAX_NAMED);
-    let named = Vec::from_iter(all.take(MAX_NAMED).map(|one| one.to_string())).join(", ");
+/// The first `MAX_NAMED` items as a list, followed by the number of the others.
+fn names(items: impl ExactSizeIterator<Item = impl Display>) -> String {
+    let omitted = items.len().saturating_sub(MAX_NAMED);
+    let first: Vec<String> = items.take(MAX_NAMED).map(|item| item.to_string()).collect();
+    let named = first.join(", ");
     if omitted == 0 { named } else { format!("{named} and {omitted} more") }
 }
 

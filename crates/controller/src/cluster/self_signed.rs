@@ -40,16 +40,20 @@ impl SelfSignedCertificate {
     }
 }
 
+/// Creates the Secret whenever it is missing. An error is logged once, until another one follows.
 async fn maintain(secret: ManagedSecret, subject: String) {
     let mut watch = secret.watch();
     let mut last_error = None;
     loop {
         let is_missing = *watch.borrow_and_update() == Some(None);
         let error = if is_missing { create(&secret, &subject).await.err() } else { None };
-        if let Some(error) = error.as_ref().filter(|_| error != last_error) {
+        if error != last_error
+            && let Some(error) = &error
+        {
             tracing::warn!(%subject, "cannot create a self-signed certificate, retrying: {error}");
         }
         last_error = error;
+
         tokio::select! {
             changed = watch.changed() => if changed.is_err() { return },
             () = sleep(RETRY_INTERVAL), if is_missing => {}
@@ -64,7 +68,11 @@ async fn create(secret: &ManagedSecret, subject: &str) -> Result<(), String> {
         tracing::info!(%subject, "created a self-signed certificate");
         return Ok(());
     };
-    secret.read().await?.map(drop).ok_or(error)
+
+    match secret.read().await? {
+        Some(_) => Ok(()),
+        None => Err(error),
+    }
 }
 
 /// The data of the Secret. Nothing renews the certificate, so it keeps rcgen's validity, which ends in the year 4096.

@@ -17,7 +17,8 @@ impl Source for ClusterSource {
         source_state(self.0.view())
     }
 
-    /// Before the initial sync there is nothing to send, so a proxy that was taken as a last resort must not stay.
+    /// Whether proxies should go to another controller. That includes the time before the initial sync: there is nothing
+    /// to send then, so a proxy that was accepted as a last resort must not stay.
     fn is_lost(&self) -> bool {
         self.0.is_disconnected() || self.0.view() == ClusterView::Starting
     }

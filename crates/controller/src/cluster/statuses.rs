@@ -42,8 +42,8 @@ pub(super) struct Statuses {
 }
 
 impl Statuses {
-    /// `controllers` are our controller names. `reconnect_grace` is how long proxies may take to reconnect after a
-    /// controller restart.
+    /// Starts the status writer. `controllers` are our controller names. `reconnect_grace` is how long proxies may take
+    /// to reconnect after a controller restart.
     pub(super) fn start(
         client: Client,
         controllers: Vec<Arc<str>>,
@@ -69,7 +69,9 @@ impl Statuses {
 
     /// Includes the withheld statuses in the next update.
     pub(super) fn resume_addresses(&mut self) {
-        self.observed.extend(self.withheld.take().into_iter().flatten());
+        if let Some(withheld) = self.withheld.take() {
+            self.observed.extend(withheld);
+        }
     }
 
     /// The counters of status writes.
@@ -88,28 +90,34 @@ impl Statuses {
     pub(super) fn update_desired(&mut self, reconciler: &Reconciler, changed_objects: BTreeSet<ObjectKey>) {
         let mut objects = std::mem::take(&mut self.observed);
         objects.extend(changed_objects);
+
         let now = Instant::now();
+        let deferral_end = (now + MAX_DEFERRAL).max(self.reconnect_deadline);
         let mut desired = Vec::with_capacity(objects.len());
         for object in objects {
             let status = reconciler.status(&object);
             let was_ours = self.track_ownership(&object, status);
-            // The two built-in names share a field manager, so the other one's statuses would look like ours to withdraw.
+            // The two built-in controller names share a field manager, so a status of the other installation would
+            // look like ours to withdraw.
             if status.is_none() && !was_ours && has_built_in_class(reconciler.store(), &object) {
                 continue;
             }
-            if let Some(withheld) =
-                self.withheld.as_mut().filter(|_| status.is_some_and(depends_on_addresses))
+
+            if let Some(withheld) = &mut self.withheld
+                && status.is_some_and(depends_on_addresses)
             {
                 withheld.insert(object);
                 continue;
             }
+
             if !status.is_some_and(awaits_the_proxy) {
                 self.deferred.finish(&object);
-            } else if self.deferred.defers(&object, now, (now + MAX_DEFERRAL).max(self.reconnect_deadline)) {
+            } else if self.deferred.defers(&object, now, deferral_end) {
                 continue;
             }
             desired.push((object, status.map(|status| PackedJson::new(&status_json(status)))));
         }
+
         if !desired.is_empty() {
             self.writer.set_desired(desired);
         }
@@ -117,11 +125,13 @@ impl Statuses {
 
     /// Updates [`Self::owned`], and returns whether it had the object before.
     fn track_ownership(&mut self, object: &ObjectKey, status: Option<&Status>) -> bool {
-        match status {
-            Some(Status::GatewayClass(_) | Status::Gateway(_) | Status::ListenerSet(_)) => {
-                !self.owned.insert(object.clone())
-            }
-            _ => self.owned.remove(object),
+        let is_owned =
+            matches!(status, Some(Status::GatewayClass(_) | Status::Gateway(_) | Status::ListenerSet(_)));
+        if is_owned {
+            let is_new = self.owned.insert(object.clone());
+            !is_new
+        } else {
+            self.owned.remove(object)
         }
     }
 
@@ -141,10 +151,10 @@ fn has_built_in_class(store: &Store, key: &ObjectKey) -> bool {
         Some(Object::GatewayClass(class)) => {
             [NATIVE_CONTROLLER, ENVOY_CONTROLLER].contains(&class.spec.controller_name.as_str())
         }
-        Some(Object::Gateway(gateway)) => has_built_in_class(
-            store,
-            &ObjectKey::new(Kind::GatewayClass, "", gateway.spec.gateway_class_name.as_str()),
-        ),
+        Some(Object::Gateway(gateway)) => {
+            let class = ObjectKey::new(Kind::GatewayClass, "", gateway.spec.gateway_class_name.as_str());
+            has_built_in_class(store, &class)
+        }
         Some(Object::ListenerSet(set)) => {
             let parent = &set.spec.parent_ref;
             let namespace = parent.namespace.as_ref().map_or(&*key.namespace, |namespace| namespace.as_str());
@@ -163,11 +173,9 @@ fn awaits_the_proxy(status: &Status) -> bool {
     let is_unknown = |conditions: &[Condition]| {
         condition_status(conditions, "Programmed") == Some(&ConditionStatus::Unknown)
     };
-    let listeners = match status {
-        Status::Gateway(status) if is_unknown(&status.conditions) => return true,
-        Status::ListenerSet(status) if is_unknown(&status.conditions) => return true,
-        Status::Gateway(status) => &status.listeners,
-        Status::ListenerSet(status) => &status.listeners,
+    let (conditions, listeners) = match status {
+        Status::Gateway(status) => (&status.conditions, &status.listeners),
+        Status::ListenerSet(status) => (&status.conditions, &status.listeners),
         Status::GatewayClass(_)
         | Status::Route(_)
         | Status::Policy(_)
@@ -177,5 +185,5 @@ fn awaits_the_proxy(status: &Status) -> bool {
             return false;
         }
     };
-    listeners.iter().any(|listener| is_unknown(&listener.conditions))
+    is_unknown(conditions) || listeners.iter().any(|listener| is_unknown(&listener.conditions))
 }

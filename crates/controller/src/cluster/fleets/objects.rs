@@ -52,6 +52,8 @@ const METRIC_SINK_KINDS: [Kind; 6] = [
     Kind::ConfigMap,
 ];
 
+/// The metric sinks of each fleet, by its owner.
+type SinksByFleet = BTreeMap<ObjectKey, Vec<MetricSink>>;
 /// Keeps the objects of all fleets up to date.
 pub(in crate::cluster) struct FleetObjects {
     fleets: Arc<Fleets>,
@@ -60,9 +62,10 @@ pub(in crate::cluster) struct FleetObjects {
     idle: RefCell<IdleFleets>,
     warnings: RefCell<WarningLog>,
     certificates: watch::Sender<Arc<DesiredSecrets>>,
-    /// The Secrets that belong to no Gateway: that of the mesh's proxies.
+    /// The Secrets that belong to no Gateway. The only one is that of the mesh's proxies.
     fixed_secrets: DesiredSecrets,
     controllers: Vec<Arc<str>>,
+    /// The namespace of the fleets that GatewayClasses own.
     namespace: String,
     pod_settings: PodSettings,
     defaults: FleetDefaults,
@@ -101,15 +104,19 @@ impl FleetObjects {
     ) -> Self {
         let controller = controllers.first().cloned().unwrap_or_default();
         let writer = FleetWriter::start(client.clone(), controller, leading.clone());
-        let (namespace, pod_settings) = (config.ca_secret.namespace.clone(), PodSettings::new(config));
-        let (services, sends_metrics) = (FleetServiceTracker::new(&namespace), Cell::new(false));
-        let mesh_secret_name = format!("{}-mesh", config.ca_secret.name);
-        let mesh_watch =
-            config.mesh.map(|_| ManagedSecret::new(client.clone(), &namespace, &mesh_secret_name).watch());
+        let namespace = config.ca_secret.namespace.clone();
+        let pod_settings = PodSettings::new(config);
+        let services = FleetServiceTracker::new(&namespace);
+
+        let mut mesh_watch = None;
+        let mut fixed_secrets = DesiredSecrets::new();
+        if config.mesh.is_some() {
+            let name = format!("{}-mesh", config.ca_secret.name);
+            mesh_watch = Some(ManagedSecret::new(client.clone(), &namespace, &name).watch());
+            fixed_secrets.insert(MESH_CLUSTER.to_owned(), json!({"namespace": namespace, "name": name}));
+        }
         let certificates =
             Certificates::start(client, tls_state, leading, writer.secret_events(), mesh_watch);
-        let mesh_secret = json!({"namespace": namespace, "name": mesh_secret_name});
-        let fixed_secrets = config.mesh.map(|_| (MESH_CLUSTER.to_owned(), mesh_secret)).into_iter().collect();
         Self {
             fleets,
             services,
@@ -122,7 +129,7 @@ impl FleetObjects {
             namespace,
             pod_settings,
             defaults,
-            sends_metrics,
+            sends_metrics: Cell::new(false),
         }
     }
 
@@ -153,7 +160,9 @@ impl FleetObjects {
 
     /// Follows the IP families and the pods of the fleets' Services. Returns the reports that changed.
     pub(in crate::cluster) fn track_services(&mut self, store: &Store, changes: &ChangeSet) -> Vec<Change> {
-        self.fleets.mesh.get().inspect(|mesh| mesh.track_namespaces(store, changes));
+        if let Some(mesh) = self.fleets.mesh.get() {
+            mesh.track_namespaces(store, changes);
+        }
         self.pod_settings.has_ipv6 |= self.services.is_ipv6_cluster(store);
         let Some((reports, pods)) = self.services.update(store, changes) else { return Vec::new() };
         self.fleets.set_pod_locations(pods);
@@ -164,31 +173,24 @@ impl FleetObjects {
     pub(in crate::cluster) fn is_affected_by(&self, changes: &ChangeSet) -> bool {
         let changed_any_of =
             |kinds: &[Kind]| changes.objects.iter().any(|object| kinds.contains(&object.kind));
-        changed_any_of(&FLEET_KINDS)
-            || self.sends_metrics.get() && changed_any_of(&METRIC_SINK_KINDS)
-            || changes
-                .reports
-                .iter()
-                .any(|report| matches!(report, ReportKey::Refused(_) | ReportKey::WatchedNamespaces))
+        let affects_metric_sinks = self.sends_metrics.get() && changed_any_of(&METRIC_SINK_KINDS);
+        let has_relevant_report = changes
+            .reports
+            .iter()
+            .any(|report| matches!(report, ReportKey::Refused(_) | ReportKey::WatchedNamespaces));
+        changed_any_of(&FLEET_KINDS) || affects_metric_sinks || has_relevant_report
     }
 
-    /// Recomputes the desired objects.
+    /// Recomputes the desired objects and certificate Secrets of all fleets.
     pub(in crate::cluster) fn update(&self, reconciler: &Reconciler) {
-        let accepted = |set: &ObjectKey| is_accepted(reconciler, set);
+        // The callbacks fill these in as they are called for each Gateway and each fleet.
         self.sends_metrics.set(false);
-        // The two callbacks below also collect each fleet's metric sinks and its certificate Secret.
-        let sinks: RefCell<BTreeMap<ObjectKey, Vec<MetricSink>>> = RefCell::default();
-        let effective_settings = |gateway: &ObjectKey| {
-            let fleet_settings = reconciler.fleet_settings(gateway)?;
-            if fleet_settings.settings.iter().flatten().any(|settings| sends_metrics(settings)) {
-                self.sends_metrics.set(true);
-            }
-            let configured = metric_sinks::of(&fleet_settings.metric_collectors, &self.pod_settings.settings);
-            sinks.borrow_mut().insert(fleet_settings.fleet.clone(), configured);
-            let settings =
-                fleet_settings.settings.map_or_else(EffectiveEnvoyProxy::Unusable, EffectiveEnvoyProxy::By);
-            Some((fleet_settings.fleet, settings))
-        };
+        let sinks = RefCell::new(SinksByFleet::new());
+        let desired_secrets = RefCell::new(self.fixed_secrets.clone());
+
+        let accepted = |set: &ObjectKey| is_accepted(reconciler, set);
+        let effective_settings =
+            |gateway: &ObjectKey| self.effective_settings(reconciler, gateway, &mut sinks.borrow_mut());
         let fleets = portcullis_cluster::FleetInputs {
             store: reconciler.store(),
             controllers: &self.controllers,
@@ -196,38 +198,82 @@ impl FleetObjects {
             governed: &effective_settings,
             namespace: &self.namespace,
         };
-        let desired_secrets = RefCell::new(self.fixed_secrets.clone());
+
         let http3_ports = |owner: &ObjectKey| reconciler.http3_ports(owner);
-        let prepare_pods = |fleet: &Fleet| {
-            let pod_inputs = self
-                .pod_settings
-                .pod_inputs(fleet, sinks.borrow_mut().remove(&fleet.owner).unwrap_or_default());
-            self.warnings.borrow_mut().check(fleet, &pod_inputs, &self.defaults);
-            desired_secrets
-                .borrow_mut()
-                .insert(identity::name(&fleet.owner), fleet.metadata(&pod_inputs.certificates));
-            pod_inputs
+        let pod_inputs = |fleet: &Fleet| {
+            let fleet_sinks = sinks.borrow_mut().remove(&fleet.owner).unwrap_or_default();
+            self.prepare_pods(fleet, fleet_sinks, &mut desired_secrets.borrow_mut())
         };
         let options =
-            FleetOptions::new(&prepare_pods).http3_ports(&http3_ports).defaults(self.defaults.clone());
+            FleetOptions::new(&pod_inputs).http3_ports(&http3_ports).defaults(self.defaults.clone());
         let desired_fleets = fleets.desired_fleets(&options);
-        // A fleet that is left as it is keeps running, so its certificate must still be renewed.
+
         let mut desired_secrets = desired_secrets.into_inner();
-        for (owner, _) in
-            desired_fleets.iter().filter(|(_, fleet)| matches!(fleet, DesiredFleet::Stay { .. }))
-        {
-            let name = identity::name(owner);
-            if let Some(previous) = self.certificates.borrow().get(&name) {
-                desired_secrets.entry(name).or_insert_with(|| previous.clone());
-            }
-        }
+        self.keep_secrets_of_unchanged(&desired_fleets, &mut desired_secrets);
+
         self.warnings.borrow_mut().retain(|owner| desired_fleets.contains_key(owner));
         self.writer.set_plan(FleetPlan::new(desired_fleets).computed_from(&fleets));
         self.idle.borrow_mut().update(&self.fleets, reconciler.store());
+        self.set_desired_secrets(desired_secrets);
+    }
+
+    /// The owner of a Gateway's fleet, and the EnvoyProxy settings that apply to it. Also records the fleet's metric
+    /// sinks in `sinks`, and sets `sends_metrics` if the settings name any.
+    fn effective_settings(
+        &self,
+        reconciler: &Reconciler,
+        gateway: &ObjectKey,
+        sinks: &mut SinksByFleet,
+    ) -> Option<(ObjectKey, EffectiveEnvoyProxy)> {
+        let fleet_settings = reconciler.fleet_settings(gateway)?;
+        if let Ok(Some(settings)) = &fleet_settings.settings
+            && sends_metrics(settings)
+        {
+            self.sends_metrics.set(true);
+        }
+        let configured = metric_sinks::of(&fleet_settings.metric_collectors, &self.pod_settings.settings);
+        sinks.insert(fleet_settings.fleet.clone(), configured);
+
+        let settings = match fleet_settings.settings {
+            Ok(settings) => EffectiveEnvoyProxy::By(settings),
+            Err(why) => EffectiveEnvoyProxy::Unusable(why),
+        };
+        Some((fleet_settings.fleet, settings))
+    }
+
+    /// What a fleet's pods need from the controller. Also logs the fleet's warnings, and adds its certificate's Secret
+    /// to `secrets`.
+    fn prepare_pods(&self, fleet: &Fleet, sinks: Vec<MetricSink>, secrets: &mut DesiredSecrets) -> PodInputs {
+        let pod_inputs = self.pod_settings.pod_inputs(fleet, sinks);
+        self.warnings.borrow_mut().check(fleet, &pod_inputs, &self.defaults);
+        secrets.insert(identity::name(&fleet.owner), fleet.metadata(&pod_inputs.certificates));
+        pod_inputs
+    }
+
+    /// Adds the previous Secret of each fleet that is left as it is. Such a fleet keeps running, so its certificate must
+    /// still be renewed.
+    fn keep_secrets_of_unchanged(
+        &self,
+        fleets: &BTreeMap<ObjectKey, DesiredFleet>,
+        secrets: &mut DesiredSecrets,
+    ) {
+        for (owner, fleet) in fleets {
+            if !matches!(fleet, DesiredFleet::Stay { .. }) {
+                continue;
+            }
+            let name = identity::name(owner);
+            if let Some(previous) = self.certificates.borrow().get(&name) {
+                secrets.entry(name).or_insert_with(|| previous.clone());
+            }
+        }
+    }
+
+    /// Passes the Secrets to the task that issues certificates, which is woken only if they differ.
+    fn set_desired_secrets(&self, secrets: DesiredSecrets) {
         self.certificates.send_if_modified(|before| {
-            let is_new = **before != desired_secrets;
+            let is_new = **before != secrets;
             if is_new {
-                *before = Arc::new(desired_secrets);
+                *before = Arc::new(secrets);
             }
             is_new
         });
@@ -296,11 +342,10 @@ impl PodSettings {
         }
     }
 
+    /// The image and the command line of a fleet's native proxies.
     fn native(&self, fleet: &Fleet) -> cluster::Native {
-        let host = match self.host.contains(':') {
-            true => format!("[{}]", self.host),
-            false => self.host.clone(),
-        };
+        let is_ipv6_address = self.host.contains(':');
+        let host = if is_ipv6_address { format!("[{}]", self.host) } else { self.host.clone() };
         let options = [
             ("--controller", format!("{host}:{}", self.port)),
             ("--certificates", CERTIFICATES.to_owned()),
@@ -310,22 +355,24 @@ impl PodSettings {
             ("--admin", format!("[::]:{}", fleet.metrics_port())),
             ("--node", "$(NODE_NAME)".to_owned()),
         ];
-        let options = options.into_iter().map(|(name, value)| format!("{name}={value}"));
-        let arguments =
-            std::iter::once("proxy".to_owned()).chain(options).chain(self.proxy_args.iter().cloned());
-        cluster::Native { image: self.own_image.clone(), arguments: arguments.collect() }
+
+        let mut arguments = vec!["proxy".to_owned()];
+        arguments.extend(options.into_iter().map(|(name, value)| format!("{name}={value}")));
+        arguments.extend(self.proxy_args.iter().cloned());
+        cluster::Native { image: self.own_image.clone(), arguments }
     }
 
     /// Where Envoy serves health and metrics. Unlike the native proxy, it does not start with `[::]` on a kernel
     /// without IPv6, so that is used only where IPv6 is known to exist.
     fn envoy_health_address(&self, fleet: &Fleet) -> SocketAddr {
         let family = fleet.settings.as_ref().and_then(|settings| settings.ip_family.as_ref());
-        match self.has_ipv6 || matches!(family, Some(IpFamily::Ipv6 | IpFamily::DualStack)) {
-            true => (Ipv6Addr::UNSPECIFIED, fleet.metrics_port()).into(),
-            false => (Ipv4Addr::UNSPECIFIED, fleet.metrics_port()).into(),
-        }
+        let has_ipv6 = self.has_ipv6 || matches!(family, Some(IpFamily::Ipv6 | IpFamily::DualStack));
+        let wildcard: IpAddr =
+            if has_ipv6 { Ipv6Addr::UNSPECIFIED.into() } else { Ipv4Addr::UNSPECIFIED.into() };
+        SocketAddr::new(wildcard, fleet.metrics_port())
     }
 
+    /// The images, the bootstrap and the further files of a fleet's Envoys.
     fn envoy(&self, fleet: &Fleet, sinks: Vec<MetricSink>) -> cluster::Envoy {
         let remote_discovery = RemoteDiscovery {
             host: self.host.clone(),
@@ -335,6 +382,7 @@ impl PodSettings {
         };
         let files = remote_discovery.files().into_iter().map(|(name, json)| (name, json.to_string()));
         let files: BTreeMap<&'static str, String> = files.collect();
+
         let bootstrap = Bootstrap {
             node: None,
             admin: ADMIN_SOCKET.into(),
@@ -344,15 +392,15 @@ impl PodSettings {
             metrics: Metrics { sinks, ..Metrics::of(fleet.settings.as_deref()) },
             runtime: serde_json::Map::new(),
         };
-        let bootstrap = bootstrap.json();
+        let default_bootstrap = bootstrap.json();
+
         let custom_bootstrap = fleet.settings.as_ref().and_then(|settings| settings.bootstrap.as_ref());
         // An invalid bootstrap is reported on its EnvoyProxy, which then applies to no fleet.
-        let changed = custom_bootstrap
-            .and_then(|custom_bootstrap| bootstrap::changed(&bootstrap, custom_bootstrap).ok());
+        let changed = custom_bootstrap.and_then(|custom| bootstrap::changed(&default_bootstrap, custom).ok());
         cluster::Envoy {
             image: self.image.clone(),
             own_image: self.own_image.clone(),
-            bootstrap: changed.unwrap_or(bootstrap).to_string(),
+            bootstrap: changed.unwrap_or(default_bootstrap).to_string(),
             files,
             cluster: identity::name(&fleet.owner),
         }

@@ -1,8 +1,8 @@
 //! Shares ACKs between controllers, so that any of them, and any successor, knows which listeners the proxies have.
 //!
 //! Each controller has an entry in a Secret, and writes it only when it changes. There are no heartbeats. Instead, a
-//! controller that starts, or whose role or proxies change, begins a new *round*, which the others confirm. One that
-//! does not is dead: its proxies no longer count, and the leader removes its entry.
+//! controller that starts, or whose role or proxies change, begins a new *round*, which the others confirm. A
+//! controller that does not confirm it is dead: its proxies no longer count, and the leader removes its entry.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -30,7 +30,7 @@ const TOLERATED_FAILURES: usize = 5;
 #[derive(Clone, Debug, PartialEq, Deserialize, Serialize)]
 #[serde(rename_all = "camelCase")]
 struct Entry {
-    /// The last round that it began or confirmed.
+    /// The last round that the controller began or confirmed.
     round: u64,
     is_leader: bool,
     acks: AckSummary,
@@ -53,11 +53,15 @@ impl Exchange {
         Self { identity, was_unrecorded: None, unconfirmed: BTreeMap::new() }
     }
 
-    /// What the entries say. The listeners of a dead controller count, because its proxies still have them.
+    /// What the other controllers' entries say. Also notes which controllers have not confirmed the current round.
+    ///
+    /// The listeners of a dead controller count, because its proxies still have them.
     fn read(&mut self, entries: &Entries, now: Instant) -> PeerAcks {
+        // A controller's wait starts anew whenever its entry moves to another round.
         let round = current_round(entries);
-        self.unconfirmed
-            .retain(|identity, (last, _)| entries.get(identity).is_some_and(|entry| entry.round == *last));
+        self.unconfirmed.retain(|identity, (last_round, _)| {
+            entries.get(identity).is_some_and(|entry| entry.round == *last_round)
+        });
         for (identity, entry) in entries.iter().filter(|(_, entry)| entry.round < round) {
             self.unconfirmed.entry(identity.clone()).or_insert((entry.round, now));
         }
@@ -80,16 +84,22 @@ impl Exchange {
         self.unconfirmed.get(identity).is_some_and(|(_, since)| *since + RECONNECT_GRACE <= now)
     }
 
-    /// The entries to write, unless they are up to date. `acks` must include what was [read](Self::read) from them.
+    /// The entries to write, or `None` if they are up to date. `acks` must include what was [read](Self::read) from them.
     fn update(&self, entries: &Entries, acks: AckSummary, is_leader: bool, now: Instant) -> Option<Entries> {
         if entries.is_empty() && acks == AckSummary::default() {
             return None;
         }
+
         // Each of these changes may be the effect of another controller's death.
-        let begins_round = entries.get(&self.identity).is_none_or(|own| {
-            own.is_leader != is_leader || own.acks.proxies != acks.proxies || own.acks.overdue < acks.overdue
+        let begins_round = entries.get(&self.identity).is_none_or(|written| {
+            written.is_leader != is_leader
+                || written.acks.proxies != acks.proxies
+                || written.acks.overdue < acks.overdue
         });
-        let round = current_round(entries).saturating_add(begins_round.into());
+        let mut round = current_round(entries);
+        if begins_round {
+            round = round.saturating_add(1);
+        }
 
         let mut updated = entries.clone();
         if is_leader {
@@ -109,6 +119,7 @@ pub(super) struct PeerAckStore {
     secret: ManagedSecret,
     leading: watch::Receiver<bool>,
     exchange: Exchange,
+    /// The number of consecutive failed writes.
     failures: usize,
     retry: Retry,
 }
@@ -131,7 +142,8 @@ impl PeerAckStore {
                 Some(secret) => self.exchange(secret.as_ref(), &fleets).await,
                 None => false,
             };
-            // Another write would conflict until the watch has delivered this one.
+
+            // After a write, only the watch ends the wait: another write would conflict until it has delivered this one.
             let change = async {
                 tokio::select! {
                     changed = observed.changed() => changed,
@@ -139,18 +151,19 @@ impl PeerAckStore {
                 }
             };
             if let Ok(Err(_)) = timeout(INTERVAL, change).await {
-                return;
+                return; // a channel is closed
             }
             sleep(PAUSE).await;
         }
     }
 
-    /// Returns whether it wrote the Secret.
+    /// Passes the other controllers' ACKs to `fleets`, and updates this controller's entry. Returns whether the Secret
+    /// was written.
     async fn exchange(&mut self, observed: Option<&ObservedSecret>, fleets: &Fleets) -> bool {
-        let entries = observed.and_then(|observed| serde_json::from_slice(observed.data().get(KEY)?).ok());
-        let entries: Entries = entries.unwrap_or_default();
+        let entries = observed.and_then(decode_entries).unwrap_or_default();
         let now = Instant::now();
-        let Some(acks) = fleets.exchange_acks(self.exchange.read(&entries, now), now) else { return false };
+        let peers = self.exchange.read(&entries, now);
+        let Some(acks) = fleets.exchange_acks(peers, now) else { return false };
 
         let is_leader = *self.leading.borrow();
         let updated = self.exchange.update(&entries, acks, is_leader, now);
@@ -165,10 +178,16 @@ impl PeerAckStore {
             }
             return false;
         }
+
         self.failures = 0;
         self.retry.succeeded();
         has_changed
     }
+}
+
+/// The entries in the Secret. `None` if they are missing or cannot be decoded.
+fn decode_entries(secret: &ObservedSecret) -> Option<Entries> {
+    serde_json::from_slice(secret.data().get(KEY)?).ok()
 }
 
 #[cfg(test)]

@@ -15,6 +15,7 @@ use tokio::time::sleep;
 
 use crate::nacks::NackMessages;
 
+/// The key in the Secret.
 const KEY: &str = "refusals.json";
 /// How long an entry is valid, so that those of a dead controller expire. It is renewed at half of this.
 const LIFETIME: Duration = Duration::from_secs(60);
@@ -26,6 +27,7 @@ const MAX_OBJECTS: usize = 100;
 /// The NACKs that one controller received.
 #[derive(Clone, Debug, PartialEq, Deserialize, Serialize)]
 struct Entry {
+    /// When the entry expires.
     until: Timestamp,
     #[serde(rename = "said")]
     nacks: NackMessages,
@@ -53,6 +55,7 @@ impl PeerNackStore {
             if let Some(state) = state {
                 on_update(self.exchange(state.as_ref()).await);
             }
+
             let changed = tokio::select! {
                 changed = observed.changed() => changed,
                 changed = self.local_messages.changed() => changed,
@@ -66,31 +69,45 @@ impl PeerNackStore {
 
     /// Writes this controller's entry if it changed or is due for renewal. Returns the other controllers' NACKs.
     async fn exchange(&self, observed: Option<&ObservedSecret>) -> Vec<NackMessages> {
-        let read = observed.and_then(|observed| serde_json::from_slice(observed.data().get(KEY)?).ok());
-        let read: Entries = read.unwrap_or_default();
+        let stored = observed.and_then(decode_entries).unwrap_or_default();
+
         // The leader reports its own NACKs directly, so it shares none.
         let max_objects = if *self.leading.borrow() { 0 } else { MAX_OBJECTS };
-        let own_nacks = self.local_messages.borrow().clone().into_iter().take(max_objects).collect();
-        let mut entries = renewed(read.clone(), &self.identity, own_nacks, Timestamp::now());
-        if entries.get(&self.identity) != read.get(&self.identity)
+        let local_nacks = self.local_messages.borrow().clone().into_iter().take(max_objects).collect();
+        let mut entries = renewed(stored.clone(), &self.identity, local_nacks, Timestamp::now());
+
+        let has_own_entry_changed = entries.get(&self.identity) != stored.get(&self.identity);
+        if has_own_entry_changed
             && let Ok(text) = serde_json::to_string(&entries)
             && let Err(problem) = self.secret.write(observed, &[(KEY, text)].into()).await
         {
             tracing::info!("cannot share proxy NACKs with the leader yet: {problem}");
         }
+
         entries.remove(&self.identity);
         entries.into_values().map(|entry| entry.nacks).collect()
     }
 }
 
-/// Drops expired entries, and updates the entry of `identity`.
+/// The entries in the Secret. `None` if they are missing or cannot be decoded.
+fn decode_entries(secret: &ObservedSecret) -> Option<Entries> {
+    serde_json::from_slice(secret.data().get(KEY)?).ok()
+}
+
+/// Drops expired entries, and updates the entry of `identity`. Without NACKs, that entry is removed.
 fn renewed(mut entries: Entries, identity: &str, nacks: NackMessages, now: Timestamp) -> Entries {
     entries.retain(|_, entry| entry.until > now);
-    let fresh =
-        entries.remove(identity).filter(|entry| entry.nacks == nacks && entry.until > now + LIFETIME / 2);
-    if !nacks.is_empty() {
-        entries.insert(identity.to_owned(), fresh.unwrap_or(Entry { until: now + LIFETIME, nacks }));
+    let previous = entries.remove(identity);
+    if nacks.is_empty() {
+        return entries;
     }
+
+    // An entry that is unchanged and has over half of its lifetime left stays, so that nothing is written.
+    let entry = match previous {
+        Some(previous) if previous.nacks == nacks && previous.until > now + LIFETIME / 2 => previous,
+        _ => Entry { until: now + LIFETIME, nacks },
+    };
+    entries.insert(identity.to_owned(), entry);
     entries
 }
 

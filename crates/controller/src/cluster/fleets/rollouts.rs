@@ -9,7 +9,7 @@ use tokio::sync::watch;
 use super::Fleets;
 use crate::active_reports::ActiveReports;
 
-/// Runs until the sender is dropped.
+/// Turns each change of the stalled rollouts into reports for the control loop, until the sender is dropped.
 pub(super) async fn report(mut rollouts: watch::Receiver<StalledRollouts>, fleets: Arc<Fleets>) {
     let mut reported = ActiveReports::default();
     while rollouts.changed().await.is_ok() {

@@ -31,7 +31,7 @@ pub(super) struct ServerTls {
     pub(super) server: Arc<ServerConfig>,
 }
 
-/// A client certificate authorizes the proxies of its own fleet only.
+/// Decides which proxies may connect: a client certificate authorizes the proxies of its own fleet only.
 pub(super) fn authorizer() -> NodeAuthorizer {
     Arc::new(|peer, node| match peer {
         Peer::Local => false,
@@ -47,6 +47,7 @@ pub(super) struct CaManager {
     leading: watch::Receiver<bool>,
     /// How long a new CA is trusted before it signs certificates.
     overlap: Duration,
+    /// The CA that the published TLS state was made from.
     current_ca: Option<CertificateAuthority>,
     server_cert: Option<IssuedCertificate>,
     sender: watch::Sender<Option<Arc<ServerTls>>>,
@@ -68,12 +69,14 @@ impl CaManager {
     async fn run(mut self) {
         let mut observed = self.secret.watch();
         loop {
+            // The outer `None` means that the Secret has not been read yet; the inner one, that it does not exist.
             let state = observed.borrow_and_update().clone();
             if let Some(state) = state
                 && let Err(problem) = self.sync_ca(state.as_ref()).await
             {
                 tracing::warn!("cannot update the xDS CA: {problem}");
             }
+
             tokio::select! {
                 changed = observed.changed() => if changed.is_err() { return },
                 changed = self.leading.changed() => if changed.is_err() { return },
@@ -83,29 +86,19 @@ impl CaManager {
         }
     }
 
-    /// Loads the Secret's content. The leader also creates or rotates the CA.
+    /// Uses the CA in the Secret. The leader also creates or rotates it. `observed` is `None` if the Secret is missing.
     async fn sync_ca(&mut self, observed: Option<&ObservedSecret>) -> Result<(), String> {
         let now = SystemTime::now();
         let to_message = |error: CaError| error.to_string();
         let is_leader = *self.leading.borrow();
         let Some(observed) = observed else {
-            if !is_leader {
-                return Ok(());
-            }
-            let mut new = CertificateAuthority::new(now).map_err(to_message)?;
-            if let Some(previous_ca) = &self.current_ca {
-                new = new.with_trust_from(previous_ca);
-            }
-            self.secret.write(None, &new.data()).await?;
-            tracing::info!("created the xDS CA");
-            return Ok(());
+            return if is_leader { self.create_ca(now).await } else { Ok(()) };
         };
-        let ca = CertificateAuthority::read(&observed.data());
-        let ca =
-            ca.map_err(|error| format!("{error} in its Secret; delete the Secret to create a new CA"))?;
+        let ca = CertificateAuthority::read(&observed.data())
+            .map_err(|error| format!("{error} in its Secret; delete the Secret to create a new CA"))?;
 
-        // A pod that starts with a certificate from an expired CA is locked out until its kubelet replaces the files. So
-        // such a CA is used only if it cannot be replaced: native proxies still accept it.
+        // A pod that starts with a certificate from an expired CA is locked out until its kubelet replaces the files.
+        // So such a CA is used only if it cannot be replaced: native proxies still accept it.
         if is_leader && ca.is_expired(now) {
             let result = self.rotate(&ca, observed, now).await;
             if result.is_err() {
@@ -121,6 +114,17 @@ impl CaManager {
         Ok(())
     }
 
+    /// Creates the Secret with a new CA. If the Secret was deleted, the CA that is in use stays trusted, so that the
+    /// proxies' certificates stay valid.
+    async fn create_ca(&self, now: SystemTime) -> Result<(), String> {
+        let mut new_ca = CertificateAuthority::new(now).map_err(|error| error.to_string())?;
+        if let Some(previous_ca) = &self.current_ca {
+            new_ca = new_ca.with_trust_from(previous_ca);
+        }
+        self.secret.write(None, &new_ca.data()).await?;
+        tracing::info!("created the xDS CA");
+        Ok(())
+    }
     /// Writes the next step of the rotation, if one is due. The watch then delivers it.
     async fn rotate(
         &self,
@@ -140,16 +144,20 @@ impl CaManager {
         Ok(())
     }
 
+    /// Issues the server's certificate from `ca`, and publishes the new TLS state. Does nothing while the current
+    /// certificate needs no replacement.
     fn publish(&mut self, ca: &CertificateAuthority, now: SystemTime) -> Result<(), CaError> {
         let server_cert = ca.for_controller(self.server_cert.clone(), now)?;
         if self.server_cert.as_ref() == Some(&server_cert) {
             return Ok(());
         }
-        match server(&server_cert) {
+
+        match server_config(&server_cert) {
             Ok(server) => {
                 let current_tls = ServerTls { ca: Some(ca.clone()), server };
                 self.sender.send_replace(Some(Arc::new(current_tls)));
-                (self.current_ca, self.server_cert) = (Some(ca.clone()), Some(server_cert));
+                self.current_ca = Some(ca.clone());
+                self.server_cert = Some(server_cert);
             }
             Err(problem) => tracing::error!("the xDS CA is unusable: {problem}"),
         }
@@ -159,31 +167,40 @@ impl CaManager {
 
 /// Watches `ca.crt`, `tls.crt` and `tls.key` in a directory.
 pub(super) fn follow_files(directory: &Path) -> Result<TlsReceiver, FatalError> {
-    let current_tls =
-        |server_cert: &IssuedCertificate| Ok(ServerTls { ca: None, server: server(server_cert)? });
-    let read = mtls::read(directory).and_then(|server_cert| Ok((current_tls(&server_cert)?, server_cert)));
-    let (first, server_cert) = read.map_err(|problem| {
+    let to_fatal = |problem: String| {
         FatalError::new(format!("--xds-certificates {}: {problem}", directory.display())).hint(format!(
             "the directory must contain ca.crt, tls.crt and tls.key, and the certificate must have the URI SAN {}",
             identity::CONTROLLER
         ))
-    })?;
-    let (sender, tls_state) = watch::channel(Some(Arc::new(first)));
-    mtls::follow(directory, Some(server_cert), sender, current_tls);
+    };
+    let server_cert = mtls::read(directory).map_err(to_fatal)?;
+    let first_tls = tls_without_ca(&server_cert).map_err(to_fatal)?;
+
+    let (sender, tls_state) = watch::channel(Some(Arc::new(first_tls)));
+    mtls::follow(directory, Some(server_cert), sender, tls_without_ca);
     Ok(tls_state)
 }
 
+/// The TLS state for a certificate from files, whose CA we cannot issue from.
+fn tls_without_ca(server_cert: &IssuedCertificate) -> Result<ServerTls, String> {
+    Ok(ServerTls { ca: None, server: server_config(server_cert)? })
+}
+
 /// A server configuration that requires a client certificate from a trusted CA.
-fn server(server_cert: &IssuedCertificate) -> Result<Arc<ServerConfig>, String> {
-    let verifier = WebPkiClientVerifier::builder(Arc::new(mtls::roots(server_cert)?)).build();
-    let verifier = verifier.map_err(|error| format!("ca.crt: {error}"))?;
+fn server_config(server_cert: &IssuedCertificate) -> Result<Arc<ServerConfig>, String> {
+    let roots = Arc::new(mtls::roots(server_cert)?);
+    let verifier =
+        WebPkiClientVerifier::builder(roots).build().map_err(|error| format!("ca.crt: {error}"))?;
+
     let chain = mtls::chain(server_cert)?;
     if !chain.first().is_some_and(|certificate| identity::is_controller(certificate)) {
         return Err(format!("tls.crt: the certificate lacks the URI SAN {}", identity::CONTROLLER));
     }
-    let config = ServerConfig::builder_with_protocol_versions(&[&TLS13]).with_client_cert_verifier(verifier);
-    let config = config.with_single_cert(chain, mtls::key(server_cert)?);
-    let mut config = config.map_err(|error| format!("tls.key: {error}"))?;
+
+    let mut config = ServerConfig::builder_with_protocol_versions(&[&TLS13])
+        .with_client_cert_verifier(verifier)
+        .with_single_cert(chain, mtls::key(server_cert)?)
+        .map_err(|error| format!("tls.key: {error}"))?;
     config.alpn_protocols = vec![b"h2".to_vec()];
     Ok(Arc::new(config))
 }

@@ -59,7 +59,7 @@ impl FleetTranslator {
         }
     }
 
-    /// The EnvoyPatchPolicies that the latest snapshot is without.
+    /// The EnvoyPatchPolicies that were left out of the latest snapshot.
     pub(super) fn patch_failures(&self) -> &[PatchFailure] {
         match self {
             Self::Envoy(translator, _) => translator.patch_failures(),
@@ -67,7 +67,7 @@ impl FleetTranslator {
         }
     }
 
-    /// Whether the event is the rejection of a patch, which the next snapshot is without.
+    /// Whether the event is the rejection of a patch. If so, the patch is left out of the next snapshot.
     pub(super) fn withdraws_patch(&mut self, event: &Event) -> bool {
         match self {
             Self::Envoy(translator, _) => translator.withdraws_patch(event),

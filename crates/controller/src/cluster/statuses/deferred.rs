@@ -14,7 +14,7 @@ pub(super) struct DeferredStatuses {
 #[derive(Debug)]
 struct Deferral {
     until: Instant,
-    /// The deadline passed and the incomplete status was written. Further changes are written at once.
+    /// Whether the deadline has passed and the incomplete status was written. Further changes are then written at once.
     is_expired: bool,
 }
 
