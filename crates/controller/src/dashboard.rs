@@ -1,7 +1,7 @@
 //! Connects a dashboard to this process: what it may read, and where its pages are served.
 //!
-//! The pages come from the caller, as a [`DashboardFactory`]. With the native engine and in clusters they are served by the
-//! proxy's admin endpoint, and with a local Envoy through [`forwarded`].
+//! The pages come from the caller, as a [`DashboardFactory`]. With the native engine and in clusters they are served by
+//! the proxy's admin endpoint, and with a local Envoy through [`forwarded`].
 
 pub(crate) mod forwarded;
 
@@ -24,7 +24,7 @@ pub type PageRenderer = dyn Fn(&str, &str) -> Response + Send + Sync;
 /// Creates the dashboard of a process.
 pub type DashboardFactory = fn(ProcessReader) -> Arc<PageRenderer>;
 
-/// Reads a process with the native proxy.
+/// The dashboard's reader of a process that runs the native proxy.
 pub(crate) fn native_reader(snapshots: SnapshotReader, proxy: &ProxyHandle) -> ProcessReader {
     let endpoints = proxy.endpoints();
     snapshots
@@ -32,7 +32,7 @@ pub(crate) fn native_reader(snapshots: SnapshotReader, proxy: &ProxyHandle) -> P
         .with_reports(proxy.traffic_reports())
 }
 
-/// Reads a process with a local Envoy.
+/// The dashboard's reader of a process that runs a local Envoy.
 pub(crate) fn envoy_reader(
     snapshots: SnapshotReader,
     mut endpoints: EnvoyEndpoints,
@@ -43,15 +43,16 @@ pub(crate) fn envoy_reader(
         .with_reports(reports)
 }
 
-/// Reads a controller whose proxies are other pods.
+/// The dashboard's reader of a controller whose proxies are other pods. It has no live state of endpoints.
 pub(crate) fn fleets_reader(snapshots: SnapshotReader, reports: TrafficReportReader) -> ProcessReader {
     snapshots.into_process_reader(|_| None, None).with_reports(reports)
 }
 
-/// Renders pages on another thread than health probes and the control loop, and one at a time, so that viewers never use more
-/// than one core.
+/// Renders pages on another thread than health probes and the control loop. It renders one at a time, so that viewers
+/// never use more than one core.
 pub(crate) struct PageHandler {
     render: Arc<PageRenderer>,
+    /// Has one permit, which the page that is being rendered holds.
     turn: Arc<Semaphore>,
 }
 
@@ -63,7 +64,8 @@ impl PageHandler {
 
 impl Handler for PageHandler {
     async fn handle(&self, request: Request) -> Response {
-        let (turn, render) = (Arc::clone(&self.turn).acquire_owned().await, Arc::clone(&self.render));
+        let turn = Arc::clone(&self.turn).acquire_owned().await;
+        let render = Arc::clone(&self.render);
         let page = tokio::task::spawn_blocking(move || {
             // Held until the page is done, even if its client has left.
             let _turn = turn;

@@ -44,10 +44,11 @@ pub(crate) struct LocalEnvoy {
 pub(crate) struct EnvoyReports {
     /// Bind results.
     pub(crate) reports: UnboundedReceiver<Report>,
-    /// Reports on the objects whose resources it rejected.
+    /// Store changes about the objects whose resources Envoy rejected.
     pub(crate) nacks: UnboundedReceiver<Vec<Change>>,
 }
 
+/// What the control loop and the task that handles xDS events share.
 struct State {
     translator: Translator,
     admin_ports: AdminPortFilter,
@@ -66,11 +67,13 @@ impl LocalEnvoy {
         let (server, events) = Server::new();
         let (reports, reports_rx) = unbounded_channel();
         let (changes, nacks) = unbounded_channel();
+
         let port_offset = settings.port_offset;
         let mut process = ProcessLimits::default();
         // Envoy inherits the limit, and raises it to the hard one.
         process.descriptors = getrlimit(Limit::Nofile).maximum;
         process.admin_ports.clone_from(&admin_ports);
+
         let state = State {
             translator: Translator::new(settings).within(process),
             admin_ports: AdminPortFilter::new(admin_ports),
@@ -82,6 +85,7 @@ impl LocalEnvoy {
         };
         let state = Arc::new(Mutex::new(state));
         tokio::spawn(process_events(events, server.clone(), Arc::clone(&state), port_offset));
+
         let models = watch::Sender::default();
         let local_envoy = Self { server, port_offset, state, relays: Mutex::default(), models };
         (Arc::new(local_envoy), EnvoyReports { reports: reports_rx, nacks })
@@ -124,6 +128,7 @@ impl DataPlane for LocalEnvoy {
         let mut state = self.state.lock().unwrap_or_else(PoisonError::into_inner);
         state.model = state.admin_ports.apply(self.relays().model(model));
         state.publish(&self.server);
+
         let is_out_of_range = |address: &&BindAddress| address.port.checked_add(self.port_offset).is_none();
         let out_of_range: BTreeSet<BindAddress> =
             model.ports.keys().filter(is_out_of_range).copied().collect();
@@ -136,15 +141,16 @@ impl DataPlane for LocalEnvoy {
 }
 
 impl State {
+    /// Translates the model and publishes it, after telling the control loop which of its parts are not served.
     fn publish(&mut self, server: &Server) {
         let snapshot = self.translator.update(&self.model).clone();
+
         let mut changes = self.nacks.publish(None, Some(&snapshot));
-        changes.extend(self.nacks.set_unsent(
-            "",
-            &rules_over_limit(&self.model),
-            self.translator.patch_failures(),
-        ));
+        let over_limit = rules_over_limit(&self.model);
+        // The local Envoy belongs to no fleet, so the fleet's name is empty.
+        changes.extend(self.nacks.set_unsent("", &over_limit, self.translator.patch_failures()));
         self.send(changes);
+
         server.update(SnapshotUpdate::new(Audience::Everyone, Arc::new(snapshot)));
     }
 
@@ -165,10 +171,13 @@ async fn process_events(
 ) {
     while let Some(event) = events.recv().await {
         let mut state = state.lock().unwrap_or_else(PoisonError::into_inner);
+
+        // If Envoy rejects a patch, the snapshot is published again without that patch.
         if state.translator.withdraws_patch(&event) {
             state.publish(&server);
             continue;
         }
+
         for report in reports_of(&event, port_offset) {
             let _ = state.reports.send(report);
         }
@@ -178,7 +187,7 @@ async fn process_events(
     }
 }
 
-/// Logs a NACK.
+/// Logs an event of the xDS server if it is a NACK, other than a failure to bind.
 pub(crate) fn log_nack(event: &Event) {
     match event {
         Event::Refused { reason: NackReason::Invalid, kind, resource, message, .. } => {
@@ -189,7 +198,8 @@ pub(crate) fn log_nack(event: &Event) {
         }
         Event::Dropped { table, rules, .. } => {
             for DroppedRule { rule, message } in rules {
-                let (route, index) = (&rule.route, rule.index);
+                let route = &rule.route;
+                let index = rule.index;
                 tracing::error!(%table, %route, "a proxy rejected rule {index} of this route; the rule is dropped: {message}");
             }
         }
@@ -202,9 +212,9 @@ fn reports_of(event: &Event, port_offset: u16) -> Vec<Report> {
     match event {
         Event::Applied { kind: ResourceType::Listener, resources, .. } => {
             let addresses = resources.iter().filter_map(|resource| address_of(&resource.name));
-            let local =
+            let bound_address =
                 |address: BindAddress| SocketAddr::new(address.ip, address.port.saturating_add(port_offset));
-            addresses.map(|address| Report { address, result: Ok(local(address)) }).collect()
+            addresses.map(|address| Report { address, result: Ok(bound_address(address)) }).collect()
         }
         Event::Refused { kind: ResourceType::Listener, resource, reason, message, .. } => {
             let failure = match reason {
@@ -212,8 +222,8 @@ fn reports_of(event: &Event, port_offset: u16) -> Vec<Report> {
                 NackReason::Invalid => BindFailure::Other(message.to_string()),
                 NackReason::AccessLog => return Vec::new(), // the listener still serves
             };
-            let address = address_of(&resource.name);
-            address.map(|address| Report { address, result: Err(failure) }).into_iter().collect()
+            let Some(address) = address_of(&resource.name) else { return Vec::new() };
+            vec![Report { address, result: Err(failure) }]
         }
         _ => Vec::new(),
     }
@@ -231,13 +241,15 @@ fn log_rejected_resource(kind: ResourceType, resource: &Resource, message: &str)
 
 /// Classifies a bind error by Envoy's message, which ends with the operating system's.
 pub(crate) fn bind_failure(message: &str) -> BindFailure {
-    let known = [
-        ("Address already in use", BindFailure::InUse),
-        ("Permission denied", BindFailure::NoPermission),
-        ("Cannot assign requested address", BindFailure::NotLocal),
-    ];
-    let found = known.into_iter().find(|(text, _)| message.contains(text));
-    found.map_or_else(|| BindFailure::Other(message.to_owned()), |(_, failure)| failure)
+    if message.contains("Address already in use") {
+        BindFailure::InUse
+    } else if message.contains("Permission denied") {
+        BindFailure::NoPermission
+    } else if message.contains("Cannot assign requested address") {
+        BindFailure::NotLocal
+    } else {
+        BindFailure::Other(message.to_owned())
+    }
 }
 
 #[cfg(test)]

@@ -1,7 +1,7 @@
 //! The dashboard behind a local Envoy, which owns the admin address and forwards `/ui` and `/tap` to a loopback port.
 //!
-//! Envoy overwrites a header with the address of its own peer, and the access rule is applied to that address. Only a loopback
-//! peer can reach the port to forge the header, and the rule admits those anyway.
+//! Envoy overwrites a header with the address of its own peer, and the access rule is applied to that address. Only a
+//! loopback peer can reach the port to forge the header, and the rule admits those anyway.
 
 use std::net::{Ipv4Addr, SocketAddr};
 
@@ -24,15 +24,15 @@ pub(crate) struct ForwardedPort {
 }
 
 impl ForwardedPort {
+    /// Binds a free port on the loopback address.
     pub(crate) async fn bind() -> Result<Self, FatalError> {
-        let bind = async {
-            let listener = TcpListener::bind((Ipv4Addr::LOCALHOST, 0)).await?;
-            std::io::Result::Ok(Self { address: listener.local_addr()?, listener })
-        };
-        bind.await.map_err(|error| {
+        let to_fatal = |error: std::io::Error| {
             FatalError::new(format!("cannot bind a loopback port for the dashboard: {error}"))
                 .hint("use --admin off to run without it")
-        })
+        };
+        let listener = TcpListener::bind((Ipv4Addr::LOCALHOST, 0)).await.map_err(to_fatal)?;
+        let address = listener.local_addr().map_err(to_fatal)?;
+        Ok(Self { listener, address })
     }
 
     pub(crate) fn address(&self) -> SocketAddr {
@@ -52,6 +52,7 @@ impl ForwardedPort {
     }
 }
 
+/// Checks each forwarded request as if it came from Envoy's peer, and then renders its page.
 struct ForwardedHandler {
     access: AdminAccess,
     pages: PageHandler,
@@ -65,6 +66,7 @@ impl Handler for ForwardedHandler {
         if let Err(denied) = self.access.check(&request) {
             return denied.response();
         }
+
         match (&request.head.method, request.head.uri.path()) {
             (&Method::GET | &Method::HEAD, "/tap") => response(501, TEXT, NO_TAP),
             (&Method::GET | &Method::HEAD, _) => self.pages.handle(request).await,

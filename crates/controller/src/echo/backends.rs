@@ -21,7 +21,9 @@ const MANAGED_BY: (&str, &str) = ("endpointslice.kubernetes.io/managed-by", "ech
 
 /// Echo servers, one for each port of each Service without endpoints.
 pub(crate) struct EchoBackends {
+    /// The address that the next server listens on.
     address: SocketAddr,
+    /// The running servers, by Service and port.
     servers: BTreeMap<ObjectKey, BTreeMap<ServicePort, EchoServer>>,
 }
 
@@ -60,7 +62,8 @@ impl EchoBackends {
     /// changes.
     pub(crate) async fn sync(&mut self, store: &Store) -> Result<Vec<Change>, FatalError> {
         let services: BTreeMap<ObjectKey, &Service> =
-            store.list(Kind::Service).filter_map(without_endpoints(store)).collect();
+            store.list(Kind::Service).filter_map(|object| without_endpoints(store, object)).collect();
+
         let mut changes = Vec::new();
         let gone: Vec<ObjectKey> =
             self.servers.keys().filter(|service| !services.contains_key(*service)).cloned().collect();
@@ -68,8 +71,10 @@ impl EchoBackends {
             self.servers.remove(&service);
             changes.push(Change::Remove(slice_key(&service)));
         }
+
         for (key, service) in services {
-            if self.sync_service(&key, service).await? {
+            let has_changed = self.sync_service(&key, service).await?;
+            if has_changed {
                 changes.push(Change::Put(self.slice(&key, service).into()));
             }
         }
@@ -88,9 +93,10 @@ impl EchoBackends {
         if desired == running {
             return Ok(false);
         }
+
         for port in desired.difference(&running) {
-            let servers = self.start(key, *port).await?;
-            self.servers.entry(key.clone()).or_default().insert(*port, servers);
+            let server = self.start(key, *port).await?;
+            self.servers.entry(key.clone()).or_default().insert(*port, server);
         }
         if let Some(ports) = self.servers.get_mut(key) {
             ports.retain(|port, _| desired.contains(port));
@@ -98,24 +104,26 @@ impl EchoBackends {
         Ok(true)
     }
 
+    /// Starts the echo server for one port of a Service.
     async fn start(
         &mut self,
         key: &ObjectKey,
         (transport, port): ServicePort,
     ) -> Result<EchoServer, FatalError> {
-        let at = self.address;
-        if at.port() != 0 {
-            self.address.set_port(at.port().saturating_add(1));
+        let listen_address = self.address;
+        if listen_address.port() != 0 {
+            self.address.set_port(listen_address.port().saturating_add(1));
         }
+
         let (address, task) = match transport {
             Transport::Tcp => {
-                let listener = super::bind(at).await?;
+                let listener = super::bind(listen_address).await?;
                 let service = format!("{}/{}", key.namespace, key.name);
                 let handler = EchoHandler { identity: Some(ServiceIdentity { service, port }) };
                 (listener.local_addr(), tokio::spawn(super::serve(listener, handler)))
             }
             Transport::Udp => {
-                let socket = udp::bind(at).await?;
+                let socket = udp::bind(listen_address).await?;
                 (socket.local_addr(), tokio::spawn(udp::serve(socket)))
             }
         };
@@ -125,13 +133,20 @@ impl EchoBackends {
 
     /// The EndpointSlice that points to a Service's echo servers.
     fn slice(&self, key: &ObjectKey, service: &Service) -> EndpointSlice {
-        let servers = self.servers.get(key);
-        let ports = ports(service).filter_map(|(name, served)| {
-            let address = servers.and_then(|ports| ports.get(&served))?.address;
-            let protocol = if served.0 == Transport::Udp { "UDP" } else { "TCP" };
-            let (port, protocol) = (Some(i32::from(address.port())), Some(protocol.to_owned()));
-            Some(EndpointPort { name, port, protocol, ..EndpointPort::default() })
-        });
+        let mut slice_ports = Vec::new();
+        for (name, service_port) in ports(service) {
+            let Some(server) = self.servers.get(key).and_then(|servers| servers.get(&service_port)) else {
+                continue;
+            };
+            let (transport, _) = service_port;
+            let protocol = if transport == Transport::Udp { "UDP" } else { "TCP" };
+            slice_ports.push(EndpointPort {
+                name,
+                port: Some(i32::from(server.address.port())),
+                protocol: Some(protocol.to_owned()),
+                ..EndpointPort::default()
+            });
+        }
         let address = reachable(self.address.ip());
         let family = if matches!(address, IpAddr::V4(_)) { "IPv4" } else { "IPv6" };
         let labels = [(SERVICE_NAME, &*key.name), MANAGED_BY];
@@ -139,29 +154,30 @@ impl EchoBackends {
             metadata: ObjectMeta {
                 name: Some(slice_key(key).name.to_string()),
                 namespace: Some(key.namespace.to_string()),
-                labels: Some(labels.into_iter().map(|(k, v)| (k.to_owned(), v.to_owned())).collect()),
+                labels: Some(
+                    labels.into_iter().map(|(name, value)| (name.to_owned(), value.to_owned())).collect(),
+                ),
                 ..ObjectMeta::default()
             },
             address_type: family.to_owned(),
             endpoints: Some(vec![Endpoint { addresses: vec![address.to_string()], ..Endpoint::default() }]),
-            ports: Some(ports.collect()),
+            ports: Some(slice_ports),
         }
     }
 }
 
-/// Selects Services that can have endpoints but have none other than echo backends.
-fn without_endpoints(store: &Store) -> impl Fn(&Object) -> Option<(ObjectKey, &Service)> {
-    move |object| {
-        let Object::Service(service) = object else { return None };
-        let spec = service.spec.as_ref()?;
-        if spec.type_.as_deref() == Some("ExternalName") {
-            return None;
-        }
-        let key = object.key();
-        let others = Bucket::endpoints_of(key.clone());
-        let has_endpoints = store.bucket(&others).any(|slice| !EchoBackends::owns(slice) && !is_empty(slice));
-        (!has_endpoints).then_some((key, &**service))
+/// The object as a Service with its key, if it can have endpoints but has none other than echo backends.
+fn without_endpoints<'o>(store: &Store, object: &'o Object) -> Option<(ObjectKey, &'o Service)> {
+    let Object::Service(service) = object else { return None };
+    let spec = service.spec.as_ref()?;
+    if spec.type_.as_deref() == Some("ExternalName") {
+        return None;
     }
+
+    let key = object.key();
+    let slices = Bucket::endpoints_of(key.clone());
+    let has_endpoints = store.bucket(&slices).any(|slice| !EchoBackends::owns(slice) && !is_empty(slice));
+    if has_endpoints { None } else { Some((key, &**service)) }
 }
 
 fn is_empty(slice: &Object) -> bool {
@@ -173,8 +189,8 @@ fn is_empty(slice: &Object) -> bool {
 
 /// A Service's TCP and UDP ports, with their names.
 fn ports(service: &Service) -> impl Iterator<Item = (Option<String>, ServicePort)> {
-    let ports = service.spec.iter().filter_map(|spec| spec.ports.as_ref()).flatten();
-    ports.filter_map(|port| {
+    let ports = service.spec.as_ref().and_then(|spec| spec.ports.as_deref()).unwrap_or_default();
+    ports.iter().filter_map(|port| {
         let transport = match port.protocol.as_deref() {
             None | Some("TCP") => Transport::Tcp,
             Some("UDP") => Transport::Udp,

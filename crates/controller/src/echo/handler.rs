@@ -21,7 +21,7 @@ pub(crate) struct ServiceIdentity {
 /// Responds to each request with a description of it.
 #[derive(Debug, Default)]
 pub(crate) struct EchoHandler {
-    /// The Service that it stands in for, if any.
+    /// The Service that this backend stands in for, if any.
     pub(crate) identity: Option<ServiceIdentity>,
 }
 
@@ -60,6 +60,7 @@ impl Handler for EchoHandler {
         if !query.delay.is_zero() {
             tokio::time::sleep(query.delay).await;
         }
+
         let mut body = serde_json::to_vec_pretty(&self.echo(&request)).unwrap_or_default();
         body.push(b'\n');
         response(query.status, "application/json", body)
@@ -86,26 +87,27 @@ impl EchoHandler {
     }
 }
 
-/// Invalid UTF-8 becomes U+FFFD, since the output is only for reading.
+/// Converts bytes to text. Invalid UTF-8 becomes U+FFFD, since the output is only for reading.
 fn text(bytes: &[u8]) -> String {
     String::from_utf8_lossy(bytes).into_owned()
 }
 
+/// Groups the values of headers or trailers by name.
 fn by_name(fields: &HeaderMap) -> BTreeMap<String, Values> {
-    let mut sorted: BTreeMap<String, Vec<String>> = BTreeMap::new();
+    let mut grouped: BTreeMap<String, Vec<String>> = BTreeMap::new();
     for (name, value) in fields {
-        sorted.entry(name.to_string()).or_default().push(text(value.as_bytes()));
+        grouped.entry(name.to_string()).or_default().push(text(value.as_bytes()));
     }
-    sorted
-        .into_iter()
-        .map(|(name, mut values)| match (values.pop(), values.is_empty()) {
-            (Some(only), true) => (name, Values::One(only)),
-            (last, _) => {
-                values.extend(last);
-                (name, Values::Many(values))
-            }
-        })
-        .collect()
+    grouped.into_iter().map(|(name, values)| (name, Values::new(values))).collect()
+}
+
+impl Values {
+    fn new(values: Vec<String>) -> Values {
+        match <[String; 1]>::try_from(values) {
+            Ok([only]) => Values::One(only),
+            Err(values) => Values::Many(values),
+        }
+    }
 }
 
 #[cfg(test)]

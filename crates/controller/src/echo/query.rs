@@ -20,8 +20,8 @@ impl EchoQuery {
         let mut query = Self { delay: Duration::ZERO, status: 200 };
         for (name, value) in text.split('&').filter_map(|pair| pair.split_once('=')) {
             match name {
-                "delay" => query.delay = delay(value).unwrap_or(query.delay),
-                "status" => query.status = status(value).unwrap_or(query.status),
+                "delay" => query.delay = parse_delay(value).unwrap_or(query.delay),
+                "status" => query.status = parse_status(value).unwrap_or(query.status),
                 _ => {}
             }
         }
@@ -29,12 +29,12 @@ impl EchoQuery {
     }
 }
 
-fn delay(value: &str) -> Option<Duration> {
+fn parse_delay(value: &str) -> Option<Duration> {
     crate::parse_duration(value).ok().map(|delay| delay.min(MAX_DELAY))
 }
 
-/// Only final statuses: a 1xx would leave the client waiting.
-fn status(value: &str) -> Option<u16> {
+/// Parses a status. Only final ones are accepted: a 1xx would leave the client waiting.
+fn parse_status(value: &str) -> Option<u16> {
     value.parse().ok().filter(|status| (200..=599).contains(status))
 }
 

@@ -1,4 +1,4 @@
-//! Keeps routes from reaching the admin address, whose pages take every local peer for the operator.
+//! Keeps routes from reaching the admin address. Its pages trust every local peer, which Envoy would be.
 
 use std::net::{IpAddr, UdpSocket};
 use std::sync::Arc;
@@ -8,7 +8,7 @@ use portcullis_model::{Endpoint, EndpointAddress, Endpoints, Model, Transport};
 /// Removes the endpoints at the admin ports of this machine from successive models.
 pub(super) struct AdminPortFilter {
     ports: Vec<u16>,
-    /// The backends of the last model that had any, which have been logged.
+    /// The backends of the last model that had an endpoint at an admin port. They have been logged.
     reported: Vec<Arc<Endpoints>>,
 }
 
@@ -17,27 +17,37 @@ impl AdminPortFilter {
         AdminPortFilter { ports, reported: Vec::new() }
     }
 
+    /// The model without the endpoints at admin ports. Warns of each affected backend that is new or has changed.
     pub(super) fn apply(&mut self, mut model: Arc<Model>) -> Arc<Model> {
-        let over_tcp = model.endpoints.values().filter(|all| all.key.transport == Transport::Tcp);
         let affected: Vec<_> =
-            over_tcp.filter(|all| all.endpoints.iter().any(|one| self.is_admin(one))).cloned().collect();
-        for all in &affected {
-            if !self.reported.contains(all) {
-                tracing::warn!(backend = %all.key.origin, "an endpoint is the admin address, and gets no traffic");
+            model.endpoints.values().filter(|backend| self.has_admin_endpoint(backend)).cloned().collect();
+
+        for backend in &affected {
+            if !self.reported.contains(backend) {
+                tracing::warn!(backend = %backend.key.origin, "an endpoint is the admin address, and gets no traffic");
             }
-            let mut kept = Endpoints::clone(all);
-            kept.endpoints.retain(|one| !self.is_admin(one));
-            Arc::make_mut(&mut Arc::make_mut(&mut model).endpoints).insert(all.key.clone(), Arc::new(kept));
+            let mut kept = Endpoints::clone(backend);
+            kept.endpoints.retain(|endpoint| !self.is_admin(endpoint));
+
+            let all_endpoints = Arc::make_mut(&mut Arc::make_mut(&mut model).endpoints);
+            all_endpoints.insert(backend.key.clone(), Arc::new(kept));
         }
+
         self.reported = affected;
         model
     }
 
-    /// Envoy itself checks what other names resolve to, but only for HTTP.
+    fn has_admin_endpoint(&self, backend: &Endpoints) -> bool {
+        backend.key.transport == Transport::Tcp
+            && backend.endpoints.iter().any(|endpoint| self.is_admin(endpoint))
+    }
+
+    /// Whether an endpoint is an admin port of this machine. Of hostnames, only `localhost` counts here. Envoy itself
+    /// checks what other names resolve to, but only for HTTP.
     fn is_admin(&self, endpoint: &Endpoint) -> bool {
         match &endpoint.address {
             EndpointAddress::Socket(address) => {
-                self.ports.contains(&address.port()) && is_own(address.ip().to_canonical())
+                self.ports.contains(&address.port()) && may_be_local(address.ip().to_canonical())
             }
             EndpointAddress::Name { hostname, port } | EndpointAddress::AbsoluteName { hostname, port } => {
                 self.ports.contains(port) && hostname.as_str().split('.').any(|label| label == "localhost")
@@ -47,9 +57,14 @@ impl AdminPortFilter {
     }
 }
 
-/// Any error but the one for a foreign address leaves that unknown.
-fn is_own(address: IpAddr) -> bool {
-    address.is_loopback()
-        || !UdpSocket::bind((address, 0))
-            .is_err_and(|error| error.kind() == std::io::ErrorKind::AddrNotAvailable)
+/// Whether an address may be one of this machine's, which is tested by binding to it. Only the error for a foreign
+/// address rules that out.
+fn may_be_local(address: IpAddr) -> bool {
+    if address.is_loopback() {
+        return true;
+    }
+    match UdpSocket::bind((address, 0)) {
+        Ok(_) => true,
+        Err(error) => error.kind() != std::io::ErrorKind::AddrNotAvailable,
+    }
 }

@@ -1,4 +1,6 @@
 //! The live state of a local Envoy's endpoints, from its `/clusters`, as the native proxy would report it.
+//!
+//! A *reading* is one such request. A *probe* is a TCP connection of our own, which tells whether an endpoint is down now.
 
 use std::collections::{BTreeMap, HashMap};
 use std::net::{IpAddr, SocketAddr, TcpStream};
@@ -25,22 +27,30 @@ pub(crate) struct EnvoyEndpoints {
 }
 
 impl EnvoyEndpoints {
-    /// Must be called on the control loop's runtime.
+    /// Creates the reader. Must be called on the control loop's runtime, which will make the requests.
     pub(crate) fn new(admin: Admin) -> Self {
         Self { admin, runtime: Handle::current(), history: History::default() }
     }
 
-    /// Blocks until Envoy responds. `None` if it does not, or if `model` has too many clusters.
+    /// Reads the endpoints, and blocks until Envoy responds. `None` if it does not, or if `model` has too many clusters.
     pub(crate) fn read(&mut self, model: &Model) -> Option<EndpointsReport> {
         if model.clusters.len() > MAX_CLUSTERS {
             return None;
         }
-        let (admin, (reply, response)) = (self.admin.clone(), std::sync::mpsc::channel());
-        self.runtime.spawn(async move { drop(reply.send(admin.get("/clusters?format=json").await)) });
-        let (_, body) = response.recv().ok()?.ok()?;
+
+        let admin = self.admin.clone();
+        let (sender, receiver) = std::sync::mpsc::channel();
+        self.runtime.spawn(async move {
+            let response = admin.get("/clusters?format=json").await;
+            let _ = sender.send(response);
+        });
+        let response = receiver.recv().ok()?;
+        let (_, body) = response.ok()?;
+
         let started = Instant::now();
         let is_down = |address: &str| started.elapsed() < PROBING_TIME && probe_fails(address);
-        Some(self.history.report(serde_json::from_slice(&body).ok()?, started, is_down))
+        let clusters = serde_json::from_slice(&body).ok()?;
+        Some(self.history.report(clusters, started, is_down))
     }
 }
 
@@ -95,7 +105,8 @@ struct HealthFlags {
 }
 
 impl ClusterStatus {
-    /// The backend of a cluster that was translated from the model. Its name is its key, and options after a `?`.
+    /// The backend of a cluster that was translated from the model. Such a cluster's name is its key, and may have
+    /// options after a `?`.
     fn backend(&self) -> Option<EndpointsKey> {
         let key = self.name.split('?').next()?;
         ClusterKey::deserialize(serde_json::Value::from(key)).ok().map(|key| key.endpoints)
@@ -114,8 +125,8 @@ impl HostStatus {
     }
 
     fn statistic(&self, name: &str) -> u64 {
-        let found = self.stats.iter().find(|statistic| statistic.name == name);
-        found.and_then(|statistic| statistic.value.parse().ok()).unwrap_or_default()
+        let statistic = self.stats.iter().find(|statistic| statistic.name == name);
+        statistic.and_then(|statistic| statistic.value.parse().ok()).unwrap_or_default()
     }
 }
 
@@ -132,21 +143,23 @@ struct HostTotals {
 
 impl HostTotals {
     fn add(&mut self, host: &HostStatus) {
-        let (failed, open) = (host.statistic("cx_connect_fail"), host.statistic("cx_active"));
+        let failed = host.statistic("cx_connect_fail");
+        let open = host.statistic("cx_active");
+        let ended = host.statistic("cx_total").saturating_sub(failed + open);
+
         self.connect_failures += failed;
-        self.successes +=
-            host.statistic("rq_success") + host.statistic("cx_total").saturating_sub(failed + open);
+        self.successes += host.statistic("rq_success") + ended;
         self.open_connections += open;
         self.is_ejected |= host.health_status.failed_outlier_check;
         self.is_unhealthy |= host.health_status.failed_active_health_check;
     }
 }
 
-/// The totals and consecutive failures of each endpoint at the previous reading. Envoy has only totals, so failures count as
-/// consecutive if nothing succeeded between two readings. If something did, a probe tells which came last.
+/// The previous reading of each endpoint, by its backend and address.
 #[derive(Default)]
 struct History(HashMap<(EndpointsKey, String), HostReading>);
 
+/// What one reading found for one endpoint.
 #[derive(Clone, Copy, Default)]
 struct HostReading {
     totals: HostTotals,
@@ -156,25 +169,19 @@ struct HostReading {
 }
 
 impl History {
+    /// Compares Envoy's `clusters` with the previous reading, and keeps them as the next one's previous reading.
+    /// `is_down` probes an address.
     fn report(
         &mut self,
         clusters: Clusters,
         now: Instant,
         is_down: impl Fn(&str) -> bool,
     ) -> EndpointsReport {
-        let mut backends: BTreeMap<EndpointsKey, BTreeMap<String, HostTotals>> = BTreeMap::new();
-        for cluster in clusters.cluster_statuses {
-            let Some(key) = cluster.backend() else { continue };
-            let hosts = backends.entry(key).or_default();
-            for (address, host) in
-                cluster.host_statuses.iter().filter_map(|host| Some((host.address()?, host)))
-            {
-                hosts.entry(address).or_default().add(host);
-            }
-        }
         let previous = std::mem::take(&mut self.0);
-        let backends = backends.into_iter().map(|(key, hosts)| {
-            let endpoints = hosts.into_iter().map(|(address, totals)| {
+        let mut backends = Vec::new();
+        for (key, hosts) in totals_by_backend(clusters) {
+            let mut endpoints = Vec::new();
+            for (address, totals) in hosts {
                 let host = (key.clone(), address.clone());
                 let before = previous.get(&host).copied().unwrap_or_default();
                 let has_new_failure = totals.connect_failures > before.totals.connect_failures;
@@ -184,23 +191,40 @@ impl History {
                     failed_at: if has_new_failure { Some(now) } else { before.failed_at },
                 };
                 self.0.insert(host, reading);
-                endpoint(address, reading, now)
-            });
-            ReportedBackend::new(&key, endpoints.collect())
-        });
-        EndpointsReport { backends: backends.collect(), port_offset: None }
+                endpoints.push(reported_endpoint(address, reading, now));
+            }
+            backends.push(ReportedBackend::new(&key, endpoints));
+        }
+        EndpointsReport { backends, port_offset: None }
     }
 }
 
-fn consecutive_failures(
-    HostReading { totals: before, consecutive_failures: failures, .. }: HostReading,
-    now: HostTotals,
-    is_down: impl FnOnce() -> bool,
-) -> u64 {
-    let new_failures = now.connect_failures.saturating_sub(before.connect_failures);
-    let has_succeeded = now.successes > before.successes || (new_failures == 0 && now.open_connections > 0);
+/// The totals of each backend's endpoints, by address. One backend may have several clusters.
+fn totals_by_backend(clusters: Clusters) -> BTreeMap<EndpointsKey, BTreeMap<String, HostTotals>> {
+    let mut backends: BTreeMap<EndpointsKey, BTreeMap<String, HostTotals>> = BTreeMap::new();
+    for cluster in clusters.cluster_statuses {
+        let Some(key) = cluster.backend() else { continue };
+        let hosts = backends.entry(key).or_default();
+        for host in &cluster.host_statuses {
+            if let Some(address) = host.address() {
+                hosts.entry(address).or_default().add(host);
+            }
+        }
+    }
+    backends
+}
+
+/// How many connections to an endpoint have failed in a row.
+///
+/// Envoy has only totals, so failures count as consecutive if nothing succeeded between two readings. If there were
+/// both failures and successes, `is_down` tells which came last.
+fn consecutive_failures(before: HostReading, now: HostTotals, is_down: impl FnOnce() -> bool) -> u64 {
+    let new_failures = now.connect_failures.saturating_sub(before.totals.connect_failures);
+    let has_working_connection = new_failures == 0 && now.open_connections > 0;
+    let has_succeeded = now.successes > before.totals.successes || has_working_connection;
+
     if !has_succeeded {
-        failures + new_failures
+        before.consecutive_failures + new_failures
     } else if new_failures > 0 && is_down() {
         new_failures
     } else {
@@ -208,9 +232,11 @@ fn consecutive_failures(
     }
 }
 
-fn endpoint(address: String, reading: HostReading, now: Instant) -> ReportedEndpoint {
+/// An endpoint's reading, in the terms of the native proxy.
+fn reported_endpoint(address: String, reading: HostReading, now: Instant) -> ReportedEndpoint {
     let HostTotals { is_ejected, is_unhealthy, .. } = reading.totals;
     let is_failing = reading.consecutive_failures > 0 && !is_ejected;
+    let failed_at = if is_failing { reading.failed_at } else { None };
     ReportedEndpoint {
         address,
         // Envoy is sent only the endpoints that it should use.
@@ -221,7 +247,7 @@ fn endpoint(address: String, reading: HostReading, now: Instant) -> ReportedEndp
         slow_start: false,
         unhealthy: is_unhealthy,
         consecutive_failures: is_failing.then_some(reading.consecutive_failures),
-        seconds_since_failure: reading.failed_at.filter(|_| is_failing).map(|at| (now - at).as_secs()),
+        seconds_since_failure: failed_at.map(|failed_at| (now - failed_at).as_secs()),
     }
 }
 

@@ -34,10 +34,11 @@ pub(crate) struct LogRelays {
     listeners: HashMap<ListenerId, (Arc<Listener>, Arc<Listener>)>,
     /// The destinations whose relay could not be started.
     failed: HashMap<Arc<str>, Retry>,
-    /// The last model, while there are any.
+    /// The last model, while some relay could not be started.
     incomplete: Option<Arc<Model>>,
 }
 
+/// A private FIFO, and the thread that passes its lines on to one destination.
 struct Relay {
     /// The FIFO that Envoy writes to.
     fifo: Arc<str>,
@@ -50,71 +51,89 @@ struct Relay {
 impl LogRelays {
     /// The model with every access log that could block redirected to a relay.
     pub(crate) fn model(&mut self, model: &Arc<Model>) -> Arc<Model> {
-        let all_listeners = || model.ports.values().flat_map(|port| &port.listeners);
-        let mut previous = std::mem::take(&mut self.listeners);
-        if !self.failed.is_empty() {
-            previous.clear();
-            let logs = || all_listeners().flat_map(|listener| &*listener.access_logs);
-            self.failed.retain(|path, _| {
-                logs().any(|log| log.files.contains(path)) && may_block(Path::new(&**path))
-            });
-        }
-        for listener in all_listeners().filter(|listener| !listener.access_logs.is_empty()) {
-            if !self.listeners.contains_key(&listener.id) {
-                let cached =
-                    previous.remove(&listener.id).filter(|(cached, _)| Arc::ptr_eq(cached, listener));
-                let pair = cached.unwrap_or_else(|| (Arc::clone(listener), self.listener(listener)));
-                self.listeners.insert(listener.id.clone(), pair);
-            }
-        }
-        self.incomplete = (!self.failed.is_empty()).then(|| Arc::clone(model));
-        if self.by_path.is_empty()
-            && self.listeners.values().all(|(original, relayed)| Arc::ptr_eq(original, relayed))
-        {
+        self.update_listeners(model);
+        self.incomplete = if self.failed.is_empty() { None } else { Some(Arc::clone(model)) };
+
+        let is_any_redirected =
+            self.listeners.values().any(|(original, relayed)| !Arc::ptr_eq(original, relayed));
+        if self.by_path.is_empty() && !is_any_redirected {
             return Arc::clone(model);
         }
-        let replaced = |listener: &Arc<Listener>| {
-            Arc::clone(self.listeners.get(&listener.id).map_or(listener, |(_, replaced)| replaced))
-        };
-        let port = |port: &Port| Arc::new(Port { listeners: port.listeners.iter().map(replaced).collect() });
-        let ports = model.ports.iter().map(|(address, one)| (*address, port(one))).collect();
+
+        let ports = model.ports.iter().map(|(address, port)| (*address, self.relayed_port(port))).collect();
         Arc::new(Model { ports, ..Model::clone(model) })
+    }
+
+    /// Finds the replacement of each listener that has access logs, and starts the relays that they need.
+    fn update_listeners(&mut self, model: &Model) {
+        let mut previous = std::mem::take(&mut self.listeners);
+        if !self.failed.is_empty() {
+            // Without the earlier replacements, the relays that have failed are tried again.
+            previous.clear();
+            self.failed.retain(|path, _| logs_to(model, path) && may_block(Path::new(&**path)));
+        }
+
+        for listener in all_listeners(model) {
+            // A listener is on one port for each of its addresses.
+            if listener.access_logs.is_empty() || self.listeners.contains_key(&listener.id) {
+                continue;
+            }
+            let relayed = match previous.remove(&listener.id) {
+                Some((original, relayed)) if Arc::ptr_eq(&original, listener) => relayed,
+                _ => self.relayed_listener(listener),
+            };
+            self.listeners.insert(listener.id.clone(), (Arc::clone(listener), relayed));
+        }
+    }
+
+    /// A port with the replacements of its listeners.
+    fn relayed_port(&self, port: &Port) -> Arc<Port> {
+        let replacement = |listener: &Arc<Listener>| match self.listeners.get(&listener.id) {
+            Some((_, relayed)) => Arc::clone(relayed),
+            None => Arc::clone(listener),
+        };
+        Arc::new(Port { listeners: port.listeners.iter().map(replacement).collect() })
     }
 
     /// If a relay could not be started: when to pass which model to [`model`](Self::model) again.
     pub(crate) fn next_retry(&self) -> Option<(Instant, Arc<Model>)> {
-        self.failed.values().filter_map(Retry::due).min().zip(self.incomplete.clone())
+        let due = self.failed.values().filter_map(Retry::due).min()?;
+        let model = self.incomplete.clone()?;
+        Some((due, model))
     }
 
     /// The listener with its log files redirected, or the same allocation if none needs a relay.
-    fn listener(&mut self, listener: &Arc<Listener>) -> Arc<Listener> {
-        let mut relayed = |log: &AccessLog| AccessLog {
-            files: log.files.iter().map(|path| self.path(path)).collect(),
-            ..log.clone()
-        };
-        let access_logs: Arc<[AccessLog]> = listener.access_logs.iter().map(&mut relayed).collect();
-        match access_logs == listener.access_logs {
-            true => Arc::clone(listener),
-            false => Arc::new(Listener { access_logs, ..Listener::clone(listener) }),
+    fn relayed_listener(&mut self, listener: &Arc<Listener>) -> Arc<Listener> {
+        let access_logs: Arc<[AccessLog]> =
+            listener.access_logs.iter().map(|log| self.relayed_log(log)).collect();
+        if access_logs == listener.access_logs {
+            Arc::clone(listener)
+        } else {
+            Arc::new(Listener { access_logs, ..Listener::clone(listener) })
         }
+    }
+
+    fn relayed_log(&mut self, log: &AccessLog) -> AccessLog {
+        AccessLog { files: log.files.iter().map(|path| self.path(path)).collect(), ..log.clone() }
     }
 
     /// Envoy's arguments, with `--log-path` replaced by a path that it can open without blocking.
     /// The path may be the next argument, or follow a space within the same one.
     pub(crate) fn arguments(&mut self, arguments: &[Arc<str>]) -> Vec<String> {
-        let mut is_path = false;
-        let each = arguments.iter().map(|argument| {
-            let follows_option = std::mem::replace(&mut is_path, &**argument == "--log-path");
-            match argument.strip_prefix("--log-path ") {
+        let mut relayed = Vec::new();
+        let mut follows_option = false;
+        for argument in arguments {
+            relayed.push(match argument.strip_prefix("--log-path ") {
                 Some(path) => format!("--log-path {}", self.process_log_path(&path.into())),
                 None if follows_option => self.process_log_path(argument).to_string(),
                 None => argument.to_string(),
-            }
-        });
-        each.collect()
+            });
+            follows_option = &**argument == "--log-path";
+        }
+        relayed
     }
 
-    /// Falls back to standard error, because Envoy does not start if it cannot open its own log.
+    /// The path for Envoy's own log. Falls back to standard error, because Envoy does not start if it cannot open it.
     fn process_log_path(&mut self, configured_path: &Arc<str>) -> Arc<str> {
         let path = self.path(configured_path);
         let Err(error) = OpenOptions::new().create(true).append(true).open(&*path) else { return path };
@@ -122,7 +141,8 @@ impl LogRelays {
         "/dev/stderr".into()
     }
 
-    /// The path that Envoy should open instead of `path`.
+    /// The path that Envoy should open instead of `path`. Starts a relay if one is needed, and discards the log while
+    /// that fails.
     fn path(&mut self, path: &Arc<str>) -> Arc<str> {
         if !may_block(Path::new(&**path)) {
             return Arc::clone(path);
@@ -130,6 +150,7 @@ impl LogRelays {
         if let Some(relay) = self.by_path.get(path) {
             return Arc::clone(&relay.fifo);
         }
+
         let relay = Relay::start(Path::new(&**path));
         let mut retry = self.failed.remove(path).unwrap_or_else(|| Retry::new(Operation::OpenLog, path));
         retry.record(&relay);
@@ -144,16 +165,28 @@ impl LogRelays {
 
     /// After Envoy has exited, waits up to [`LogWriter::FLUSH_TIMEOUT`] for its lines to be written.
     pub(crate) fn finish(self) {
-        let closed = |Relay { open, reader, .. }| {
-            drop(open);
-            reader
-        };
-        for reader in self.by_path.into_values().map(closed).collect::<Vec<_>>() {
+        // All FIFOs are closed first, so that their readers flush at the same time.
+        let mut readers = Vec::new();
+        for relay in self.by_path.into_values() {
+            drop(relay.open);
+            readers.push(relay.reader);
+        }
+
+        for reader in readers {
             let _ = reader.join(); // a panic has already been reported
         }
     }
 }
 
+fn all_listeners(model: &Model) -> impl Iterator<Item = &Arc<Listener>> {
+    model.ports.values().flat_map(|port| &port.listeners)
+}
+
+/// Whether some access log of the model has this destination.
+fn logs_to(model: &Model, path: &Arc<str>) -> bool {
+    let mut logs = all_listeners(model).flat_map(|listener| &*listener.access_logs);
+    logs.any(|log| log.files.contains(path))
+}
 /// Whether a path is a standard stream, a FIFO or a device.
 fn may_block(path: &Path) -> bool {
     let is_special = |kind: std::fs::FileType| kind.is_fifo() || kind.is_char_device();
@@ -172,7 +205,7 @@ fn create_fifo(path: &Path) -> io::Result<()> {
     Ok(mkfifoat(CWD, path, Mode::RUSR | Mode::WUSR)?)
 }
 
-/// Uses the POSIX utility, because rustix has no such call on macOS.
+/// Creates a FIFO with the POSIX utility, because rustix has no such call on macOS.
 #[cfg(any(not(target_os = "linux"), feature = "portable"))]
 fn create_fifo(path: &Path) -> io::Result<()> {
     let status = std::process::Command::new("mkfifo").args(["-m", "600", "--"]).arg(path).status()?;
@@ -184,9 +217,11 @@ impl Relay {
         let directory = tempfile::Builder::new().prefix("portcullis-log-").tempdir()?;
         let fifo = directory.path().join("lines");
         create_fifo(&fifo)?;
+
         // Opening a FIFO for both reading and writing does not block.
         let open = OpenOptions::new().read(true).write(true).open(&fifo)?;
         let lines = BufReader::new(File::open(&fifo)?);
+
         let writer = LogWriter::access_log(Some(destination), QUEUE_BYTES, &Arc::default())?;
         let reader = std::thread::Builder::new().name("log-relay".into()).spawn(move || {
             for mut line in lines.split(b'\n').map_while(Result::ok) {

@@ -40,6 +40,7 @@ pub(crate) struct StartOptions<'s> {
 }
 
 impl StartOptions<'_> {
+    /// The options of an Envoy that gets its configuration from the xDS server at `socket`.
     fn options(&self, socket: PathBuf, local_envoy: &LocalEnvoy) -> Result<Options, FatalError> {
         let mut options = Options::new("local", "local", socket);
         options.concurrency =
@@ -49,12 +50,13 @@ impl StartOptions<'_> {
         options.metrics = Metrics { sinks: self.metric_sinks.clone(), ..Metrics::of(self.settings) };
         options.launcher = launcher()?;
         (options.log_level, options.component_log_level) = log_levels(self.settings);
+
         if let Some(settings) = self.settings {
             options.extra_args = local_envoy.relays().arguments(&settings.extra_args);
             if let Some(custom_bootstrap) = &settings.bootstrap {
-                let changed = bootstrap::changed(&options.canonical_bootstrap(), custom_bootstrap);
-                options.changed_bootstrap =
-                    Some(changed.map_err(|error| FatalError::new(format!("spec.bootstrap: {error}")))?);
+                let changed = bootstrap::changed(&options.canonical_bootstrap(), custom_bootstrap)
+                    .map_err(|error| FatalError::new(format!("spec.bootstrap: {error}")))?;
+                options.changed_bootstrap = Some(changed);
             }
             if settings.shutdown.is_some() {
                 options.drain_time = DrainConfig::of(Some(settings)).at_most;
@@ -64,14 +66,16 @@ impl StartOptions<'_> {
     }
 }
 
-/// Envoy's log level and those of its components. Unless the EnvoyProxy sets any, the `info` messages of users' own code are
-/// logged too, as with the native proxy.
+/// Envoy's log level and those of its components. Unless the EnvoyProxy sets any, the `info` messages of users' own code
+/// are logged too, as with the native proxy.
 fn log_levels(settings: Option<&EnvoyProxySpec>) -> (String, String) {
     let (level, mut components) = envoy_log_levels(settings);
+
     // The API server defaults this field, so the default value counts as unset.
     let logging = settings.and_then(|settings| settings.logging.as_ref());
+    let is_unset = logging.is_none_or(|logging| *logging == default_logging());
     // There are no components with `--enable-fine-grain-logging`, which forbids them.
-    if logging.is_none_or(|logging| *logging == default_logging()) && !components.is_empty() {
+    if is_unset && !components.is_empty() {
         components.push_str(",lua:info,wasm:info,dynamic_modules:info");
     }
     (level, components)
@@ -94,19 +98,22 @@ impl EnvoyProcess {
         start: &StartOptions<'_>,
         local_envoy: &LocalEnvoy,
     ) -> Result<Self, FatalError> {
-        let unusable = |error: std::io::Error| {
+        let socket_failure = |error: std::io::Error| {
             FatalError::new(format!("cannot create the xDS socket for Envoy: {error}"))
         };
+
         // The directory has mode 0700, because the xDS resources contain private keys.
-        let directory = tempfile::Builder::new().prefix("portcullis-").tempdir().map_err(unusable)?;
+        let directory = tempfile::Builder::new().prefix("portcullis-").tempdir().map_err(socket_failure)?;
         let socket = directory.path().join("discovery.sock");
-        let listener = UnixListener::bind(&socket).map_err(unusable)?;
+        let listener = UnixListener::bind(&socket).map_err(socket_failure)?;
+
         let server = local_envoy.server().clone();
         tokio::spawn(async move {
             if let Err(error) = server.serve_unix(listener).await {
                 tracing::error!("{error}");
             }
         });
+
         let options = start.options(socket, local_envoy)?;
         let envoy = Envoy::start(start.program, options).await.map_err(|error| {
             FatalError::new(error.to_string())
@@ -123,18 +130,20 @@ impl EnvoyProcess {
         }
     }
 
-    /// A reader of the live state of its endpoints.
+    /// A reader of the live state of Envoy's endpoints.
     pub(crate) fn endpoints(&self) -> EnvoyEndpoints {
         EnvoyEndpoints::new(self.envoy.admin().clone())
     }
 
-    /// A reader of its traffic.
+    /// A reader of Envoy's traffic.
     pub(crate) fn traffic(&self, local_envoy: &LocalEnvoy) -> TrafficReportReader {
         traffic::of_local_envoy(self.envoy.admin().clone(), local_envoy.models())
     }
 
-    /// Fails Envoy's readiness while all ports are taken, which Envoy itself ignores. A repeated `true` is applied again,
-    /// since a restarted Envoy has forgotten it. Runs until the sender is dropped.
+    /// Fails Envoy's readiness while other processes have all its ports, which Envoy itself ignores. Runs until the
+    /// sender is dropped.
+    ///
+    /// A repeated `true` is applied again, since a restarted Envoy has forgotten it.
     pub(crate) async fn report_taken_ports(&self, mut all_taken: watch::Receiver<bool>) {
         let mut retry = Retry::new(Operation::ControlEnvoy, "/healthcheck");
         loop {
@@ -142,7 +151,8 @@ impl EnvoyProcess {
                 changed = all_taken.changed() => if changed.is_err() { return },
                 () = retry.wait() => {}
             }
-            // The supervisor must see it ready first.
+
+            // The supervisor must have seen Envoy ready first.
             if self.envoy.ready().await.is_err() {
                 return;
             }
@@ -151,7 +161,8 @@ impl EnvoyProcess {
         }
     }
 
-    /// Makes Envoy reopen its access logs, for log rotation, whenever that is requested. Runs until the sender is dropped.
+    /// Makes Envoy reopen its access logs, for log rotation, whenever that is requested. Runs until the sender is
+    /// dropped.
     pub(crate) async fn reopen_logs(&self, mut requests: watch::Receiver<()>) {
         const PATH: &str = "/reopen_logs";
         let mut retry = Retry::new(Operation::ControlEnvoy, PATH);
@@ -161,12 +172,14 @@ impl EnvoyProcess {
                 () = retry.wait() => {}
             }
             self.post(PATH, &mut retry).await;
-            if retry.due().is_none() {
+            let has_succeeded = retry.due().is_none();
+            if has_succeeded {
                 tracing::info!("reopened the access logs; resources are watched and need no reload");
             }
         }
     }
 
+    /// Sends a command to Envoy's admin interface, and records the result in `retry`.
     async fn post(&self, path: &str, retry: &mut Retry) {
         match self.envoy.admin().post(path).await {
             Ok(_) => retry.succeeded(),

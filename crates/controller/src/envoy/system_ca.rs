@@ -3,7 +3,7 @@
 use std::env;
 use std::path::{Path, PathBuf};
 
-/// Its usual locations: Debian and Alpine, Fedora, openSUSE, the BSDs.
+/// The bundle's usual locations: Debian and Alpine, Fedora, openSUSE, the BSDs.
 const FILES: [&str; 4] = [
     "/etc/ssl/certs/ca-certificates.crt",
     "/etc/pki/tls/certs/ca-bundle.crt",
