@@ -55,16 +55,13 @@ pub(crate) fn follow<T: Send + Sync + 'static>(
     tokio::spawn(async move {
         let mut retry = Retry::new(Operation::LoadXdsCertificates, directory.display());
         loop {
-            let found = read(&directory).and_then(|new| match credentials.as_ref() == Some(&new) {
-                true => Ok(None),
-                false => build(&new).map(|built| Some((new, built))),
-            });
-            match found {
+            match build_if_changed(&directory, credentials.as_ref(), &build) {
                 Ok(None) => retry.succeeded(),
-                Ok(Some((new, built))) => {
-                    if credentials.replace(new).is_some() {
+                Ok(Some((new_credentials, built))) => {
+                    if credentials.is_some() {
                         tracing::info!("reloaded the xDS certificates");
                     }
+                    credentials = Some(new_credentials);
                     sender.send_replace(Some(Arc::new(built)));
                     retry.succeeded();
                 }
@@ -78,4 +75,18 @@ pub(crate) fn follow<T: Send + Sync + 'static>(
             }
         }
     });
+}
+
+/// Reads the files, and returns them with the result of `build`. `None` if they are the same as `loaded`.
+fn build_if_changed<T>(
+    directory: &Path,
+    loaded: Option<&IssuedCertificate>,
+    build: impl Fn(&IssuedCertificate) -> Result<T, String>,
+) -> Result<Option<(IssuedCertificate, T)>, String> {
+    let credentials = read(directory)?;
+    if loaded == Some(&credentials) {
+        return Ok(None);
+    }
+    let built = build(&credentials)?;
+    Ok(Some((credentials, built)))
 }

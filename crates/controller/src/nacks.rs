@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::sync::Arc;
 
-use portcullis_ads::{DroppedRule, Event, NackReason, ResourceType, Snapshot};
+use portcullis_ads::{DroppedRule, Event, NackReason, Node, ResourceType, Snapshot};
 use portcullis_controller_core::object_key;
 use portcullis_model::Origin;
 use portcullis_store::{Change, Report};
@@ -11,8 +11,31 @@ use portcullis_xds::{PatchFailure, PatchFailureKind, RuleOverLimit};
 
 use crate::active_reports::ActiveReports;
 
-/// Identifies a resource on a proxy: `node.cluster`, `node.id`, resource type and name.
-type ResourceId = (Arc<str>, Arc<str>, ResourceType, Arc<str>);
+/// Identifies a resource on a proxy.
+#[derive(PartialEq, Eq, Hash)]
+struct ResourceId {
+    /// The proxy's `node.cluster`, which names its fleet.
+    cluster: Arc<str>,
+    /// The proxy's `node.id`.
+    node_id: Arc<str>,
+    kind: ResourceType,
+    name: Arc<str>,
+}
+
+impl ResourceId {
+    fn new(node: &Node, kind: ResourceType, name: &Arc<str>) -> Self {
+        Self {
+            cluster: Arc::clone(&node.cluster),
+            node_id: Arc::clone(&node.id),
+            kind,
+            name: Arc::clone(name),
+        }
+    }
+
+    fn is_on(&self, node: &Node) -> bool {
+        self.cluster == node.cluster && self.node_id == node.id
+    }
+}
 
 /// Error messages, each with the object to report it on.
 type Messages = Vec<(Origin, Arc<str>)>;
@@ -40,56 +63,50 @@ impl Nacks {
     /// Handles an event of the xDS server. Returns the reports that changed.
     pub(crate) fn handle_event(&mut self, event: &Event) -> Vec<Change> {
         match event {
+            // A failure to bind is reported on the port instead.
             Event::Refused { node, kind, resource, reason, message } if *reason != NackReason::CannotBind => {
-                let resource_id =
-                    (Arc::clone(&node.cluster), Arc::clone(&node.id), *kind, Arc::clone(&resource.name));
-                let messages: Arc<str> =
+                let text: Arc<str> =
                     format!("{}: {message}", rejection(*kind, &resource.name, *reason)).into();
-                let origins = resource.origins.iter();
-                self.rejected
-                    .insert(resource_id, origins.map(|one| (one.clone(), Arc::clone(&messages))).collect());
+                let messages =
+                    resource.origins.iter().map(|origin| (origin.clone(), Arc::clone(&text))).collect();
+                self.rejected.insert(ResourceId::new(node, *kind, &resource.name), messages);
             }
             Event::Dropped { node, table, rules } => {
-                let resource_id = (
-                    Arc::clone(&node.cluster),
-                    Arc::clone(&node.id),
-                    ResourceType::Routes,
-                    Arc::clone(table),
-                );
-                match rules.is_empty() {
-                    true => self.dropped.remove(&resource_id),
-                    false => self.dropped.insert(resource_id, rules.iter().map(dropped).collect()),
-                };
+                let resource_id = ResourceId::new(node, ResourceType::Routes, table);
+                if rules.is_empty() {
+                    self.dropped.remove(&resource_id);
+                } else {
+                    self.dropped.insert(resource_id, rules.iter().map(dropped_rule_message).collect());
+                }
             }
             Event::Applied { node, kind, resources } => {
                 if self.rejected.is_empty() {
                     return Vec::new();
                 }
                 for resource in resources {
-                    let (cluster, id) = (Arc::clone(&node.cluster), Arc::clone(&node.id));
-                    self.rejected.remove(&(cluster, id, *kind, Arc::clone(&resource.name)));
+                    self.rejected.remove(&ResourceId::new(node, *kind, &resource.name));
                 }
             }
             Event::Disconnected { node } => {
-                let is_other = |(cluster, id, ..): &ResourceId| (cluster, id) != (&node.cluster, &node.id);
-                self.rejected.retain(|resource_id, _| is_other(resource_id));
-                self.dropped.retain(|resource_id, _| is_other(resource_id));
+                self.rejected.retain(|resource_id, _| !resource_id.is_on(node));
+                self.dropped.retain(|resource_id, _| !resource_id.is_on(node));
             }
             Event::Refused { .. } | Event::Connected { .. } | Event::Settled { .. } => return Vec::new(),
         }
         self.report()
     }
 
-    /// Forgets the NACKs of resources that are no longer in `snapshot`. `cluster` is the snapshot's fleet, or
-    /// `None` if all proxies share it.
+    /// Forgets the NACKs of resources that are no longer in `snapshot`, and returns the reports that changed.
+    ///
+    /// `cluster` is the snapshot's fleet, or `None` if all proxies share it. `snapshot` is `None` if it was withdrawn.
     pub(crate) fn publish(&mut self, cluster: Option<&str>, snapshot: Option<&Snapshot>) -> Vec<Change> {
         if self.rejected.is_empty() && self.dropped.is_empty() {
             return Vec::new();
         }
-        let is_in_snapshot =
-            |kind: ResourceType, name: &str| snapshot.is_some_and(|all| all.get(kind, name).is_some());
-        let should_keep = |(node_cluster, _, kind, name): &ResourceId| {
-            cluster.is_some_and(|cluster| **node_cluster != *cluster) || is_in_snapshot(*kind, name)
+
+        let should_keep = |id: &ResourceId| {
+            let is_of_other_fleet = cluster.is_some_and(|cluster| *id.cluster != *cluster);
+            is_of_other_fleet || snapshot.is_some_and(|snapshot| snapshot.get(id.kind, &id.name).is_some())
         };
         self.rejected.retain(|resource_id, _| should_keep(resource_id));
         self.dropped.retain(|resource_id, _| should_keep(resource_id));
@@ -104,27 +121,22 @@ impl Nacks {
         rules: &[RuleOverLimit],
         patches: &[PatchFailure],
     ) -> Vec<Change> {
-        let rules = rules.iter().map(|rule| (rule.route.clone(), rule.to_string().into()));
-        let patches_of = |kind| {
-            let patches = patches.iter().filter(move |patch| patch.kind == kind);
-            patches.map(|patch| (patch.policy.clone(), Arc::clone(&patch.message)))
-        };
-        let unsent = rules.chain(patches_of(PatchFailureKind::Invalid)).collect();
-        let missing = patches_of(PatchFailureKind::ResourceMissing).collect();
-        let changed = [
-            replace_messages(&mut self.unsent, cluster, unsent),
-            replace_messages(&mut self.missing_resources, cluster, missing),
-        ];
-        if changed.contains(&true) { self.report() } else { Vec::new() }
+        let mut unsent: Messages =
+            rules.iter().map(|rule| (rule.route.clone(), rule.to_string().into())).collect();
+        unsent.extend(patch_messages(patches, PatchFailureKind::Invalid));
+        let missing = patch_messages(patches, PatchFailureKind::ResourceMissing).collect();
+
+        let has_unsent_changed = replace_messages(&mut self.unsent, cluster, unsent);
+        let has_missing_changed = replace_messages(&mut self.missing_resources, cluster, missing);
+        if has_unsent_changed || has_missing_changed { self.report() } else { Vec::new() }
     }
 
     /// The NACKs of this controller's own proxies.
     pub(crate) fn local(&self) -> NackMessages {
+        let all_messages = self.rejected.values().chain(self.dropped.values()).chain(self.unsent.values());
         let mut by_object = NackMessages::new();
-        for (origin, messages) in
-            self.rejected.values().chain(self.dropped.values()).chain(self.unsent.values()).flatten()
-        {
-            by_object.entry(origin.clone()).or_default().insert(Arc::clone(messages));
+        for (origin, message) in all_messages.flatten() {
+            by_object.entry(origin.clone()).or_default().insert(Arc::clone(message));
         }
         by_object
     }
@@ -135,21 +147,38 @@ impl Nacks {
         self.report()
     }
 
+    /// Recomputes the reports from the NACKs of all controllers, and returns those that changed.
     fn report(&mut self) -> Vec<Change> {
         let mut by_object = self.local();
         for (origin, messages) in self.peers.iter().flatten() {
             by_object.entry(origin.clone()).or_default().extend(messages.iter().cloned());
         }
-        let report = |(origin, messages): (Origin, BTreeSet<_>)| {
-            Some(Report::EngineRefused(object_key(&origin)?, messages.into_iter().collect()))
-        };
-        let missing = self.missing_resources.values().flatten().filter_map(|(policy, message)| {
-            Some(Report::PatchResourceMissing(object_key(policy)?, Arc::clone(message)))
-        });
-        self.reported.replace(by_object.into_iter().filter_map(report).chain(missing))
+
+        let mut reports = Vec::new();
+        for (origin, messages) in by_object {
+            if let Some(object) = object_key(&origin) {
+                reports.push(Report::EngineRefused(object, messages.into_iter().collect()));
+            }
+        }
+        for (origin, message) in self.missing_resources.values().flatten() {
+            if let Some(policy) = object_key(origin) {
+                reports.push(Report::PatchResourceMissing(policy, Arc::clone(message)));
+            }
+        }
+        self.reported.replace(reports)
     }
 }
 
+/// The messages of the patches that have failed in this way, each with its policy.
+fn patch_messages(
+    patches: &[PatchFailure],
+    kind: PatchFailureKind,
+) -> impl Iterator<Item = (Origin, Arc<str>)> {
+    patches
+        .iter()
+        .filter(move |patch| patch.kind == kind)
+        .map(|patch| (patch.policy.clone(), Arc::clone(&patch.message)))
+}
 /// Sets the messages of a `node.cluster`. Returns whether they changed.
 fn replace_messages(by_cluster: &mut HashMap<Arc<str>, Messages>, cluster: &str, messages: Messages) -> bool {
     let changed = by_cluster.remove(cluster).unwrap_or_default() != messages;
@@ -169,10 +198,10 @@ fn rejection(kind: ResourceType, name: &str, reason: NackReason) -> String {
 }
 
 /// The route and the message for a dropped rule.
-fn dropped(dropped: &DroppedRule) -> (Origin, Arc<str>) {
+fn dropped_rule_message(dropped: &DroppedRule) -> (Origin, Arc<str>) {
     let DroppedRule { rule, message } = dropped;
-    let messages = format!("Dropped Rule: Envoy rejected spec.rules[{}]: {message}", rule.index);
-    (rule.route.clone(), messages.into())
+    let text = format!("Dropped Rule: Envoy rejected spec.rules[{}]: {message}", rule.index);
+    (rule.route.clone(), text.into())
 }
 
 #[cfg(test)]

@@ -18,6 +18,7 @@ pub(crate) fn start(
             "--proxy-protocol without --trusted-proxies: any client that reaches the port can spoof its address; set --trusted-proxies to the load balancers' CIDRs"
         );
     }
+
     let (proxy, reports) = Proxy::start(options, inherited).map_err(|error| {
         let failure = FatalError::new(error.to_string());
         match error {
@@ -26,6 +27,7 @@ pub(crate) fn start(
             StartError::Thread(_) => failure.hint("raise the thread limit, or lower --workers"),
         }
     })?;
+
     let (sender, receiver) = mpsc::unbounded_channel();
     std::thread::spawn(move || reports.into_iter().try_for_each(|report| sender.send(report)));
     Ok((Arc::new(proxy), receiver))
@@ -43,14 +45,15 @@ pub(crate) fn reload(proxy: &ProxyHandle) {
 
 /// Drains connections. A second signal aborts the drain.
 pub(crate) async fn shutdown(proxy: &Arc<ProxyHandle>, drain: Drain, signals: &mut Signals) {
-    await_drain(draining(proxy, move |proxy| proxy.drain(drain)), signals).await;
+    await_drain(start_drain(proxy, move |proxy| proxy.drain(drain)), signals).await;
 }
 
 /// Like [`shutdown`], but accepts connections for as long as it drains.
 pub(crate) async fn shutdown_while_accepting(proxy: &Arc<ProxyHandle>, drain: Drain, signals: &mut Signals) {
-    await_drain(draining(proxy, move |proxy| proxy.drain_while_accepting(drain)), signals).await;
+    await_drain(start_drain(proxy, move |proxy| proxy.drain_while_accepting(drain)), signals).await;
 }
 
+/// Waits until the drain has ended, or a second signal arrives.
 async fn await_drain(drained: oneshot::Receiver<bool>, signals: &mut Signals) {
     tokio::select! {
         clean = drained => tracing::info!(clean = clean.unwrap_or(false), "drained"),
@@ -58,9 +61,9 @@ async fn await_drain(drained: oneshot::Receiver<bool>, signals: &mut Signals) {
     }
 }
 
-/// Drains on a separate thread, because the runtime's shutdown would wait for a blocking task. The result is
-/// whether all connections finished.
-fn draining(
+/// Starts to drain on a separate thread, because the runtime's shutdown would wait for a blocking task. The receiver
+/// gets whether all connections finished.
+fn start_drain(
     proxy: &Arc<ProxyHandle>,
     drain: impl FnOnce(&ProxyHandle) -> bool + Send + 'static,
 ) -> oneshot::Receiver<bool> {
@@ -69,7 +72,8 @@ fn draining(
     let proxy = Arc::clone(proxy);
     std::thread::spawn(move || {
         let clean = drain(&proxy);
-        drop(proxy); // the last owner waits for the workers to flush their telemetry, and nothing joins this thread
+        // The last owner waits for the workers to flush their telemetry. That must not be this thread, which nothing joins.
+        drop(proxy);
         done.send(clean)
     });
     drained

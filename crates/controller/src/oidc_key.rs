@@ -1,5 +1,5 @@
-//! The key for the cookies of OIDC sessions. All replicas share it, and it outlives them: it is in a [`file`](mod@file) or
-//! in a [`secret`], and is created when the first policy needs it.
+//! The key for the cookies of OIDC sessions. All replicas share it, and it outlives them: it is in a [`file`](mod@file)
+//! or in a [`secret`], and is created when the first policy needs it.
 
 mod file;
 mod secret;
@@ -33,16 +33,23 @@ impl KeySource {
         if store.oidc_key().is_some_and(Result::is_ok) {
             return None;
         }
-        let policies = changes.objects.iter().filter(|key| key.kind == Kind::SecurityPolicy);
-        policies.filter_map(|key| store.get(key)).find(|policy| uses_oidc(policy))?;
-        Some(report(match self {
+        let changed_policies = changes.objects.iter().filter(|key| key.kind == Kind::SecurityPolicy);
+        let is_needed = changed_policies.filter_map(|key| store.get(key)).any(uses_oidc);
+        if !is_needed {
+            return None;
+        }
+
+        let key = match self {
             KeySource::Directory(Some(file)) => file.load(),
             KeySource::Directory(None) => Err("there is no state directory".to_owned()),
+            // If this gives nothing, the key arrives later through `KeyUpdates`.
             KeySource::Secret(secret) => secret.start().await?,
-        }))
+        };
+        Some(report(key))
     }
 
-    /// The report of the next attempt at a file that could not be loaded, while a policy needs it. Cancel safe.
+    /// Waits until a key file that could not be loaded is due for another attempt, and returns the report of that. Never
+    /// completes if no file has failed, or no policy needs the key any more. Cancel safe.
     pub(crate) async fn retry(&mut self, store: &Store) -> Change {
         if let KeySource::Directory(Some(file)) = self {
             file.retry.wait().await;

@@ -9,6 +9,8 @@ use portcullis_proxy::Drain;
 /// The most worker threads: more than any current machine has CPUs.
 pub const MAX_WORKERS: usize = 1024;
 
+/// The drain timing if neither an option nor an EnvoyProxy sets it.
+const DEFAULT_DRAIN: Drain = Drain { delay: Duration::ZERO, timeout: Duration::from_secs(60) };
 /// Settings that take precedence over an EnvoyProxy.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct ProcessOverrides {
@@ -23,15 +25,10 @@ pub struct ProcessOverrides {
 impl ProcessOverrides {
     /// The drain timing: from these overrides, else from the EnvoyProxy, else the defaults.
     pub fn drain(&self, settings: Option<&EnvoyProxySpec>) -> Drain {
-        let configured = settings.filter(|settings| settings.shutdown.is_some()).map(|settings| {
-            let drain_config = DrainConfig::of(Some(settings));
-            Drain {
-                delay: drain_config.delay.saturating_add(drain_config.at_least),
-                timeout: drain_config.at_most.saturating_sub(drain_config.at_least),
-            }
-        });
-        let configured =
-            configured.unwrap_or(Drain { delay: Duration::ZERO, timeout: Duration::from_secs(60) });
+        let configured = match settings {
+            Some(settings) if settings.shutdown.is_some() => drain_from(settings),
+            _ => DEFAULT_DRAIN,
+        };
         Drain {
             delay: self.drain_delay.unwrap_or(configured.delay),
             timeout: self.drain_timeout.unwrap_or(configured.timeout),
@@ -40,7 +37,18 @@ impl ProcessOverrides {
 
     /// The number of worker threads: from these overrides, else from the EnvoyProxy.
     pub fn workers(&self, settings: Option<&EnvoyProxySpec>) -> Option<usize> {
-        let configured = || usize::try_from(settings?.concurrency?).ok().filter(|workers| *workers > 0);
-        self.workers.or_else(configured).map(|workers| workers.min(MAX_WORKERS))
+        let concurrency = settings.and_then(|settings| settings.concurrency);
+        let configured =
+            concurrency.and_then(|workers| usize::try_from(workers).ok()).filter(|workers| *workers > 0);
+        self.workers.or(configured).map(|workers| workers.min(MAX_WORKERS))
+    }
+}
+
+/// The drain timing for an EnvoyProxy's `spec.shutdown`. Its minimum duration counts as part of the delay.
+fn drain_from(settings: &EnvoyProxySpec) -> Drain {
+    let drain_config = DrainConfig::of(Some(settings));
+    Drain {
+        delay: drain_config.delay.saturating_add(drain_config.at_least),
+        timeout: drain_config.at_most.saturating_sub(drain_config.at_least),
     }
 }

@@ -16,7 +16,7 @@ use tokio::task::JoinSet;
 use crate::FatalError;
 use crate::reconciler::DataPlane;
 
-/// Connections that wait to be accepted. Each replica of the service has one.
+/// The most connections that wait to be accepted. Each replica of the service has one connection.
 const BACKLOG: u32 = 128;
 
 /// The settings of global rate limits.
@@ -64,7 +64,8 @@ struct ConfigPublisher {
 
 impl ConfigPublisher {
     fn start(listener: TcpListener, data_plane: Arc<dyn DataPlane>) -> ConfigPublisher {
-        let (server, (models, receiver)) = (RateLimitConfigServer::default(), watch::channel(Arc::default()));
+        let server = RateLimitConfigServer::default();
+        let (models, receiver) = watch::channel(Arc::default());
         let mut tasks = JoinSet::new();
         tasks.spawn(publish_models(receiver, server.clone()));
         tasks.spawn(async move {
@@ -87,10 +88,14 @@ impl DataPlane for ConfigPublisher {
     }
 }
 
-/// The translation reads every route, so it runs beside the control loop and skips the models that it cannot keep up with.
+/// Translates each model to the rate limit service's configuration, and publishes that.
+///
+/// The translation reads every route, so it runs beside the control loop and skips the models that it cannot keep up
+/// with.
 async fn publish_models(mut models: watch::Receiver<Arc<Model>>, server: RateLimitConfigServer) {
     while models.changed().await.is_ok() {
-        let (model, server) = (Arc::clone(&models.borrow_and_update()), server.clone());
+        let model = Arc::clone(&models.borrow_and_update());
+        let server = server.clone();
         // This fails only when the runtime shuts down.
         let _ = tokio::task::spawn_blocking(move || server.publish(&rate_limit_config(&model))).await;
     }

@@ -45,7 +45,7 @@ pub(crate) trait DataPlane: Send + Sync {
     fn apply(&self, model: &Arc<Model>);
 
     /// Takes the reports that are at hand. Those that follow from a model itself are resolved in the same step, so that
-    /// no status calls a new listener programmed in between.
+    /// no status says in between that a new listener is programmed.
     fn take_reports(&self) -> Vec<Change> {
         Vec::new()
     }
@@ -99,7 +99,8 @@ pub(crate) struct ApplyResult {
 }
 
 impl Reconciler {
-    /// Automatic certificates are kept below `state_dir`. Without one, none is ordered.
+    /// Creates a reconciler with an empty store. Automatic certificates are kept below `state_dir`; without one, none is
+    /// ordered.
     pub(crate) fn new(
         engine: Engine,
         data_plane: Arc<dyn DataPlane>,
@@ -152,14 +153,17 @@ impl Reconciler {
         let began = Instant::now();
         let is_first = !self.started;
 
-        let set = self.update_store(changes, derive_changes).await?;
+        let change_set = self.update_store(changes, derive_changes).await?;
         let mut result = ApplyResult::default();
-        let has_new_model = self.resolve_and_publish(set, &mut result).await;
+        let has_new_model = self.resolve_and_publish(change_set, &mut result).await;
 
         // Last, so that a state which the next round has replaced is never logged.
         self.log_changes(&result.changed_objects);
+
+        // In a cluster, many objects concern no Gateway, so the history shows only the changes that have an effect.
         let has_effect = has_new_model || !result.changed_objects.is_empty();
-        self.record_change(&result.changes, !is_first && (has_effect || self.is_from_files()));
+        let is_shown = !is_first && (has_effect || self.is_from_files());
+        self.record_change(&result.changes, is_shown);
         if has_new_model && may_change_certificates(&result.changes) {
             self.expiry_log.update(&self.resolver.resolved().model);
         }
@@ -169,62 +173,67 @@ impl Reconciler {
         Ok(result)
     }
 
-    /// Stores the changes with all that follows from the objects alone, so that no resolution sees one without the other.
+    /// Stores the changes together with all that follows from the objects alone, so that no resolution sees one without
+    /// the other.
     async fn update_store(
         &mut self,
         changes: Vec<Change>,
         derive_changes: impl FnOnce(&Store, &ChangeSet) -> Vec<Change>,
     ) -> Result<ChangeSet, FatalError> {
-        let mut set = self.deferred_edits.apply(changes, &mut self.store, &self.resolver);
-        let derived = derive_changes(&self.store, &set);
-        set.merge(self.store.apply(derived));
+        let mut change_set = self.deferred_edits.apply(changes, &mut self.store, &self.resolver);
+        let derived = derive_changes(&self.store, &change_set);
+        change_set.merge(self.store.apply(derived));
 
         if let Some(echo_backends) = &mut self.echo_backends
-            && EchoBackends::is_affected_by(&set)
+            && EchoBackends::is_affected_by(&change_set)
         {
             let adjusted = echo_backends.sync(&self.store).await?;
-            set.merge(self.store.apply(adjusted));
+            change_set.merge(self.store.apply(adjusted));
         }
-        if let Some(report) = self.oidc_key.load_if_needed(&self.store, &set).await {
-            set.merge(self.store.apply([report]));
+        if let Some(report) = self.oidc_key.load_if_needed(&self.store, &change_set).await {
+            change_set.merge(self.store.apply([report]));
         }
-        Ok(set)
+        Ok(change_set)
     }
 
-    /// Resolving can produce reports, which change the store again, so it repeats until nothing changes. Returns whether the
-    /// model has changed.
-    async fn resolve_and_publish(&mut self, mut set: ChangeSet, result: &mut ApplyResult) -> bool {
+    /// Resolves the changes and gives the engine the model. Resolving can produce reports, which change the store again,
+    /// so this repeats until nothing changes. Returns whether the model has changed.
+    async fn resolve_and_publish(&mut self, mut change_set: ChangeSet, result: &mut ApplyResult) -> bool {
         let mut is_unpublished = !self.started;
         let mut has_new_model = false;
         let startup_deadline = (!self.started).then(|| Instant::now() + STARTUP_WAIT);
-        while !set.is_empty() || is_unpublished {
+
+        while !change_set.is_empty() || is_unpublished {
             self.snapshots.invalidate();
-            let changed = self.resolver.update(&self.store, &set);
-            let mut reports = self.resolver.last_good_parameters(&self.store, &set);
+            let changed = self.resolver.update(&self.store, &change_set);
+            let mut reports = self.resolver.last_good_parameters(&self.store, &change_set);
             result.changed_objects.extend(changed.objects);
-            result.changes.merge(set);
+            result.changes.merge(change_set);
             is_unpublished |= changed.model;
             has_new_model |= changed.model;
 
-            // Before these changes, the model may close rules that the next one serves.
+            // The model is published only once no inputs follow. Without them, it may close rules that the next one serves.
             let follow_up = self.supply_inputs(startup_deadline).await;
-            if follow_up.is_empty() && std::mem::take(&mut is_unpublished) {
+            if follow_up.is_empty() && is_unpublished {
+                is_unpublished = false;
                 reports.extend(self.update_data_plane());
                 reports.extend(self.data_plane.take_reports());
             }
             reports.extend(follow_up);
-            set = self.store.apply(reports);
+            change_set = self.store.apply(reports);
         }
         has_new_model
     }
 
     /// The downloads and certificates that resolution has asked for, as far as they are at hand.
     async fn supply_inputs(&mut self, startup_deadline: Option<Instant>) -> Vec<Change> {
-        // An edit that waits for a download is taken back first. Otherwise the downloads of its old version would be dropped.
+        // An edit that waits for a download is taken back first. Otherwise the downloads of its old version would be
+        // dropped.
         let deferred = self.deferred_edits.defer(&self.store, &self.resolver, &self.downloader);
         if !deferred.is_empty() {
             return deferred;
         }
+
         let mut changes = self.sync_downloads(startup_deadline).await;
         let dns_challenges = self.resolver.dns_challenges(&self.store);
         let wanted = WantedCertificates::new(self.resolver.acme_requests()).dns_challenges(dns_challenges);
@@ -236,15 +245,17 @@ impl Reconciler {
         self.resolver.engine().source == Source::Files
     }
 
-    /// Keeps the history up to date. In a cluster, endpoints come and go, and many objects concern no Gateway.
+    /// Keeps the history up to date. Unless `is_shown`, the objects' versions are only noted, and appear as no change.
     fn record_change(&mut self, changes: &ChangeSet, is_shown: bool) {
         let is_from_files = self.is_from_files();
         let rejected = changes.reports.iter().filter_map(|report| match report {
             ReportKey::Refused(object) => Some(object),
             _ => None,
         });
-        let keys = changes.objects.iter().chain(rejected);
-        let keys = keys.filter(|key| is_from_files || !matches!(key.kind, Kind::EndpointSlice | Kind::Pod));
+        // In a cluster, endpoints come and go, and are no change of the configuration.
+        let is_configuration =
+            |key: &&ObjectKey| is_from_files || !matches!(key.kind, Kind::EndpointSlice | Kind::Pod);
+        let keys = changes.objects.iter().chain(rejected).filter(is_configuration);
         if is_shown {
             self.history.record(keys, &self.store, Timestamp::now());
         } else {
@@ -262,8 +273,10 @@ impl Reconciler {
         self.certificates.stop();
     }
 
-    /// Starts the downloads that resolution asks for, and returns the results at hand. At startup it waits for them: proxies
-    /// may be serving what an earlier process downloaded, and would respond 500 until this one has it too.
+    /// Starts the downloads that resolution asks for, and returns the results at hand.
+    ///
+    /// At startup it waits for them: proxies may be serving what an earlier process downloaded, and would respond 500
+    /// until this one has it too.
     async fn sync_downloads(&mut self, startup_deadline: Option<Instant>) -> Vec<Change> {
         let mut changes = self.downloader.sync(self.deferred_edits.with_downloads(self.resolver.downloads()));
         if let Some(deadline) = startup_deadline {
@@ -272,8 +285,8 @@ impl Reconciler {
         changes
     }
 
-    /// Waits for the reports of downloads, ACME orders and the OIDC key, which the caller must apply. Meanwhile it replies to
-    /// requests for snapshots. Safe to cancel.
+    /// Waits for the reports of downloads, ACME orders and the OIDC key, which the caller must apply. Meanwhile it
+    /// replies to requests for snapshots. Safe to cancel.
     pub(crate) async fn next_reports(&mut self) -> Vec<Change> {
         loop {
             tokio::select! {
@@ -292,7 +305,8 @@ impl Reconciler {
         self.snapshots.reader(self.history.history())
     }
 
-    /// Objects, statuses and the model are shared, so this copies only the maps that hold them.
+    /// The current state, for a view. Objects, statuses and the model are shared, so this copies only the maps that hold
+    /// them.
     fn snapshot(&self) -> Snapshot {
         Snapshot {
             store: self.store.clone(),
@@ -311,7 +325,8 @@ impl Reconciler {
         self.set_read_problems(diagnostics, errors);
     }
 
-    /// Records what cannot be read of the configuration's source: the diagnostics for snapshots, and `errors` for the metric.
+    /// Records what cannot be read of the configuration's source: the diagnostics for snapshots, and `errors` for the
+    /// metric.
     pub(crate) fn set_read_problems(&mut self, diagnostics: Vec<Diagnostic>, errors: usize) {
         self.metrics.set_read_errors(errors);
         self.admission = diagnostics.into();
@@ -325,6 +340,7 @@ impl Reconciler {
         if let Some(summary) = change_log::summary(&changes, &self.store, &self.sources) {
             tracing::info!("reloaded: {summary}");
         }
+
         let was_serving = !self.served.is_empty();
         let result = self.apply(changes).await?;
         // Readiness stays as it is: the same files may reach every replica, and a restart would not help.
@@ -349,6 +365,7 @@ impl Reconciler {
             if !self.served.contains(&address) {
                 continue;
             }
+
             let outcome = match result {
                 Ok(_) => {
                     self.bind_errors.remove(&address);
@@ -356,7 +373,8 @@ impl Reconciler {
                 }
                 Err(failure) => {
                     let message = bind_message(address, self.port_offset, &failure);
-                    if logged.insert((address.port, failure.to_string())) {
+                    let is_new = logged.insert((address.port, failure.to_string()));
+                    if is_new {
                         tracing::warn!("{message}");
                     }
                     self.bind_errors.insert(address, message.clone());
@@ -373,14 +391,19 @@ impl Reconciler {
         let model = self.model();
         let addresses: BTreeSet<BindAddress> = model.ports.keys().copied().collect();
         let removed: Vec<BindAddress> = self.served.difference(&addresses).copied().collect();
-        for address in removed.iter().filter(|address| self.is_bound(**address)) {
-            let local = SocketAddr::new(address.ip, address.port.saturating_add(self.port_offset));
-            tracing::info!(%local, transport = %address.transport, "no longer listening");
+
+        let mut retracted = Vec::new();
+        for address in removed {
+            if self.is_bound(address) {
+                let local = SocketAddr::new(address.ip, address.port.saturating_add(self.port_offset));
+                tracing::info!(%local, transport = %address.transport, "no longer listening");
+            }
+            retracted.push(Change::Retract(ReportKey::Bind(bind_point(address))));
         }
         self.bind_errors.retain(|address, _| addresses.contains(address));
-        let retracted =
-            removed.iter().map(|address| Change::Retract(ReportKey::Bind(bind_point(*address)))).collect();
-        (self.started, self.served) = (true, addresses);
+
+        self.started = true;
+        self.served = addresses;
         self.data_plane.apply(&model);
         retracted
     }
@@ -390,7 +413,7 @@ impl Reconciler {
         self.store.bind(bind_point(address)) == Some(&BindOutcome::Bound)
     }
 
-    /// Whether no port of the model can be bound.
+    /// Whether no port of the model can be bound, because each is in use or not permitted.
     pub(crate) fn are_all_ports_taken(&self) -> bool {
         portcullis_proxy::are_all_ports_taken(&self.served, |address| {
             matches!(
@@ -444,33 +467,45 @@ impl Reconciler {
         let resolved = self.resolver.resolved();
         let logged_bind_errors: Vec<&str> = self.bind_errors.values().map(String::as_str).collect();
         let mut change_log = ChangeLog::default();
+
         for object in objects {
             let status = resolved.statuses.get(object).map(Arc::as_ref);
-            change_log.transitions(&self.statuses.track(object, status, &now), &logged_bind_errors);
+            let transitions = self.statuses.track(object, status, &now);
+            change_log.transitions(&transitions, &logged_bind_errors);
+
             let findings = resolved.diagnostics.get(object).map(|findings| &**findings).unwrap_or_default();
             self.metrics.set_diagnostics(object, findings);
+
             let current: Vec<Diagnostic> =
                 findings.iter().filter(|finding| should_log(finding)).cloned().collect();
-            let before = match current.is_empty() {
-                true => self.logged.remove(object),
-                false => self.logged.insert(object.clone(), current.clone()),
+            let previous = if current.is_empty() {
+                self.logged.remove(object)
+            } else {
+                self.logged.insert(object.clone(), current.clone())
             };
-            let before = before.unwrap_or_default();
-            for finding in current.iter().filter(|finding| !before.contains(finding)) {
-                if acknowledgements::reason(finding, &self.store, resolved).is_none() {
+            let previous = previous.unwrap_or_default();
+
+            for finding in &current {
+                let is_new = !previous.contains(finding);
+                if is_new && acknowledgements::reason(finding, &self.store, resolved).is_none() {
                     change_log.finding(object, &self.sources.with_position(finding.clone()));
                 }
             }
-            let is_gone = |finding: &&Diagnostic| !current.iter().any(|found| found.rule == finding.rule);
-            for finding in before.iter().filter(is_gone).filter(|_| self.store.get(object).is_some()) {
-                change_log.recovery(object, finding);
+
+            // A problem that went with its object was not resolved.
+            for finding in &previous {
+                let is_gone = !current.iter().any(|remaining| remaining.rule == finding.rule);
+                if is_gone && self.store.get(object).is_some() {
+                    change_log.recovery(object, finding);
+                }
             }
         }
         change_log.end();
     }
 }
 
-/// The frequent changes load no certificate, and must not cost a visit to every listener.
+/// Whether the served certificates may have changed. The frequent changes, of routes and endpoints, load no certificate,
+/// and must not cost a visit to every listener.
 fn may_change_certificates(changes: &ChangeSet) -> bool {
     let is_frequent =
         |key: &ObjectKey| key.kind.is_route() || matches!(key.kind, Kind::EndpointSlice | Kind::Pod);
@@ -480,15 +515,14 @@ fn may_change_certificates(changes: &ChangeSet) -> bool {
 /// What the process fails to read or write, besides its manifests.
 fn io_problems() -> impl Iterator<Item = Diagnostic> {
     let failures = portcullis_io::failures().into_iter();
-    failures.filter(|failure| !failure.operation.has_own_diagnostics()).map(|failure| {
-        let Failure { operation, subject, cause, .. } = failure;
-        let subject = if subject.is_empty() { subject } else { format!(" ({subject})") };
-        Diagnostic::new(
-            &IO_FAILING,
-            FieldPath::ROOT,
-            format!("cannot {}{subject}: {cause}", operation.action()),
-        )
-    })
+    failures.filter(|failure| !failure.operation.has_own_diagnostics()).map(io_diagnostic)
+}
+
+fn io_diagnostic(failure: Failure) -> Diagnostic {
+    let Failure { operation, subject, cause, .. } = failure;
+    let detail = if subject.is_empty() { subject } else { format!(" ({subject})") };
+    let message = format!("cannot {}{detail}: {cause}", operation.action());
+    Diagnostic::new(&IO_FAILING, FieldPath::ROOT, message)
 }
 
 /// Converts an address of the model to its key in the store.

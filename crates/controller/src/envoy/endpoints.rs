@@ -125,8 +125,8 @@ impl HostStatus {
     }
 
     fn statistic(&self, name: &str) -> u64 {
-        let statistic = self.stats.iter().find(|statistic| statistic.name == name);
-        statistic.and_then(|statistic| statistic.value.parse().ok()).unwrap_or_default()
+        let entry = self.stats.iter().find(|statistic| statistic.name == name);
+        entry.and_then(|statistic| statistic.value.parse().ok()).unwrap_or_default()
     }
 }
 

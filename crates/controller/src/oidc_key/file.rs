@@ -14,16 +14,17 @@ use super::{NAME, generate, parse};
 /// The key's file in a state directory.
 pub(crate) struct KeyFile {
     directory: PathBuf,
-    /// When to load it again.
+    /// When to load the file again after a failure.
     pub(super) retry: Retry,
 }
 
 impl KeyFile {
-    /// Touches nothing yet.
+    /// Creates a handle, without touching the directory yet.
     pub(crate) fn new(directory: PathBuf) -> KeyFile {
         KeyFile { directory, retry: Retry::new(Operation::LoadOidcKey, "") }
     }
 
+    /// Reads or creates the key. A failure is reported, and schedules a retry.
     pub(super) fn load(&mut self) -> Result<OidcKey, String> {
         let key = read_or_create(&self.directory);
         match &key {
@@ -54,6 +55,7 @@ fn create(directory: &Path, path: &Path) -> io::Result<()> {
     let mut file = NamedTempFile::new_in(directory).map_err(|error| io::Error::from(error.kind()))?;
     writeln!(file, "{}", generate().map_err(io::Error::other)?)?;
     file.as_file().sync_all()?;
+
     match file.persist_noclobber(path) {
         Ok(_) => tracing::info!(path = %path.display(), "created the key for OIDC sessions"),
         Err(failure) if failure.error.kind() == ErrorKind::AlreadyExists => {}

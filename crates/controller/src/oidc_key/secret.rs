@@ -33,7 +33,7 @@ pub(crate) struct KeySecret {
 pub(crate) struct KeyUpdates(watch::Receiver<Option<KeyResult>>);
 
 impl KeySecret {
-    /// Sends no request yet.
+    /// Creates the handle and the receiver of its changes, without sending a request yet.
     pub(crate) fn new(client: Client, namespace: &str, name: &str) -> (KeySecret, KeyUpdates) {
         let (latest, updates) = watch::channel(None);
         let secret = ManagedSecret::new(client, namespace, name);
@@ -46,10 +46,13 @@ impl KeySecret {
         if !self.task.is_empty() {
             return None;
         }
+
         let mut updates = self.latest.subscribe();
         self.task.spawn(maintain(self.secret.clone(), self.subject.clone(), self.latest.clone()));
-        timeout(FIRST_READ_TIMEOUT, updates.changed()).await.ok()?.ok()?;
-        self.latest.borrow().clone()
+        match timeout(FIRST_READ_TIMEOUT, updates.changed()).await {
+            Ok(Ok(())) => self.latest.borrow().clone(),
+            Ok(Err(_)) | Err(_) => None,
+        }
     }
 }
 
@@ -61,10 +64,11 @@ impl KeyUpdates {
     }
 }
 
-/// Publishes the key whenever the Secret changes.
+/// Publishes the key whenever the Secret changes, and creates the Secret while it is missing.
 async fn maintain(secret: ManagedSecret, subject: String, latest: watch::Sender<Option<KeyResult>>) {
     let mut watch = secret.watch();
     loop {
+        // The outer `None` means that the Secret has not been read yet; the inner one, that it does not exist.
         let observed = watch.borrow_and_update().clone();
         if let Some(observed) = &observed {
             let key = match observed {
@@ -73,6 +77,7 @@ async fn maintain(secret: ManagedSecret, subject: String, latest: watch::Sender<
             };
             latest.send_replace(Some(key.map_err(|error| format!("{subject}: {error}"))));
         }
+
         tokio::select! {
             changed = watch.changed() => if changed.is_err() { return },
             () = sleep(RETRY_INTERVAL), if observed == Some(None) => {}
@@ -93,5 +98,7 @@ async fn create(secret: &ManagedSecret) -> KeyResult {
 }
 
 fn key_of(observed: &ObservedSecret) -> KeyResult {
-    parse(observed.data().get(NAME).ok_or_else(|| format!("it has no entry {NAME}"))?)
+    let data = observed.data();
+    let content = data.get(NAME).ok_or_else(|| format!("it has no entry {NAME}"))?;
+    parse(content)
 }

@@ -17,11 +17,13 @@ pub(crate) fn message(address: BindAddress, port_offset: u16, failure: &BindFail
              --port-offset, or give the listener a lower port"
         );
     };
+
     let address = SocketAddr::new(ip, actual_port);
     let transport_suffix = match transport {
         Transport::Tcp => "",
         Transport::Udp => "/udp",
     };
+
     let remedy = match failure {
         BindFailure::InUse => {
             "another process is using the port (see `ss -lntup`): stop it, or choose another port"

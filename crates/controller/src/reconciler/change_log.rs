@@ -23,34 +23,31 @@ const SUMMARY_REASONS: [&str; 3] = ["ListenersNotValid", "ListenersNotResolved",
 pub(super) struct ChangeLog {
     /// Warnings by category: a diagnostic's code, or the conditions as `format_conditions` writes them.
     problems: BTreeMap<String, usize>,
-    /// Lines about resolved problems, likewise.
+    /// Lines about resolved problems, by the same categories.
     recoveries: BTreeMap<String, usize>,
 }
 
 impl ChangeLog {
-    /// Logs an object's condition transitions, with one line for the conditions of a part that share a message. A
-    /// healthy condition is logged only if it was unhealthy before, and `Unknown` never. `already_logged` lists messages
-    /// that are already in the log.
+    /// Logs an object's condition transitions, with one line for the conditions of a part that share a message. A part is
+    /// an entry of the status with its own conditions, such as a listener.
+    ///
+    /// A healthy condition is logged only if it was unhealthy before, and `Unknown` never. `already_logged` lists
+    /// messages that are already in the log.
     pub(super) fn transitions(&mut self, transitions: &[Transition], already_logged: &[&str]) {
-        let is_bad = |transition: &Transition| {
-            transition.status != "Unknown" && is_problem(&transition.condition, &transition.status)
-        };
-        // A part is an entry of the status with its own conditions, such as a listener; empty for the object itself.
-        let parts_are_bad =
+        let has_bad_part =
             transitions.iter().any(|transition| is_bad(transition) && !transition.part.is_empty());
-        let is_redundant = |transition: &Transition| {
-            let is_summary = transition.part.is_empty()
-                && parts_are_bad
-                && SUMMARY_REASONS.contains(&transition.reason.as_str());
-            is_summary || already_logged.iter().any(|message| transition.message.contains(message))
+        let is_new_problem = |transition: &Transition| {
+            let is_redundant = (has_bad_part && is_summary(transition))
+                || already_logged.iter().any(|message| transition.message.contains(message));
+            is_bad(transition) && !is_redundant
         };
-        for group in
-            transitions.chunk_by(|one, next| (&one.part, &one.message) == (&next.part, &next.message))
-        {
+
+        let groups = transitions.chunk_by(|one, next| one.part == next.part && one.message == next.message);
+        for group in groups {
             let Some(Transition { object, part, message, .. }) = group.first() else { continue };
-            let part = (!part.is_empty()).then_some(part);
-            if let Some(bad) =
-                format_conditions(group, |transition| is_bad(transition) && !is_redundant(transition))
+            let part = if part.is_empty() { None } else { Some(part) };
+
+            if let Some(bad) = format_conditions(group, is_new_problem)
                 && count_line(&mut self.problems, &bad)
             {
                 tracing::warn!(%object, part, "{bad}: {message}");
@@ -117,9 +114,20 @@ fn count_line(counts: &mut BTreeMap<String, usize>, category: &str) -> bool {
 /// The included conditions as `Type=Status/Reason`, separated by spaces. `None` if there are none.
 fn format_conditions(transitions: &[Transition], include: impl Fn(&Transition) -> bool) -> Option<String> {
     let included = transitions.iter().filter(|transition| include(transition));
-    let formatted = included
-        .map(|transition| format!("{}={}/{}", transition.condition, transition.status, transition.reason));
-    Some(formatted.collect::<Vec<_>>().join(" ")).filter(|text| !text.is_empty())
+    let formatted: Vec<String> = included
+        .map(|transition| format!("{}={}/{}", transition.condition, transition.status, transition.reason))
+        .collect();
+    if formatted.is_empty() { None } else { Some(formatted.join(" ")) }
+}
+
+/// Whether a condition has become a problem. `Unknown` is none.
+fn is_bad(transition: &Transition) -> bool {
+    transition.status != "Unknown" && is_problem(&transition.condition, &transition.status)
+}
+
+/// Whether a condition of the object itself only summarizes those of its listeners.
+fn is_summary(transition: &Transition) -> bool {
+    transition.part.is_empty() && SUMMARY_REASONS.contains(&transition.reason.as_str())
 }
 
 fn is_recovery(transition: &Transition) -> bool {
@@ -133,6 +141,7 @@ pub(super) fn should_log(finding: &Diagnostic) -> bool {
     finding.severity() == Severity::Warning || (finding.is_error() && lacks_conditions(finding))
 }
 
+/// Whether a diagnostic is about a kind whose status has no conditions.
 fn lacks_conditions(finding: &Diagnostic) -> bool {
     let kind = finding.object.as_ref().map(|object| object.kind);
     matches!(kind, Some(Kind::Ingress | Kind::IngressClass | Kind::ConfigMap))
@@ -141,7 +150,9 @@ fn lacks_conditions(finding: &Diagnostic) -> bool {
 /// A summary such as `1 added (Gateway/default/web), 2 removed (…)`, or `None` if no object defined in a file
 /// changed.
 pub(super) fn summary(changes: &[Change], store: &Store, sources: &SourceMap) -> Option<String> {
-    let (mut added, mut changed, mut removed) = (Vec::new(), Vec::new(), Vec::new());
+    let mut added = Vec::new();
+    let mut changed = Vec::new();
+    let mut removed = Vec::new();
     for change in changes {
         match change {
             Change::Put(object) => {
@@ -149,18 +160,27 @@ pub(super) fn summary(changes: &[Change], store: &Store, sources: &SourceMap) ->
                 if sources.locate(&key, &portcullis_api::FieldPath::ROOT).is_none() {
                     continue; // an implicit Namespace
                 }
-                if store.get(&key).is_some() { &mut changed } else { &mut added }.push(key);
+                if store.get(&key).is_some() {
+                    changed.push(key);
+                } else {
+                    added.push(key);
+                }
             }
             Change::Remove(key) if key.kind != Kind::Namespace => removed.push(key.clone()),
             Change::Remove(_) | Change::Report(_) | Change::Retract(_) => {}
         }
     }
-    let parts = [(added, "added"), (changed, "changed"), (removed, "removed")];
-    let parts = parts.iter().filter(|(keys, _)| !keys.is_empty());
-    let parts = parts.map(|(keys, what)| format!("{} {what} ({})", keys.len(), names(keys)));
-    Some(parts.collect::<Vec<_>>().join(", ")).filter(|text| !text.is_empty())
+
+    let mut parts = Vec::new();
+    for (keys, verb) in [(added, "added"), (changed, "changed"), (removed, "removed")] {
+        if !keys.is_empty() {
+            parts.push(format!("{} {verb} ({})", keys.len(), names(&keys)));
+        }
+    }
+    if parts.is_empty() { None } else { Some(parts.join(", ")) }
 }
 
+/// The first `MAX_NAMES` keys as a list, followed by the number of the others.
 fn names(keys: &[ObjectKey]) -> String {
     let mut names: Vec<String> = keys.iter().take(MAX_NAMES).map(ToString::to_string).collect();
     if keys.len() > MAX_NAMES {
