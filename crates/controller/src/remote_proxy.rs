@@ -17,7 +17,7 @@ use std::pin::pin;
 use std::sync::Arc;
 
 use portcullis_ads::{Client, Node};
-use portcullis_mesh_agent::AgentOptions;
+use portcullis_mesh_agent::{AgentClient, AgentOptions};
 use portcullis_proxy::{Drain, InheritedFds, ProxyHandle, ProxyOptions};
 
 use crate::FatalError;
@@ -78,7 +78,10 @@ impl RemoteProxy {
         let has_session_key = options.session_key.is_some();
         let (proxy, reports) =
             native::start(options, InheritedFds::default().with_state_dir(&self.state_dir))?;
-        let _session_key = (!has_session_key).then(|| session_key::follow(&self.certificates, &proxy));
+        // The derived key is kept up to date for as long as this is held.
+        let _session_key =
+            if has_session_key { None } else { Some(session_key::follow(&self.certificates, &proxy)) };
+
         let mut state_file = StateFile::open(&self.state_dir, &self.cluster)?;
         let bindings = Bindings::follow(reports);
         let interception = agent_socket.map(|socket| Interception::start(socket, &self.node_id, &proxy));
@@ -87,39 +90,50 @@ impl RemoteProxy {
         if let Some(saved) = state_file.read() {
             updates.restore(&saved);
         }
-        let client = Client {
-            node: self.node(),
-            host: self.controller.0.clone(),
-            port: self.controller.1,
-            tls: client_tls::follow(&self.certificates),
-        };
-        {
-            let mut xds_client = pin!(receive_updates(&client, &mut updates, &mut state_file));
-            tokio::select! {
-                never = &mut xds_client => match never {},
-                () = wait_for_shutdown(&mut signals, &proxy) => systemd::stopping(),
-            }
-            let is_mesh = agent.is_some();
-            if let Some(agent) = agent {
-                agent.release().await;
-            }
-            // A fleet's load balancer may still send connections. The mesh's next proxy takes them instead.
-            let shutdown = async {
-                if is_mesh {
-                    native::shutdown(&proxy, self.drain, &mut signals).await;
-                } else {
-                    native::shutdown_while_accepting(&proxy, self.drain, &mut signals).await;
-                }
-            };
-            // Keep applying endpoint updates while draining.
-            tokio::select! {
-                never = &mut xds_client => match never {},
-                () = shutdown => {}
-            }
-        }
+
+        let (host, port) = self.controller.clone();
+        let client = Client { node: self.node(), host, port, tls: client_tls::follow(&self.certificates) };
+        let xds_client = receive_updates(&client, &mut updates, &mut state_file);
+        self.run_until_drained(xds_client, &proxy, agent, &mut signals).await;
+
+        // `updates` holds a writer of the state file, which must be gone before the final write.
         drop(updates);
         state_file.end().await;
         Ok(())
+    }
+
+    /// Runs the xDS client until a shutdown signal has arrived and the proxy has drained. `agent` is set in the mesh.
+    async fn run_until_drained(
+        &self,
+        xds_client: impl Future<Output = Infallible>,
+        proxy: &Arc<ProxyHandle>,
+        agent: Option<AgentClient>,
+        signals: &mut Signals,
+    ) {
+        let mut xds_client = pin!(xds_client);
+        tokio::select! {
+            never = &mut xds_client => match never {},
+            () = wait_for_shutdown(signals, proxy) => systemd::stopping(),
+        }
+
+        let is_mesh = agent.is_some();
+        if let Some(agent) = agent {
+            agent.release().await;
+        }
+
+        // A fleet's load balancer may still send connections. The mesh's next proxy takes them instead.
+        let shutdown = async {
+            if is_mesh {
+                native::shutdown(proxy, self.drain, signals).await;
+            } else {
+                native::shutdown_while_accepting(proxy, self.drain, signals).await;
+            }
+        };
+        // Keep applying endpoint updates while draining.
+        tokio::select! {
+            never = &mut xds_client => match never {},
+            () = shutdown => {}
+        }
     }
 
     /// This proxy's xDS node identity.
@@ -132,7 +146,8 @@ impl RemoteProxy {
     }
 }
 
-/// Follows the controllers. A saved configuration that becomes readable before any of them has sent something is served too.
+/// Applies the controllers' updates, forever. If the state file could not be read at the start and becomes readable
+/// before any controller has sent something, its configuration is served too.
 async fn receive_updates(
     client: &Client,
     updates: &mut UpdateApplier,
@@ -158,9 +173,11 @@ async fn wait_for_shutdown(signals: &mut Signals, proxy: &ProxyHandle) {
 /// Runs the mesh's agent for this node until SIGTERM or SIGINT, and then until its proxy has ended.
 ///
 /// # Errors
-/// If it lacks a privilege or cannot listen.
+/// If the agent lacks a privilege or cannot listen.
 pub async fn run_mesh_agent(socket: PathBuf, handover_dir: PathBuf) -> Result<(), FatalError> {
     let mut signals = Signals::listen()?;
+
+    // The agent has nothing to reload, so it ignores that signal.
     let shutdown = async move { while signals.next().await == SignalAction::Reload {} };
     let options = AgentOptions { socket, handover: handover_dir };
     portcullis_mesh_agent::run(options, shutdown).await.map_err(|error| FatalError::new(error.to_string()))

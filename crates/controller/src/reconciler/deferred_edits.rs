@@ -1,6 +1,8 @@
-//! Defers an edit of a policy that needs a new download, so that the working version is served until the first attempt ends.
+//! Defers an edit of a policy that needs a new download, such as a Wasm module, so that the working version is served
+//! until the first attempt at the download ends.
 //!
-//! An edit that changes the policy's targets is never deferred: a new target would be served without the policy meanwhile.
+//! An edit that changes the policy's targets is never deferred: a new target would be served without the policy
+//! meanwhile.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -16,10 +18,12 @@ use portcullis_store::{Change, ChangeSet, DownloadKey, Store};
 pub(super) struct DeferredEdits {
     /// The working versions of the policies that were edited since the last resolution.
     working: BTreeMap<ObjectKey, Object>,
+    /// The edits that were taken out of the store again, by policy.
     deferred: BTreeMap<ObjectKey, DeferredEdit>,
 }
 
 struct DeferredEdit {
+    /// The policy's new version.
     edited: Object,
     /// The downloads of the policy's namespace, with the edit applied.
     downloads: Vec<DownloadKey>,
@@ -34,15 +38,17 @@ impl DeferredEdits {
         resolver: &Resolver,
     ) -> ChangeSet {
         self.observe(&changes, store, resolver);
-        let mut set = store.apply(changes);
+        let mut change_set = store.apply(changes);
         // A put that changes nothing is no edit, and no resolution follows that would take its entry.
-        self.working.retain(|key, _| set.objects.contains(key));
+        self.working.retain(|key, _| change_set.objects.contains(key));
+
         let ready = self.take_ready(store);
-        set.merge(store.apply(ready));
-        set
+        change_set.merge(store.apply(ready));
+        change_set
     }
 
-    /// Notes what `changes` are about to replace in the store. They supersede deferred edits of the same objects.
+    /// Notes the working versions of the policies that `changes` are about to replace in the store. A change supersedes
+    /// a deferred edit of the same object.
     fn observe(&mut self, changes: &[Change], store: &Store, resolver: &Resolver) {
         for change in changes {
             let (key, edited) = match change {
@@ -52,7 +58,10 @@ impl DeferredEdits {
             };
             self.deferred.remove(&key);
             self.working.remove(&key);
-            if let Some((current, edited)) = store.get(&key).zip(edited)
+
+            // Only a version without errors is worth serving for longer.
+            if let Some(edited) = edited
+                && let Some(current) = store.get(&key)
                 && targets(current) == targets(edited)
                 && !has_errors(resolver, &key)
             {
@@ -61,7 +70,8 @@ impl DeferredEdits {
         }
     }
 
-    /// Defers the observed edits that resolution has found to lack only downloads. Returns the changes that undo them.
+    /// Defers the observed edits that resolution has found to lack only downloads. Returns the changes that put the
+    /// working versions back.
     pub(super) fn defer(
         &mut self,
         store: &Store,
@@ -70,16 +80,18 @@ impl DeferredEdits {
     ) -> Vec<Change> {
         let mut undo = Vec::new();
         for (key, working) in std::mem::take(&mut self.working) {
-            let Some(edited) = store.get(&key).filter(|_| resolver.lacks_only_downloads(&key)) else {
+            let Some(edited) = store.get(&key) else { continue };
+            if !resolver.lacks_only_downloads(&key) {
                 continue;
-            };
+            }
+
             let wanted = resolver.downloads();
             let downloads: Vec<DownloadKey> =
                 wanted.iter().filter(|download| download.namespace == key.namespace).cloned().collect();
-            if downloads
-                .iter()
-                .any(|download| store.download(download).is_none() && !downloader.has_content(download))
-            {
+            let is_outstanding = |download: &DownloadKey| {
+                store.download(download).is_none() && !downloader.has_content(download)
+            };
+            if downloads.iter().any(is_outstanding) {
                 tracing::info!("{key}: serving the previous version until the downloads of the new one end");
                 self.deferred.insert(key, DeferredEdit { edited: edited.clone(), downloads });
                 undo.push(Change::Put(working));
@@ -105,7 +117,7 @@ impl DeferredEdits {
     }
 }
 
-/// The targets of a policy whose kind has downloads.
+/// The targets of a policy whose kind has downloads. `None` for any other object.
 fn targets(object: &Object) -> Option<&PolicySpec> {
     match object {
         Object::SecurityPolicy(policy) => Some(&policy.spec.targets),
@@ -116,7 +128,9 @@ fn targets(object: &Object) -> Option<&PolicySpec> {
 
 fn has_errors(resolver: &Resolver, policy: &ObjectKey) -> bool {
     let diagnostics = resolver.resolved().diagnostics.get(policy);
-    diagnostics.is_some_and(|diagnostics| diagnostics.iter().any(|found| found.severity() == Severity::Error))
+    diagnostics.is_some_and(|diagnostics| {
+        diagnostics.iter().any(|diagnostic| diagnostic.severity() == Severity::Error)
+    })
 }
 
 #[cfg(test)]

@@ -1,4 +1,5 @@
-//! The warnings about served certificates that expire soon or have expired. Resolution has no clock, so it cannot give them.
+//! The warnings about served certificates that expire soon or have expired. Resolution has no clock, so it cannot give
+//! them.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
@@ -13,7 +14,7 @@ use super::change_log::ChangeLog;
 
 /// How often the warning about a certificate that expires soon is repeated, in seconds.
 const EXPIRING_INTERVAL: i64 = 24 * 60 * 60;
-/// The same for one that has expired.
+/// How often the warning about a certificate that has expired is repeated, in seconds.
 const EXPIRED_INTERVAL: i64 = 60 * 60;
 /// The longest sleep, in seconds. Timers stand still while the machine is suspended, and the clock may be set.
 const MAX_SLEEP: i64 = 60;
@@ -28,8 +29,9 @@ pub(crate) struct ExpiryLog {
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 struct ServedCertificate {
     origin: Origin,
-    /// In seconds since the Unix epoch, like all times here.
+    /// When the certificate expires, in seconds since the Unix epoch, like all times here.
     not_after: i64,
+    /// How long before its expiry the certificate gets its first warning, in seconds.
     warning_period: i64,
 }
 
@@ -40,14 +42,18 @@ struct Schedule(BTreeMap<ServedCertificate, i64>);
 impl ExpiryLog {
     /// Follows the certificates of `model`, and logs the warnings that are due. It visits every listener.
     pub(crate) fn update(&mut self, model: &Model) {
-        let ports = model.ports.values().chain(model.fleets.values().flat_map(|ports| ports.values()));
-        let servers = ports.flat_map(|port| &port.listeners).filter_map(|listener| listener.protocol.tls());
-        let servers: Vec<Arc<TlsServer>> = servers.cloned().collect();
+        let fleet_ports = model.fleets.values().flat_map(|ports| ports.values());
+        let listeners = model.ports.values().chain(fleet_ports).flat_map(|port| &port.listeners);
+        let servers: Vec<Arc<TlsServer>> =
+            listeners.filter_map(|listener| listener.protocol.tls()).cloned().collect();
+
+        // Replacing the set aborts the timer of the previous model.
         self.timer = JoinSet::new();
         let mut delay = log_due(&servers, &self.schedule);
         if servers.is_empty() {
             return;
         }
+
         let schedule = Arc::clone(&self.schedule);
         self.timer.spawn(async move {
             loop {
@@ -58,7 +64,7 @@ impl ExpiryLog {
     }
 }
 
-/// The certificates that may need a warning before the next look. Leaving out the others keeps a change cheap.
+/// The certificates that may need a warning before the next check. Leaving out the others keeps a change cheap.
 fn expiring(servers: &[Arc<TlsServer>], now: i64) -> BTreeSet<ServedCertificate> {
     let horizon = now + MAX_SLEEP + EXPIRY_WARNING_SECONDS;
     let served = servers.iter().flat_map(|server| server.all_certificates());
@@ -72,11 +78,12 @@ fn expiring(servers: &[Arc<TlsServer>], now: i64) -> BTreeSet<ServedCertificate>
         .collect()
 }
 
-/// Logs the warnings that are due, and returns when to look again.
+/// Logs the warnings that are due, and returns how long to wait before the next check.
 fn log_due(servers: &[Arc<TlsServer>], schedule: &Mutex<Schedule>) -> Duration {
     let now = Timestamp::now().as_second();
     let mut schedule = lock(schedule);
     schedule.set_certificates(expiring(servers, now));
+
     let mut change_log = ChangeLog::default();
     for ServedCertificate { origin, not_after, .. } in schedule.take_due(now) {
         let time = Timestamp::from_second(not_after).unwrap_or(Timestamp::MIN);
@@ -87,6 +94,7 @@ fn log_due(servers: &[Arc<TlsServer>], schedule: &Mutex<Schedule>) -> Duration {
         }
     }
     change_log.end();
+
     let next = schedule.0.values().min().unwrap_or(&i64::MAX);
     Duration::from_secs(next.saturating_sub(now).clamp(1, MAX_SLEEP).unsigned_abs())
 }
@@ -96,7 +104,7 @@ fn lock(schedule: &Mutex<Schedule>) -> MutexGuard<'_, Schedule> {
 }
 
 impl Schedule {
-    /// A certificate that was served before keeps its schedule.
+    /// Replaces the certificates. One that was served before keeps its schedule.
     fn set_certificates(&mut self, served: BTreeSet<ServedCertificate>) {
         self.0.retain(|certificate, _| served.contains(certificate));
         for certificate in served {
@@ -105,7 +113,7 @@ impl Schedule {
         }
     }
 
-    /// The certificates to warn about now. Their next warnings are scheduled.
+    /// The certificates to warn about now. Their next warnings are scheduled, one of them for the moment of expiry.
     fn take_due(&mut self, now: i64) -> Vec<ServedCertificate> {
         let mut due = Vec::new();
         for (certificate, next) in self.0.iter_mut().filter(|(_, next)| **next <= now) {

@@ -27,6 +27,7 @@ impl MetricsRecorder {
         let mut codes: Vec<&'static str> = errors.map(|error| error.rule.code).collect();
         codes.sort_unstable();
         codes.dedup();
+
         let before = self.errors.remove(object).unwrap_or_default();
         if before != codes {
             lock(&self.metrics).replace_errors(object.kind.as_str(), &before, &codes);

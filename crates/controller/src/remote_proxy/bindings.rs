@@ -33,9 +33,12 @@ impl Bindings {
             while let Some(Report { address, result }) = reports.recv().await {
                 let failure = result.err();
                 if let Some(failure) = &failure {
-                    tracing::warn!("{}", bind_message(address, 0, failure));
+                    let port_offset = 0;
+                    tracing::warn!("{}", bind_message(address, port_offset, failure));
                 }
-                sender.send_modify(|results| drop(results.insert(address, failure)));
+                sender.send_modify(|results| {
+                    results.insert(address, failure);
+                });
             }
         });
         Self { results }
@@ -46,12 +49,13 @@ impl Bindings {
         self.results.send_modify(|results| results.retain(|address, _| model.ports.contains_key(address)));
     }
 
-    /// Waits for the bind result of an address in the current model, and returns its error, if any.
+    /// Waits for the bind result of an address in the current model, and returns its error. `None` if the address is
+    /// bound, or no result comes in time.
     pub(super) async fn failure(&self, address: BindAddress) -> Option<BindFailure> {
-        let mut results = self.results.subscribe();
-        let reported = results.wait_for(|results| results.contains_key(&address));
-        let reported = timeout(BIND_TIMEOUT, reported).await.ok()?.ok()?;
-        reported.get(&address).cloned().flatten()
+        let mut receiver = self.results.subscribe();
+        let reported = receiver.wait_for(|results| results.contains_key(&address));
+        let Ok(Ok(results)) = timeout(BIND_TIMEOUT, reported).await else { return None };
+        results.get(&address).cloned().flatten()
     }
 
     /// The addresses that currently cannot be bound.

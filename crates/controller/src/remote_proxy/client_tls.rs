@@ -19,18 +19,20 @@ use crate::mtls;
 /// Watches `ca.crt`, `tls.crt` and `tls.key` in a directory. The value is `None` until all three exist.
 pub(super) fn follow(directory: &Path) -> watch::Receiver<Option<Arc<ClientConfig>>> {
     let (sender, tls) = watch::channel(None);
-    mtls::follow(directory, None, sender, client);
+    mtls::follow(directory, None, sender, client_config);
     tls
 }
 
 /// A client configuration that accepts any controller certificate from a trusted CA.
-fn client(credentials: &IssuedCertificate) -> Result<ClientConfig, String> {
+fn client_config(credentials: &IssuedCertificate) -> Result<ClientConfig, String> {
     let algorithms = aws_lc_rs::default_provider().signature_verification_algorithms;
     let verifier = Arc::new(ControllerVerifier { roots: mtls::roots(credentials)?, algorithms });
-    let config = ClientConfig::builder_with_protocol_versions(&[&TLS13]);
-    let config = config.dangerous().with_custom_certificate_verifier(verifier);
-    let config = config.with_client_auth_cert(mtls::chain(credentials)?, mtls::key(credentials)?);
-    let mut config = config.map_err(|error| format!("tls.key: {error}"))?;
+
+    let mut config = ClientConfig::builder_with_protocol_versions(&[&TLS13])
+        .dangerous()
+        .with_custom_certificate_verifier(verifier)
+        .with_client_auth_cert(mtls::chain(credentials)?, mtls::key(credentials)?)
+        .map_err(|error| format!("tls.key: {error}"))?;
     config.alpn_protocols = vec![b"h2".to_vec()];
     Ok(config)
 }
@@ -59,9 +61,11 @@ impl ServerCertVerifier for ControllerVerifier {
             now,
             self.algorithms.all,
         )?;
-        match identity::is_controller(certificate) {
-            true => Ok(ServerCertVerified::assertion()),
-            false => Err(CertificateError::NotValidForName.into()),
+
+        if identity::is_controller(certificate) {
+            Ok(ServerCertVerified::assertion())
+        } else {
+            Err(CertificateError::NotValidForName.into())
         }
     }
 

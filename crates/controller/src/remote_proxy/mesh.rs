@@ -1,7 +1,8 @@
 //! Connects a proxy of the mesh to its node's agent.
 //!
-//! The controller names the pods and the frontends, the agent redirects the one's calls to the other, and the proxy gets the
-//! sockets that come of that.
+//! A *frontend* is the address and port of a Service that the mesh serves. The controller names the pods and the
+//! frontends. The agent redirects each pod's calls to its frontends, and passes the proxy the sockets at which those
+//! calls arrive.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::io;
@@ -31,11 +32,12 @@ impl Pods {
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Returns the pod, unless it has been removed in the meantime.
+    /// Sets a pod's state, and returns the pod. `None` if it has been removed in the meantime.
     fn set_state(&self, uid: &str, state: PodState, reason: Option<String>) -> Option<ReportedPod> {
         let mut pods = self.lock();
         let pod = pods.get_mut(uid)?;
-        (pod.state, pod.reason) = (state, reason);
+        pod.state = state;
+        pod.reason = reason;
         Some(pod.clone())
     }
 }
@@ -44,20 +46,24 @@ impl Pods {
 pub(super) struct Interception {
     agent: AgentClient,
     pods: Pods,
-    /// What the agent was told. `None` if the pods have changed since.
+    /// The frontends that the agent was last told. `None` if the pods have changed since.
     announced: Option<Frontends>,
 }
 
 impl Interception {
     /// Spawns a task that passes the agent's sockets to the proxy.
     pub(super) fn start(socket: PathBuf, node: &str, proxy: &Arc<ProxyHandle>) -> Interception {
-        let ((agent, events), pods) = (AgentClient::start(socket), Pods::default());
-        let (node, reported) = (node.to_owned(), pods.clone());
+        let (agent, events) = AgentClient::start(socket);
+        let pods = Pods::default();
+
+        let node = node.to_owned();
+        let reported_pods = pods.clone();
         proxy.report_mesh(move || MeshReport {
             node: node.clone(),
-            pods: reported.lock().values().cloned().collect(),
+            pods: reported_pods.lock().values().cloned().collect(),
         });
-        tokio::spawn(follow(events, agent.clone(), pods.clone(), Arc::clone(proxy)));
+
+        tokio::spawn(handle_agent_events(events, agent.clone(), pods.clone(), Arc::clone(proxy)));
         Interception { agent, pods, announced: None }
     }
 
@@ -65,22 +71,29 @@ impl Interception {
         self.agent.clone()
     }
 
-    /// Takes the pods out of an update. Returns those that cannot be decoded.
+    /// Takes the pods out of an update's changed and removed resources, and records them. Returns those that cannot be
+    /// decoded.
     pub(super) fn take_pods(
         &mut self,
         changed: &mut Vec<ReceivedResource>,
         removed: &mut Vec<String>,
     ) -> Vec<RejectedResource> {
-        let (mut pods, mut rejected) = (self.pods.lock(), Vec::new());
+        let mut pods = self.pods.lock();
         for name in removed.extract_if(.., |name| EnrolledPod::uid(name).is_some()) {
-            EnrolledPod::uid(&name).map(|uid| pods.remove(uid));
+            if let Some(uid) = EnrolledPod::uid(&name) {
+                pods.remove(uid);
+            }
             self.announced = None;
         }
+
+        let mut rejected = Vec::new();
         for resource in changed.extract_if(.., |resource| EnrolledPod::uid(&resource.name).is_some()) {
             match EnrolledPod::decode(&resource) {
                 Ok(EnrolledPod { namespace, name }) => {
+                    let uid = EnrolledPod::uid(&resource.name).unwrap_or_default();
+                    // A pod that is known already keeps its state.
                     let pod = ReportedPod { namespace, name, state: PodState::Pending, reason: None };
-                    pods.entry(EnrolledPod::uid(&resource.name).unwrap_or_default().into()).or_insert(pod);
+                    pods.entry(uid.into()).or_insert(pod);
                     self.announced = None;
                 }
                 Err(why) => rejected.push(RejectedResource { name: resource.name, why }),
@@ -108,35 +121,39 @@ fn frontends(model: &Model) -> Frontends {
     let mut frontends = Frontends::new();
     for (address, port) in &model.ports {
         for listener in &port.listeners {
-            frontends
-                .entry(listener.consumer_namespace.clone())
-                .or_default()
-                .insert(SocketAddr::new(address.ip, address.port));
+            let addresses = frontends.entry(listener.consumer_namespace.clone()).or_default();
+            addresses.insert(SocketAddr::new(address.ip, address.port));
         }
     }
     frontends
 }
 
-/// Pods of namespaces without consumer routes share one set.
+/// The frontends of each pod, by UID: those that serve all clients, and those of the pod's namespace. The pods of one
+/// namespace share one set, and so do all pods of namespaces without consumer routes.
 fn frontends_by_pod(
     pods: &BTreeMap<Arc<str>, ReportedPod>,
     frontends: &Frontends,
 ) -> BTreeMap<Arc<str>, Arc<BTreeSet<SocketAddr>>> {
     let common = Arc::new(frontends.get(&None).cloned().unwrap_or_default());
-    let mut by_namespace = BTreeMap::new();
-    let mut of_namespace = |namespace: &Arc<str>| {
+    let frontends_in = |namespace: &Arc<str>| {
         let consumer = Some(ConsumerNamespace::new(Arc::clone(namespace)));
-        let own = || frontends.get(&consumer).map(|own| Arc::new(own | &*common));
-        Arc::clone(
-            by_namespace
-                .entry(Arc::clone(namespace))
-                .or_insert_with(|| own().unwrap_or_else(|| Arc::clone(&common))),
-        )
+        match frontends.get(&consumer) {
+            Some(consumer_frontends) => Arc::new(consumer_frontends | &*common),
+            None => Arc::clone(&common),
+        }
     };
-    pods.iter().map(|(uid, pod)| (Arc::clone(uid), of_namespace(&pod.namespace))).collect()
+
+    let mut by_namespace = BTreeMap::new();
+    let mut by_pod = BTreeMap::new();
+    for (uid, pod) in pods {
+        let addresses = by_namespace.entry(Arc::clone(&pod.namespace)).or_insert_with_key(frontends_in);
+        by_pod.insert(Arc::clone(uid), Arc::clone(addresses));
+    }
+    by_pod
 }
 
-async fn follow(
+/// Records what the agent has done for each pod, and gives the proxy the pod's sockets or takes them away.
+async fn handle_agent_events(
     mut events: UnboundedReceiver<AgentEvent>,
     agent: AgentClient,
     pods: Pods,
@@ -148,6 +165,7 @@ async fn follow(
             proxy.enroll(MeshPod { uid, namespace, name, listeners, sockets });
         }
     };
+
     while let Some(event) = events.recv().await {
         match event {
             AgentEvent::Enrolled { pod, listeners } => enroll(pod, listeners),
@@ -167,6 +185,7 @@ async fn follow(
     }
 }
 
+/// Gets the proxy its outgoing sockets for one pod, from the agent.
 struct AgentSockets {
     agent: AgentClient,
     pod: Arc<str>,

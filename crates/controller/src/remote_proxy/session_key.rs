@@ -15,12 +15,19 @@ pub(super) fn follow(directory: &Path, proxy: &Arc<ProxyHandle>) -> watch::Recei
     let proxy = Arc::downgrade(proxy);
     let rotate = move |credentials: &IssuedCertificate| -> Result<(), String> {
         let key = SessionKey::derive(credentials.key.as_bytes()).ok_or("tls.key: too short")?;
-        proxy.upgrade().inspect(|proxy| proxy.rotate_session_key(&key));
+        if let Some(proxy) = proxy.upgrade() {
+            proxy.rotate_session_key(&key);
+        }
         Ok(())
     };
-    // A restored configuration may be served before the first poll.
-    let current = mtls::read(directory).ok().filter(|credentials| rotate(credentials).is_ok());
+
+    // The key is set at once, because a restored configuration may be served before the first poll.
+    let loaded = match mtls::read(directory) {
+        Ok(credentials) if rotate(&credentials).is_ok() => Some(credentials),
+        _ => None,
+    };
+
     let (sender, following) = watch::channel(None);
-    mtls::follow(directory, current, sender, rotate);
+    mtls::follow(directory, loaded, sender, rotate);
     following
 }

@@ -18,10 +18,10 @@ use crate::FatalError;
 const FILE: &str = "configuration";
 /// The minimum time between writes. Changes within it are written together.
 const MIN_WRITE_INTERVAL: Duration = Duration::from_secs(1);
-/// The longest such time, which bounds how outdated the file is after a crash.
+/// The longest time between writes, which bounds how outdated the file is after a crash.
 const MAX_WRITE_INTERVAL: Duration = Duration::from_secs(5);
-/// The interval is this many times what a write took. Each write is of the whole configuration, so a large one that keeps changing
-/// would otherwise take a tenth of a core.
+/// The time between writes is this many times what a write took. Each write is of the whole configuration, so a large
+/// one that keeps changing would otherwise take a tenth of a core.
 const INTERVAL_FACTOR: u32 = 100;
 /// How long the final write may take at shutdown.
 const FINAL_WRITE_TIMEOUT: Duration = Duration::from_secs(5);
@@ -32,7 +32,7 @@ pub(super) struct StateFile {
     fleet: Arc<str>,
     sender: watch::Sender<Option<ResourceCache>>,
     write_task: JoinHandle<()>,
-    /// When to read the file again.
+    /// When to read the file again after a failure.
     reading: Retry,
 }
 
@@ -48,7 +48,9 @@ impl StateFile {
             FatalError::new(format!("cannot create {}: {error}", directory.display()))
                 .hint("set --state-dir to a writable directory")
         })?;
-        let (file, fleet) = (directory.join(FILE), Arc::from(fleet));
+
+        let file = directory.join(FILE);
+        let fleet = Arc::from(fleet);
         let (sender, latest) = watch::channel(None);
         let write_task = tokio::spawn(write_all(file.clone(), Arc::clone(&fleet), latest));
         let reading = Retry::new(Operation::ReadSavedConfiguration, file.display());
@@ -57,12 +59,12 @@ impl StateFile {
 
     /// The saved configuration, if the file is intact and belongs to this fleet.
     pub(super) fn read(&mut self) -> Option<ResourceCache> {
-        let bytes = match std::fs::read(&self.file) {
+        let content = match std::fs::read(&self.file) {
             Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(None),
             read => read.map(Some),
         };
-        self.reading.record(&bytes);
-        let bytes = bytes.ok().flatten()?;
+        self.reading.record(&content);
+        let Ok(Some(bytes)) = content else { return None };
         let file = self.file.display();
         match ResourceCache::from_file(&bytes, &self.fleet) {
             Ok(cache) => Some(cache),
@@ -73,12 +75,13 @@ impl StateFile {
         }
     }
 
-    /// If [`read`](Self::read) failed for an I/O error, retries it until a controller has sent a configuration. Completes only with
-    /// a result.
+    /// If [`read`](Self::read) failed for an I/O error, retries it until a controller has sent a configuration.
+    /// Completes only if a retry gives a configuration.
     pub(super) async fn retry_read(&mut self) -> ResourceCache {
         loop {
             self.reading.wait().await;
-            if self.sender.borrow().is_some() {
+            let has_configuration = self.sender.borrow().is_some();
+            if has_configuration {
                 self.reading.cancel();
             } else if let Some(saved) = self.read() {
                 return saved;
@@ -109,17 +112,22 @@ async fn write_all(file: PathBuf, fleet: Arc<str>, mut latest: watch::Receiver<O
             changed = latest.changed() => changed.is_err(),
             () = retry.wait() => false,
         };
+
+        // At shutdown, a write that has failed gets one last attempt.
         if is_closed && retry.due().is_none() {
             return;
         }
         let Some(cache) = latest.borrow_and_update().clone() else { continue };
-        let (to, fleet) = (file.clone(), Arc::clone(&fleet));
+
+        let path = file.clone();
+        let fleet = Arc::clone(&fleet);
         let started = Instant::now();
-        let written = tokio::task::spawn_blocking(move || write(&to, &cache.to_file(&fleet))).await;
+        let written = tokio::task::spawn_blocking(move || write(&path, &cache.to_file(&fleet))).await;
         retry.record(&written.unwrap_or_else(|error| Err(io::Error::other(error))));
         if is_closed {
             return;
         }
+
         tokio::select! {
             () = sleep(write_interval(started.elapsed())) => {}
             () = closed(&latest) => {}
@@ -141,10 +149,10 @@ async fn closed(latest: &watch::Receiver<Option<ResourceCache>>) {
 fn write(file: &Path, bytes: &[u8]) -> io::Result<()> {
     let directory = file.parent().unwrap_or(Path::new("."));
     std::fs::create_dir_all(directory)?;
-    let mut new = NamedTempFile::new_in(directory)?;
-    new.write_all(bytes)?;
-    new.as_file().sync_all()?;
-    new.persist(file).map(drop).map_err(|error| error.error)
+    let mut temporary = NamedTempFile::new_in(directory)?;
+    temporary.write_all(bytes)?;
+    temporary.as_file().sync_all()?;
+    temporary.persist(file).map(drop).map_err(|error| error.error)
 }
 
 #[cfg(test)]

@@ -29,12 +29,12 @@ pub(super) struct UpdateApplier {
     /// The bind result of each port.
     bindings: Bindings,
     state_file: StateFileWriter,
-    /// Only in the mesh, whose ports are not bound.
+    /// The connection to the node's agent. Set only in the mesh, whose ports are not bound.
     interception: Option<Interception>,
     expiry_log: ExpiryLog,
     /// Whether the next model may have other certificates than the current one.
     may_have_new_certificates: bool,
-    /// Whether it has a controller, for the proxy's metrics.
+    /// Whether the proxy is connected to a controller, for its metrics.
     is_connected: Arc<AtomicBool>,
 }
 
@@ -46,15 +46,15 @@ impl UpdateApplier {
         state_file: StateFileWriter,
         interception: Option<Interception>,
     ) -> Self {
-        let (assembler, cache) = (ModelAssembler::new(), ResourceCache::default());
         let is_connected = Arc::new(AtomicBool::new(false));
         let gauge = Arc::clone(&is_connected);
         proxy.report_controller_metrics(move || {
             vec![MetricFamily::controller_connected(gauge.load(Ordering::Relaxed))]
         });
+
         Self {
-            assembler,
-            cache,
+            assembler: ModelAssembler::new(),
+            cache: ResourceCache::default(),
             current_model: None,
             proxy,
             bindings,
@@ -66,7 +66,7 @@ impl UpdateApplier {
         }
     }
 
-    /// Whether it has no resources.
+    /// Whether the proxy has no resources.
     pub(super) fn is_empty(&self) -> bool {
         self.cache == ResourceCache::default()
     }
@@ -80,9 +80,9 @@ impl UpdateApplier {
                 tracing::warn!(?kind, name, "skipping part of the saved configuration: {why}");
             }
         }
+
         self.serve_latest_model();
-        let missing_resource = self.assembler.awaits();
-        match missing_resource {
+        match self.assembler.awaits() {
             None => tracing::info!("serving the saved configuration until a controller sends updates"),
             Some(missing) => {
                 tracing::warn!("the saved configuration is incomplete: it lacks {missing}");
@@ -101,15 +101,28 @@ impl UpdateApplier {
             kind,
             ResourceType::NativeSecret | ResourceType::NativeListener | ResourceType::NativePort
         );
-        removed.iter().for_each(|name| self.cache.remove(kind, name));
+
+        for name in &removed {
+            self.cache.remove(kind, name);
+        }
         let mut accepted = ResourceCache::default();
-        changed.iter().for_each(|resource| accepted.put(kind, resource));
-        let interception = self.interception.as_mut().filter(|_| kind == EnrolledPod::KIND);
-        let mut rejected =
-            interception.map(|it| it.take_pods(&mut changed, &mut removed)).unwrap_or_default();
+        for resource in &changed {
+            accepted.put(kind, resource);
+        }
+
+        // The mesh's pods are no part of the model, so they are taken out before the assembler gets the rest.
+        let mut rejected = Vec::new();
+        if kind == EnrolledPod::KIND
+            && let Some(interception) = &mut self.interception
+        {
+            rejected = interception.take_pods(&mut changed, &mut removed);
+        }
         rejected.extend(self.assembler.apply(kind, changed, &removed));
+
         // A rejected resource keeps its previous version.
-        rejected.iter().for_each(|rejected| accepted.remove(kind, &rejected.name));
+        for resource in &rejected {
+            accepted.remove(kind, &resource.name);
+        }
         self.cache.extend(accepted);
         rejected
     }
@@ -119,20 +132,27 @@ impl UpdateApplier {
         let Some(model) = self.assembler.model() else { return };
         let is_served =
             self.current_model.as_ref().is_some_and(|current_model| Arc::ptr_eq(current_model, &model));
+        let have_pods_changed = self.interception.as_ref().is_some_and(Interception::is_stale);
+        if is_served && !have_pods_changed {
+            return;
+        }
+
         if !is_served {
             self.bindings.retain_ports_of(&model);
             self.proxy.apply(&model);
-        } else if !self.interception.as_ref().is_some_and(Interception::is_stale) {
-            return;
         }
         if let Some(interception) = &mut self.interception {
             interception.announce(&model);
         }
+
         let is_complete = self.assembler.awaits().is_none();
         if self.may_have_new_certificates {
             self.expiry_log.update(&model);
+
+            // While resources are missing, a later model may still bring the new certificates.
             self.may_have_new_certificates = !is_complete;
         }
+
         self.current_model = Some(model);
         if is_complete {
             self.state_file.send_replace(Some(self.cache.clone()));
@@ -147,6 +167,22 @@ impl UpdateApplier {
         }
     }
 
+    /// Waits until the changed ports that were not already rejected have been bound. Removes those that cannot be, and
+    /// returns them as rejected.
+    async fn reject_unbound_ports(
+        &mut self,
+        changed_ports: Vec<String>,
+        rejected: &[RejectedResource],
+    ) -> Vec<RejectedResource> {
+        let rejected_names: HashSet<&str> = rejected.iter().map(|rejected| rejected.name.as_str()).collect();
+        let accepted: Vec<String> =
+            changed_ports.into_iter().filter(|name| !rejected_names.contains(name.as_str())).collect();
+
+        let bind_failures = self.bind_failures(&accepted).await;
+        let failed_ports: Vec<String> = bind_failures.iter().map(|rejected| rejected.name.clone()).collect();
+        self.remove_ports(&failed_ports);
+        bind_failures
+    }
     /// The bind errors of those `ports` that are in the current model.
     async fn bind_failures(&self, ports: &[String]) -> Vec<RejectedResource> {
         let mut rejected = Vec::new();
@@ -186,16 +222,11 @@ impl UpdateHandler for UpdateApplier {
         let Update { kind, changed, removed, bytes } = update;
         let resource_count = changed.len() + removed.len();
         let names: Vec<String> = changed.iter().map(|resource| resource.name.clone()).collect();
+
         let mut rejected = self.apply_changes(kind, changed, removed);
         self.serve_latest_model();
         if kind == ResourceType::NativePort && self.interception.is_none() {
-            let rejected_names: HashSet<&str> =
-                rejected.iter().map(|rejected| rejected.name.as_str()).collect();
-            let accepted: Vec<String> =
-                names.into_iter().filter(|name| !rejected_names.contains(name.as_str())).collect();
-            let bind_failures = self.bind_failures(&accepted).await;
-            let ports: Vec<String> = bind_failures.iter().map(|rejected| rejected.name.clone()).collect();
-            self.remove_ports(&ports);
+            let bind_failures = self.reject_unbound_ports(names, &rejected).await;
             rejected.extend(bind_failures);
         }
         for RejectedResource { name, why } in &rejected {
