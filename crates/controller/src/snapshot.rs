@@ -1,7 +1,7 @@
 //! Copies of the control loop's state, for views on other threads.
 //!
-//! A copy is made only when a reader asks for one and something has changed since its last. While nobody reads, a change
-//! costs one increment.
+//! A copy is made only when a reader asks for one and something has changed since its last. While nobody reads, a
+//! change costs one increment.
 
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, mpsc};
@@ -16,9 +16,9 @@ const REPLY_TIMEOUT: Duration = Duration::from_secs(2);
 /// Where a snapshot is sent.
 pub(crate) type Reply = mpsc::Sender<Snapshot>;
 
-/// The control loop's end: it counts changes, and receives the readers' requests.
+/// The control loop's side: it counts changes, and receives the readers' requests.
 pub(crate) struct SnapshotRequests {
-    /// 0 until there is a configuration.
+    /// The number of changes so far. 0 until there is a configuration.
     version: Arc<AtomicU64>,
     sender: tokio::sync::mpsc::Sender<Reply>,
     receiver: tokio::sync::mpsc::Receiver<Reply>,
@@ -41,22 +41,28 @@ impl SnapshotRequests {
     }
 
     pub(crate) fn reader(&self, changes: ChangeHistory) -> SnapshotReader {
-        let (version, requests) = (Arc::clone(&self.version), self.sender.clone());
-        SnapshotReader { version, requests, latest_version: 0, latest: None, changes }
+        SnapshotReader {
+            version: Arc::clone(&self.version),
+            requests: self.sender.clone(),
+            latest_version: 0,
+            latest: None,
+            changes,
+        }
     }
 }
 
-/// A view's end.
+/// A view's side: it keeps the latest copy, and asks the control loop for another when that is outdated.
 pub(crate) struct SnapshotReader {
     version: Arc<AtomicU64>,
     requests: tokio::sync::mpsc::Sender<Reply>,
+    /// The value of `version` when `latest` was requested.
     latest_version: u64,
     latest: Option<Arc<Snapshot>>,
     changes: ChangeHistory,
 }
 
 impl SnapshotReader {
-    /// Joins it with what only the engine knows.
+    /// Combines this reader with the readers of what only the engine knows.
     pub(crate) fn into_process_reader(
         mut self,
         endpoints: impl FnMut(&Snapshot) -> Option<EndpointsReport> + Send + Sync + 'static,
@@ -66,18 +72,21 @@ impl SnapshotReader {
         ProcessReader::new(move || self.read(), endpoints, traffic).with_changes(changes)
     }
 
-    /// The current state: the same allocation while nothing changes. Blocks for at most [`REPLY_TIMEOUT`].
+    /// The current state, which stays the same allocation while nothing changes. Blocks for at most [`REPLY_TIMEOUT`].
+    /// `None` until a first copy has been made.
     pub(crate) fn read(&mut self) -> Option<Arc<Snapshot>> {
         // Read before the copy is made, so that a change in between causes another copy instead of being missed.
         let version = self.version.load(Ordering::Relaxed);
         if version != self.latest_version
             && let Some(snapshot) = self.request()
         {
-            (self.latest_version, self.latest) = (version, Some(Arc::new(snapshot)));
+            self.latest_version = version;
+            self.latest = Some(Arc::new(snapshot));
         }
         self.latest.clone()
     }
 
+    /// Asks the control loop for a copy. `None` if another request is waiting, or the reply is late.
     fn request(&self) -> Option<Snapshot> {
         let (reply, snapshot) = mpsc::channel();
         self.requests.try_send(reply).ok()?;

@@ -78,14 +78,14 @@ impl Manifests {
         let (loaded, watcher) = loader
             .watch(paths)
             .map_err(|error| FatalError::new(format!("cannot watch the files: {error}")))?;
+
+        let without_routes = loaded.objects.iter().filter(|object| !object.kind().has_rules());
         let mut store = Store::new();
-        store.apply(
-            loaded.objects.iter().filter(|object| !object.kind().has_rules()).cloned().map(Change::Put),
-        );
+        store.apply(without_routes.cloned().map(Change::Put));
         Ok(Self { loaded, watcher, store, dns_program: None })
     }
 
-    /// Names the program that their listeners mean by `acmeDNSProvider: program`.
+    /// Names the program that the manifests' listeners mean by `acmeDNSProvider: program`.
     #[must_use]
     pub fn with_dns_program(self, dns_program: Option<PathBuf>) -> Self {
         Self { dns_program, ..self }
@@ -123,19 +123,25 @@ impl Standalone {
         options.workers = self.overrides.workers(settings.as_deref()).unwrap_or(options.workers);
         let mut files = Files::new(watcher, &loaded.diagnostics);
         let mut signals = Signals::listen()?;
+
         let (predecessor, mut inherited) = self.inherit().await?;
         if let Some(directory) = &self.state_dir {
             inherited = inherited.with_state_dir(directory);
         }
         let mut peer_warning = PeerAddressWarning::new(&options);
         let (proxy, mut reports) = native::start(options, inherited)?;
+
         let data_plane = Arc::clone(&proxy) as Arc<dyn DataPlane>;
         let mut reconciler =
             self.reconciler(Engine::native_from_files(), data_plane, loaded, dns_program).await?;
         proxy.report_controller_metrics(reconciler.metrics().reader());
         let reader = native_reader(reconciler.snapshot_reader(), &proxy);
         proxy.serve_ui(PageHandler::new(self.dashboard, reader));
-        on_startup(&self.wait_for_binds(&mut reconciler, &mut reports, proxy.admin()).await?)?;
+
+        // The previous process is released only once this one has bound its ports.
+        let startup = self.wait_for_binds(&mut reconciler, &mut reports, proxy.admin()).await?;
+        on_startup(&startup)?;
+        drop(startup); // it would keep the first model in memory
         let takeover_listener = self.complete_takeover(predecessor, &proxy).await?;
         let mut wait_for_takeover = pin!(wait_for_takeover(takeover_listener.as_ref(), &proxy));
         let drain = loop {
@@ -149,12 +155,15 @@ impl Standalone {
                     SignalAction::Reload => native::reload(&proxy),
                 },
                 // The new process is already accepting, so load balancers need no delay.
-                () = &mut wait_for_takeover => break Drain { delay: Duration::ZERO, ..self.overrides.drain(settings.as_deref()) },
+                () = &mut wait_for_takeover => {
+                    break Drain { delay: Duration::ZERO, ..self.overrides.drain(settings.as_deref()) };
+                }
                 Some(report) = reports.recv() => drop(reconciler.apply_bind_reports(vec![report]).await?),
                 update = files.next() => drop(reconciler.reload(update).await?),
                 changes = reconciler.next_reports() => drop(reconciler.apply(changes).await?),
             }
         };
+
         // A draining process gets no challenges, and its locks would hold up its successor.
         reconciler.cancel_orders();
         native::shutdown(&proxy, drain, &mut signals).await;
@@ -174,7 +183,8 @@ impl Standalone {
             refuses_lua_and_wasm: self.refuses_lua_and_wasm,
             ..engine
         };
-        let (engine, data_plane) = self.rate_limits.attach(engine, data_plane, self.takeover.is_some())?;
+        let reuse_port = self.takeover.is_some();
+        let (engine, data_plane) = self.rate_limits.attach(engine, data_plane, reuse_port)?;
         let echo_backends = self.echo.map(EchoBackends::new);
         let objects = loaded.take_changes();
         let oidc_key = KeySource::Directory(self.state_dir.clone().map(KeyFile::new));
@@ -189,12 +199,13 @@ impl Standalone {
         );
         reconciler.set_dns_program(dns_program);
         reconciler.set_admission(loaded.diagnostics);
+
         let addresses = Change::Report(store::Report::DefaultAddresses(default_addresses(&self.bind)));
         reconciler.apply(std::iter::once(addresses).chain(objects).collect()).await?;
         Ok(reconciler)
     }
 
-    /// Waits for the bind result of every address.
+    /// Waits for the bind result of every address, applies those, and returns what is served.
     async fn wait_for_binds(
         &self,
         reconciler: &mut Reconciler,
@@ -210,6 +221,7 @@ impl Standalone {
         }
         reconciler.apply_bind_reports(results).await?;
         self.warn_about_unused_proxy_protocol_ports(reconciler);
+
         let model = reconciler.model();
         let bound = model.ports.keys().copied().filter(|address| reconciler.is_bound(*address)).collect();
         Ok(Startup {
@@ -228,6 +240,7 @@ impl Standalone {
             Some(path) => takeover::request(path).await?,
             None => None,
         };
+
         let unusable = |error| FatalError::new(format!("cannot use an inherited socket: {error}"));
         let Some(received) = received else {
             return Ok((None, InheritedFds::new(sockets).map_err(unusable)?));
@@ -237,7 +250,7 @@ impl Standalone {
         Ok((Some(received.predecessor), inherited.with_quic_identity(received.identity)))
     }
 
-    /// Once this process serves: signals readiness, releases the previous process, and listens for the next one.
+    /// Signals readiness, releases the previous process, and listens for the next one. Call it once this process serves.
     async fn complete_takeover(
         &self,
         predecessor: Option<Predecessor>,
@@ -245,7 +258,8 @@ impl Standalone {
     ) -> Result<Option<TakeoverListener>, FatalError> {
         systemd::serving();
         if let Some(predecessor) = predecessor {
-            proxy.take_over_quic(predecessor.release(&proxy.quic_addresses()).await);
+            let relays = predecessor.release(&proxy.quic_addresses()).await;
+            proxy.take_over_quic(relays);
             proxy.close_unclaimed();
         }
         self.takeover.as_deref().map(TakeoverListener::listen).transpose()
@@ -254,9 +268,11 @@ impl Standalone {
     /// Warns about a `--proxy-protocol` port that no listener has, which is probably a typo.
     fn warn_about_unused_proxy_protocol_ports(&self, reconciler: &Reconciler) {
         let model = reconciler.model();
-        let has = |port: u16| model.ports.keys().any(|address| address.port == port);
-        for port in self.proxy_protocol_ports.iter().filter(|port| !has(**port)) {
-            tracing::warn!("--proxy-protocol {port}: no listener has this port");
+        for port in &self.proxy_protocol_ports {
+            let has_listener = model.ports.keys().any(|address| address.port == *port);
+            if !has_listener {
+                tracing::warn!("--proxy-protocol {port}: no listener has this port");
+            }
         }
     }
 }

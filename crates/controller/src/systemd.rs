@@ -11,17 +11,30 @@ use crate::FatalError;
 /// The sockets that the service manager opened for this process.
 pub(crate) fn sockets() -> Result<Vec<OwnedFd>, FatalError> {
     let mut listen_fds = ListenFd::from_env();
-    let sockets = (0..listen_fds.len()).map(|index| match listen_fds.take_tcp_listener(index) {
-        Ok(listener) => Ok(listener.map(OwnedFd::from)),
-        Err(_) => listen_fds.take_udp_socket(index).map(|socket| socket.map(OwnedFd::from)),
-    });
-    let sockets = sockets.collect::<Result<Vec<_>, _>>().map_err(|error| {
-        FatalError::new(format!("the service manager passed a socket that is neither TCP nor UDP: {error}"))
+    let mut sockets = Vec::new();
+    for index in 0..listen_fds.len() {
+        let socket = take_socket(&mut listen_fds, index).map_err(|error| {
+            FatalError::new(format!(
+                "the service manager passed a socket that is neither TCP nor UDP: {error}"
+            ))
             .hint(
                 "in the .socket unit, use only ListenStream= and ListenDatagram= with IP addresses and ports",
             )
-    })?;
-    Ok(sockets.into_iter().flatten().collect())
+        })?;
+        if let Some(socket) = socket {
+            sockets.push(socket);
+        }
+    }
+    Ok(sockets)
+}
+
+/// Takes one socket as a TCP listener, or else as a UDP socket. `None` if it was already taken.
+fn take_socket(listen_fds: &mut ListenFd, index: usize) -> std::io::Result<Option<OwnedFd>> {
+    if let Ok(listener) = listen_fds.take_tcp_listener(index) {
+        return Ok(listener.map(OwnedFd::from));
+    }
+    let socket = listen_fds.take_udp_socket(index)?;
+    Ok(socket.map(OwnedFd::from))
 }
 
 /// Reports readiness, and that this is the main process, which changes in a takeover.

@@ -37,7 +37,7 @@ const STARTUP_TIMEOUT: Duration = Duration::from_secs(60);
 /// The connection to the old process.
 pub(crate) struct Predecessor {
     stream: UnixStream,
-    /// The socket that it listens on.
+    /// The path of the socket that the old process listens on.
     path: PathBuf,
 }
 
@@ -45,6 +45,7 @@ pub(crate) struct Predecessor {
 pub(crate) struct InheritedSockets {
     pub(crate) predecessor: Predecessor,
     pub(crate) sockets: Vec<OwnedFd>,
+    /// The old process's QUIC identity, which this one continues from.
     pub(crate) identity: Identity,
 }
 
@@ -55,18 +56,23 @@ pub(crate) async fn request(path: &Path) -> Result<Option<InheritedSockets>, Fat
         Err(error) if is_not_listening(&error) => return Ok(None),
         Err(error) => return Err(request_failed(path, &error)),
     };
-    let received = timeout(MESSAGE_TIMEOUT, async {
+
+    let exchange = async {
         stream.write_all(&[HELLO]).await?;
         let (payload, sockets) = message::receive(&mut stream).await?;
         Ok((serde_json::from_slice(&payload)?, sockets))
-    });
-    let received = received.await.unwrap_or_else(|_| Err(io::ErrorKind::TimedOut.into()));
-    let (identity, sockets) = received.map_err(|error| request_failed(path, &error))?;
+    };
+    let (identity, sockets) =
+        within(MESSAGE_TIMEOUT, exchange).await.map_err(|error| request_failed(path, &error))?;
     tracing::info!(sockets = sockets.len(), "taking over");
     let predecessor = Predecessor { stream, path: path.to_path_buf() };
     Ok(Some(InheritedSockets { predecessor, sockets, identity }))
 }
 
+/// Runs an I/O operation, and fails with `TimedOut` if it takes longer than `limit`.
+async fn within<T>(limit: Duration, operation: impl Future<Output = io::Result<T>>) -> io::Result<T> {
+    timeout(limit, operation).await.unwrap_or_else(|_| Err(io::ErrorKind::TimedOut.into()))
+}
 fn is_not_listening(error: &io::Error) -> bool {
     matches!(error.kind(), io::ErrorKind::NotFound | io::ErrorKind::ConnectionRefused)
 }
@@ -96,7 +102,8 @@ impl Predecessor {
             }
             Err(_) => tracing::warn!("timed out waiting for the old process to confirm the takeover"),
         }
-        // A process that hangs or is being killed still listens there, and this one could not.
+
+        // An old process that hangs or is being killed still listens at the path, so this one could not.
         let _ = fs::remove_file(&self.path);
         DrainingRelays::default()
     }
@@ -115,12 +122,14 @@ impl TakeoverListener {
             FatalError::new(format!("--takeover {}: {error}", path.display()))
                 .hint("choose a socket path in a directory that this user can write to")
         };
+
         // Remove a stale socket, but no other kind of file.
-        if std::os::unix::net::UnixStream::connect(path)
-            .is_err_and(|error| error.kind() == io::ErrorKind::ConnectionRefused)
-        {
+        let is_stale = std::os::unix::net::UnixStream::connect(path)
+            .is_err_and(|error| error.kind() == io::ErrorKind::ConnectionRefused);
+        if is_stale {
             fs::remove_file(path).map_err(failure)?;
         }
+
         let listener = UnixListener::bind(path).map_err(failure)?;
         fs::set_permissions(path, fs::Permissions::from_mode(0o600)).map_err(failure)?;
         Ok(TakeoverListener { listener, path: path.to_path_buf() })
@@ -147,27 +156,33 @@ impl TakeoverListener {
     /// The old process's side of the protocol. An error leaves this process serving: nothing is released until the new
     /// one has reported that it serves.
     async fn hand_over(&self, mut stream: UnixStream, proxy: &Arc<ProxyHandle>) -> io::Result<()> {
-        let user = rustix::process::geteuid().as_raw();
-        if !matches!(stream.peer_cred()?.uid(), peer if peer == user || peer == 0) {
+        let our_uid = rustix::process::geteuid().as_raw();
+        let peer_uid = stream.peer_cred()?.uid();
+        if peer_uid != our_uid && peer_uid != 0 {
             return Err(io::ErrorKind::PermissionDenied.into());
         }
-        let timed_out = |_| io::Error::from(io::ErrorKind::TimedOut);
-        if timeout(MESSAGE_TIMEOUT, stream.read_u8()).await.map_err(timed_out)?? != HELLO {
+
+        let version = within(MESSAGE_TIMEOUT, stream.read_u8()).await?;
+        if version != HELLO {
             return Err(io::Error::new(
                 io::ErrorKind::InvalidData,
                 "it uses a different takeover protocol version",
             ));
         }
+
         let handover = proxy.prepare_handover()?;
         let identity = serde_json::to_vec(&handover.identity)?;
-        let sending = message::send(&mut stream, &identity, &handover.sockets);
-        timeout(MESSAGE_TIMEOUT, sending).await.map_err(timed_out)??;
-        if timeout(STARTUP_TIMEOUT, stream.read_u8()).await.map_err(timed_out)?? != SERVING {
+        within(MESSAGE_TIMEOUT, message::send(&mut stream, &identity, &handover.sockets)).await?;
+
+        let reply = within(STARTUP_TIMEOUT, stream.read_u8()).await?;
+        if reply != SERVING {
             return Err(io::ErrorKind::InvalidData.into());
         }
-        let quic = timeout(MESSAGE_TIMEOUT, message::read(&mut stream)).await.map_err(timed_out)??;
-        let quic: Vec<SocketAddr> = serde_json::from_slice(&quic)?;
-        let relays = proxy.complete_handover(handover, &quic).into_parts();
+        let payload = within(MESSAGE_TIMEOUT, message::read(&mut stream)).await?;
+        let quic_addresses: Vec<SocketAddr> = serde_json::from_slice(&payload)?;
+
+        // From here on, the takeover cannot fail any more.
+        let relays = proxy.complete_handover(handover, &quic_addresses).into_parts();
         self.remove_socket_file();
         if let Err(error) = send_relays(&mut stream, relays).await {
             tracing::warn!(%error, "cannot hand over HTTP/3 connections to the new process");

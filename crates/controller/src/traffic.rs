@@ -1,10 +1,15 @@
 //! The traffic of proxies that run outside this process, a local Envoy or the pods of fleets, as one report.
 //!
-//! Proxies are polled when a view reads, on a thread of their own. Whoever controls a Gateway's namespace controls its pods, so
-//! their responses are untrusted.
+//! Proxies are polled when a view reads, on a thread of their own. Whoever controls a Gateway's namespace controls its
+//! pods, so their responses are untrusted.
 //!
-//! Read in this order: [`poller`] and [`fleet`] (when proxies are read), [`source`] (how), [`envoy`] (what its statistics mean), [`scope`]
-//! (what a proxy may report on), [`totals`] (the sums).
+//! Read in this order:
+//!
+//! - [`poller`] and [`fleet`]: when proxies are read.
+//! - [`source`]: how they are read.
+//! - [`envoy`]: what Envoy's statistics mean.
+//! - [`scope`]: what a proxy may report on.
+//! - [`totals`]: the sums over all proxies.
 
 mod envoy;
 mod fleet;
@@ -31,7 +36,7 @@ use fleet::{FleetTargets, ProxyTarget};
 use poller::Targets;
 use source::Source;
 
-/// Reads the local Envoy, which serves the latest of `models`.
+/// A reader of the traffic of the local Envoy, which serves the latest of `models`.
 pub(crate) fn of_local_envoy(admin: Admin, models: watch::Receiver<Arc<Model>>) -> TrafficReportReader {
     poller::reader(move || {
         let envoy = ProxyTarget {
@@ -55,28 +60,31 @@ pub(crate) struct FleetDiscovery {
     pub(crate) engine: FleetEngine,
     /// What each fleet serves, by its owner.
     pub(crate) ports: watch::Receiver<Arc<BTreeMap<Origin, Arc<Ports>>>>,
-    /// `None` until they have been listed.
+    /// The fleets' pods. `None` until they have been listed.
     pub(crate) pods: watch::Receiver<Option<Arc<FleetPods>>>,
     /// The namespace of the fleets that GatewayClasses own.
     pub(crate) class_namespace: String,
 }
 
-/// Reads the pods of all fleets, whichever controller they get their configuration from.
+/// A reader of the traffic of all fleets' pods, whichever controller they get their configuration from.
 pub(crate) fn of_fleets(discovery: FleetDiscovery) -> TrafficReportReader {
     poller::reader(move || discovery.targets())
 }
 
 impl FleetDiscovery {
+    /// The proxies to poll, by fleet.
     fn targets(&self) -> Targets {
         let fleets = Arc::clone(&self.ports.borrow());
-        let pods = self.pods.borrow().clone();
-        let targets = fleets.iter().filter_map(|(owner, ports)| {
-            let key = object_key(owner)?;
-            let pods = pods.as_ref().map(|pods| pods.of(&key, &self.class_namespace));
+        let all_pods = self.pods.borrow().clone();
+
+        let mut targets = Targets::new();
+        for (owner, ports) in fleets.iter() {
+            let Some(key) = object_key(owner) else { continue };
+            let pods = all_pods.as_ref().map(|all_pods| all_pods.of(&key, &self.class_namespace));
             let proxies = pods.map(|pods| pods.iter().map(|pod| self.target(pod)).collect());
-            Some((Some(owner.clone()), FleetTargets { ports: Arc::clone(ports), proxies }))
-        });
-        targets.collect()
+            targets.insert(Some(owner.clone()), FleetTargets { ports: Arc::clone(ports), proxies });
+        }
+        targets
     }
 
     fn target(&self, pod: &FleetPod) -> ProxyTarget {

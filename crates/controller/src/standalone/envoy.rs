@@ -6,10 +6,12 @@ use std::pin::pin;
 use std::sync::Arc;
 use std::time::Duration;
 
+use portcullis_api::envoy_proxy::EnvoyProxySpec;
 use portcullis_controller_core::{Startup, bootstrap, metric_sinks};
 use portcullis_fleet::cluster::DrainConfig;
 use portcullis_fleet::host::ShutdownTimeouts;
 use portcullis_http_server::AdminAccess;
+use portcullis_proxy::Drain;
 use portcullis_resolve::{process_metric_collectors, process_settings};
 use portcullis_xds::Settings;
 use tokio::sync::watch;
@@ -42,9 +44,11 @@ impl Standalone {
         let Manifests { loaded, watcher, store, dns_program } = manifests;
         let mut files = Files::new(watcher, &loaded.diagnostics);
         let mut signals = Signals::listen()?;
+
         let engine = bootstrap::engine();
         let settings = process_settings(&store, &engine);
         let metric_sinks = metric_sinks::of(&process_metric_collectors(&store, &engine), &xds_settings);
+
         let dashboard_port = if admin.is_some() { Some(ForwardedPort::bind().await?) } else { None };
         let dashboard_address = dashboard_port.as_ref().map(ForwardedPort::address);
         let admin_ports = admin.iter().chain(&dashboard_address).map(SocketAddr::port).collect();
@@ -67,22 +71,22 @@ impl Standalone {
             let reader = envoy_reader(reconciler.snapshot_reader(), running.endpoints(), reports);
             port.serve(admin_access, PageHandler::new(self.dashboard, reader));
         }
+
         tokio::select! {
             startup = self.wait_for_binds(&mut reconciler, &mut reports_rx.reports, admin) => on_startup(&startup?)?,
             exited = running.failed() => return Err(exited),
             () = signals.shutdown() => return Ok(()),
         }
+
         systemd::serving();
         self.follow(&mut reconciler, &mut reports_rx, &mut files, &mut signals, &running, &local_envoy)
             .await?;
+
         systemd::stopping();
         reconciler.cancel_orders();
-        // The EnvoyProxy's delay passes before the drain starts. Whatever the effective delay adds to it is the drain's
-        // minimum duration.
+
         let drain = self.overrides.drain(settings.as_deref());
-        let delay = settings.map_or(Duration::ZERO, |settings| DrainConfig::of(Some(&settings)).delay);
-        let at_least = drain.delay.saturating_sub(delay);
-        let timeouts = ShutdownTimeouts { at_least, at_most: at_least.saturating_add(drain.timeout) };
+        let (delay, timeouts) = envoy_drain_timing(drain, settings.as_deref());
         drain_and_stop(running, &local_envoy, delay, timeouts, &mut signals).await;
         Ok(())
     }
@@ -97,15 +101,24 @@ impl Standalone {
         running: &EnvoyProcess,
         local_envoy: &LocalEnvoy,
     ) -> Result<(), FatalError> {
-        let (all_taken, receiver) = watch::channel(false);
+        let (all_taken, all_taken_receiver) = watch::channel(false);
         let (reopen_logs, reopen_requests) = watch::channel(());
+        // The requests to Envoy's admin interface run beside the loop, so that a slow one delays no change.
         let mut commands = pin!(async {
-            tokio::join!(running.report_taken_ports(receiver), running.reopen_logs(reopen_requests));
+            tokio::join!(
+                running.report_taken_ports(all_taken_receiver),
+                running.reopen_logs(reopen_requests)
+            );
             std::future::pending::<()>().await;
         });
+
         loop {
             let is_taken = reconciler.are_all_ports_taken();
-            all_taken.send_if_modified(|was_taken| std::mem::replace(was_taken, is_taken) || is_taken);
+            all_taken.send_if_modified(|value| {
+                let was_taken = std::mem::replace(value, is_taken);
+                // `true` is sent again even if it is unchanged, since Envoy may have restarted and forgotten it.
+                was_taken || is_taken
+            });
             tokio::select! {
                 () = &mut commands => {}
                 () = local_envoy.retry_relays() => {}
@@ -122,6 +135,15 @@ impl Standalone {
     }
 }
 
+/// How long to wait before Envoy's drain starts, and how long that drain takes at least and at most.
+///
+/// The EnvoyProxy's delay passes before the drain starts. Whatever the effective delay adds to it is the drain's minimum
+/// duration.
+fn envoy_drain_timing(drain: Drain, settings: Option<&EnvoyProxySpec>) -> (Duration, ShutdownTimeouts) {
+    let delay = settings.map_or(Duration::ZERO, |settings| DrainConfig::of(Some(settings)).delay);
+    let at_least = drain.delay.saturating_sub(delay);
+    (delay, ShutdownTimeouts { at_least, at_most: at_least.saturating_add(drain.timeout) })
+}
 /// Waits for `delay`, then drains Envoy. A second signal aborts the drain.
 async fn drain_and_stop(
     running: EnvoyProcess,

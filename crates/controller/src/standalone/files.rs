@@ -14,7 +14,7 @@ pub(super) struct Files {
 }
 
 impl Files {
-    /// `diagnostics` are those of the initial load.
+    /// Takes over the watcher, and logs the problems among `diagnostics`, which are those of the initial load.
     pub(super) fn new(watcher: Watcher, diagnostics: &[Diagnostic]) -> Self {
         let mut files = Self { watcher: Some(watcher), problems: BTreeSet::new() };
         files.log_problems(diagnostics);
@@ -35,7 +35,7 @@ impl Files {
         std::future::pending().await
     }
 
-    /// Logs new errors and warnings, and when all are resolved.
+    /// Logs the errors and warnings that are new. Also logs when the last one is resolved.
     fn log_problems(&mut self, diagnostics: &[Diagnostic]) {
         let problems = problems(diagnostics);
         for diagnostic in diagnostics {
@@ -44,6 +44,7 @@ impl Files {
                 log(diagnostic);
             }
         }
+
         if problems.is_empty() && !self.problems.is_empty() {
             tracing::info!("all files are valid again");
         }
@@ -51,7 +52,7 @@ impl Files {
     }
 }
 
-/// The errors and warnings. Notes need no action.
+/// The texts of the errors and warnings. Notes are left out, since they need no action.
 fn problems(diagnostics: &[Diagnostic]) -> BTreeSet<String> {
     diagnostics.iter().filter(|diagnostic| diagnostic.severity() > Severity::Info).map(text).collect()
 }
@@ -67,7 +68,8 @@ fn log(diagnostic: &Diagnostic) {
     let place = diagnostic.position.as_ref().map(tracing::field::display);
     let object = diagnostic.subject().map(tracing::field::display);
     let path = (!diagnostic.path.is_root()).then(|| tracing::field::display(&diagnostic.path));
-    let (code, hint) = (diagnostic.rule.code, diagnostic.hint());
+    let code = diagnostic.rule.code;
+    let hint = diagnostic.hint();
     if diagnostic.is_error() {
         tracing::error!(place, object, path, code, hint, "{}", diagnostic.message);
     } else {

@@ -5,10 +5,13 @@ use std::sync::{Arc, Weak};
 use portcullis_model::{ClientIpSource, Filter, Listener, Model, Rule, SkippingClients};
 use portcullis_proxy::ProxyOptions;
 
+/// The warning that `--trusted-proxies` is set, but a listener's address rules still see the address of the TCP peer.
 pub(super) struct PeerAddressWarning {
     has_trusted_proxies: bool,
     proxy_protocol_ports: Vec<u16>,
+    /// Whether the warning applied to the last model, and so has been logged.
     is_logged: bool,
+    /// The last model, which need not be checked again.
     checked: Weak<Model>,
 }
 
@@ -22,7 +25,7 @@ impl PeerAddressWarning {
         }
     }
 
-    /// Logs it whenever it begins to apply.
+    /// Checks a model, and logs the warning whenever it begins to apply.
     pub(super) fn update(&mut self, model: &Arc<Model>) {
         if !self.has_trusted_proxies || self.checked.as_ptr() == Arc::as_ptr(model) {
             return;
@@ -32,7 +35,9 @@ impl PeerAddressWarning {
         let mut listeners = model.ports.values().flat_map(|port| &port.listeners);
         let affected =
             listeners.find(|listener| self.takes_peer_for_client(listener) && has_address_rules(listener));
-        if let Some(listener) = affected.filter(|_| !self.is_logged) {
+        if !self.is_logged
+            && let Some(listener) = affected
+        {
             tracing::warn!(
                 "--trusted-proxies does not change the client's address, so the allow lists of {} see the proxy's; \
                  use `portcullis site trusted-proxies`, or a ClientTrafficPolicy with clientIPDetection",
@@ -42,6 +47,7 @@ impl PeerAddressWarning {
         self.is_logged = affected.is_some();
     }
 
+    /// Whether a listener takes the TCP peer for the client, since neither a header nor the PROXY protocol names another.
     fn takes_peer_for_client(&self, listener: &Listener) -> bool {
         listener.client.client_ip.source == ClientIpSource::Peer
             && listener.client.socket.proxy_protocol.is_none()
@@ -49,6 +55,7 @@ impl PeerAddressWarning {
     }
 }
 
+/// Whether some rule of a listener decides by the client's address.
 fn has_address_rules(listener: &Listener) -> bool {
     let mut rules = listener.routes.iter().chain(&listener.grpc_routes).flat_map(|route| &route.rules);
     rules.any(|rule| rule.filters.iter().any(has_networks) || skips_login_by_address(rule))

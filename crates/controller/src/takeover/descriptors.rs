@@ -34,12 +34,16 @@ pub(super) async fn send(stream: &UnixStream, sockets: &[OwnedFd]) -> io::Result
     send_message(stream, END_TAG, &[]).await
 }
 
+/// Sends one message: a tag byte and its descriptors.
 async fn send_message(stream: &UnixStream, tag: u8, descriptors: &[BorrowedFd<'_>]) -> io::Result<()> {
     let send = || {
         let mut space = [MaybeUninit::uninit(); rustix::cmsg_space!(ScmRights(BATCH))];
         let mut ancillary = SendAncillaryBuffer::new(&mut space);
-        if !descriptors.is_empty() && !ancillary.push(SendAncillaryMessage::ScmRights(descriptors)) {
-            return Err(io::ErrorKind::InvalidInput.into());
+        if !descriptors.is_empty() {
+            let has_room = ancillary.push(SendAncillaryMessage::ScmRights(descriptors));
+            if !has_room {
+                return Err(io::ErrorKind::InvalidInput.into());
+            }
         }
         Ok(sendmsg(stream, &[IoSlice::new(&[tag])], &mut ancillary, SendFlags::empty())?)
     };
@@ -58,7 +62,7 @@ pub(super) async fn receive(stream: &UnixStream) -> io::Result<Vec<OwnedFd>> {
     }
 }
 
-/// Receives one message: a tag byte and its descriptors.
+/// Receives one message. Adds its descriptors to `sockets`, and returns its tag byte.
 fn receive_message(stream: &UnixStream, sockets: &mut Vec<OwnedFd>) -> io::Result<u8> {
     let mut tag = [0];
     let mut space = [MaybeUninit::uninit(); rustix::cmsg_space!(ScmRights(BATCH))];
@@ -67,6 +71,7 @@ fn receive_message(stream: &UnixStream, sockets: &mut Vec<OwnedFd>) -> io::Resul
     if received.bytes == 0 {
         return Err(io::ErrorKind::UnexpectedEof.into());
     }
+
     for message in ancillary.drain() {
         if let RecvAncillaryMessage::ScmRights(descriptors) = message {
             for descriptor in descriptors {
@@ -77,6 +82,7 @@ fn receive_message(stream: &UnixStream, sockets: &mut Vec<OwnedFd>) -> io::Resul
             }
         }
     }
+
     let [tag] = tag;
     Ok(tag)
 }

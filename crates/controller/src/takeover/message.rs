@@ -36,6 +36,7 @@ pub(super) async fn read(stream: &mut UnixStream) -> io::Result<Vec<u8>> {
     if length > MAX_PAYLOAD_BYTES {
         return Err(io::ErrorKind::InvalidData.into());
     }
+
     let mut payload = Vec::new();
     let read = stream.take(length.into()).read_to_end(&mut payload).await?;
     if read == usize::try_from(length).unwrap_or(usize::MAX) {

@@ -1,7 +1,8 @@
 //! An Envoy's statistics as a traffic report.
 //!
-//! Finished requests come from [`traffic_stats`]. Requests in flight come from the gauges of clusters, so they have a route only
-//! if no other route leads to their cluster.
+//! A report has one *series* of figures for each route and backend. Finished requests come from [`traffic_stats`].
+//! Requests in flight come from the gauges of clusters, so they have a route only if no other route leads to their
+//! cluster.
 
 mod flags;
 mod histogram;
@@ -45,7 +46,7 @@ pub(super) const QUERY: &str = concat!(
     "%7Ccluster%5C.http.*%5C.upstream_rq_(active%7Cpending_active%7Ccompleted)$)",
 );
 
-/// What precedes the statistics of external authorization, in those of the route's cluster.
+/// The prefix of the statistics of external authorization, which Envoy keeps among those of the route's cluster.
 const AUTHORIZATION: &str = "ext_authz_";
 
 /// Decodes the response to [`QUERY`]. If the figures are incomplete, the Envoy is in the report's `coverage.unread`.
@@ -55,36 +56,40 @@ pub(super) fn report(text: &str, scope: &FleetScope) -> Result<OutcomeReport, Re
     for sample in text.lines().filter_map(Sample::parse) {
         let Some(value) = sample.whole_value() else { continue };
         statistics.add(&sample, value.min(MAX_COUNT), &clusters);
-        if statistics.series.len().max(statistics.histograms.len()).max(statistics.outcomes.len())
-            > MAX_SERIES
-        {
+        if statistics.has_too_many_series() {
             return Err(ReadError::TooManySeries);
         }
     }
     if !statistics.counts_requests() {
         return Err(ReadError::NotCounted);
     }
+
     let mut report = std::mem::take(&mut statistics.outcomes).into_report(scope);
     report.traffic = statistics.into_report();
-    // Without a Gateway, the requests that failed before they had a route would pass for those beyond a limit on series.
+
+    // The default key also stands for the requests beyond a limit on series. So the requests that failed before they had
+    // a route get a Gateway, if the fleet has only one.
     for series in report.traffic.series.iter_mut().filter(|series| series.key == SeriesKey::default()) {
         series.key.gateway = scope.only_gateway().cloned();
     }
     Ok(report)
 }
 
+/// The sums of one Envoy's samples.
 #[derive(Default)]
 struct Statistics {
     series: HashMap<SeriesKey, SeriesReport>,
     histograms: HashMap<SeriesKey, Histogram>,
     authorizations: HashMap<SeriesKey, FailedAuthorizations>,
     outcomes: OutcomeStatistics,
+    /// The requests and handshakes that no route or listener matched.
     unmatched: u64,
     has_request_counters: bool,
-    /// Whether a statistic is there that only `matches` removes.
+    /// Whether `server.uptime` is there. It is missing only if an EnvoyProxy's `matches` limits the statistics.
     has_uptime: bool,
-    /// All requests of the listeners, and those that have not finished.
+    /// All requests that the listeners have received.
     received: u64,
+    /// The received requests that have not finished.
     active: u64,
     has_too_many_counters: bool,
     has_too_many_histograms: bool,
@@ -94,11 +99,18 @@ struct Statistics {
 #[derive(Default)]
 struct FailedAuthorizations {
     all: u64,
-    /// Those whose requests went on, with `failOpen`.
+    /// The failed checks whose requests went on, with `failOpen`.
     allowed: u64,
 }
 
 impl Statistics {
+    fn has_too_many_series(&self) -> bool {
+        self.series.len() > MAX_SERIES
+            || self.histograms.len() > MAX_SERIES
+            || self.outcomes.len() > MAX_SERIES
+    }
+
+    /// Adds a sample to the figure that its name stands for. Unknown names are ignored.
     fn add(&mut self, sample: &Sample<'_>, value: u64, clusters: &ClusterSeries) {
         self.outcomes.add(sample, value, clusters);
         match sample.name.split_once('_') {
@@ -107,7 +119,7 @@ impl Statistics {
             Some(("cluster", name)) if name.contains(AUTHORIZATION) => {
                 self.add_authorizations(name, sample, value, clusters);
             }
-            Some(("cluster", name)) => self.add_of_cluster(name, sample, value, clusters),
+            Some(("cluster", name)) => self.add_cluster_requests(name, sample, value, clusters),
             // Mostly handshakes for a name that no listener has.
             Some(("listener", "no_filter_chain_match")) => add_count(&mut self.unmatched, value),
             Some(("http", "downstream_rq_total")) => self.received = value,
@@ -119,50 +131,63 @@ impl Statistics {
         }
     }
 
+    /// Adds a counter of finished requests, whose labels give their route, backend, status and response flags.
     fn add_requests(&mut self, sample: &Sample<'_>, requests: u64) {
         self.has_request_counters = true;
         let status: usize = sample.label(STATUS_TAG).parse().unwrap_or_default();
-        let class = (status / 100).min(5);
-        let is_5xx = class == 5;
-        let flags = ResponseFlags(sample.label(FLAGS_TAG));
+        let status_class = (status / 100).min(5);
+        let is_5xx = status_class == 5;
+
         let mut key = series_key(sample);
         let outcome = outcome(sample, status, &key);
-        if flags.precedes_backend() {
+        if ResponseFlags(sample.label(FLAGS_TAG)).precedes_backend() {
             key.backend = None;
         }
-        if sample.label(ROUTE_TAG).is_empty() && key.backend.is_none() && !is_5xx {
-            // Malformed and misdirected requests belong to no series either.
+
+        // Requests that no route matched belong to no series. Nor do malformed and misdirected ones.
+        let is_unrouted = sample.label(ROUTE_TAG).is_empty() && key.backend.is_none();
+        if is_unrouted && !is_5xx {
             if status == 404 {
                 add_count(&mut self.unmatched, requests);
-            } else if class == 4 {
+            } else if status_class == 4 {
                 self.outcomes.add_rejected(key, Reason::BadRequest.into(), requests);
             }
             return;
         }
+
         let series = series_of(&mut self.series, key);
-        if let Some(responses) = series.totals.responses.get_mut(class) {
+        if let Some(responses) = series.totals.responses.get_mut(status_class) {
             add_count(responses, requests);
         }
+
         let Some(outcome) = outcome else { return };
         let code = outcome.as_str().to_owned();
         match outcome.class() {
             OutcomeClass::Refused => {
                 add_count(series.refusals.entry(code).or_default(), requests);
-                add_count(&mut series.refusals_with_5xx, if is_5xx { requests } else { 0 });
+                if is_5xx {
+                    add_count(&mut series.refusals_with_5xx, requests);
+                }
             }
             OutcomeClass::Rejected if !is_5xx => {
                 self.outcomes.add_rejected(series.key.clone(), outcome, requests);
             }
             _ => {
                 add_count(series.failures.entry(code).or_default(), requests);
-                add_count(&mut series.failures_without_5xx, if is_5xx { 0 } else { requests });
+                if !is_5xx {
+                    add_count(&mut series.failures_without_5xx, requests);
+                }
             }
         }
     }
 
+    /// Adds the sum or one bucket of a histogram of durations. One without a route or a backend is ignored.
     fn add_durations(&mut self, name: &str, sample: &Sample<'_>, value: u64) {
+        let Some(part) = name.strip_prefix(DURATIONS) else { return };
         let key = series_key(sample);
-        let Some(part) = name.strip_prefix(DURATIONS).filter(|_| key != SeriesKey::default()) else { return };
+        if key == SeriesKey::default() {
+            return;
+        }
         let histogram = self.histograms.entry(key).or_default();
         match part {
             "_sum" => histogram.add_sum(value),
@@ -171,13 +196,22 @@ impl Statistics {
         }
     }
 
-    /// A request is pending until it has a connection, and active from then on. It is completed at its response's head.
-    fn add_of_cluster(&mut self, name: &str, sample: &Sample<'_>, requests: u64, clusters: &ClusterSeries) {
-        let Some((rest, statistic)) = name.rsplit_once("upstream_rq_").filter(|_| requests > 0) else {
+    /// Adds a cluster's requests in flight, or its completed ones. A request is pending until it has a connection, and
+    /// active from then on. It is completed at its response's head.
+    fn add_cluster_requests(
+        &mut self,
+        name: &str,
+        sample: &Sample<'_>,
+        requests: u64,
+        clusters: &ClusterSeries,
+    ) {
+        if requests == 0 {
             return;
-        };
-        let rest = rest.strip_suffix('_').unwrap_or(rest);
+        }
+        let Some((prefix, statistic)) = name.rsplit_once("upstream_rq_") else { return };
+        let rest = prefix.strip_suffix('_').unwrap_or(prefix);
         let Some(key) = clusters.get(sample.label("envoy_cluster_name"), rest) else { return };
+
         let series = series_of(&mut self.series, key.clone());
         match statistic {
             "active" | "pending_active" => add_count(&mut series.open.in_flight, requests),
@@ -189,6 +223,7 @@ impl Statistics {
         }
     }
 
+    /// Adds a counter of the external authorization's failed checks.
     fn add_authorizations(&mut self, name: &str, sample: &Sample<'_>, checks: u64, clusters: &ClusterSeries) {
         let Some((rest, statistic)) = name.rsplit_once(AUTHORIZATION) else { return };
         let Some(key) = clusters.of_filter(sample.label("envoy_cluster_name"), rest) else { return };
@@ -200,24 +235,27 @@ impl Statistics {
         }
     }
 
-    /// Without counters, either no request has finished, or Envoy does not keep them.
+    /// Whether this Envoy counts requests for us. Without counters, it does only if no request has finished yet.
     fn counts_requests(&self) -> bool {
         self.has_request_counters || (self.has_uptime && self.received <= self.active)
     }
 
+    /// Which figures this Envoy cannot give, and whether its counts are incomplete.
     fn coverage(&self) -> TrafficCoverage {
         let mut missing =
             BTreeSet::from([MissingFigure::Reasons, MissingFigure::Waits, MissingFigure::UnmatchedHosts]);
         if self.has_too_many_histograms {
             missing.insert(MissingFigure::Latency);
         }
+
         let mut unread = Vec::new();
         if self.has_too_many_counters {
             let reason =
                 format!("it has {MAX_COUNTERS} counters of requests, and adds none until it restarts");
             unread.push(UnreadProxy { gateway: None, name: String::new(), reason });
         }
-        TrafficCoverage { proxies: usize::from(unread.is_empty()), unread, missing }
+        let proxies = if unread.is_empty() { 1 } else { 0 };
+        TrafficCoverage { proxies, unread, missing }
     }
 
     fn into_report(mut self) -> TrafficReport {
@@ -225,9 +263,10 @@ impl Statistics {
         for (key, histogram) in self.histograms {
             series_of(&mut self.series, key).totals.durations = histogram.durations();
         }
+
         for (key, FailedAuthorizations { all, allowed }) in self.authorizations {
             let series = series_of(&mut self.series, key);
-            // Those with a 5xx status have been counted by their flags.
+            // The failed checks that gave a 5xx status have already been counted by their flags.
             let counted = series.failures.get(Reason::AuthFailed.as_str()).copied().unwrap_or_default();
             let others = all.saturating_sub(allowed).saturating_sub(counted);
             if others > 0 {
@@ -235,6 +274,7 @@ impl Statistics {
                 add_count(&mut series.failures_without_5xx, others);
             }
         }
+
         let mut unmatched = Vec::new();
         if self.unmatched > 0 {
             unmatched.push(UnmatchedRequests { gateway: None, host: None, requests: self.unmatched });
@@ -248,18 +288,20 @@ fn outcome(sample: &Sample<'_>, status: usize, key: &SeriesKey) -> Option<Outcom
     let is_5xx = status >= 500;
     let is_pool =
         key.backend.as_ref().is_some_and(|(backend, _)| *backend.kind == *Kind::InferencePool.as_str());
-    if let Some(reason) = ResponseFlags(sample.label(FLAGS_TAG)).reason(is_5xx) {
+    let flags = ResponseFlags(sample.label(FLAGS_TAG));
+
+    if let Some(reason) = flags.reason(is_5xx) {
         Some(reason.into())
     } else if is_5xx && key.backend.is_none() {
         Some(Outcome::LocalReply)
-    } else if ResponseFlags(sample.label(FLAGS_TAG)).is_from_authorizer() && status != 403 {
+    } else if flags.is_from_authorizer() && status != 403 {
         // A failed check gives 403 too, and is counted by its own statistic.
         Some(Outcome::of_auth_denial(u16::try_from(status).ok()?))
-    } else if matches!(status, 400 | 404) && key.backend.is_some() && sample.label(FLAGS_TAG) == "-" {
+    } else if matches!(status, 400 | 404) && key.backend.is_some() && flags.is_empty() {
         Some(Outcome::of_backend_status(u16::try_from(status).ok()?))
     } else if status == 429 && is_pool {
         Some(Outcome::PoolOverloaded)
-    } else if status == 200 && sample.label(FLAGS_TAG) == "-" {
+    } else if status == 200 && flags.is_empty() {
         // Envoy makes up a gRPC status for other responses, and for calls that their clients cancel.
         Outcome::of_grpc_status(sample.label(GRPC_STATUS_TAG).parse().ok()?)
     } else {
@@ -272,6 +314,7 @@ fn series_key(sample: &Sample<'_>) -> SeriesKey {
     SeriesKey { gateway: None, route, backend: names::backend(sample.label(CLUSTER_TAG)) }
 }
 
+/// Adds to a sum, up to `MAX_COUNT`.
 fn add_count(sum: &mut u64, count: u64) {
     *sum = sum.saturating_add(count).min(MAX_COUNT);
 }

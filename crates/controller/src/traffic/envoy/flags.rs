@@ -4,7 +4,8 @@
 
 use portcullis_model::Reason;
 
-/// The flags that say why a request ended, whatever its status: a gRPC call fails with 200. The first that is set counts.
+/// The flags that say why a request ended, whatever its status: a gRPC call fails with 200. The first one that is set
+/// counts.
 const REASONS: [(&str, Reason); 15] = [
     ("RL", Reason::RateLimited),
     ("UO", Reason::UpstreamOverflow),
@@ -36,18 +37,26 @@ pub(super) struct ResponseFlags<'t>(pub(super) &'t str);
 
 impl ResponseFlags<'_> {
     fn has(self, flag: &str) -> bool {
-        self.0.split(',').any(|one| one == flag)
+        self.0.split(',').any(|set_flag| set_flag == flag)
     }
 
+    /// Whether no flag is set, which Envoy writes as a dash.
+    pub(super) fn is_empty(self) -> bool {
+        self.0 == "-"
+    }
+
+    /// Why the request ended, if a flag says that it failed.
     pub(super) fn reason(self, is_5xx: bool) -> Option<Reason> {
-        let of_5xx = if is_5xx { REASONS_OF_5XX.as_slice() } else { &[] };
-        REASONS.iter().chain(of_5xx).find(|(flag, _)| self.has(flag)).map(|(_, reason)| *reason)
+        let further_reasons = if is_5xx { REASONS_OF_5XX.as_slice() } else { &[] };
+        REASONS.iter().chain(further_reasons).find(|(flag, _)| self.has(flag)).map(|(_, reason)| *reason)
     }
 
+    /// Whether external authorization has ended the request.
     pub(super) fn is_from_authorizer(self) -> bool {
         self.has("UAEX")
     }
 
+    /// Whether the request ended before a backend was chosen.
     pub(super) fn precedes_backend(self) -> bool {
         BEFORE_BACKEND.iter().any(|flag| self.has(flag))
     }

@@ -1,4 +1,4 @@
-//! Envoy's histograms of durations as the narrower ones that views read.
+//! Converts Envoy's histograms of durations to those that views read, whose buckets are narrower.
 
 use std::collections::BTreeMap;
 
@@ -23,7 +23,8 @@ pub(super) struct Histogram {
 }
 
 impl Histogram {
-    /// Envoy rounds a duration down to milliseconds, so a bucket ends at the millisecond after its `le`.
+    /// Adds a bucket whose Prometheus label `le` is in milliseconds, or `+Inf`. Envoy rounds a duration down to
+    /// milliseconds, so a bucket ends at the millisecond after its `le`.
     pub(super) fn add_bucket(&mut self, le: &str, cumulative_count: u64) {
         let millis = le.split('.').next().and_then(|whole| whole.parse::<u32>().ok());
         let upper = millis.map_or(UNBOUNDED, |millis| (u64::from(millis) + 1) * MICROS_PER_MILLI);
@@ -36,19 +37,24 @@ impl Histogram {
         add_count(&mut self.total_millis, millis);
     }
 
+    /// The histogram with each bucket spread evenly over `PARTS` narrower ones.
+    ///
     /// No part's count decreases when its bucket's increases, so two readings can be subtracted.
     pub(super) fn durations(&self) -> Durations {
         let mut parts = Vec::new();
         let mut lower = 0;
-        let mut below = 0;
-        for (&upper, &cumulative) in &self.buckets {
-            let count = cumulative.saturating_sub(below);
+        let mut count_below = 0;
+        for (&upper, &cumulative_count) in &self.buckets {
+            let count = cumulative_count.saturating_sub(count_below);
+            // Part 0 is the highest. The remainder of the division goes to the highest parts, one to each.
             for part in 0..PARTS {
-                let bound = (upper != UNBOUNDED).then(|| upper - (upper - lower) * part / PARTS);
-                parts.push((bound, (count + PARTS - 1 - part) / PARTS));
+                let bound =
+                    if upper == UNBOUNDED { None } else { Some(upper - (upper - lower) * part / PARTS) };
+                let part_count = (count + PARTS - 1 - part) / PARTS;
+                parts.push((bound, part_count));
             }
             lower = upper;
-            below = cumulative;
+            count_below = cumulative_count;
         }
         Durations::from_buckets(parts, self.total_millis * MICROS_PER_MILLI)
     }
