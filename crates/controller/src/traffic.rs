@@ -37,7 +37,7 @@ use poller::Targets;
 use source::Source;
 
 /// A reader of the traffic of the local Envoy, which serves the latest of `models`.
-pub(crate) fn of_local_envoy(admin: Admin, models: watch::Receiver<Arc<Model>>) -> TrafficReportReader {
+pub(crate) fn local_envoy_reader(admin: Admin, models: watch::Receiver<Arc<Model>>) -> TrafficReportReader {
     poller::reader(move || {
         let envoy = ProxyTarget {
             name: "Envoy".into(),
@@ -67,7 +67,7 @@ pub(crate) struct FleetDiscovery {
 }
 
 /// A reader of the traffic of all fleets' pods, whichever controller they get their configuration from.
-pub(crate) fn of_fleets(discovery: FleetDiscovery) -> TrafficReportReader {
+pub(crate) fn fleets_reader(discovery: FleetDiscovery) -> TrafficReportReader {
     poller::reader(move || discovery.targets())
 }
 

@@ -137,7 +137,7 @@ impl EnvoyProcess {
 
     /// A reader of Envoy's traffic.
     pub(crate) fn traffic(&self, local_envoy: &LocalEnvoy) -> TrafficReportReader {
-        traffic::of_local_envoy(self.envoy.admin().clone(), local_envoy.models())
+        traffic::local_envoy_reader(self.envoy.admin().clone(), local_envoy.models())
     }
 
     /// Fails Envoy's readiness while other processes have all its ports, which Envoy itself ignores. Runs until the

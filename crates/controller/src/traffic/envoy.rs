@@ -226,7 +226,7 @@ impl Statistics {
     /// Adds a counter of the external authorization's failed checks.
     fn add_authorizations(&mut self, name: &str, sample: &Sample<'_>, checks: u64, clusters: &ClusterSeries) {
         let Some((rest, statistic)) = name.rsplit_once(AUTHORIZATION) else { return };
-        let Some(key) = clusters.of_filter(sample.label("envoy_cluster_name"), rest) else { return };
+        let Some(key) = clusters.for_filter(sample.label("envoy_cluster_name"), rest) else { return };
         let failed = self.authorizations.entry(key).or_default();
         match statistic {
             "error" => add_count(&mut failed.all, checks),

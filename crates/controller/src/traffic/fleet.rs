@@ -21,7 +21,7 @@ const SEVERAL_PODS: &str = "pods";
 /// What a fleet serves, and its proxies.
 pub(super) struct FleetTargets {
     pub(super) ports: Arc<Ports>,
-    /// `None` if they cannot be listed.
+    /// The fleet's proxies. `None` if they cannot be listed.
     pub(super) proxies: Option<Vec<ProxyTarget>>,
 }
 
@@ -30,7 +30,7 @@ pub(super) struct FleetTargets {
 pub(super) struct ProxyTarget {
     pub(super) name: Arc<str>,
     pub(super) source: Source,
-    /// Whether it is expected to stop responding.
+    /// Whether the proxy's pod is being deleted, so that it is expected to stop responding.
     pub(super) is_terminating: bool,
 }
 
@@ -48,16 +48,18 @@ pub(super) struct Reading {
 pub(super) struct FleetTraffic {
     scope: Arc<FleetScope>,
     proxies: BTreeMap<Arc<str>, Proxy>,
-    /// Why `proxies` lacks some.
+    /// Why `proxies` lacks some of the fleet's proxies, if it does.
     omission: Option<String>,
     totals: FleetTotals,
 }
 
+/// One proxy's last reading, and the timing of its next.
 struct Proxy {
     target: ProxyTarget,
     counts: ProxyCounts,
     /// When `counts` were read.
     counted_at: Option<Instant>,
+    /// The figures that the proxy cannot give.
     missing: BTreeSet<MissingFigure>,
     /// Why the last reading failed, or is incomplete.
     error: Option<String>,
@@ -70,7 +72,7 @@ struct Proxy {
 
 impl Proxy {
     fn new(target: ProxyTarget, now: Instant) -> Self {
-        // A pod may have a past, but the local Envoy starts with this process.
+        // A pod may have counted requests before its first reading, but the local Envoy starts with this process.
         let starts_at_zero = matches!(target.source, Source::LocalEnvoy(_));
         Self {
             target,
@@ -89,20 +91,24 @@ impl Proxy {
         self.counted_at.is_some_and(|counted_at| now.duration_since(counted_at) < STALE_AFTER)
     }
 
+    /// Adds the proxy's requests in flight to `totals`.
+    ///
+    /// Views infer that an Envoy's requests wait if none finishes, which an old reading would feign. So of an old
+    /// reading, only the requests count whose backend had finished none.
     fn add_open_requests(&self, totals: &mut FleetTotals, scope: &FleetScope, now: Instant) {
-        let is_fresh = |counted_at| now.duration_since(counted_at) < IN_FLIGHT_VALIDITY;
-        let all_count =
-            !self.missing.contains(&MissingFigure::Waits) || self.counted_at.is_some_and(is_fresh);
+        let reports_waits = !self.missing.contains(&MissingFigure::Waits);
+        let is_fresh =
+            self.counted_at.is_some_and(|counted_at| now.duration_since(counted_at) < IN_FLIGHT_VALIDITY);
+
         for series in self.counts.busy_series() {
-            if (all_count || !self.counts.is_backend_responding(series))
-                && let Some(key) = scope.admit(&series.key)
-            {
+            let is_trusted = reports_waits || is_fresh || !self.counts.is_backend_responding(series);
+            if is_trusted && let Some(key) = scope.admit(&series.key) {
                 totals.add_open(key, &series.open);
             }
         }
     }
 
-    /// Why its figures are not current, if they are not.
+    /// Why the proxy's figures are not current, if they are not.
     fn unread_reason(&self, now: Instant) -> Option<&str> {
         if self.error.is_some() {
             self.error.as_deref()
@@ -121,17 +127,19 @@ impl FleetTraffic {
             self.scope = Arc::new(FleetScope::new(targets.ports));
             self.totals.retain(&self.scope);
         }
+
         self.omission = match &targets.proxies {
             None => Some("they are not listed yet, or the controller may not list and watch pods".to_owned()),
-            Some(all) if all.len() > MAX_PROXIES => {
-                Some(format!("only {MAX_PROXIES} of the fleet's {} pods are read", all.len()))
+            Some(proxies) if proxies.len() > MAX_PROXIES => {
+                Some(format!("only {MAX_PROXIES} of the fleet's {} pods are read", proxies.len()))
             }
             Some(_) => None,
         };
+
         let mut previous = std::mem::take(&mut self.proxies);
-        for target in targets.proxies.into_iter().flatten().take(MAX_PROXIES) {
+        for target in targets.proxies.unwrap_or_default().into_iter().take(MAX_PROXIES) {
             let proxy = match previous.remove(&target.name) {
-                Some(known) => Proxy { target, ..known },
+                Some(existing) => Proxy { target, ..existing },
                 None => Proxy::new(target, now),
             };
             self.proxies.insert(Arc::clone(&proxy.target.name), proxy);
@@ -142,12 +150,13 @@ impl FleetTraffic {
         &self.scope
     }
 
-    /// How long this process takes to decode a response of each proxy.
+    /// How long this process takes to decode one response from each of the fleet's proxies.
     pub(super) fn decoding_time(&self) -> Duration {
         self.proxies.values().map(|proxy| proxy.decoding_time.max(MIN_DECODING_TIME)).sum()
     }
 
-    /// The proxies to read now, each of which must then be [recorded](Self::record). `decoding_time` is that of all fleets.
+    /// The proxies to read now, each of which must then be [recorded](Self::record). `decoding_time` is the sum over all
+    /// fleets.
     pub(super) fn start_due(&mut self, decoding_time: Duration, now: Instant) -> Vec<ProxyTarget> {
         let mut due = Vec::new();
         for proxy in self.proxies.values_mut().filter(|proxy| !proxy.is_being_read) {
@@ -161,31 +170,41 @@ impl FleetTraffic {
         due
     }
 
+    /// Records the result of reading a proxy. Does nothing if the proxy has left the fleet meanwhile.
     pub(super) fn record(&mut self, name: &str, reading: Reading, now: Instant) {
         let Some((name, mut proxy)) = self.proxies.remove_entry(name) else { return };
         proxy.is_being_read = false;
         proxy.read_at = Some(now);
         proxy.response_time = reading.response_time;
         proxy.decoding_time = reading.decoding_time;
-        if let Err(error) = reading.result.and_then(|report| self.count(&mut proxy, report, now)) {
+
+        let counted = match reading.result {
+            Ok(report) => self.count(&mut proxy, report, now),
+            Err(error) => Err(error),
+        };
+        if let Err(error) = counted {
             proxy.error = Some(error.to_string());
         }
         self.proxies.insert(name, proxy);
+
         let counts: Vec<&ProxyCounts> = self.proxies.values().map(|proxy| &proxy.counts).collect();
         self.totals.evict_hosts(&counts);
     }
 
-    /// Adds the report of a proxy that has been taken out of `proxies`.
+    /// Adds the report of a proxy that has been taken out of `proxies`. Fails if the fleet would have too many series.
     fn count(&mut self, proxy: &mut Proxy, mut report: OutcomeReport, now: Instant) -> Result<(), ReadError> {
         let coverage = std::mem::take(&mut report.traffic.coverage);
         let counts = ProxyCounts::new(report, &self.scope, &proxy.counts);
-        let of_others: usize = self.proxies.values().map(|other| other.counts.len()).sum();
-        if of_others + counts.len() > MAX_FLEET_SERIES {
+        let other_series: usize = self.proxies.values().map(|other| other.counts.len()).sum();
+        if other_series + counts.len() > MAX_FLEET_SERIES {
             return Err(ReadError::TooManyFleetSeries);
         }
+
+        // Without a recent reading, the difference would appear as a spike. This reading is then only the new baseline.
         if proxy.has_recent_counts(now) {
             self.totals.add(&proxy.counts, &counts, &self.scope);
         }
+
         proxy.counts = counts;
         proxy.counted_at = Some(now);
         proxy.missing = coverage.missing;
@@ -193,18 +212,21 @@ impl FleetTraffic {
         Ok(())
     }
 
-    /// Adds its figures to those of other fleets.
+    /// Adds the fleet's figures to `totals`, and notes in `coverage` which of its proxies they lack.
     pub(super) fn report(&self, totals: &mut FleetTotals, coverage: &mut TrafficCoverage, now: Instant) {
         totals.merge(&self.totals);
+
         let gateway = self.scope.only_gateway();
         let unread = |name: &str, reason: &str| UnreadProxy {
             gateway: gateway.cloned(),
             name: name.to_owned(),
             reason: reason.to_owned(),
         };
+
         if let Some(reason) = &self.omission {
             coverage.unread.push(unread(SEVERAL_PODS, reason));
         }
+
         for (name, proxy) in &self.proxies {
             coverage.missing.extend(&proxy.missing);
             match proxy.unread_reason(now) {

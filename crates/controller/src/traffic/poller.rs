@@ -30,6 +30,7 @@ pub(super) fn reader(targets: impl Fn() -> Targets + Send + Sync + 'static) -> T
     }
 }
 
+/// The report that stands in for all others if the polling thread could not be started.
 fn without_thread(error: &io::Error) -> TrafficReport {
     let reason = format!("the thread that reads them did not start: {error}");
     let unread = vec![UnreadProxy { gateway: None, name: "proxies".to_owned(), reason }];
@@ -41,7 +42,7 @@ fn without_thread(error: &io::Error) -> TrafficReport {
 
 struct Poller {
     shared: Arc<Shared>,
-    /// Not the control loop's, which decoding would delay.
+    /// The runtime of the polling thread. It is not the control loop's, which decoding would delay.
     runtime: Handle,
     /// Ends the runtime's thread when it is dropped.
     _stop: oneshot::Sender<()>,
@@ -49,11 +50,13 @@ struct Poller {
 
 struct Shared {
     fleets: Mutex<BTreeMap<FleetId, PolledFleet>>,
+    /// Limits the concurrent readings over all fleets.
     permits: Semaphore,
 }
 
 struct PolledFleet {
     traffic: FleetTraffic,
+    /// Limits the concurrent readings of this fleet.
     permits: Arc<Semaphore>,
 }
 
@@ -78,11 +81,14 @@ impl Poller {
         let handle = runtime.handle().clone();
         let (stop, stopped) = oneshot::channel();
         std::thread::Builder::new().name("traffic".to_owned()).spawn(move || runtime.block_on(stopped))?;
+
         let shared = Shared { fleets: Mutex::default(), permits: Semaphore::new(CONCURRENT_READS) };
         Ok(Self { shared: Arc::new(shared), runtime: handle, _stop: stop })
     }
 
+    /// Reads the proxies that are due, waits a limited time for them, and returns the sums over all fleets.
     fn read(&self, targets: Targets) -> OutcomeReport {
+        // Nothing is ever sent on this channel: it closes when the last reading has been recorded.
         let (pending, all_done) = mpsc::channel();
         self.start_due(targets, &pending);
         drop(pending);
@@ -96,7 +102,8 @@ impl Poller {
         totals.into_report(coverage)
     }
 
-    /// Each reading holds a clone of `pending` until it is recorded.
+    /// Updates the fleets to `targets`, and starts the readings that are due. Each holds a clone of `pending` until it is
+    /// recorded.
     fn start_due(&self, targets: Targets, pending: &Sender<()>) {
         let now = Instant::now();
         let mut fleets = self.shared.fleets();
@@ -104,6 +111,7 @@ impl Poller {
         for (id, targets) in targets {
             fleets.entry(id).or_default().traffic.set_targets(targets, now);
         }
+
         let decoding_time = fleets.values().map(|fleet| fleet.traffic.decoding_time()).sum();
         for (id, fleet) in fleets.iter_mut() {
             for target in fleet.traffic.start_due(decoding_time, now) {
@@ -133,8 +141,10 @@ struct ReadTask {
 
 impl ReadTask {
     async fn run(self) {
+        // The fleet's permit comes first, so that one fleet's waiting readings take none of the shared permits.
         let _fleet_permit = self.fleet_permits.acquire().await;
         let _permit = self.shared.permits.acquire().await;
+
         let started = Instant::now();
         let response = self.target.source.fetch().await;
         let responded = Instant::now();
@@ -144,6 +154,7 @@ impl ReadTask {
             response_time: responded.duration_since(started),
             decoding_time: responded.elapsed(),
         };
+
         if let Some(fleet) = self.shared.fleets().get_mut(&self.fleet) {
             fleet.traffic.record(&self.target.name, reading, Instant::now());
         }

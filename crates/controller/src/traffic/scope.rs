@@ -12,7 +12,7 @@ pub(super) type Backend = (Origin, Option<u16>);
 /// The Gateways, routes and backends of a fleet.
 #[derive(Debug, Default)]
 pub(super) struct FleetScope {
-    /// What it was built from.
+    /// The ports that the scope was built from.
     ports: Arc<Ports>,
     gateways: BTreeSet<Origin>,
     routes: HashMap<Origin, RouteScope>,
@@ -25,7 +25,8 @@ pub(super) struct FleetScope {
 #[derive(Debug, Default)]
 struct RouteScope {
     gateways: BTreeSet<Origin>,
-    /// What each `backendRef` names, by that and by the owner of its endpoints, which is all that Envoy knows.
+    /// The backend that each `backendRef` names. It is found by its own name, and by the owner of its endpoints, which
+    /// is all that Envoy knows.
     backends: HashMap<Backend, Backend>,
 }
 
@@ -33,27 +34,28 @@ impl FleetScope {
     pub(super) fn new(ports: Arc<Ports>) -> Self {
         let mut scope = Self::default();
         for listener in ports.values().flat_map(|port| &port.listeners) {
-            scope.gateways.insert(listener.id.gateway.clone());
+            let gateway = &listener.id.gateway;
+            scope.gateways.insert(gateway.clone());
             for route in listener.routes.iter().chain(&listener.grpc_routes) {
-                scope.add(&listener.id.gateway, route);
+                scope.add_route(gateway, route);
             }
+
+            // L4 routes are reported without their backends.
             for route in listener.protocol.l4_routes() {
-                scope
-                    .routes
-                    .entry(route.origin.clone())
-                    .or_default()
-                    .gateways
-                    .insert(listener.id.gateway.clone());
+                let route_scope = scope.routes.entry(route.origin.clone()).or_default();
+                route_scope.gateways.insert(gateway.clone());
                 for cluster in route.clusters() {
                     scope.clusters.entry(cluster.clone()).or_default().insert(route.origin.clone());
                 }
             }
         }
+
         let backends = scope.routes.values().flat_map(|route| route.backends.clone()).collect();
         Self { ports, backends, ..scope }
     }
 
-    fn add(&mut self, gateway: &Origin, route: &Route) {
+    /// Adds an HTTP or gRPC route of a Gateway, with its backends and clusters.
+    fn add_route(&mut self, gateway: &Origin, route: &Route) {
         let scope = self.routes.entry(route.origin.clone()).or_default();
         scope.gateways.insert(gateway.clone());
         for backend in route.rules.iter().flat_map(|rule| rule.backends()) {
@@ -84,8 +86,9 @@ impl FleetScope {
         self.clusters.iter().map(|(cluster, routes)| (cluster, only(routes)))
     }
 
-    /// The key under which a reported series is counted, with its Gateway if that can only be one. `None` if the fleet does
-    /// not serve it.
+    /// The key under which a reported series is counted. `None` if the fleet does not serve what the series names.
+    ///
+    /// A series without a Gateway gets one if only one is possible.
     pub(super) fn admit(&self, reported: &SeriesKey) -> Option<SeriesKey> {
         let (gateways, backend) = match (&reported.route, &reported.backend) {
             (Some(route), None) => (&self.routes.get(route)?.gateways, None),
@@ -98,6 +101,7 @@ impl FleetScope {
             (None, None) if reported.gateway.is_none() => return Some(SeriesKey::default()),
             (None, None) => (&self.gateways, None),
         };
+
         let gateway = match &reported.gateway {
             Some(gateway) => Some(gateways.get(gateway)?),
             None => only(gateways),
@@ -116,6 +120,7 @@ pub(super) fn endpoints_owner(cluster: &ClusterKey) -> Backend {
     (cluster.endpoints.origin.clone(), (port != 0).then_some(port))
 }
 
+/// The only element of a set. `None` if it has none or several.
 fn only(origins: &BTreeSet<Origin>) -> Option<&Origin> {
-    origins.first().filter(|_| origins.len() == 1)
+    if origins.len() == 1 { origins.first() } else { None }
 }

@@ -48,12 +48,14 @@ pub(super) enum ReadError {
 }
 
 impl Source {
+    /// Requests the proxy's figures, and returns the body of its response.
     pub(super) async fn fetch(&self) -> Result<Vec<u8>, ReadError> {
         let (status, body) = match self {
             Self::LocalEnvoy(admin) => admin.get(&format!("/stats/prometheus?{}", envoy::QUERY)).await?,
             Self::EnvoyPod(address) => scrape::get(*address, &format!("/metrics?{}", envoy::QUERY)).await?,
             Self::NativePod(address) => scrape::get(*address, "/traffic").await?,
         };
+
         match (status, self) {
             (StatusCode::OK, _) => Ok(body.into()),
             (StatusCode::NOT_FOUND, Self::NativePod(_)) => Err(ReadError::NoTrafficEndpoint),
@@ -62,6 +64,7 @@ impl Source {
         }
     }
 
+    /// Decodes the body that `fetch` returned.
     pub(super) fn decode(&self, body: &[u8], scope: &FleetScope) -> Result<OutcomeReport, ReadError> {
         match self {
             Self::LocalEnvoy(_) | Self::EnvoyPod(_) => {
@@ -72,7 +75,8 @@ impl Source {
     }
 }
 
-/// The lengths of a report's lists, which take no memory to read. A series of three bytes would take a kilobyte.
+/// The lists of a report with their items ignored, so that their lengths can be checked without using memory. A series
+/// of three bytes would take a kilobyte once decoded.
 #[derive(Default, Deserialize)]
 #[serde(default)]
 struct ListLengths {
@@ -91,6 +95,7 @@ struct OutcomeLengths {
     endpoints: Vec<IgnoredAny>,
 }
 
+/// Decodes a native proxy's `/traffic`, unless it exceeds the limits.
 fn native_report(body: &[u8]) -> Result<OutcomeReport, ReadError> {
     let ListLengths { series, unmatched, unread, missing, outcomes } =
         serde_json::from_slice(body).map_err(|_| ReadError::Malformed)?;
@@ -98,12 +103,19 @@ fn native_report(body: &[u8]) -> Result<OutcomeReport, ReadError> {
     if outcomes.counts.len() > MAX_OUTCOME_KEYS || lists.iter().any(|list| list.len() > MAX_SERIES) {
         return Err(ReadError::TooManySeries);
     }
+
     let mut report: OutcomeReport = serde_json::from_slice(body).map_err(|_| ReadError::Malformed)?;
-    if report.traffic.series.iter().flat_map(|series| series.totals.responses).any(|count| count > MAX_COUNT)
-    {
+    let has_implausible_count = report
+        .traffic
+        .series
+        .iter()
+        .flat_map(|series| series.totals.responses)
+        .any(|count| count > MAX_COUNT);
+    if has_implausible_count {
         return Err(ReadError::Malformed);
     }
-    // A proxy speaks for no other.
+
+    // A proxy may not report on other proxies.
     report.traffic.coverage.unread.clear();
     Ok(report)
 }

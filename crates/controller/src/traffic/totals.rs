@@ -21,33 +21,35 @@ type UnmatchedKey = (Option<Origin>, Option<String>);
 #[derive(Debug, Default)]
 pub(super) struct ProxyCounts {
     report: OutcomeReport,
-    /// Those that have finished a request since the reading before.
+    /// The backends that have finished a request since the reading before.
     responding_backends: HashSet<Backend>,
 }
 
 impl ProxyCounts {
-    /// Keeps what the fleet serves. It also keeps the series of `previous`, which would otherwise count twice if their
+    /// Takes from an untrusted report only what the fleet serves and what is well-formed.
+    ///
+    /// The keys of `previous` are kept even if they are no longer served. They would otherwise count twice if their
     /// route came back.
     pub(super) fn new(mut report: OutcomeReport, scope: &FleetScope, previous: &ProxyCounts) -> Self {
         let is_served = |key: &SeriesKey| scope.admit(key).is_some();
-        let earlier: HashMap<&SeriesKey, u64> = previous
-            .report
-            .traffic
-            .series
-            .iter()
-            .map(|series| (&series.key, series.totals.requests()))
-            .collect();
-        let TrafficReport { series, unmatched, .. } = &mut report.traffic;
-        series.retain(|series| earlier.contains_key(&series.key) || is_served(&series.key));
+        let previous_series = &previous.report.traffic.series;
+        let previous_requests: HashMap<&SeriesKey, u64> =
+            previous_series.iter().map(|series| (&series.key, series.totals.requests())).collect();
+
+        let TrafficReport { series: all_series, unmatched, .. } = &mut report.traffic;
+        all_series.retain(|series| previous_requests.contains_key(&series.key) || is_served(&series.key));
         unmatched.retain(|UnmatchedRequests { gateway, host, .. }| {
             host.as_ref().is_none_or(|host| host.len() <= MAX_HOST_BYTES)
                 && gateway.as_ref().is_none_or(|gateway| scope.has_gateway(gateway))
         });
 
         let mut responding_backends = HashSet::new();
-        for series in series {
-            if series.totals.requests() != earlier.get(&series.key).copied().unwrap_or_default() {
-                responding_backends.extend(series.key.backend.clone());
+        for series in all_series {
+            let requests_before = previous_requests.get(&series.key).copied().unwrap_or_default();
+            if series.totals.requests() != requests_before
+                && let Some(backend) = &series.key.backend
+            {
+                responding_backends.insert(backend.clone());
             }
             keep_reason_codes(&mut series.failures);
             keep_reason_codes(&mut series.refusals);
@@ -57,13 +59,16 @@ impl ProxyCounts {
             previous.report.counts.contains_key(key)
                 || (is_served(&key.series) && key.host.as_deref().is_none_or(is_name))
         });
-        report.counts.values_mut().for_each(keep_reason_codes);
+        for counts in report.counts.values_mut() {
+            keep_reason_codes(counts);
+        }
         report.stalled.retain(|key, _| is_served(key));
         report.endpoints.retain(|(key, fault)| is_served(key) && is_well_formed(fault));
         Self { report, responding_backends }
     }
 
-    /// The number of series and of hosts. The other entries take about a quarter of their memory.
+    /// The size of these counts, for the limit on a fleet's series. A series or an unmatched host counts as one. Any
+    /// other entry counts as a quarter, since it takes about a quarter of their memory.
     pub(super) fn len(&self) -> usize {
         let OutcomeReport { traffic, counts, stalled, endpoints, .. } = &self.report;
         let others =
@@ -81,12 +86,13 @@ impl ProxyCounts {
     }
 }
 
-/// Whether it can be a hostname or an address.
+/// Whether a text can be a hostname or an address.
 fn is_name(text: &str) -> bool {
     text.len() <= MAX_HOST_BYTES && text.bytes().all(|byte| byte.is_ascii_graphic())
 }
 
-/// A proxy's texts are shown on the dashboard, and kept in the controller's memory.
+/// Whether the texts of a fault are short and printable. They are shown on the dashboard, and kept in the controller's
+/// memory.
 fn is_well_formed(fault: &EndpointFault) -> bool {
     let is_line = |text: &str| text.len() <= MAX_CAUSE_BYTES && !text.contains(char::is_control);
     match fault {
@@ -98,11 +104,13 @@ fn is_well_formed(fault: &EndpointFault) -> bool {
     }
 }
 
+/// Whether a text has the form of a reason code, such as `connect_failed`.
 fn is_code(text: &str) -> bool {
     let is_valid = |byte: u8| byte.is_ascii_lowercase() || byte.is_ascii_digit() || byte == b'_';
     text.len() <= MAX_REASON_BYTES && text.bytes().all(is_valid)
 }
 
+/// Drops the counts whose code is malformed, and those beyond `MAX_REASONS`.
 fn keep_reason_codes(counts: &mut BTreeMap<String, u64>) {
     *counts =
         std::mem::take(counts).into_iter().filter(|(code, _)| is_code(code)).take(MAX_REASONS).collect();
@@ -113,7 +121,7 @@ fn keep_reason_codes(counts: &mut BTreeMap<String, u64>) {
 pub(super) struct FleetTotals {
     series: HashMap<SeriesKey, SeriesReport>,
     unmatched: HashMap<UnmatchedKey, u64>,
-    /// Without its `traffic`.
+    /// The outcomes of connections and rejected requests. Its `traffic` stays empty.
     outcomes: OutcomeReport,
 }
 
@@ -128,13 +136,18 @@ impl FleetTotals {
             let refusals = with_room(&sum.refusals, series.refusals);
             sum.add(&SeriesReport { failures, refusals, open: OpenRequests::default(), ..series });
         }
+
         for UnmatchedRequests { gateway, host, requests } in added.traffic.unmatched {
-            self.add_unmatched((gateway.or_else(|| scope.only_gateway().cloned()), host), requests);
+            let gateway = gateway.or_else(|| scope.only_gateway().cloned());
+            self.add_unmatched((gateway, host), requests);
         }
+
         for (mut key, counts) in added.counts {
             let Some(series) = scope.admit(&key.series) else { continue };
             key.series = series;
-            if self.outcomes.counts.len() < MAX_OUTCOME_KEYS || self.outcomes.counts.contains_key(&key) {
+            let has_room =
+                self.outcomes.counts.len() < MAX_OUTCOME_KEYS || self.outcomes.counts.contains_key(&key);
+            if has_room {
                 let sums = self.outcomes.counts.entry(key).or_default();
                 add_by_reason(sums, &with_room(sums, counts));
             }
@@ -151,9 +164,11 @@ impl FleetTotals {
         self.outcomes.unobserved.extend(&report.unobserved);
     }
 
+    /// Adds unmatched requests. Once there are too many hosts, a new one is counted without its name.
     fn add_unmatched(&mut self, mut key: UnmatchedKey, requests: u64) {
         if self.unmatched.len() >= MAX_UNMATCHED_HOSTS && !self.unmatched.contains_key(&key) {
-            key.1 = None;
+            let (_, host) = &mut key;
+            *host = None;
         }
         let total = self.unmatched.entry(key).or_default();
         *total = total.saturating_add(requests);
@@ -163,16 +178,19 @@ impl FleetTotals {
     pub(super) fn retain(&mut self, scope: &FleetScope) {
         self.series.retain(|key, _| scope.admit(key).is_some());
         self.outcomes.counts.retain(|key, _| scope.admit(&key.series).is_some());
-        self.unmatched.retain(|(gateway, _), _| gateway.as_ref().is_none_or(|one| scope.has_gateway(one)));
+        self.unmatched
+            .retain(|(gateway, _), _| gateway.as_ref().is_none_or(|gateway| scope.has_gateway(gateway)));
     }
 
     /// Makes room for new hosts once there is none, by forgetting those that none of `proxies` reports any longer.
     pub(super) fn evict_hosts(&mut self, proxies: &[&ProxyCounts]) {
-        if self.unmatched.len() >= MAX_UNMATCHED_HOSTS {
-            let reported = proxies.iter().flat_map(|proxy| &proxy.report.traffic.unmatched);
-            let reported: HashSet<_> = reported.map(|one| (&one.gateway, &one.host)).collect();
-            self.unmatched.retain(|(gateway, host), _| host.is_none() || reported.contains(&(gateway, host)));
+        if self.unmatched.len() < MAX_UNMATCHED_HOSTS {
+            return;
         }
+        let all_unmatched = proxies.iter().flat_map(|proxy| &proxy.report.traffic.unmatched);
+        let reported: HashSet<_> =
+            all_unmatched.map(|unmatched| (&unmatched.gateway, &unmatched.host)).collect();
+        self.unmatched.retain(|(gateway, host), _| host.is_none() || reported.contains(&(gateway, host)));
     }
 
     /// Adds the totals of another fleet.
@@ -180,23 +198,26 @@ impl FleetTotals {
         for (key, series) in &other.series {
             series_of(&mut self.series, key.clone()).add(series);
         }
+
         if other.outcomes.counts.len() >= MAX_OUTCOME_KEYS {
             self.outcomes.unobserved.insert(Unobserved::FurtherSources);
         }
         for (key, counts) in &other.outcomes.counts {
             add_by_reason(self.outcomes.counts.entry(key.clone()).or_default(), counts);
         }
+
         for (key, requests) in &other.unmatched {
             let total = self.unmatched.entry(key.clone()).or_default();
             *total = total.saturating_add(*requests);
         }
     }
 
+    /// Adds requests in flight to a series.
     pub(super) fn add_open(&mut self, key: SeriesKey, open: &OpenRequests) {
         series_of(&mut self.series, key).open.add(open);
     }
 
-    /// A report, ordered by keys.
+    /// The totals as a report, ordered by keys.
     pub(super) fn into_report(self, coverage: TrafficCoverage) -> OutcomeReport {
         let mut series: Vec<SeriesReport> = self.series.into_values().collect();
         series.sort_unstable_by(|one, other| one.key.cmp(&other.key));
@@ -209,6 +230,7 @@ impl FleetTotals {
 
         let mut report = self.outcomes;
         report.traffic = TrafficReport { series, unmatched: unmatched.collect(), coverage };
+
         // Of all proxies, one fault of each kind is kept for a backend.
         let identity = |(key, fault): &(SeriesKey, EndpointFault)| {
             (key.clone(), matches!(fault, EndpointFault::Slow { .. }))
@@ -224,10 +246,11 @@ pub(super) fn series_of(all: &mut HashMap<SeriesKey, SeriesReport>, key: SeriesK
     all.entry(key).or_insert_with_key(|key| SeriesReport { key: key.clone(), ..SeriesReport::default() })
 }
 
-/// Those of `counts` that `sums` has a code for, or room.
+/// The counts that may be added to `sums`: all whose code it has already, and new ones up to `MAX_REASONS` codes.
 fn with_room(sums: &BTreeMap<String, u64>, counts: BTreeMap<String, u64>) -> BTreeMap<String, u64> {
-    let (mut known, new): (BTreeMap<_, _>, _) =
+    let (mut kept, new): (BTreeMap<_, _>, _) =
         counts.into_iter().partition(|(code, _)| sums.contains_key(code));
-    known.extend(new.into_iter().take(MAX_REASONS.saturating_sub(sums.len())));
-    known
+    let room = MAX_REASONS.saturating_sub(sums.len());
+    kept.extend(new.into_iter().take(room));
+    kept
 }

@@ -150,7 +150,7 @@ impl FleetObjects {
 
     /// A reader of the traffic of all fleets' pods.
     pub(in crate::cluster) fn traffic(&self) -> TrafficReportReader {
-        traffic::of_fleets(FleetDiscovery {
+        traffic::fleets_reader(FleetDiscovery {
             engine: self.pod_settings.engine.clone(),
             ports: self.fleets.ports.subscribe(),
             pods: self.writer.pods(),

@@ -9,44 +9,44 @@ use serde::de::value::{Error, StrDeserializer};
 
 use crate::traffic::scope::{Backend, FleetScope, endpoints_owner};
 
-/// The route of `KIND/NAMESPACE/NAME/RULE/MATCH`.
+/// The route in a name of the form `KIND/NAMESPACE/NAME/RULE/MATCH`. `None` for any other name.
 pub(super) fn route(name: &str) -> Option<Origin> {
     let mut parts = name.split('/');
     let origin =
         Origin { kind: parts.next()?.into(), namespace: parts.next()?.into(), name: parts.next()?.into() };
-    parts.next()?.parse::<usize>().ok().map(|_| origin)
+    let has_rule_index = parts.next()?.parse::<usize>().is_ok();
+    has_rule_index.then_some(origin)
 }
 
-/// The backend of a cluster. Its name is its key, and options after a `?`.
+/// The backend of a cluster. A cluster's name is its key, and may have options after a `?`.
 pub(super) fn backend(cluster: &str) -> Option<Backend> {
     let key = cluster.split('?').next()?;
     let key = ClusterKey::deserialize(StrDeserializer::<Error>::new(key)).ok()?;
     Some(endpoints_owner(&key))
 }
 
-/// The series of each cluster, by the name in that cluster's own statistics, which cannot be parsed.
+/// The series of each cluster, by the cluster's name as it appears in that cluster's own statistics.
 ///
-/// Envoy replaces `:` in it. Only what precedes the first dot becomes the label. The rest is put into the metric's name, where
-/// all punctuation is replaced.
+/// That name cannot be parsed, because Envoy mangles it. Envoy replaces `:`, and only what precedes the first dot becomes
+/// the *label* `envoy_cluster_name`. The *rest* is put into the metric's name, where all punctuation is replaced.
 pub(super) struct ClusterSeries(HashMap<String, SeriesKey>);
 
 impl ClusterSeries {
     pub(super) fn new(scope: &FleetScope) -> Self {
-        let series = scope.clusters().map(|(cluster, only_route)| {
-            let name = cluster.to_string().replace(':', "_");
-            let (label, rest) = name.split_once('.').unwrap_or((&name, ""));
-            let rest = rest.replace(|character: char| !character.is_ascii_alphanumeric(), "_");
+        let mut by_name = HashMap::new();
+        for (cluster, only_route) in scope.clusters() {
             let key = SeriesKey {
                 gateway: None,
                 route: only_route.cloned(),
                 backend: Some(endpoints_owner(cluster)),
             };
-            (format!("{label}.{rest}"), key)
-        });
-        Self(series.collect())
+            by_name.insert(mangled_name(cluster), key);
+        }
+        Self(by_name)
     }
 
-    /// `rest` is what the metric's name has of the cluster's. A client certificate, in either part, is ignored.
+    /// The series of the cluster with this label, and with `rest` in its metric's name. An option of the cluster that
+    /// names a client certificate, in either part, is ignored.
     pub(super) fn get(&self, label: &str, rest: &str) -> Option<&SeriesKey> {
         let name = match label.split_once('?') {
             Some((label, _)) => format!("{label}."),
@@ -55,13 +55,21 @@ impl ClusterSeries {
         self.0.get(&name)
     }
 
-    /// The series for a filter's statistics among those of a cluster.
-    pub(super) fn of_filter(&self, label: &str, rest: &str) -> Option<SeriesKey> {
+    /// The series for a filter's statistics, which Envoy keeps among those of a cluster.
+    pub(super) fn for_filter(&self, label: &str, rest: &str) -> Option<SeriesKey> {
         let mut key = self.get(label, rest.strip_suffix('_').unwrap_or(rest))?.clone();
-        // The backend is not at fault, and stands for its routes only if it has several.
+        // The backend is not at fault for what a filter does. It stays in the key only if several routes lead to it.
         if key.route.is_some() {
             key.backend = None;
         }
         Some(key)
     }
+}
+
+/// A cluster's name as Envoy mangles it, in the form `LABEL.REST`.
+fn mangled_name(cluster: &ClusterKey) -> String {
+    let name = cluster.to_string().replace(':', "_");
+    let (label, rest) = name.split_once('.').unwrap_or((&name, ""));
+    let rest = rest.replace(|character: char| !character.is_ascii_alphanumeric(), "_");
+    format!("{label}.{rest}")
 }

@@ -9,6 +9,7 @@ use super::names::ClusterSeries;
 use super::sample::Sample;
 use crate::traffic::scope::FleetScope;
 
+/// What the native proxy reports, but Envoy's statistics cannot tell.
 const UNOBSERVED: [Unobserved; 6] = [
     Unobserved::HandshakeCauses,
     Unobserved::ProtocolErrors,
@@ -18,22 +19,27 @@ const UNOBSERVED: [Unobserved; 6] = [
     Unobserved::SkippedModules,
 ];
 
-/// The filters that count among the statistics of the route's cluster.
+/// The filters whose statistics are among those of the route's cluster, each with the outcome of its failing open.
 const FILTERS_OF_CLUSTERS: [(&str, Outcome); 2] =
     [("ext_authz", Outcome::AuthSkipped), ("ratelimit", Outcome::RateLimitSkipped)];
 
+/// The sums of an Envoy's samples about connections and filters.
 #[derive(Default)]
 pub(super) struct OutcomeStatistics {
     report: OutcomeReport,
+    /// The connections that matched no filter chain.
     without_filter_chain: u64,
+    /// The connections that sent no SNI, or no TLS handshake at all.
     without_server_name: u64,
 }
 
 impl OutcomeStatistics {
+    /// The number of distinct keys so far.
     pub(super) fn len(&self) -> usize {
         self.report.counts.len()
     }
 
+    /// Adds a sample to the outcome that its name stands for. Unknown names are ignored.
     pub(super) fn add(&mut self, sample: &Sample<'_>, count: u64, clusters: &ClusterSeries) {
         if let Some(filter) = sample.name.strip_suffix("_failure_mode_allowed") {
             return self.add_skipped(filter, sample, count, clusters);
@@ -41,6 +47,7 @@ impl OutcomeStatistics {
         if let Some((cluster, statistic)) = sample.name.rsplit_once("udp_sess_") {
             return self.add_datagrams(cluster, statistic, sample, count, clusters);
         }
+
         let outcome = match sample.name.split_once('_').unwrap_or_default() {
             ("listener", "ssl_handshake")
             | ("proxy", "proto_found" | "proto_versions_found" | "proto_not_found_allowed") => {
@@ -59,13 +66,16 @@ impl OutcomeStatistics {
             }
             _ => return,
         };
+
+        // The label has the form `IP_PORT`.
+        let listener_address = sample.label("envoy_listener_address");
         let mut key = OutcomeKey::new(Stage::Connection, SeriesKey::default());
-        key.port =
-            sample.label("envoy_listener_address").rsplit_once('_').and_then(|(_, port)| port.parse().ok());
+        key.port = listener_address.rsplit_once('_').and_then(|(_, port)| port.parse().ok());
         self.report.count(key, outcome, count);
     }
 
-    /// Envoy does not count how UDP flows end, so datagrams stand for them. `cluster` is the start of the statistic's name.
+    /// Adds a counter of UDP datagrams. Envoy does not count how UDP flows end, so datagrams stand for them. `cluster`
+    /// is the start of the statistic's name.
     fn add_datagrams(
         &mut self,
         cluster: &str,
@@ -82,51 +92,46 @@ impl OutcomeStatistics {
             "tx_datagrams" => Reason::Idle,
             _ => return,
         };
+
         let Some(rest) = cluster.strip_prefix("cluster_") else { return };
-        let series = clusters.of_filter(sample.label("envoy_cluster_name"), rest);
-        if let Some(series) = series.filter(|series| series.route.is_some()) {
+        let Some(series) = clusters.for_filter(sample.label("envoy_cluster_name"), rest) else { return };
+        if series.route.is_some() {
             self.report.count(OutcomeKey::new(Stage::Session, series), reason.into(), count);
         }
     }
 
+    /// Adds requests that were rejected as the client's fault. They are counted without their backend.
     pub(super) fn add_rejected(&mut self, series: SeriesKey, outcome: Outcome, count: u64) {
-        self.report.count(
-            OutcomeKey::new(Stage::Request, SeriesKey { backend: None, ..series }),
-            outcome,
-            count,
-        );
+        let key = OutcomeKey::new(Stage::Request, SeriesKey { backend: None, ..series });
+        self.report.count(key, outcome, count);
     }
 
-    /// `filter` is the start of the statistic's name. Processors and pickers are counted together, without a route.
+    /// Adds requests that went on without a filter, because that failed open. `filter` is the start of the statistic's
+    /// name.
     fn add_skipped(&mut self, filter: &str, sample: &Sample<'_>, count: u64, clusters: &ClusterSeries) {
         let Some(filter) = filter.strip_prefix("cluster_") else {
+            // External processors and endpoint pickers are counted together, without a route.
             if filter.contains("ext_proc") {
-                self.report.count(
-                    OutcomeKey::new(Stage::Call, SeriesKey::default()),
-                    Outcome::ExtProcSkipped,
-                    count,
-                );
+                let key = OutcomeKey::new(Stage::Call, SeriesKey::default());
+                self.report.count(key, Outcome::ExtProcSkipped, count);
             }
             return;
         };
+
         for (name, outcome) in FILTERS_OF_CLUSTERS {
-            let series = filter
-                .strip_suffix(name)
-                .and_then(|rest| clusters.of_filter(sample.label("envoy_cluster_name"), rest));
-            if let Some(series) = series {
+            let Some(rest) = filter.strip_suffix(name) else { continue };
+            if let Some(series) = clusters.for_filter(sample.label("envoy_cluster_name"), rest) {
                 self.report.count(OutcomeKey::new(Stage::Call, series), outcome, count);
             }
         }
     }
 
-    /// A report without its `traffic`.
+    /// The outcomes as a report, whose `traffic` is still empty.
     pub(super) fn into_report(mut self, scope: &FleetScope) -> OutcomeReport {
-        // They are among the unmatched requests, though they ask for no name.
-        self.add_rejected(
-            SeriesKey::default(),
-            Outcome::BareAddress,
-            self.without_filter_chain.min(self.without_server_name),
-        );
+        // A handshake that asks for no name and matches no filter chain is among the unmatched requests. Envoy does not
+        // count how many do both, so the smaller count stands for them.
+        let without_name = self.without_filter_chain.min(self.without_server_name);
+        self.add_rejected(SeriesKey::default(), Outcome::BareAddress, without_name);
 
         let mut report = OutcomeReport::default();
         for (mut key, counts) in self.report.counts {

@@ -1,16 +1,16 @@
 //! A line of the Prometheus text format, as Envoy writes it.
 
-/// `NAME{LABELS} VALUE`
+/// One line of the form `NAME{LABELS} VALUE`.
 #[derive(Debug)]
 pub(super) struct Sample<'t> {
-    /// Without Envoy's prefix.
+    /// The metric's name without the prefix `envoy_`.
     pub(super) name: &'t str,
     labels: &'t str,
     value: &'t str,
 }
 
 impl<'t> Sample<'t> {
-    /// `None` for a comment.
+    /// Splits a line. `None` for a comment, or any other line that is not one of Envoy's samples.
     pub(super) fn parse(line: &'t str) -> Option<Self> {
         let (name, rest) = line.strip_prefix("envoy_")?.split_once('{')?;
         let (labels, value) = rest.rsplit_once("} ")?;

@@ -58,7 +58,7 @@ fn start(manifests: &str) -> Option<RunningEnvoy> {
         options.concurrency = NonZeroU32::new(1);
         let envoy = Envoy::start(&program, options).await.unwrap();
         envoy.ready().await.unwrap();
-        let reader = of_local_envoy(envoy.admin().clone(), local_envoy.models());
+        let reader = local_envoy_reader(envoy.admin().clone(), local_envoy.models());
         (envoy, reader)
     });
     Some(RunningEnvoy { reader, _envoy: envoy, _runtime: runtime, _folder: folder })
