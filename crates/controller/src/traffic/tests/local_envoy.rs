@@ -17,7 +17,7 @@ use tokio::runtime::{Builder, Runtime};
 use super::{backend, gateway, model, route, summary};
 use crate::envoy::LocalEnvoy;
 use crate::reconciler::DataPlane;
-use crate::traffic::of_local_envoy;
+use crate::traffic::local_envoy_reader;
 
 const POLICIES: &str = "---
 apiVersion: gateway.envoyproxy.io/v1alpha1
