@@ -23,9 +23,11 @@ use crate::{names, secrets};
 
 impl Translate for &CredentialInjection {
     fn http_filters(&self, index: usize, rule: &Rule, context: &RuleContext<'_>) -> Vec<EnvoyFilter> {
+        // If the route may change, the cluster injects the credential instead. Only a forwarded request needs it at all.
         if !is_route_final(context) || !matches!(rule.action, Action::Forward(_)) {
             return Vec::new();
         }
+
         context.upstreams.use_credential(self);
         vec![EnvoyFilter {
             name: format!("rule/credential_injector/{index:02}/{}", names::digest(self)),
@@ -35,19 +37,25 @@ impl Translate for &CredentialInjection {
     }
 }
 
-/// The credentials that the cluster of a rule's backend injects, in order.
+/// The credentials that the cluster of a rule's backend injects, in order: the rule's if its route may change, and then the
+/// backend's own.
 pub(crate) fn for_cluster(
     rule: &Rule,
     backend: &WeightedBackend,
     context: &RuleContext<'_>,
 ) -> Vec<CredentialInjection> {
-    let of_rule = rule.filters.iter().filter(|_| !is_route_final(context));
-    let credential =
-        |filter: &Filter| if let Filter::Credential(one) = filter { Some(one.clone()) } else { None };
-    of_rule.chain(&backend.filters).filter_map(credential).collect()
+    let rule_filters: &[Filter] = if is_route_final(context) { &[] } else { &rule.filters };
+
+    let mut credentials = Vec::new();
+    for filter in rule_filters.iter().chain(&backend.filters) {
+        if let Filter::Credential(injection) = filter {
+            credentials.push(injection.clone());
+        }
+    }
+    credentials
 }
 
-/// The filter's configuration. While Envoy lacks the Secret, it responds 401.
+/// The configuration of the `credential_injector` filter. While Envoy lacks the Secret, the filter responds 401.
 pub(crate) fn injector(injection: &CredentialInjection) -> CredentialInjector {
     let source = Generic {
         credential: Some(secrets::credential_reference(injection)),

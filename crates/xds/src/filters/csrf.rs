@@ -17,17 +17,19 @@ const MILLION: u32 = 1_000_000;
 
 impl Translate for &CsrfProtection {
     fn http_filters(&self, _index: usize, _rule: &Rule, context: &RuleContext<'_>) -> Vec<EnvoyFilter> {
-        let share = |numerator| Some(fraction(numerator, DenominatorType::Million));
+        let per_million = |numerator| Some(fraction(numerator, DenominatorType::Million));
+        let enforced_per_million = MILLION.saturating_sub(millionths(self.shadow_share).numerator);
         let origins = self.additional_origins.iter().map(glob_expression);
         let settings = CsrfPolicy {
-            filter_enabled: share(MILLION.saturating_sub(millionths(self.shadow_share).numerator)),
+            filter_enabled: per_million(enforced_per_million),
             // Requests that are not enforced are still counted.
-            shadow_enabled: share(MILLION),
+            shadow_enabled: per_million(MILLION),
             additional_origins: origins
                 .map(|origin| matcher(MatchPattern::SafeRegex(regex(origin))))
                 .collect(),
         };
-        let idle = CsrfPolicy { filter_enabled: share(0), ..CsrfPolicy::default() };
+
+        let idle = CsrfPolicy { filter_enabled: per_million(0), ..CsrfPolicy::default() };
         vec![EnvoyFilter::with_settings("csrf", &names::digest(self), any(&idle), any(&settings), context)]
     }
 }

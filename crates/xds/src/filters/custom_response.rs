@@ -15,13 +15,16 @@ use crate::values::{bytes, text};
 /// Makes a route respond directly. The response header changes that it already has apply after the response's own.
 pub(crate) fn direct_response(response: &CustomResponse, mut route: Route) -> Route {
     let status = response.status.unwrap_or(200);
-    let mut own_headers = headers(response);
-    own_headers.retain(|own| !is_replaced(own, &route));
-    route.response_headers_to_add.splice(..0, own_headers);
+
+    let mut response_headers = headers(response);
+    response_headers.retain(|header| !is_replaced(header, &route));
+    route.response_headers_to_add.splice(..0, response_headers);
+
     // With these statuses Envoy would send the request's own URL as the Location.
     if matches!(status, 201 | 300..=399) {
         route.response_headers_to_remove.push("location".to_owned());
     }
+
     let action = DirectResponseAction { status: status.into(), body: None, body_format: body(response) };
     Route { action: Some(Action::DirectResponse(action)), ..route }
 }
@@ -36,7 +39,8 @@ fn is_replaced(option: &HeaderValueOption, route: &Route) -> bool {
     route.response_headers_to_remove.contains(name) || route.response_headers_to_add.iter().any(overwrites)
 }
 
-/// The body. Even bytes are a format string, because Envoy limits other bodies of direct responses to 4 KiB.
+/// The body of a response. `None` if it is empty. Even a binary body is sent as a format string, because Envoy limits other
+/// bodies of direct responses to 4 KiB.
 pub(super) fn body(response: &CustomResponse) -> Option<SubstitutionFormatString> {
     let source = match response.body.as_ref()? {
         ResponseBody::Text(format) if !format.as_str().is_empty() => text(redacting(format)),
@@ -46,29 +50,55 @@ pub(super) fn body(response: &CustomResponse) -> Option<SubstitutionFormatString
     Some(SubstitutionFormatString { format: Some(Format::TextFormatSource(source)), ..Default::default() })
 }
 
-/// The headers. The response starts without any, so the outcome of its mutations is known in advance.
+/// The headers of a response. It starts without any, so the outcome of its mutations is known in advance, and those that
+/// would have no effect are left out.
 pub(super) fn headers(response: &CustomResponse) -> Vec<HeaderValueOption> {
     // Only a listener has ordered mutations.
     let HeaderMutations { ordered: _, add, set, add_if_absent, remove, remove_matching } = &response.headers;
-    let has =
-        |list: &[(HeaderName, FormatString)], name: &HeaderName| list.iter().any(|(other, _)| other == name);
     let is_removed = |name: &HeaderName| {
         remove.contains(name)
             || remove_matching.iter().any(|condition| condition.matches(name.as_str().as_bytes()))
     };
-    let added = add.iter().filter(|(name, _)| !has(set, name));
-    let defaults = add_if_absent.iter().filter(|(name, _)| !has(add, name) && !has(set, name));
-    let options = (added.map(|header| (header, HeaderAppendAction::AppendIfExistsOrAdd)))
-        .chain(set.iter().map(|header| (header, HeaderAppendAction::OverwriteIfExistsOrAdd)))
-        .chain(defaults.map(|header| (header, HeaderAppendAction::AddIfAbsent)))
-        .filter(|((name, _), _)| !is_removed(name))
-        .map(|((name, value), action)| HeaderValueOption {
-            append_action: action.into(),
-            keep_empty_value: true,
-            ..header_with_operators(name.as_str(), &redacting(value))
-        });
-    let content_type = response.content_type.iter().map(|value| {
-        literal_header("content-type", value.as_bytes(), HeaderAppendAction::OverwriteIfExistsOrAdd)
-    });
-    content_type.chain(options).collect()
+
+    let mut headers = Vec::new();
+    if let Some(value) = &response.content_type {
+        headers.push(literal_header(
+            "content-type",
+            value.as_bytes(),
+            HeaderAppendAction::OverwriteIfExistsOrAdd,
+        ));
+    }
+    for (name, value) in add {
+        if !has_header(set, name) && !is_removed(name) {
+            headers.push(formatted_header(name, value, HeaderAppendAction::AppendIfExistsOrAdd));
+        }
+    }
+    for (name, value) in set {
+        if !is_removed(name) {
+            headers.push(formatted_header(name, value, HeaderAppendAction::OverwriteIfExistsOrAdd));
+        }
+    }
+    for (name, value) in add_if_absent {
+        if !has_header(add, name) && !has_header(set, name) && !is_removed(name) {
+            headers.push(formatted_header(name, value, HeaderAppendAction::AddIfAbsent));
+        }
+    }
+    headers
+}
+
+fn has_header(headers: &[(HeaderName, FormatString)], name: &HeaderName) -> bool {
+    headers.iter().any(|(listed, _)| listed == name)
+}
+
+/// A header whose value may have command operators, and is kept even if it expands to nothing.
+fn formatted_header(
+    name: &HeaderName,
+    value: &FormatString,
+    action: HeaderAppendAction,
+) -> HeaderValueOption {
+    HeaderValueOption {
+        append_action: action.into(),
+        keep_empty_value: true,
+        ..header_with_operators(name.as_str(), &redacting(value))
+    }
 }

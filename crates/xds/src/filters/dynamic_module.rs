@@ -26,17 +26,16 @@ impl Translate for &DynamicModuleFilter {
             nack_on_cache_miss: matches!(self.library, SharedLibrary::Downloaded(_)),
             ..DynamicModuleConfig::default()
         };
+
         let filter = envoy::DynamicModuleFilter {
             dynamic_module_config: Some(module),
             filter_name: self.filter_name.to_string(),
             filter_config: self.config.as_ref().map(|json| any(&StringValue { value: json.to_string() })),
             terminal_filter: self.is_terminal,
         };
-        route_guard::guarded(
-            &format!("dynamic_modules/{index:02}/{}", names::digest(self)),
-            any(&filter),
-            rule,
-            context,
-        )
+
+        // Envoy cannot turn this filter off for a route, so guards keep it from serving another rule's requests.
+        let name = format!("dynamic_modules/{index:02}/{}", names::digest(self));
+        route_guard::guarded(&name, any(&filter), rule, context)
     }
 }

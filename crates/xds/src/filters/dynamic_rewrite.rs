@@ -15,6 +15,7 @@ impl Translate for &DynamicRewrite {
         if let Some(path) = &self.path {
             router.path_rewrite = Some(substitution(path));
         }
+
         let Some(host) = &self.host else { return };
         router.host_rewrite = Some(match host {
             HostSource::Header(name) => HostRewriteSpecifier::HostRewriteHeader(name.as_str().to_owned()),

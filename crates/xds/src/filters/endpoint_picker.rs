@@ -1,8 +1,10 @@
 //! The endpoint picker of an InferencePool, as Envoy's `ext_proc` filter.
 //!
-//! It is not in the rule's chain, where it would be sent the responses to requests that an earlier filter has denied. The
-//! backend's route has the composite filter of `listeners/upgrades.rs` create it, which happens only when a request gets that far.
-//! An upgrade passes without it: Envoy would send the tunnel as a body, for whose end a picker waits.
+//! The *picker* is an external processor that lists the endpoints to try for each request. Its filter is not in the rule's
+//! chain, where it would be sent the responses to requests that an earlier filter has denied. Instead, the backend's route
+//! makes the composite filter of `listeners/upgrades.rs` create it, which happens only when a request gets that far.
+//!
+//! An upgrade passes without the picker: Envoy would send the tunnel as a body, for whose end a picker waits.
 //!
 //! The picker's list ends up in a request header, from which the pool's load balancer reads it (`clusters/picked.rs`).
 
@@ -17,12 +19,13 @@ use crate::listeners::upgrades::BackendFilters;
 use crate::routes::{RuleContext, header_with_operators};
 use crate::values::any;
 
-/// It adds nothing to the chain: see [`backend_filters`].
+/// A picker adds nothing to the chain: see [`backend_filters`].
 impl Translate for &EndpointPicker {}
 
-/// The picker of a valid backend.
+/// The picker of a backend. `None` if the backend has none, or is invalid.
 pub(crate) fn picker_of(backend: &WeightedBackend) -> Option<&EndpointPicker> {
-    backend.cluster().and(backend.picker())
+    backend.cluster()?;
+    backend.picker()
 }
 
 /// Whether the rule's requests to this cluster may go only to the endpoints that a picker lists.
@@ -34,6 +37,7 @@ pub(crate) fn is_exclusive(rule: &Rule, key: &ClusterKey) -> bool {
 
 /// The filters that requests to a pool pass just before the router.
 pub(crate) fn backend_filters(picker: &EndpointPicker, context: &RuleContext<'_>) -> BackendFilters {
+    // Failing open works only if an unreachable picker fails at once, which takes a health check.
     let cluster = if picker.fail_open {
         context.checked_cluster(&picker.cluster)
     } else {
@@ -42,13 +46,13 @@ pub(crate) fn backend_filters(picker: &EndpointPicker, context: &RuleContext<'_>
     BackendFilters { first: remove_header(), unless_upgrade: any(&ext_proc::picker_filter(picker, cluster)) }
 }
 
-/// The route's header change that copies the list from the picker's metadata, if it is there.
+/// The route's header change that copies the picker's list from the dynamic metadata, if the picker put it there.
 pub(crate) fn list_header() -> HeaderValueOption {
     let key = EndpointPicker::DESTINATION;
     header_with_operators(key, &format!("%DYNAMIC_METADATA({}:{key})%", EndpointPicker::METADATA_NAMESPACE))
 }
 
-/// Removes a list that the client has sent.
+/// The filter that removes the header for the picker's list, so that a client cannot choose its endpoint.
 fn remove_header() -> Any {
     let request_mutations = header_mutations::list([header_mutations::remove(EndpointPicker::DESTINATION)]);
     let mutations = Some(Mutations { request_mutations, ..Mutations::default() });

@@ -7,33 +7,42 @@ use super::chain::EnvoyFilter;
 use super::{Translate, scripted};
 use crate::routes::RuleContext;
 
-/// Envoy has added these before the script sees the response. The native proxy adds them afterwards.
+/// The CORS headers that a page keeps. Envoy has added them before the script sees the response. The native proxy adds them
+/// afterwards.
 const CORS_HEADERS: [&str; 3] =
     ["access-control-allow-credentials", "access-control-allow-origin", "access-control-expose-headers"];
 
 impl Translate for &ErrorPages {
-    /// A script can neither run directives nor tell Envoy's responses from a backend's, so `resolve` asks only for the pages
-    /// of one service, or for empty ones.
+    /// A script can neither run nginx directives nor tell Envoy's responses from a backend's. So resolution asks only for the
+    /// pages of one service, or for empty pages. Any other pages get no filter.
     fn http_filters(&self, _: usize, rule: &Rule, context: &RuleContext<'_>) -> Vec<EnvoyFilter> {
-        let is_empty = |(statuses, page): &(Vec<u16>, ErrorPage)| {
-            statuses.iter().all(|status| *page == ErrorPage::empty(*status))
-        };
+        if !self.intercepts {
+            return Vec::new();
+        }
+
         let (cluster, headers) = match &*self.pages {
-            _ if !self.intercepts => return Vec::new(),
             [(_, ErrorPage::Service(cluster, headers))] => (context.cluster(cluster), headers.clone()),
-            pages if pages.iter().all(is_empty) => (String::new(), ProxyHeaders::default()),
+            // Empty pages are fetched from no cluster.
+            pages if pages.iter().all(|(statuses, page)| is_empty_page(page, statuses)) => {
+                (String::new(), ProxyHeaders::default())
+            }
             _ => return Vec::new(),
         };
         let statuses: Vec<&u16> = self.pages.iter().flat_map(|(statuses, _)| statuses).collect();
-        let has_cors = rule.filters.iter().any(|filter| filter.kind() == FilterKind::Cors);
-        let kept: Vec<&str> = ErrorPages::KEPT_HEADERS
-            .into_iter()
-            .chain(CORS_HEADERS.into_iter().filter(|_| has_cors))
-            .collect();
+
+        let mut kept = Vec::from(ErrorPages::KEPT_HEADERS);
+        if rule.filters.iter().any(|filter| filter.kind() == FilterKind::Cors) {
+            kept.extend(CORS_HEADERS);
+        }
         let settings = json!({
             "statuses": statuses, "cluster": cluster, "headers": headers, "kept": kept,
             "timeout_ms": ErrorPages::TIMEOUT.as_millis(), "max_page_bytes": ErrorPages::MAX_PAGE_BYTES,
         });
         vec![scripted::filter("error_pages", include_str!("error_pages.lua"), &settings, context)]
     }
+}
+
+/// Whether `page` is the empty page for each of the `statuses` that it replaces.
+fn is_empty_page(page: &ErrorPage, statuses: &[u16]) -> bool {
+    statuses.iter().all(|status| *page == ErrorPage::empty(*status))
 }

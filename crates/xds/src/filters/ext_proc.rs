@@ -26,7 +26,7 @@ use crate::names;
 use crate::routes::RuleContext;
 use crate::values::{any, boolean, duration, matcher, regex, text};
 
-/// The headers that other filters of the translation rely on. A processor neither sees nor changes them.
+/// The prefix of the headers that other generated filters rely on. A processor neither sees nor changes them.
 const INTERNAL_PREFIX: &str = "x-portcullis-";
 const HOP_BY_HOP: &str = "connection|http2-settings|keep-alive|proxy-connection|te|transfer-encoding|upgrade";
 const CONTENT_LENGTH: &str = include_str!("ext_proc/content_length.lua");
@@ -35,29 +35,36 @@ impl Translate for &ExternalProcessor {
     fn http_filters(&self, index: usize, _: &Rule, context: &RuleContext<'_>) -> Vec<EnvoyFilter> {
         let mut filters = vec![processor_filter(self, index, context)];
         if may_set_length(self) {
-            let steps = [("1-before", "record, correct"), ("3-after", "correct, record")];
-            filters.extend(steps.map(|(step, hooks)| length_filter(index, step, hooks, context)));
+            filters.push(length_filter(index, "1-before", "record, correct", context));
+            filters.push(length_filter(index, "3-after", "correct, record", context));
         }
         filters
     }
 }
 
+/// The `ext_proc` filter of the processor at `index` among a rule's processors.
 fn processor_filter(processor: &ExternalProcessor, index: usize, context: &RuleContext<'_>) -> EnvoyFilter {
     let cluster = context.cluster(&processor.cluster);
     let name = format!("rule/ext_proc/{index:02}/2-process/{}", names::digest(&(processor, &cluster)));
     let config = any(&filter(processor, cluster));
+
     if is_route_final(context) {
         let config = SwitchedConfig { config, per_route: None, per_host: None };
         return EnvoyFilter { name, scope: Scope::Route, config };
     }
-    let switch = |state| Some(any(&ExtProcPerRoute { r#override: Some(state) }));
-    let per_route = switch(Override::Overrides(ExtProcOverrides::default()));
-    let config = SwitchedConfig { config, per_route, per_host: switch(Override::Disabled(true)) };
+
+    // The route may change, so every request of the virtual host has the filter, and only the rule's routes enable it.
+    let enabled = ExtProcPerRoute { r#override: Some(Override::Overrides(ExtProcOverrides::default())) };
+    let disabled = ExtProcPerRoute { r#override: Some(Override::Disabled(true)) };
+    let config = SwitchedConfig { config, per_route: Some(any(&enabled)), per_host: Some(any(&disabled)) };
     EnvoyFilter { name, scope: Scope::VirtualHost, config }
 }
 
-/// One of the two scripts that keep Content-Length true. Envoy checks it only in a reply that changes a buffered body,
-/// and frames the message by it. `hooks` are the script's functions for the request and for the response.
+/// One of the two scripts around a processor that keep Content-Length true. The script that a message passes first records
+/// the length, and the other corrects it. Envoy checks the length only in a reply that changes a buffered body, and yet
+/// frames the message by it.
+///
+/// `hooks` names the script's functions for the request and for the response.
 fn length_filter(index: usize, step: &str, hooks: &str, context: &RuleContext<'_>) -> EnvoyFilter {
     const SCRIPT: &str = "script";
     let source = text(format!("{CONTENT_LENGTH}envoy_on_request, envoy_on_response = {hooks}\n"));
@@ -66,29 +73,31 @@ fn length_filter(index: usize, step: &str, hooks: &str, context: &RuleContext<'_
         clear_route_cache: Some(boolean(false)),
         ..Lua::default()
     };
-    let on = LuaPerRoute { r#override: Some(LuaOverride::Name(SCRIPT.to_owned())), ..LuaPerRoute::default() };
-    EnvoyFilter::with_settings(
-        &format!("ext_proc/{index:02}/{step}"),
-        "length",
-        any(&idle),
-        any(&on),
-        context,
-    )
+    let enabled =
+        LuaPerRoute { r#override: Some(LuaOverride::Name(SCRIPT.to_owned())), ..LuaPerRoute::default() };
+
+    let kind = format!("ext_proc/{index:02}/{step}");
+    EnvoyFilter::with_settings(&kind, "length", any(&idle), any(&enabled), context)
 }
 
 /// The filter of an endpoint picker. It follows authorization, so it may not change the path.
 pub(super) fn picker_filter(picker: &EndpointPicker, cluster_name: String) -> ExtProcFilter {
-    let fixed = regex(format!("{INTERNAL_PREFIX}.*|{HOP_BY_HOP}|content-length|:path"));
-    let rules = HeaderMutationRules { disallow_expression: Some(fixed), ..HeaderMutationRules::default() };
+    let immutable_headers = regex(format!("{INTERNAL_PREFIX}.*|{HOP_BY_HOP}|content-length|:path"));
+    let rules = HeaderMutationRules {
+        disallow_expression: Some(immutable_headers),
+        ..HeaderMutationRules::default()
+    };
     let processor = filter(&picker.processor(), cluster_name);
     ExtProcFilter { mutation_rules: Some(rules), message_timeout: None, ..processor }
 }
 
+/// The configuration of the `ext_proc` filter for a processor in this cluster.
 fn filter(processor: &ExternalProcessor, cluster_name: String) -> ExtProcFilter {
     let target =
         EnvoyGrpc { cluster_name, authority: processor.authority.to_string(), ..EnvoyGrpc::default() };
-    let attributes = |options: &Option<ProcessingOptions>| {
-        options.iter().flat_map(|options| &options.attributes).map(ToString::to_string).collect()
+    let attributes = |options: &Option<ProcessingOptions>| match options {
+        Some(options) => options.attributes.iter().map(ToString::to_string).collect(),
+        None => Vec::new(),
     };
     let internal = matcher(MatchPattern::Prefix(INTERNAL_PREFIX.to_owned()));
     ExtProcFilter {
@@ -101,7 +110,7 @@ fn filter(processor: &ExternalProcessor, cluster_name: String) -> ExtProcFilter 
         request_attributes: attributes(&processor.request),
         response_attributes: attributes(&processor.response),
         message_timeout: Some(duration(processor.message_timeout)),
-        // Otherwise an observer's failure would fail the requests that it happens to overtake.
+        // A processor in shadow mode only observes. Its failure must not fail the requests that it happens to overtake.
         failure_mode_allow: processor.fail_open || processor.shadow_mode,
         status_on_error: Some(HttpStatus { code: processor.status_on_error.into() }),
         observability_mode: processor.shadow_mode,
@@ -117,52 +126,69 @@ fn filter(processor: &ExternalProcessor, cluster_name: String) -> ExtProcFilter 
     }
 }
 
+/// Which parts of requests and responses are sent to a processor.
 fn processing_mode(processor: &ExternalProcessor) -> ProcessingMode {
-    let (request_header_mode, request_body_mode, request_trailer_mode) = modes(processor.request.as_ref());
-    let (response_header_mode, response_body_mode, response_trailer_mode) =
-        modes(processor.response.as_ref());
+    let request = SendModes::new(processor.request.as_ref());
+    let response = SendModes::new(processor.response.as_ref());
     ProcessingMode {
-        request_header_mode,
-        request_body_mode,
-        request_trailer_mode,
-        response_header_mode,
-        response_body_mode,
-        response_trailer_mode,
+        request_header_mode: request.headers.into(),
+        request_body_mode: request.body.into(),
+        request_trailer_mode: request.trailers.into(),
+        response_header_mode: response.headers.into(),
+        response_body_mode: response.body.into(),
+        response_trailer_mode: response.trailers.into(),
     }
 }
 
-/// The modes of the headers, the body and the trailers.
-fn modes(options: Option<&ProcessingOptions>) -> (i32, i32, i32) {
-    let send = |is_sent| if is_sent { HeaderSendMode::Send } else { HeaderSendMode::Skip };
-    let body = match options.and_then(|options| options.body) {
-        None => EnvoyBodyMode::None,
-        Some(BodySendMode::Streamed) => EnvoyBodyMode::Streamed,
-        Some(BodySendMode::Buffered) => EnvoyBodyMode::Buffered,
-        Some(BodySendMode::BufferedPartial) => EnvoyBodyMode::BufferedPartial,
-        Some(BodySendMode::FullDuplexStreamed) => EnvoyBodyMode::FullDuplexStreamed,
-    };
-    (send(options.is_some()).into(), body.into(), send(body == EnvoyBodyMode::FullDuplexStreamed).into())
+/// How the parts of a request, or of a response, are sent to a processor.
+struct SendModes {
+    headers: HeaderSendMode,
+    body: EnvoyBodyMode,
+    trailers: HeaderSendMode,
 }
 
+impl SendModes {
+    /// Without `options`, nothing is sent.
+    fn new(options: Option<&ProcessingOptions>) -> SendModes {
+        let send_if = |is_sent| if is_sent { HeaderSendMode::Send } else { HeaderSendMode::Skip };
+        let body = match options.and_then(|options| options.body) {
+            None => EnvoyBodyMode::None,
+            Some(BodySendMode::Streamed) => EnvoyBodyMode::Streamed,
+            Some(BodySendMode::Buffered) => EnvoyBodyMode::Buffered,
+            Some(BodySendMode::BufferedPartial) => EnvoyBodyMode::BufferedPartial,
+            Some(BodySendMode::FullDuplexStreamed) => EnvoyBodyMode::FullDuplexStreamed,
+        };
+
+        // Envoy requires trailers to be sent with a full-duplex body.
+        SendModes {
+            headers: send_if(options.is_some()),
+            body,
+            trailers: send_if(body == EnvoyBodyMode::FullDuplexStreamed),
+        }
+    }
+}
+
+/// The namespaces of the dynamic metadata that a processor may read and write.
 fn metadata_options(processor: &ExternalProcessor) -> MetadataOptions {
-    let [forwarding_namespaces, receiving_namespaces] =
-        [&processor.accessible_namespaces, &processor.writable_namespaces].map(|names| {
-            Some(MetadataNamespaces {
-                untyped: names.iter().map(ToString::to_string).collect(),
-                typed: Vec::new(),
-            })
-        });
-    MetadataOptions { forwarding_namespaces, receiving_namespaces, ..MetadataOptions::default() }
+    MetadataOptions {
+        forwarding_namespaces: Some(untyped_namespaces(&processor.accessible_namespaces)),
+        receiving_namespaces: Some(untyped_namespaces(&processor.writable_namespaces)),
+        ..MetadataOptions::default()
+    }
 }
 
-/// Content-Length is left to a processor only if it can change a buffered body, where Envoy demands that it corrects the
-/// length. That holds for both directions, since they have the same mutation rules.
+fn untyped_namespaces(names: &[impl ToString]) -> MetadataNamespaces {
+    MetadataNamespaces { untyped: names.iter().map(ToString::to_string).collect(), typed: Vec::new() }
+}
+
+/// Whether a processor may set Content-Length. It may only if it can change a buffered body, where Envoy demands that it
+/// corrects the length. The result holds for requests and responses alike, since they have the same mutation rules.
 fn may_set_length(processor: &ExternalProcessor) -> bool {
     let mut directions = [&processor.request, &processor.response].into_iter().flatten();
     processor.allow_mode_override || directions.any(|options| options.body == Some(BodySendMode::Buffered))
 }
 
-/// Envoy's defaults also protect the host, the method and `x-envoy-*`.
+/// The headers that a processor may not change. Envoy's defaults also protect the host, the method and `x-envoy-*`.
 fn mutation_rules(processor: &ExternalProcessor) -> HeaderMutationRules {
     let length = if may_set_length(processor) { "" } else { "|content-length" };
     HeaderMutationRules {

@@ -6,8 +6,8 @@ mod context;
 mod returned_headers;
 mod single_use;
 
-use envoy_types::pb::envoy::extensions::filters::http::ext_authz::v3::ExtAuthzPerRoute;
 use envoy_types::pb::envoy::extensions::filters::http::ext_authz::v3::ext_authz_per_route::Override;
+use envoy_types::pb::envoy::extensions::filters::http::ext_authz::v3::{ExtAuthz, ExtAuthzPerRoute};
 use envoy_types::pb::envoy::extensions::filters::http::header_mutation::v3::{
     HeaderMutation, HeaderMutationPerRoute, Mutations,
 };
@@ -36,13 +36,16 @@ enum Owner {
 /// The variants of a service's cluster that its checks use.
 #[derive(Clone, Copy)]
 struct CheckClusters {
+    /// The variant that reuses connections.
     pooled: ClusterVariant,
-    /// For credentials that authenticate the connection.
+    /// The variant that closes each connection after one request, for credentials that authenticate the connection.
     single_use: ClusterVariant,
 }
 
+/// The clusters of an ordinary check.
 const PLAIN_CLUSTERS: CheckClusters =
     CheckClusters { pooled: ClusterVariant::Plain, single_use: ClusterVariant::SingleUse };
+/// The clusters of a check that is made as a forward-auth request. They have an upstream filter for that.
 const FORWARD_AUTH_CLUSTERS: CheckClusters =
     CheckClusters { pooled: ClusterVariant::ForwardAuth, single_use: ClusterVariant::SingleUseForwardAuth };
 
@@ -72,39 +75,46 @@ fn filters(
     context: &RuleContext<'_>,
 ) -> Vec<EnvoyFilter> {
     let pooled = check::config(auth, context.cluster_variant(&auth.cluster, clusters.pooled), owner);
-    let digest = Sha256::digest(any(&pooled).value);
-    let hex = hex(digest.get(..NAME_BYTES).unwrap_or_default());
+    let full_digest = Sha256::digest(any(&pooled).value);
+    let digest = hex(full_digest.get(..NAME_BYTES).unwrap_or_default());
+
     // NTLM and Negotiate credentials need a second `ext_authz` filter, whose connections are not reused, and a
     // `detection` filter that selects one of the two.
-    let (detection, checks) = if single_use::is_needed(auth) {
+    let mut parts = Vec::new();
+    let checks = if single_use::is_needed(auth) {
+        parts.push(single_use::detection());
         let unpooled =
             check::config(auth, context.cluster_variant(&auth.cluster, clusters.single_use), owner);
-        (Some(single_use::detection()), single_use::split(pooled, unpooled).into())
+        single_use::split(pooled, unpooled).into()
     } else {
-        (None, vec![pooled])
+        vec![pooled]
     };
-    let disabled = |disabled| any(&ExtAuthzPerRoute { r#override: Some(Override::Disabled(disabled)) });
-    let enabled =
-        auth.options.as_deref().and_then(context::with_extensions).unwrap_or_else(|| disabled(false));
-    let checks = checks.iter().map(|check| SwitchedConfig {
-        config: any(check),
-        per_route: Some(enabled.clone()),
-        per_host: Some(disabled(true)),
-    });
-    let parts = detection
-        .into_iter()
-        .chain(claims::before_check(auth))
-        .chain(returned_headers::before_check(auth))
-        .chain(checks)
-        .chain(returned_headers::after_check(auth, owner))
-        .chain(claims::after_check(auth));
-    let owner = if owner == Owner::Listener { "listener" } else { "rule" };
-    let named = |(part, config)| EnvoyFilter {
-        name: format!("{owner}/{index:02}/{hex}/{part}"),
+
+    parts.extend(claims::before_check(auth));
+    parts.extend(returned_headers::before_check(auth));
+    parts.extend(checks.iter().map(|check| switched_check(check, auth)));
+    parts.extend(returned_headers::after_check(auth, owner));
+    parts.extend(claims::after_check(auth));
+
+    let owner_name = if owner == Owner::Listener { "listener" } else { "rule" };
+    let filters = parts.into_iter().enumerate().map(|(part_index, config)| EnvoyFilter {
+        name: format!("{owner_name}/{index:02}/{digest}/{part_index}"),
         scope: Scope::VirtualHost,
         config,
-    };
-    parts.enumerate().map(named).collect()
+    });
+    filters.collect()
+}
+
+/// An `ext_authz` filter that the virtual host disables, and the routes of its ExternalAuth enable.
+fn switched_check(check: &ExtAuthz, auth: &ExternalAuth) -> SwitchedConfig {
+    let set_disabled =
+        |is_disabled| any(&ExtAuthzPerRoute { r#override: Some(Override::Disabled(is_disabled)) });
+    let with_extensions = auth.options.as_deref().and_then(context::with_extensions);
+    SwitchedConfig {
+        config: any(check),
+        per_route: Some(with_extensions.unwrap_or_else(|| set_disabled(false))),
+        per_host: Some(set_disabled(true)),
+    }
 }
 
 /// The upstream filter of [`FORWARD_AUTH_CLUSTERS`].

@@ -12,9 +12,37 @@ use crate::filters::secret_parameters;
 
 /// The one header that is hidden.
 pub(crate) const HEADER: &str = "authorization";
+/// The namespace of the placeholder in a route's metadata.
 const NAMESPACE: &str = "portcullis.credentials";
-/// What formats show in its place.
+/// What formats show in place of the hidden header.
 pub(crate) const PLACEHOLDER: &str = "redacted";
+
+/// An operator of a format string that reads a request or response header.
+struct HeaderOperator<'p> {
+    /// `REQ` or `RESP`.
+    command: &'static str,
+    /// The header, and the one to read if that is absent.
+    field: &'p Field,
+    max_length: Option<usize>,
+}
+
+impl<'p> HeaderOperator<'p> {
+    /// `None` for literal text and for other operators.
+    fn from_part(part: &'p Part) -> Option<HeaderOperator<'p>> {
+        let Part::Operator { operator, length } = part else { return None };
+        let (command, field) = match operator {
+            Operator::Request(field) => ("REQ", field),
+            Operator::Response(field) => ("RESP", field),
+            _ => return None,
+        };
+        Some(HeaderOperator { command, field, max_length: *length })
+    }
+
+    /// Whether this operator may read one of the `hidden` request headers.
+    fn reveals(&self, hidden: &[&str]) -> bool {
+        self.command == "REQ" && header_names(self.field).any(|name| hidden.contains(&name))
+    }
+}
 
 /// A route's metadata, with the placeholder if its rule injects the header or forwards an OIDC token in it.
 pub(crate) fn with_placeholder(metadata: Option<Metadata>, rule: &Rule) -> Option<Metadata> {
@@ -25,72 +53,71 @@ pub(crate) fn with_placeholder(metadata: Option<Metadata>, rule: &Rule) -> Optio
     Some(metadata.unwrap_or_default().with(NAMESPACE, [placeholder]))
 }
 
-/// A format string of a header or a body as Envoy gets it.
+/// Rewrites the format string of a header or a body for Envoy, so that it hides the injected header and has a bounded size.
 ///
 /// Envoy does not limit an expansion, and one header change may repeat the result of another. So the operators that read
 /// headers get equal parts of [`FormatString::MAX_EXPANSION_BYTES`] as their maximum length.
 pub(crate) fn redacting(format: &FormatString) -> String {
-    let share =
-        FormatString::MAX_EXPANSION_BYTES / format.parts().iter().filter_map(header_operator).count().max(1);
+    let operator_count = format.parts().iter().filter_map(HeaderOperator::from_part).count();
+    let share = FormatString::MAX_EXPANSION_BYTES / operator_count.max(1);
+
     format.replace_operators(|part| {
-        let (command, field, length) = header_operator(part)?;
-        let length = length.map_or(share, |length| length.min(share));
-        Some(match revealing(part, &[HEADER]) {
-            Some(_) => coalesce(field, Some(length), &[HEADER]),
-            None => format!("%{command}({}):{length}%", names(field).collect::<Vec<_>>().join("?")),
-        })
+        let operator = HeaderOperator::from_part(part)?;
+        let length = operator.max_length.map_or(share, |length| length.min(share));
+        if operator.reveals(&[HEADER]) {
+            return Some(coalesce(operator.field, Some(length), &[HEADER]));
+        }
+        let names = header_names(operator.field).collect::<Vec<_>>().join("?");
+        Some(format!("%{}({names}):{length}%", operator.command))
     })
 }
 
-/// The name, argument and maximum length of an operator that reads a header.
-fn header_operator(part: &Part) -> Option<(&'static str, &Field, Option<usize>)> {
-    match part {
-        Part::Operator { operator: Operator::Request(field), length } => Some(("REQ", field, *length)),
-        Part::Operator { operator: Operator::Response(field), length } => Some(("RESP", field, *length)),
-        Part::Operator { .. } | Part::Literal(_) => None,
-    }
-}
-
-/// A format string of an access log or a span as Envoy gets it. It also hides the credentials in a query.
+/// Rewrites the format string of an access log or a span for Envoy, so that it hides the injected header and the
+/// credentials in a query.
 pub(crate) fn redacting_log(format: &FormatString) -> String {
     let hidden = &[HEADER, ":path", "x-envoy-original-path"];
     format.replace_operators(|part| {
-        revealing(part, hidden).map(|(field, length)| coalesce(field, length, hidden))
+        let operator = HeaderOperator::from_part(part)?;
+        operator.reveals(hidden).then(|| coalesce(operator.field, operator.max_length, hidden))
     })
 }
 
-/// The format string for a span tag that is taken from this request header, if it needs one.
+/// The format string for a span tag that is taken from this request header. `None` if the header can be read directly.
 pub(crate) fn redacting_header(name: &str) -> Option<String> {
-    (name == HEADER).then(|| coalesce(&Field { name: name.into(), otherwise: None }, None, &[HEADER]))
+    if name != HEADER {
+        return None;
+    }
+    Some(coalesce(&Field { name: name.into(), otherwise: None }, None, &[HEADER]))
 }
 
-/// The argument and maximum length of an operator that reads a hidden header.
-fn revealing<'p>(part: &'p Part, hidden: &[&str]) -> Option<(&'p Field, Option<usize>)> {
-    let Part::Operator { operator: Operator::Request(field), length } = part else { return None };
-    names(field).any(|name| hidden.contains(&name)).then_some((field, *length))
-}
-
-fn names(field: &Field) -> impl Iterator<Item = &str> {
+/// The one or two headers that an operator reads, in the order in which it tries them.
+fn header_names(field: &Field) -> impl Iterator<Item = &str> {
     [&*field.name].into_iter().chain(field.otherwise.as_deref())
 }
 
-/// The operator that yields the first of a field's headers, with a substitute ahead of each hidden one.
-fn coalesce(field: &Field, length: Option<usize>, hidden: &[&str]) -> String {
-    let operators = names(field).flat_map(|name| {
-        let substitutes = if hidden.contains(&name) { substitutes(name) } else { Vec::new() };
-        substitutes.into_iter().chain([json!({"command": "REQ", "param": name})])
-    });
-    let length = length.map(|length| format!(":{length}")).unwrap_or_default();
-    format!("%COALESCE({}){length}%", json!({"operators": operators.collect::<Vec<_>>()}))
+/// The `%COALESCE%` operator that yields the first of a field's request headers that is present. Ahead of each hidden
+/// header it tries that header's substitutes.
+fn coalesce(field: &Field, max_length: Option<usize>, hidden: &[&str]) -> String {
+    let mut operators = Vec::new();
+    for name in header_names(field) {
+        if hidden.contains(&name) {
+            operators.extend(substitutes(name));
+        }
+        operators.push(json!({"command": "REQ", "param": name}));
+    }
+
+    let length_suffix = max_length.map(|length| format!(":{length}")).unwrap_or_default();
+    format!("%COALESCE({}){length_suffix}%", json!({"operators": operators}))
 }
 
 /// The operators that yield what to show in place of a header. They yield nothing if the header has no credential.
 fn substitutes(name: &str) -> Vec<Value> {
     let metadata = |source: String| json!({"command": "METADATA", "param": source});
-    let dynamic = |key: &str| metadata(format!("DYNAMIC:{}:{key}", secret_parameters::NAME));
+    let dynamic_metadata = |key: &str| metadata(format!("DYNAMIC:{}:{key}", secret_parameters::NAME));
     match name {
-        HEADER => vec![metadata(format!("ROUTE:{NAMESPACE}:{HEADER}")), dynamic(HEADER)],
-        _ => vec![dynamic(secret_parameters::PATH_KEY)],
+        HEADER => vec![metadata(format!("ROUTE:{NAMESPACE}:{HEADER}")), dynamic_metadata(HEADER)],
+        // The other hidden headers hold the path.
+        _ => vec![dynamic_metadata(secret_parameters::PATH_KEY)],
     }
 }
 

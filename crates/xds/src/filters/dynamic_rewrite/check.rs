@@ -30,23 +30,29 @@ use crate::values::{any, matcher, regex};
 /// The filters' names, which sort in the order in which they run.
 const FILTERS: [&str; 3] =
     ["rule/rewrite_check/0-copy", "rule/rewrite_check/1-rewrite", "rule/rewrite_check/2-deny"];
+/// The temporary request header that holds the copy of the path.
 const PATH_HEADER: &str = "x-portcullis-path";
+/// The namespace of the results in the dynamic metadata.
 const NAMESPACE: &str = "portcullis.rewrite";
 /// The metadata key of the rewritten path. Envoy stores no value that is empty or longer than 8 KiB.
 const RESULT: &str = "path";
-/// The key of the same with a longer replacement. That is never empty, so it is absent only if it is too long.
+/// The metadata key of the path as it is rewritten with a longer replacement. That value is never empty, so it is absent
+/// only if it is too long.
 const PADDED_RESULT: &str = "padded";
-/// What access logs show in `%RESPONSE_CODE_DETAILS%`. A local reply mapper gives `invalid-` policies the status 400.
+/// The name of the RBAC policy, which access logs show in `%RESPONSE_CODE_DETAILS%`. A local reply mapper gives policies
+/// that begin with `invalid-` the status 400.
 const POLICY: &str = "invalid-rewrite";
 
 /// A path in which a backend may find `.` or `..`, once it has decoded it, read `\` as a slash or dropped `;parameters`.
 const DOT_SEGMENT: &str = r"(?i)(?:[^?]*(?:[/\\]|%2f|%5c))?(?:\.|%2e){1,2}(?:(?:[/\\;?#]|%2f|%5c|%3b)\C*)?";
 
-/// The filters, if the rule or one of its backends has such a rewrite. They do nothing without [`route_configs`].
+/// The three filters, if the rule or one of its backends rewrites the path by a regular expression. They do nothing without
+/// [`route_configs`].
 pub(in crate::filters) fn filters(rule: &Rule, context: &RuleContext<'_>) -> Vec<EnvoyFilter> {
     if !rule.backends().iter().any(|backend| path_substitution(rule, &backend.filters).is_some()) {
         return Vec::new();
     }
+
     let scope = if is_route_final(context) { Scope::Route } else { Scope::VirtualHost };
     let idle =
         [any(&HeaderMutation::default()), any(&HeaderToMetadata::default()), any(&RbacFilter::default())];
@@ -58,59 +64,80 @@ pub(in crate::filters) fn filters(rule: &Rule, context: &RuleContext<'_>) -> Vec
     FILTERS.into_iter().zip(idle).map(filter).collect()
 }
 
-/// The per-route configurations for requests that go to this backend. An invalid backend has its own error response.
-pub(crate) fn route_configs(rule: &Rule, backend: &WeightedBackend) -> impl Iterator<Item = (String, Any)> {
-    let substitution = backend.cluster().and_then(|_| path_substitution(rule, &backend.filters));
-    let configs =
-        substitution.map(|substitution| [any(&copy_path()), any(&rewrite(substitution)), any(&deny())]);
-    FILTERS.into_iter().map(str::to_owned).zip(configs.into_iter().flatten())
+/// The per-route configurations of the three filters, for requests that go to this backend. Empty if their path is not
+/// rewritten by a regular expression.
+pub(crate) fn route_configs(rule: &Rule, backend: &WeightedBackend) -> Vec<(String, Any)> {
+    // An invalid backend has its own error response.
+    if backend.cluster().is_none() {
+        return Vec::new();
+    }
+    let Some(substitution) = path_substitution(rule, &backend.filters) else { return Vec::new() };
+
+    let configs = [any(&copy_path()), any(&rewrite(substitution)), any(&deny())];
+    FILTERS.into_iter().map(str::to_owned).zip(configs).collect()
 }
 
 /// The last rewrite of the path, if that is by a regular expression.
 fn path_substitution<'f>(rule: &'f Rule, backend_filters: &'f [Filter]) -> Option<&'f Substitution> {
-    router_filters(rule, backend_filters).fold(None, |earlier, filter| match filter {
-        Filter::DynamicRewrite(rewrite) => rewrite.path.as_ref().or(earlier),
-        Filter::Rewrite(rewrite) if rewrite.path.is_some() => None,
-        _ => earlier,
-    })
+    let mut last = None;
+    for filter in router_filters(rule, backend_filters) {
+        match filter {
+            Filter::DynamicRewrite(rewrite) if rewrite.path.is_some() => last = rewrite.path.as_ref(),
+            Filter::Rewrite(rewrite) if rewrite.path.is_some() => last = None,
+            _ => {}
+        }
+    }
+    last
 }
 
+/// The first filter's configuration: copies the path without its query to `PATH_HEADER`.
 fn copy_path() -> HeaderMutationPerRoute {
     let request_mutations = header_mutations::list([header_mutations::set(PATH_HEADER, "%PATH(NQ:PATH)%")]);
     HeaderMutationPerRoute { mutations: Some(Mutations { request_mutations, ..Mutations::default() }) }
 }
 
+/// The second filter's configuration: stores the rewritten copy as `RESULT` and `PADDED_RESULT`, and removes the copy.
 fn rewrite(substitution: &Substitution) -> HeaderToMetadata {
-    let rule = |key: &str, padding: &str, remove| {
-        let mut rewrite = super::substitution(substitution);
-        rewrite.substitution.push_str(padding);
-        let entry = KeyValuePair {
-            metadata_namespace: NAMESPACE.to_owned(),
-            key: key.to_owned(),
-            regex_value_rewrite: Some(rewrite),
-            ..KeyValuePair::default()
-        };
-        let header = PATH_HEADER.to_owned();
-        MetadataRule { header, on_header_present: Some(entry), remove, ..MetadataRule::default() }
-    };
-    let request_rules = vec![rule(RESULT, "", false), rule(PADDED_RESULT, "x", true)];
-    HeaderToMetadata { request_rules, ..HeaderToMetadata::default() }
+    let store_result = store_rewritten_path(RESULT, substitution, "");
+    let store_padded_and_remove =
+        MetadataRule { remove: true, ..store_rewritten_path(PADDED_RESULT, substitution, "x") };
+    HeaderToMetadata {
+        request_rules: vec![store_result, store_padded_and_remove],
+        ..HeaderToMetadata::default()
+    }
 }
 
+/// A rule that rewrites the copied path, with `padding` appended to the replacement, and stores the result under `key`.
+fn store_rewritten_path(key: &str, substitution: &Substitution, padding: &str) -> MetadataRule {
+    let mut rewrite = super::substitution(substitution);
+    rewrite.substitution.push_str(padding);
+
+    let entry = KeyValuePair {
+        metadata_namespace: NAMESPACE.to_owned(),
+        key: key.to_owned(),
+        regex_value_rewrite: Some(rewrite),
+        ..KeyValuePair::default()
+    };
+    MetadataRule { header: PATH_HEADER.to_owned(), on_header_present: Some(entry), ..MetadataRule::default() }
+}
+
+/// The third filter's configuration: denies a request if its rewritten path has a dot segment, or is too long to examine.
 fn deny() -> RbacPerRoute {
     // CONNECT has no path to rewrite.
     let has_path = header(":path", matcher(MatchPattern::Prefix("/".to_owned())));
-    let is_unreadable = principal::Identifier::NotId(Box::new(result_matches(PADDED_RESULT, "(?s).+")));
+    let is_too_long = principal::Identifier::NotId(Box::new(result_matches(PADDED_RESULT, "(?s).+")));
     let policy = Policy {
         permissions: vec![Permission { rule: Some(permission::Rule::Header(has_path)) }],
-        principals: vec![result_matches(RESULT, DOT_SEGMENT), Principal { identifier: Some(is_unreadable) }],
+        principals: vec![result_matches(RESULT, DOT_SEGMENT), Principal { identifier: Some(is_too_long) }],
         ..Policy::default()
     };
+
     let policies = [(POLICY.to_owned(), policy)].into();
     let rules = Some(Rbac { action: rbac::Action::Deny.into(), policies, ..Rbac::default() });
     RbacPerRoute { rbac: Some(RbacFilter { rules, ..RbacFilter::default() }) }
 }
 
+/// True if the metadata has a result under `key` that matches a regular expression.
 fn result_matches(key: &str, expression: &str) -> Principal {
     let pattern =
         value_matcher::MatchPattern::StringMatch(matcher(MatchPattern::SafeRegex(regex(expression))));

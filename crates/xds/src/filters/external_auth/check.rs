@@ -21,7 +21,7 @@ use crate::values::{boolean, duration, exact, regex};
 
 /// How long the service of an ExternalAuth filter may take to respond.
 const TIMEOUT: Duration = Duration::from_secs(10);
-/// The status when that service fails or times out.
+/// The status of the response to the client when the service fails or times out.
 const STATUS_ON_ERROR: u16 = 503;
 
 /// Headers that are never copied to a check request: internal ones, and a client's own description of its request.
@@ -45,9 +45,10 @@ pub(super) const IMMUTABLE_HEADERS: [&str; 10] = [
 /// The `ext_authz` filter for a service in this cluster.
 pub(super) fn config(auth: &ExternalAuth, cluster: String, owner: Owner) -> ExtAuthz {
     let allowed_headers = auth.request_headers.iter().map(|name| exact(name.as_str()));
+    // Only a SecurityPolicy has options. The Gateway API's ExternalAuth filter has none.
     let options = auth.options.as_deref();
     let status_on_error = options.map_or(STATUS_ON_ERROR, |options| options.status_on_error);
-    let route_metadata = options.and_then(|options| options.route_metadata.as_ref());
+    let sends_route_metadata = options.is_some_and(|options| options.route_metadata.is_some());
     ExtAuthz {
         services: Some(service(auth, cluster)),
         transport_api_version: 2, // V3
@@ -55,10 +56,11 @@ pub(super) fn config(auth: &ExternalAuth, cluster: String, owner: Owner) -> ExtA
         clear_route_cache: owner == Owner::Listener,
         failure_mode_allow: options.is_some_and(|options| options.fail_open),
         status_on_error: Some(HttpStatus { code: status_on_error.into() }),
-        route_metadata_context_namespaces: route_metadata
-            .iter()
-            .map(|_| RouteMetadata::NAMESPACE.to_owned())
-            .collect(),
+        route_metadata_context_namespaces: if sends_route_metadata {
+            vec![RouteMetadata::NAMESPACE.to_owned()]
+        } else {
+            Vec::new()
+        },
         with_request_body: (auth.body_limit > 0).then_some(BufferSettings {
             max_request_bytes: auth.body_limit,
             allow_partial_message: false,
@@ -76,6 +78,7 @@ pub(super) fn config(auth: &ExternalAuth, cluster: String, owner: Owner) -> ExtA
     }
 }
 
+/// Lets a service change any request header but the pseudo-headers and the `IMMUTABLE_HEADERS`.
 fn mutation_rules() -> HeaderMutationRules {
     HeaderMutationRules {
         allow_envoy: Some(boolean(true)),
@@ -85,11 +88,13 @@ fn mutation_rules() -> HeaderMutationRules {
     }
 }
 
+/// How the service is called: by gRPC or by HTTP, in this cluster.
 fn service(auth: &ExternalAuth, cluster: String) -> Services {
     let options = auth.options.as_deref();
     let timeout = Some(duration(options.map_or(TIMEOUT, |options| options.timeout)));
     let retry_policy = options.and_then(|options| options.retry.as_ref()).map(service_retries);
     let path_override = options.and_then(|options| options.path_override.as_deref());
+
     match &auth.protocol {
         AuthProtocol::Grpc => Services::GrpcService(GrpcService {
             timeout,

@@ -18,38 +18,45 @@ use crate::routes::header_with_operators;
 const DESCRIPTIONS: [(&str, &str); 3] =
     [("x-forwarded-host", ":authority"), ("x-forwarded-method", ":method"), ("x-forwarded-uri", ":path")];
 
-/// Removes the client's values from the request.
+/// The filter that removes the client's values from the request, after saving those that the service must see. `None` if
+/// there is nothing to remove.
 pub(super) fn before_check(auth: &ExternalAuth) -> Option<SwitchedConfig> {
-    let saved = shown_to_service(auth).flat_map(|name| {
-        [
-            Action::Remove(saved_name(name)),
-            Action::Append(header_with_operators(&saved_name(name), &value_of(name))),
-        ]
-    });
-    mutation(saved.chain(service_headers(auth).map(remove_trusted_header)))
+    let mut actions = Vec::new();
+    for name in shown_to_service(auth) {
+        // The client may have sent a header with the temporary name.
+        actions.push(Action::Remove(saved_name(name)));
+        actions.push(Action::Append(header_with_operators(&saved_name(name), &value_of(name))));
+    }
+    actions.extend(service_headers(auth).map(remove_trusted_header));
+    mutation_filter(actions)
 }
 
 /// The saved values that the service must see, and the request's description, as headers of the check request.
 pub(super) fn check_request_headers(auth: &ExternalAuth) -> Vec<HeaderValue> {
     let mut headers: Vec<_> =
         shown_to_service(auth).map(|name| (name, value_of(&saved_name(name)))).collect();
+
     // A later header replaces an earlier one.
     let descriptions = DESCRIPTIONS.into_iter().filter(|(name, _)| is_allowed(auth, name));
     headers.extend(descriptions.map(|(name, source)| (name, value_of(source))));
-    // Services for Traefik believe the first entry, which the client chooses. Others may count entries from the end.
+
+    // Services written for Traefik trust the first entry, which the client chooses, so they get only the client's real
+    // address. Other services may count entries from the end.
     if is_allowed(auth, "x-forwarded-for") && auth.gets_forwarded_uri() {
         headers.push(("x-forwarded-for", "%DOWNSTREAM_REMOTE_ADDRESS_WITHOUT_PORT%".to_owned()));
     }
+
     headers.iter().filter_map(|(name, value)| header_with_operators(name, value).header).collect()
 }
 
+/// Whether the ExternalAuth lists this request header for its check requests.
 fn is_allowed(auth: &ExternalAuth, name: &str) -> bool {
     auth.request_headers.iter().any(|allowed| allowed.as_str() == name)
 }
 
-/// Removes the saved values.
+/// The filter that removes the saved values after the check. `None` if none were saved.
 pub(super) fn after_check(auth: &ExternalAuth) -> Option<SwitchedConfig> {
-    mutation(shown_to_service(auth).map(|name| Action::Remove(saved_name(name))))
+    mutation_filter(shown_to_service(auth).map(|name| Action::Remove(saved_name(name))))
 }
 
 /// The headers that only the service may set.
@@ -63,15 +70,21 @@ fn shown_to_service(auth: &ExternalAuth) -> impl Iterator<Item = &str> {
     service_headers(auth).filter(move |name| *name == "authorization" || is_allowed(auth, name))
 }
 
+/// The temporary header in which the client's value of a header is saved.
 fn saved_name(name: &str) -> String {
     format!("x-portcullis-claimed-{name}")
 }
 
+/// The command operator that expands to the value of a request header.
 fn value_of(name: &str) -> String {
     format!("%REQ({name})%")
 }
 
-fn mutation(actions: impl Iterator<Item = Action>) -> Option<SwitchedConfig> {
+/// A filter that applies `actions` to the request. `None` if there are none.
+fn mutation_filter(actions: impl IntoIterator<Item = Action>) -> Option<SwitchedConfig> {
     let mutations = request_mutations(actions);
-    (!mutations.request_mutations.is_empty()).then(|| super::header_mutation(mutations))
+    if mutations.request_mutations.is_empty() {
+        return None;
+    }
+    Some(super::header_mutation(mutations))
 }

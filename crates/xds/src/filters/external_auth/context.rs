@@ -12,6 +12,7 @@ use prost::Message;
 use crate::ambiguous_paths::Metadata;
 use crate::values::{any, encoded_as};
 
+/// `envoy.extensions.filters.http.ext_authz.v3.ExtAuthzPerRoute`
 #[derive(Clone, PartialEq, Message)]
 struct PerRoute {
     #[prost(message, optional, tag = "2")]
@@ -19,6 +20,7 @@ struct PerRoute {
 }
 encoded_as!(PerRoute, "envoy.extensions.filters.http.ext_authz.v3", "ExtAuthzPerRoute");
 
+/// `envoy.extensions.filters.http.ext_authz.v3.CheckSettings`
 #[derive(Clone, PartialEq, Message)]
 struct CheckSettings {
     #[prost(btree_map = "string, string", tag = "1")]
@@ -36,12 +38,14 @@ struct Value {
     list: Option<ListValue>,
 }
 
+/// `google.protobuf.Struct`
 #[derive(Clone, PartialEq, Message)]
 struct Struct {
     #[prost(btree_map = "string, message", tag = "1")]
     fields: BTreeMap<String, Value>,
 }
 
+/// `google.protobuf.ListValue`
 #[derive(Clone, PartialEq, Message)]
 struct ListValue {
     #[prost(message, repeated, tag = "1")]
@@ -50,28 +54,37 @@ struct ListValue {
 
 /// The per-route configuration that enables the check, with its context extensions. `None` if there are none.
 pub(super) fn with_extensions(options: &ExtAuthOptions) -> Option<Any> {
-    let extensions = options.context_extensions.iter();
-    let context_extensions: BTreeMap<_, _> =
-        extensions.map(|(name, value)| (name.to_string(), value.expose().to_owned())).collect();
-    (!context_extensions.is_empty())
-        .then(|| any(&PerRoute { check_settings: Some(CheckSettings { context_extensions }) }))
+    let context_extensions: BTreeMap<_, _> = options
+        .context_extensions
+        .iter()
+        .map(|(name, value)| (name.to_string(), value.expose().to_owned()))
+        .collect();
+    if context_extensions.is_empty() {
+        return None;
+    }
+    Some(any(&PerRoute { check_settings: Some(CheckSettings { context_extensions }) }))
 }
 
 /// A route's metadata, with Envoy Gateway's description of its rule if a service is to get it.
 pub(crate) fn with_route_metadata(metadata: Option<Metadata>, rule: &Rule) -> Option<Metadata> {
-    let Some(source) = rule.auths().find_map(|auth| auth.options.as_ref()?.route_metadata.as_ref()) else {
+    let Some(description) = rule.auths().find_map(|auth| auth.options.as_ref()?.route_metadata.as_ref())
+    else {
         return metadata;
     };
-    let mut resource = texts(&source.fields);
-    if !source.annotations.is_empty() {
-        resource.fields.insert("annotations".to_owned(), object(texts(&source.annotations)));
+
+    // The result has the form `{"resources": [{FIELDS, "annotations": {ANNOTATIONS}}]}`.
+    let mut resource = string_struct(&description.fields);
+    if !description.annotations.is_empty() {
+        resource.fields.insert("annotations".to_owned(), object(string_struct(&description.annotations)));
     }
     let resources = Value { list: Some(ListValue { values: vec![object(resource)] }), ..Value::default() };
+
     let fields = [("resources".to_owned(), resources.encode_to_vec())];
     Some(metadata.unwrap_or_default().with_encoded(RouteMetadata::NAMESPACE, fields))
 }
 
-fn texts(entries: &BTreeMap<Arc<str>, Arc<str>>) -> Struct {
+/// A `Struct` whose values are all strings.
+fn string_struct(entries: &BTreeMap<Arc<str>, Arc<str>>) -> Struct {
     let text = |value: &str| Value { text: Some(value.to_owned()), ..Value::default() };
     Struct { fields: entries.iter().map(|(key, value)| (key.to_string(), text(value))).collect() }
 }

@@ -1,5 +1,9 @@
-//! The rules of an ExternalAuth filter that depend on which headers its HTTP service returns, and that `ext_authz` lacks. It
-//! records those headers in dynamic metadata, and a Lua script changes the request accordingly.
+//! Two rules of an ExternalAuth filter that depend on which headers its HTTP service returns, and that `ext_authz` lacks:
+//!
+//! - If the filter lists no response headers, a request header is removed if the service returns one of that name.
+//! - Otherwise, a listed header is not copied to the request if the response's `Connection` names it.
+//!
+//! `ext_authz` records the returned headers in dynamic metadata, and a Lua script changes the request accordingly.
 //!
 //! Source: HTTPAuthConfig.allowedResponseHeaders. A SecurityPolicy has neither rule, as in Envoy Gateway.
 
@@ -32,11 +36,12 @@ const NOT_IDENTITY: [&str; 10] = [
     "x-request-id",
 ];
 
+/// Whether the two rules apply: the service speaks HTTP, and no SecurityPolicy configures it, which would give it options.
 fn applies_to(auth: &ExternalAuth) -> bool {
     auth.protocol != AuthProtocol::Grpc && auth.options.is_none()
 }
 
-/// The response headers that `ext_authz` must record for [`after_check`].
+/// The response headers that `ext_authz` must record for [`after_check`]. `None` if the rules do not apply.
 pub(super) fn recorded(auth: &ExternalAuth) -> Option<ListStringMatcher> {
     if !applies_to(auth) {
         return None;
@@ -49,22 +54,24 @@ pub(super) fn recorded(auth: &ExternalAuth) -> Option<ListStringMatcher> {
     Some(ListStringMatcher { patterns: vec![pattern] })
 }
 
-/// Sets aside the metadata of earlier gRPC services. It is in the same namespace, and would pass for returned headers.
+/// The filter that sets aside the metadata of earlier gRPC services, if returned headers are removed. That metadata is in
+/// the same namespace, and would pass for returned headers.
 pub(super) fn before_check(auth: &ExternalAuth) -> Option<SwitchedConfig> {
     auth.removes_returned_headers().then(|| script("save_metadata", &[], RouteCache::Keep))
 }
 
-/// With an empty list, removes the request's headers whose names the service returned. Otherwise removes the copied headers
-/// that the response's `Connection` names.
+/// The filter that enforces one of the two rules after the check. `None` if they do not apply.
 pub(super) fn after_check(auth: &ExternalAuth, owner: Owner) -> Option<SwitchedConfig> {
     if !applies_to(auth) {
         return None;
     }
+
     let route_cache = if owner == Owner::Listener { RouteCache::Clear } else { RouteCache::Keep };
     if auth.removes_returned_headers() {
         let kept = [IMMUTABLE_HEADERS.as_slice(), NOT_IDENTITY.as_slice()].concat();
         return Some(script("remove_returned", &kept, route_cache));
     }
+
     let listed: Vec<&str> = claims::service_headers(auth).collect();
     Some(script("remove_hop_by_hop", &listed, route_cache))
 }
@@ -85,6 +92,7 @@ fn script(step: &str, names: &[&str], route_cache: RouteCache) -> SwitchedConfig
         clear_route_cache: Some(boolean(route_cache == RouteCache::Clear)),
         ..Lua::default()
     };
+
     let context = json!({"step": step, "names": names});
     let enabled = LuaPerRoute {
         r#override: Some(Override::Name(SCRIPT.to_owned())),

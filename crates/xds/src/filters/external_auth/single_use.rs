@@ -20,13 +20,14 @@ use crate::values::{any, regex};
 const NAMESPACE: &str = "portcullis.connection_auth";
 const KEY: &str = "scheme";
 
-/// Whether the service may be reached over HTTP/1. HTTP/2 has no authentication of connections.
+/// Whether checks may need connections of their own, because the service may be reached over HTTP/1. HTTP/2 has no
+/// authentication of connections.
 pub(super) fn is_needed(auth: &ExternalAuth) -> bool {
     auth.protocol != AuthProtocol::Grpc && auth.cluster.protocol == UpstreamProtocol::Http1
 }
 
-/// The filter that records the scheme of such credentials, but never the token. It must precede the filters that
-/// move headers.
+/// The filter that records the scheme of NTLM or Negotiate credentials, but never the token. It must precede the filters
+/// that move headers.
 pub(super) fn detection() -> SwitchedConfig {
     // Every value matches as a whole. Other schemes leave an empty string, for which Envoy sets no metadata.
     let scheme = RegexMatchAndSubstitute {
@@ -39,24 +40,27 @@ pub(super) fn detection() -> SwitchedConfig {
         regex_value_rewrite: Some(scheme),
         ..KeyValuePair::default()
     };
+
     let rule = |header: &str| Rule {
         header: header.to_owned(),
         on_header_present: Some(metadata_entry.clone()),
         ..Rule::default()
     };
-    let on = Config { request_rules: CREDENTIAL_HEADERS.map(rule).into(), ..Config::default() };
-    SwitchedConfig { config: any(&Config::default()), per_route: Some(any(&on)), per_host: None }
+    let enabled = Config { request_rules: CREDENTIAL_HEADERS.map(rule).into(), ..Config::default() };
+    SwitchedConfig { config: any(&Config::default()), per_route: Some(any(&enabled)), per_host: None }
 }
 
-/// Enables `pooled` only for requests without such credentials, and `single_use` only for those with them.
+/// Enables `pooled` only for requests without NTLM or Negotiate credentials, and `single_use` only for those with them.
 pub(super) fn split(pooled: ExtAuthz, single_use: ExtAuthz) -> [ExtAuthz; 2] {
-    [(pooled, true), (single_use, false)].map(|(filter, invert)| {
-        let detected = MetadataMatcher {
-            filter: NAMESPACE.to_owned(),
-            path: vec![PathSegment { segment: Some(Segment::Key(KEY.to_owned())) }],
-            value: Some(ValueMatcher { match_pattern: Some(MatchPattern::PresentMatch(true)) }),
-            invert,
-        };
-        ExtAuthz { filter_enabled_metadata: Some(detected), ..filter }
-    })
+    let is_detected = MetadataMatcher {
+        filter: NAMESPACE.to_owned(),
+        path: vec![PathSegment { segment: Some(Segment::Key(KEY.to_owned())) }],
+        value: Some(ValueMatcher { match_pattern: Some(MatchPattern::PresentMatch(true)) }),
+        invert: false,
+    };
+    let is_not_detected = MetadataMatcher { invert: true, ..is_detected.clone() };
+    [
+        ExtAuthz { filter_enabled_metadata: Some(is_not_detected), ..pooled },
+        ExtAuthz { filter_enabled_metadata: Some(is_detected), ..single_use },
+    ]
 }
