@@ -20,6 +20,7 @@ impl Translate for &FaultInjection {
             percentage: Some(millionths(delay.share)),
             fault_delay_secifier: Some(FaultDelaySecifier::FixedDelay(duration(delay.duration))),
         });
+
         let abort = self.abort.map(|abort| FaultAbort {
             percentage: Some(millionths(abort.share)),
             error_type: Some(match abort.status {
@@ -28,7 +29,9 @@ impl Translate for &FaultInjection {
             }),
             ..FaultAbort::default()
         });
-        // Otherwise a client could create statistics without bound, by a header that names its cluster.
+
+        // The statistics by downstream cluster are off, because a client could create them without bound, by a header that names
+        // its cluster.
         let settings =
             HttpFault { delay, abort, disable_downstream_cluster_stats: true, ..HttpFault::default() };
         let idle = any(&HttpFault::default());

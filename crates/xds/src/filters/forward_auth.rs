@@ -19,9 +19,16 @@ impl Translate for &ForwardAuth {
             variables: _,
             sign_in,
         } = self;
+
         let settings = json!({
-            "cluster": context.cluster(cluster), "authority": authority, "method": method, "target": target, "headers": headers,
-            "response_headers": response_headers, "sign_in": sign_in, "timeout_ms": ForwardAuth::TIMEOUT.as_secs() * 1000,
+            "cluster": context.cluster(cluster),
+            "authority": authority,
+            "method": method,
+            "target": target,
+            "headers": headers,
+            "response_headers": response_headers,
+            "sign_in": sign_in,
+            "timeout_ms": ForwardAuth::TIMEOUT.as_secs() * 1000,
         });
         vec![scripted::filter("forward_auth", include_str!("forward_auth.lua"), &settings, context)]
     }

@@ -1,4 +1,7 @@
-//! A rule's [`Forwarding`]. The listener replaces the forwarding headers before routing, so it first copies them.
+//! A rule's [`Forwarding`]: its own settings for the `X-Forwarded-*` headers and the request ID.
+//!
+//! The listener replaces those headers before routing, when the rule is not known yet. So it first copies what it received
+//! to private headers, from which the rule's filter restores what it needs.
 
 use envoy_types::pb::envoy::config::common::mutation_rules::v3::header_mutation::{Action, RemoveOnMatch};
 use envoy_types::pb::envoy::config::route::v3::route_action::HostRewriteSpecifier;
@@ -24,10 +27,10 @@ const RECEIVED_HOST: &str = "x-portcullis-received-host";
 const RECEIVED_PORT: &str = "x-portcullis-received-port";
 const RECEIVED_ID: &str = "x-portcullis-received-id";
 
-/// The copies, which the route table removes.
+/// The private headers that hold the copies. The route table removes them.
 pub(crate) const COPIES: [&str; 4] = [RECEIVED_FOR, RECEIVED_HOST, RECEIVED_PORT, RECEIVED_ID];
 
-/// Copies the received headers. They must precede the listener's changes to those.
+/// The listener's mutations that copy the received headers. They must precede its changes to those headers.
 ///
 /// Setting an empty value changes nothing, so a client's own copies are removed first.
 pub(crate) fn early_mutations(options: &ClientOptions) -> Vec<Action> {
@@ -41,13 +44,15 @@ pub(crate) fn early_mutations(options: &ClientOptions) -> Vec<Action> {
     actions
 }
 
-/// The filter that precedes the others of a rule with forwarding.
+/// The filter that sets the forwarding headers, before a rule's other filters. `None` if the rule has no such settings.
 pub(super) fn filter(rule: &Rule, context: &RuleContext<'_>) -> Option<EnvoyFilter> {
     let forwarding = rule.forwarding()?;
     let is_tls = context.listener.protocol.tls().is_some();
+
     let request_mutations = list(actions(forwarding, is_tls));
     let mutations = Some(Mutations { request_mutations, ..Mutations::default() });
     let settings = any(&HeaderMutationPerRoute { mutations });
+
     let key = names::digest(&json!([forwarding, is_tls]));
     Some(EnvoyFilter::with_settings("forwarding", &key, any(&HeaderMutation::default()), settings, context))
 }
@@ -58,37 +63,43 @@ pub(super) fn host_rewrite(rule: &Rule) -> Option<HostRewriteSpecifier> {
     replaces_host.then(|| HostRewriteSpecifier::HostRewriteHeader(FORWARDED_HOST.to_owned()))
 }
 
+/// The changes to a request's headers that implement `forwarding`, in order.
 fn actions(forwarding: Forwarding, is_tls: bool) -> Vec<Action> {
-    let removed = if forwarding.keeps_underscores {
+    // Headers with underscores are removed. Even if they are kept, none may pass for an `X-Original-Forwarded-*` header.
+    let removed_names = if forwarding.keeps_underscores {
         matcher(MatchPattern::SafeRegex(regex("x[-_]original[-_]forwarded[-_](?:for|host)".to_owned())))
     } else {
         matcher(MatchPattern::Contains("_".to_owned()))
     };
     let mut actions = vec![
-        Action::RemoveOnMatch(RemoveOnMatch { key_matcher: Some(removed) }),
+        Action::RemoveOnMatch(RemoveOnMatch { key_matcher: Some(removed_names) }),
         copy(RECEIVED_ID, REQUEST_ID),
     ];
+
     for (source, name) in
         [(RECEIVED_FOR, "x-original-forwarded-for"), (RECEIVED_HOST, "x-original-forwarded-host")]
     {
         actions.extend([remove(name), copy(source, name)]);
     }
+
     if forwarding.host != ForwardedHost::Ignored {
-        let first = format!(r"re.extract(request.headers['{RECEIVED_HOST}'], r'^([^, ]+)', r'\1')");
-        actions.push(set(FORWARDED_HOST, &format!("%CEL({first})%")));
+        let first_entry = format!(r"re.extract(request.headers['{RECEIVED_HOST}'], r'^([^, ]+)', r'\1')");
+        actions.push(set(FORWARDED_HOST, &format!("%CEL({first_entry})%")));
     }
+
     if forwarding.uses_proxy_port {
         actions.push(set(FORWARDED_PORT, "%DOWNSTREAM_LOCAL_PORT%"));
     } else if forwarding.sets_port() {
         actions.push(set(FORWARDED_PORT, if is_tls { "443" } else { "80" }));
     }
+    // A received port, if there is one, overrides the port that was just set.
     if forwarding.keeps_port {
         actions.push(copy(RECEIVED_PORT, FORWARDED_PORT));
     }
     actions
 }
 
-/// Changes nothing if the source is absent.
+/// Sets the header `name` to the value of the header `source`. Changes nothing if `source` is absent.
 fn copy(source: &str, name: &str) -> Action {
     set(name, &format!("%REQ({source})%"))
 }

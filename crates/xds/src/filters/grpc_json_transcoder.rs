@@ -19,6 +19,7 @@ impl Translate for &GrpcJsonTranscoder {
             descriptor_set: Some(DescriptorSet::ProtoDescriptorBin(Vec::new())),
             ..envoy::GrpcJsonTranscoder::default()
         };
+
         let settings = envoy::GrpcJsonTranscoder {
             descriptor_set: Some(DescriptorSet::ProtoDescriptorBin(self.descriptor_set.clone())),
             services: self.services.iter().map(ToString::to_string).collect(),
@@ -34,6 +35,7 @@ impl Translate for &GrpcJsonTranscoder {
             match_incoming_request_route: true,
             ..envoy::GrpcJsonTranscoder::default()
         };
+
         let key = names::digest(self);
         vec![EnvoyFilter::with_settings("grpc_json_transcoder", &key, any(&idle), any(&settings), context)]
     }

@@ -34,16 +34,18 @@ impl Translate for ResponseHeaders<'_> {
 impl Translate for &ProxyHeaders {
     fn modify_headers(&self, headers: &mut HeaderSettings) {
         for (name, template) in &self.0 {
-            // A value that turns out empty must still replace the client's.
-            let value =
-                template.to_format().filter(|_| !template.0.is_empty()).map(|format| HeaderValueOption {
+            // An empty template only removes the header.
+            let mut values = Vec::new();
+            if !template.0.is_empty()
+                && let Some(format) = template.to_format()
+            {
+                // A value that turns out empty must still replace the client's.
+                values.push(HeaderValueOption {
                     keep_empty_value: true,
                     ..header_with_operators(name.as_str(), &redacting(&format))
                 });
-            headers
-                .request
-                .0
-                .insert(name.as_str().to_owned(), Change { replaces: true, values: Vec::from_iter(value) });
+            }
+            headers.request.0.insert(name.as_str().to_owned(), Change { replaces: true, values });
         }
     }
 }
@@ -52,28 +54,25 @@ impl Translate for &ProxyHeaders {
 #[derive(Clone, Debug, Default)]
 pub(crate) struct HeaderChanges(BTreeMap<String, Change>);
 
+/// The combined change of one header.
 #[derive(Clone, Debug, Default)]
 struct Change {
     /// Whether existing values are removed.
     replaces: bool,
+    /// The values that are added.
     values: Vec<HeaderValueOption>,
 }
 
 impl HeaderChanges {
     /// Applies a modifier after the earlier ones.
     fn extend(&mut self, modifier: &HeaderModifier, expands_operators: bool) {
-        let addition =
-            |name: &HeaderName, value| match HeaderModifier::format(value).filter(|_| expands_operators) {
-                Some(format) => header_with_operators(name.as_str(), &redacting(&format)),
-                None => literal_header(name.as_str(), value.as_bytes(), HeaderAppendAction::default()),
-            };
         for (name, value) in &modifier.set {
-            let values = vec![addition(name, value)];
+            let values = vec![added_header(name, value, expands_operators)];
             self.0.insert(name.as_str().to_owned(), Change { replaces: true, values });
         }
         for (name, value) in &modifier.add {
             let change = self.0.entry(name.as_str().to_owned()).or_default();
-            change.values.push(addition(name, value));
+            change.values.push(added_header(name, value, expands_operators));
         }
         for name in &modifier.remove {
             self.0.insert(name.as_str().to_owned(), Change { replaces: true, values: Vec::new() });
@@ -97,6 +96,19 @@ impl HeaderChanges {
     }
 }
 
+/// A header that a modifier sets or adds. Its value is literal, unless operators are expanded and it has some.
+fn added_header(
+    name: &HeaderName,
+    value: &portcullis_model::HeaderValue,
+    expands_operators: bool,
+) -> HeaderValueOption {
+    if expands_operators && let Some(format) = HeaderModifier::format(value) {
+        return header_with_operators(name.as_str(), &redacting(&format));
+    }
+    literal_header(name.as_str(), value.as_bytes(), HeaderAppendAction::default())
+}
+
+/// The values of a change. If it replaces the header, the first value overwrites, and the others are appended to it.
 fn additions(change: &Change) -> impl Iterator<Item = HeaderValueOption> {
     change.values.iter().enumerate().map(move |(index, value)| {
         let action = if change.replaces && index == 0 {
@@ -110,14 +122,20 @@ fn additions(change: &Change) -> impl Iterator<Item = HeaderValueOption> {
 
 /// Escapes `%`, which starts a command operator in Envoy.
 pub(super) fn escape_operators(text: &[u8]) -> Vec<u8> {
-    text.iter().flat_map(|byte| std::iter::repeat_n(*byte, if *byte == b'%' { 2 } else { 1 })).collect()
+    let mut escaped = Vec::with_capacity(text.len());
+    for &byte in text {
+        if byte == b'%' {
+            escaped.push(b'%');
+        }
+        escaped.push(byte);
+    }
+    escaped
 }
 
 /// A header with a literal value.
 pub(super) fn literal_header(name: &str, value: &[u8], action: HeaderAppendAction) -> HeaderValueOption {
-    let value = escape_operators(value);
     // A value that is not UTF-8 goes in `raw_value`, which has no command operators.
-    let (value, raw_value) = match String::from_utf8(value) {
+    let (value, raw_value) = match String::from_utf8(escape_operators(value)) {
         Ok(text) => (text, Vec::new()),
         Err(error) => (String::new(), error.into_bytes()),
     };

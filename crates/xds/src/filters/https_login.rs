@@ -22,12 +22,15 @@ use crate::values::any;
 const SCRIPT: &str = include_str!("https_login.lua");
 /// The name of the condition that the visitor came by `http://`.
 const CONDITION: &str = "plaintext_visitor";
-/// The script's namespace in the dynamic metadata, and the key there that says whether the request is being checked.
+/// The script's namespace in the dynamic metadata.
 const NAMESPACE: &str = "portcullis.https_login";
+/// The key in that namespace that says whether the request is still being checked, or has passed.
 const STEP: &str = "step";
 
-/// The Envoy filters of one filter, between those that replace its challenge. The names of these begin with `owner`, and sort
-/// before and after all others that do.
+/// Surrounds `checks`, which implement one filter of this `kind`, with the filters that replace its login challenge by the
+/// redirect. Returns `checks` alone where no redirect can be needed.
+///
+/// The names of the added filters begin with `owner`. By `-` and `~`, they sort before and after all others that do.
 pub(super) fn around(
     owner: &str,
     kind: FilterKind,
@@ -39,10 +42,12 @@ pub(super) fn around(
     }
     let Some(is_plaintext) = came_by_http(context) else { return checks };
 
-    let (results, result_key) = (shadow::NAMESPACE, shadow::key(CONDITION));
+    let results = shadow::NAMESPACE;
+    let result_key = shadow::key(CONDITION);
     let source = format!(
         "local RESULTS, RESULT_KEY, NAMESPACE, STEP = '{results}', '{result_key}', '{NAMESPACE}', '{STEP}'\n{SCRIPT}"
     );
+
     let mut filters = vec![
         shadow::filter(&format!("{owner}/-https_login/{kind}/0-test"), CONDITION, is_plaintext, "true"),
         recompute::script(format!("{owner}/-https_login/{kind}/1-redirect"), &source, None),
@@ -52,26 +57,29 @@ pub(super) fn around(
     filters
 }
 
-/// True if a trusted proxy says so. `None` if the listener trusts none.
+/// True if a trusted proxy says that the visitor came by `http://`. `None` if the listener trusts no proxy.
 fn came_by_http(context: &RuleContext<'_>) -> Option<Predicate> {
     // Browsers send this header only to secure origins (Fetch Metadata §3). The proxy is then wrong, and a redirect would loop.
     let is_secure_origin = header_matches("sec-fetch-site", r"\C*".to_owned());
     let says_http = both(header_equals_ignoring_case("x-forwarded-proto", "http"), negated(is_secure_origin));
 
     let client = &context.listener.client;
+    if client.scheme.trusts_any_peer {
+        return Some(says_http);
+    }
     match &client.client_ip.source {
-        _ if client.scheme.trusts_any_peer => Some(says_http),
         ClientIpSource::Peer | ClientIpSource::TrustedHops(0) | ClientIpSource::TrustedHeader { .. } => None,
         ClientIpSource::TrustedCidrs(networks) if networks.is_empty() => None,
         ClientIpSource::TrustedHops(_) | ClientIpSource::Header { .. } => Some(says_http),
-        // Envoy keeps the header of any peer. An address that a trusted one has named has port 0, and any other is the peer's.
+        // Envoy keeps the header whoever the peer is, so the peer must be tested too. If a trusted peer has named a client, the
+        // address has port 0. Otherwise the address is the peer's own.
         ClientIpSource::TrustedCidrs(networks) => {
             Some(both(says_http, either(client_port_is(0), client_in(networks))))
         }
     }
 }
 
-/// Records that the request has passed. Every request has the header.
+/// The filter that records that a request has passed the checks.
 fn marker(name: String) -> EnvoyFilter {
     let entry = KeyValuePair {
         metadata_namespace: NAMESPACE.to_owned(),
@@ -79,6 +87,7 @@ fn marker(name: String) -> EnvoyFilter {
         value: "passed".to_owned(),
         ..KeyValuePair::default()
     };
+    // Every request has a method, so this rule always applies.
     let rule =
         HeaderRule { header: ":method".to_owned(), on_header_present: Some(entry), ..HeaderRule::default() };
     let enabled = HeaderToMetadata { request_rules: vec![rule], ..HeaderToMetadata::default() };

@@ -1,7 +1,7 @@
-//! The filters that a listener's options or a rule's backends imply, where `filterOrder` names them.
+//! *Implied* filters: Envoy filters that no rule lists, but that follow from a listener's options or a rule's backends.
 //!
-//! They then run in the chain of each virtual host. The connection manager keeps a copy of those that requests without
-//! a virtual host need: see `listeners/client_filters.rs`.
+//! This module creates those that `filterOrder` names, which then run in the chain of each virtual host. The connection
+//! manager keeps a copy of those that requests without a virtual host need: see `listeners/client_filters.rs`.
 
 use envoy_types::pb::envoy::extensions::filters::http::dynamic_forward_proxy::v3::FilterConfig;
 use envoy_types::pb::envoy::extensions::filters::http::dynamic_forward_proxy::v3::filter_config::ImplementationSpecifier;
@@ -14,7 +14,7 @@ use crate::listeners::client_filters;
 use crate::routes::RuleContext;
 use crate::values::any;
 
-/// The filters for all requests of a listener.
+/// The implied filters that run for all requests of a listener, because `filterOrder` moves them.
 pub(super) fn for_listener(listener: &Listener) -> impl Iterator<Item = (ImpliedFilter, EnvoyFilter)> {
     listener.moved_filters().filter_map(|filter| {
         let config = client_filters::config(filter, &listener.client)?;
@@ -23,25 +23,35 @@ pub(super) fn for_listener(listener: &Listener) -> impl Iterator<Item = (Implied
 }
 
 /// The filter that resolves the host for a rule's dynamic resolver. The cluster then finds it in their common cache.
-/// A rule that rewrites the host has none, because the filter would resolve the client's.
+///
+/// `None` unless `filterOrder` names the filter and the rule has such a backend. Also `None` for a rule that may rewrite
+/// the host, because the filter would resolve the client's.
 pub(super) fn dynamic_forward_proxy(rule: &Rule, context: &RuleContext<'_>) -> Option<EnvoyFilter> {
     let filter = ImpliedFilter::DynamicForwardProxy;
-    let may_rewrite_host =
-        |filter: &Filter| filter.host().is_some() || matches!(filter, Filter::DynamicRewrite(_));
-    let mut filters = rule.filters.iter().chain(rule.backends().iter().flat_map(|backend| &backend.filters));
-    if !filter.is_named_in(&context.listener.tuning.filter_order) || filters.any(may_rewrite_host) {
+    if !filter.is_named_in(&context.listener.tuning.filter_order) || may_rewrite_host(rule) {
         return None;
     }
-    let cache = dns_cache(&context.upstreams.dynamic_resolution(rule.backends())?, context.upstream_scope);
+
+    let dns_options = context.upstreams.dynamic_resolution(rule.backends())?;
+    let cache = dns_cache(&dns_options, context.upstream_scope);
     let name = format!("{}/{}", filter.envoy_name(), cache.name);
-    let implementation_specifier = Some(ImplementationSpecifier::DnsCacheConfig(cache));
-    Some(enabled(
-        name,
-        Scope::Route,
-        any(&FilterConfig { implementation_specifier, ..FilterConfig::default() }),
-    ))
+    let config = FilterConfig {
+        implementation_specifier: Some(ImplementationSpecifier::DnsCacheConfig(cache)),
+        ..FilterConfig::default()
+    };
+    Some(enabled(name, Scope::Route, any(&config)))
 }
 
+/// Whether a filter of the rule, or of one of its backends, may rewrite the host.
+fn may_rewrite_host(rule: &Rule) -> bool {
+    let backend_filters = rule.backends().iter().flat_map(|backend| &backend.filters);
+    rule.filters
+        .iter()
+        .chain(backend_filters)
+        .any(|filter| filter.host().is_some() || matches!(filter, Filter::DynamicRewrite(_)))
+}
+
+/// A filter that is always enabled: no route or virtual host configures it.
 fn enabled(name: String, scope: Scope, config: Any) -> EnvoyFilter {
     EnvoyFilter { name, scope, config: SwitchedConfig { config, per_route: None, per_host: None } }
 }

@@ -50,8 +50,8 @@ impl Translate for &JwtAuthentication {
     }
 }
 
-/// The filters that only choose the route. They store no claims, because the new rule's authorization would take them for
-/// those of its own provider of the same name.
+/// The filters that verify a token only so that its claim headers can choose the route. They store no claims, because the
+/// new rule's authorization would take them for those of its own provider of the same name.
 pub(super) fn routing_filters(jwt: &JwtAuthentication, context: &RuleContext<'_>) -> Vec<EnvoyFilter> {
     let mut config = config(jwt, context);
     for provider in config.providers.values_mut() {
@@ -60,6 +60,7 @@ pub(super) fn routing_filters(jwt: &JwtAuthentication, context: &RuleContext<'_>
     filters(jwt, &config)
 }
 
+/// The `jwt_authn` filter with this configuration, after the filter that prepares the headers if one is needed.
 fn filters(jwt: &JwtAuthentication, config: &JwtAuthn) -> Vec<EnvoyFilter> {
     let requirement_specifier = Some(RequirementSpecifier::RequirementName(REQUIREMENT.to_owned()));
     let authentication = SwitchedConfig {
@@ -67,36 +68,52 @@ fn filters(jwt: &JwtAuthentication, config: &JwtAuthn) -> Vec<EnvoyFilter> {
         per_route: Some(any(&envoy::PerRouteConfig { requirement_specifier })),
         per_host: None,
     };
+    let mut parts = Vec::from_iter(header_preparation(jwt));
+    parts.push(authentication);
+
     let digest = names::digest(jwt);
-    let named = |(part, config)| EnvoyFilter {
-        name: format!("rule/jwt/{digest}/{part}"),
+    let filters = parts.into_iter().enumerate().map(|(part_index, config)| EnvoyFilter {
+        name: format!("rule/jwt/{digest}/{part_index}"),
         scope: Scope::VirtualHost,
         config,
-    };
-    header_preparation(jwt).into_iter().chain([authentication]).enumerate().map(named).collect()
+    });
+    filters.collect()
 }
 
+/// The filter that removes the client's claim headers and normalizes the Bearer scheme. `None` if neither is needed.
+///
 /// `jwt_authn` itself removes only the headers of the providers that it tries, and only in one spelling.
 fn header_preparation(jwt: &JwtAuthentication) -> Option<SwitchedConfig> {
-    let names: BTreeSet<_> = jwt.claim_headers().map(HeaderName::as_str).collect();
+    let claim_headers: BTreeSet<_> = jwt.claim_headers().map(HeaderName::as_str).collect();
+    let mut actions: Vec<_> = claim_headers.into_iter().map(remove_trusted_header).collect();
+
     let mut locations = jwt.providers.iter().flat_map(|provider| &provider.locations);
-    let has_scheme = locations
-        .any(|it| matches!(it, TokenLocation::Header { name, prefix } if name.is_bearer_scheme(prefix)));
-    let actions =
-        names.into_iter().map(remove_trusted_header).chain(has_scheme.then(|| normalize_scheme("Bearer")));
+    if locations.any(is_bearer_header) {
+        actions.push(normalize_scheme("Bearer"));
+    }
+
+    if actions.is_empty() {
+        return None;
+    }
     let request_mutations = header_mutations::list(actions);
-    (!request_mutations.is_empty())
-        .then(|| header_mutation(Mutations { request_mutations, ..Mutations::default() }))
+    Some(header_mutation(Mutations { request_mutations, ..Mutations::default() }))
 }
 
+fn is_bearer_header(location: &TokenLocation) -> bool {
+    matches!(location, TokenLocation::Header { name, prefix } if name.is_bearer_scheme(prefix))
+}
+
+/// The configuration of `jwt_authn`: the providers, and the requirement that any one of them verifies a token.
 fn config(jwt: &JwtAuthentication, context: &RuleContext<'_>) -> JwtAuthn {
-    let main = jwt.providers.iter().map(|one| (one.name.to_string(), provider(one, context)));
-    // These come last, so that a token which any provider verifies causes no fetch.
-    let fallbacks = jwt
-        .providers
-        .iter()
-        .filter_map(|one| Some((format!("{} (new keys)", one.name), provider_for_new_keys(one, context)?)));
-    let providers: Vec<_> = main.chain(fallbacks).collect();
+    let mut providers: Vec<_> =
+        jwt.providers.iter().map(|source| (source.name.to_string(), provider(source, context))).collect();
+    // The copies come last, so that a token which any provider verifies causes no fetch.
+    for source in &jwt.providers {
+        if let Some(copy) = provider_for_new_keys(source, context) {
+            providers.push((format!("{} (new keys)", source.name), copy));
+        }
+    }
+
     let tolerance = match jwt.requirement {
         JwtRequirement::Required => None,
         JwtRequirement::Optional => Some(RequiresType::AllowMissing(Empty {})),
@@ -104,23 +121,25 @@ fn config(jwt: &JwtAuthentication, context: &RuleContext<'_>) -> JwtAuthn {
     };
     let alternatives = providers.iter().map(|(name, _)| RequiresType::ProviderName(name.clone()));
     let requirement = any_of(alternatives.chain(tolerance));
+
     JwtAuthn {
         providers: providers.into_iter().collect(),
         requirement_map: [(REQUIREMENT.to_owned(), requirement)].into(),
     }
 }
 
-/// Envoy rejects a list of fewer than two alternatives.
+/// A requirement that any one of the alternatives meets. Envoy rejects a list of fewer than two, so a single alternative
+/// stands alone.
 fn any_of(alternatives: impl Iterator<Item = RequiresType>) -> envoy::JwtRequirement {
     let requirement = |kind| envoy::JwtRequirement { requires_type: Some(kind) };
-    match <[_; 1]>::try_from(alternatives.map(requirement).collect::<Vec<_>>()) {
-        Ok([only]) => only,
-        Err(requirements) => {
-            requirement(RequiresType::RequiresAny(envoy::JwtRequirementOrList { requirements }))
-        }
+    let mut requirements: Vec<_> = alternatives.map(requirement).collect();
+    if requirements.len() == 1 {
+        return requirements.remove(0);
     }
+    requirement(RequiresType::RequiresAny(envoy::JwtRequirementOrList { requirements }))
 }
 
+/// Envoy's form of a provider. It forwards the token, and stores the claims in the metadata under the provider's name.
 fn provider(source: &JwtProvider, context: &RuleContext<'_>) -> envoy::JwtProvider {
     let keys = match &source.jwks {
         JwksSource::Local(keys) => JwksSourceSpecifier::LocalJwks(text(keys.expose())),
@@ -138,6 +157,7 @@ fn provider(source: &JwtProvider, context: &RuleContext<'_>) -> envoy::JwtProvid
         claim_to_headers: source.claim_headers.iter().map(claim_to_header).collect(),
         ..envoy::JwtProvider::default()
     };
+
     for location in &source.locations {
         match location {
             TokenLocation::Header { name, prefix } => provider.from_headers.push(envoy::JwtHeader {
@@ -151,21 +171,26 @@ fn provider(source: &JwtProvider, context: &RuleContext<'_>) -> envoy::JwtProvid
     provider
 }
 
-/// Envoy does not fetch again for an unknown key ID. This copy of a provider gets the tokens that the original rejects,
-/// and fetches on demand if its own keys are not recent. `None` if the original's are as recent.
+/// A copy of a provider that picks up rotated keys, because Envoy does not fetch again for an unknown key ID.
+///
+/// The copy gets the tokens that the original rejects, and fetches on demand if its own keys are not recent. `None` if the
+/// original has local keys, or refreshes them at least as often.
 fn provider_for_new_keys(source: &JwtProvider, context: &RuleContext<'_>) -> Option<envoy::JwtProvider> {
     let JwksSource::Remote(remote) = &source.jwks else { return None };
-    (remote.cache_duration > RemoteJwks::UNKNOWN_KEY_INTERVAL).then(|| {
-        let on_demand = envoy::RemoteJwks {
-            cache_duration: Some(duration(RemoteJwks::UNKNOWN_KEY_INTERVAL)),
-            async_fetch: None,
-            ..remote_jwks(remote, context)
-        };
-        let jwks_source_specifier = Some(JwksSourceSpecifier::RemoteJwks(on_demand));
-        envoy::JwtProvider { jwks_source_specifier, jwt_cache_config: None, ..provider(source, context) }
-    })
+    if remote.cache_duration <= RemoteJwks::UNKNOWN_KEY_INTERVAL {
+        return None;
+    }
+
+    let on_demand = envoy::RemoteJwks {
+        cache_duration: Some(duration(RemoteJwks::UNKNOWN_KEY_INTERVAL)),
+        async_fetch: None,
+        ..remote_jwks(remote, context)
+    };
+    let jwks_source_specifier = Some(JwksSourceSpecifier::RemoteJwks(on_demand));
+    Some(envoy::JwtProvider { jwks_source_specifier, jwt_cache_config: None, ..provider(source, context) })
 }
 
+/// How Envoy fetches a key set: in the background, without delaying its start.
 fn remote_jwks(remote: &RemoteJwks, context: &RuleContext<'_>) -> envoy::RemoteJwks {
     envoy::RemoteJwks {
         http_uri: Some(HttpUri {
@@ -184,10 +209,12 @@ fn remote_jwks(remote: &RemoteJwks, context: &RuleContext<'_>) -> envoy::RemoteJ
     }
 }
 
+/// The setting that copies a claim to a request header.
 fn claim_to_header(source: &ClaimHeader) -> envoy::JwtClaimToHeader {
     let ClaimHeader { claim, header, path: _ } = source;
     let mut copied =
         envoy::JwtClaimToHeader { header_name: header.as_str().to_owned(), ..Default::default() };
+
     // Envoy splits a name at every dot. Only recent releases take a path, so that is for the names that need it.
     if source.keys().eq(claim.split('.')) {
         copied.claim_name = claim.to_string();

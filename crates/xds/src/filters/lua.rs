@@ -19,13 +19,9 @@ impl Translate for &LuaScript {
             filter_context: filter_context.as_ref().map(json_struct),
             ..LuaPerRoute::default()
         };
+
         // The index is padded, because scripts run in the order of their filters' names.
-        vec![EnvoyFilter::with_settings(
-            &format!("lua/{index:02}"),
-            &self.name,
-            any(&idle),
-            any(&settings),
-            context,
-        )]
+        let kind = format!("lua/{index:02}");
+        vec![EnvoyFilter::with_settings(&kind, &self.name, any(&idle), any(&settings), context)]
     }
 }

@@ -9,16 +9,14 @@ use envoy_types::pb::envoy::config::common::mutation_rules::v3::{
 use envoy_types::pb::envoy::config::route::v3::route_action::RequestMirrorPolicy;
 use envoy_types::pb::envoy::extensions::filters::http::header_mutation::v3::{HeaderMutation, Mutations};
 use envoy_types::pb::envoy::extensions::filters::http::upstream_codec::v3::UpstreamCodec;
-use envoy_types::pb::envoy::extensions::filters::network::http_connection_manager::v3::{
-    HttpFilter, http_filter,
-};
+use envoy_types::pb::envoy::extensions::filters::network::http_connection_manager::v3::HttpFilter;
 use envoy_types::pb::envoy::r#type::v3::fractional_percent::DenominatorType;
 use portcullis_model::{Mirror, PathMatch, UpstreamProtocol};
 
 use super::{RouterSettings, Translate};
 use crate::listeners::connection_auth;
 use crate::routes::{RuleContext, fraction, header_with_operators};
-use crate::values::any;
+use crate::values::http_filter;
 
 const MILLION: u64 = 1_000_000;
 
@@ -32,22 +30,24 @@ impl Translate for &Mirror {
     }
 }
 
+/// The route's mirror policy, which sends a share of its requests to the mirror's cluster.
 fn policy(mirror: &Mirror, context: &RuleContext<'_>) -> RequestMirrorPolicy {
     let share = mirror.share;
     let millionths = u64::from(share.numerator) * MILLION / u64::from(share.denominator.max(1));
     let numerator = u32::try_from(millionths.min(MILLION)).unwrap_or_default();
-    let may_be_http1 = mirror.cluster.protocol == UpstreamProtocol::Http1;
-    let redactions = if may_be_http1 { connection_auth::redactions() } else { Vec::new() };
+
+    let mut mutations = Vec::from(copy(FORWARDED_FOR, SAVED_FORWARDED_FOR));
+    // NTLM and Negotiate credentials would authenticate a pooled HTTP/1 connection to the mirror.
+    if mirror.cluster.protocol == UpstreamProtocol::Http1 {
+        mutations.extend(connection_auth::redactions());
+    }
     RequestMirrorPolicy {
         cluster: context.mirror_cluster(&mirror.cluster),
         runtime_fraction: Some(fraction(numerator, DenominatorType::Million)),
         // The copy keeps the request's Host, unless the mirror has its own.
         disable_shadow_host_suffix_append: true,
         host_rewrite_literal: mirror.host.as_ref().map(|host| host.as_str().to_owned()).unwrap_or_default(),
-        request_headers_mutations: copy(FORWARDED_FOR, SAVED_FORWARDED_FOR)
-            .into_iter()
-            .chain(redactions)
-            .collect(),
+        request_headers_mutations: mutations,
         ..RequestMirrorPolicy::default()
     }
 }
@@ -57,19 +57,13 @@ pub(crate) fn upstream_filters() -> Vec<HttpFilter> {
     let removed = [SAVED_FORWARDED_FOR, "x-envoy-internal"].map(remove);
     let request_mutations = copy(SAVED_FORWARDED_FOR, FORWARDED_FOR).into_iter().chain(removed).collect();
     let mutations = Some(Mutations { request_mutations, ..Mutations::default() });
-    let filters = [
-        (
+    vec![
+        http_filter(
             "envoy.filters.http.header_mutation",
-            any(&HeaderMutation { mutations, ..HeaderMutation::default() }),
+            &HeaderMutation { mutations, ..HeaderMutation::default() },
         ),
-        ("envoy.filters.http.upstream_codec", any(&UpstreamCodec {})),
-    ];
-    let filter = |(name, config): (&str, _)| HttpFilter {
-        name: name.to_owned(),
-        config_type: Some(http_filter::ConfigType::TypedConfig(config)),
-        ..HttpFilter::default()
-    };
-    filters.map(filter).into()
+        http_filter("envoy.filters.http.upstream_codec", &UpstreamCodec {}),
+    ]
 }
 
 /// Makes one header equal to another, or removes it if the other is absent.

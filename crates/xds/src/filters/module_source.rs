@@ -18,9 +18,10 @@ use crate::values::{duration, file, number};
 const DISCOVERY_CLUSTER: &str = "portcullis_discovery";
 /// The time for one fetch, which may wait behind those of other routes.
 const TIMEOUT: Duration = Duration::from_secs(120);
-/// A fetch fails if it reaches a controller replica that has not downloaded the module yet.
+/// How often a fetch is retried. It fails if it reaches a controller replica that has not downloaded the module yet.
 const RETRIES: u32 = 20;
-const RETRY_DELAYS: (Duration, Duration) = (Duration::from_millis(250), Duration::from_secs(5));
+const FIRST_RETRY_DELAY: Duration = Duration::from_millis(250);
+const MAX_RETRY_DELAY: Duration = Duration::from_secs(5);
 
 /// The source of a module that an EnvoyProxy names by its path.
 pub(super) fn from_file(path: &str) -> AsyncDataSource {
@@ -30,20 +31,23 @@ pub(super) fn from_file(path: &str) -> AsyncDataSource {
 /// The source of a downloaded module. Records that the server must have it.
 pub(super) fn from_controller(code: &ModuleCode, context: &RuleContext<'_>) -> AsyncDataSource {
     context.upstreams.use_module(code);
+
     let uri = HttpUri {
         uri: format!("http://controller/{MODULE_SERVICE}/{}", code.sha256()),
         timeout: Some(duration(TIMEOUT)),
         http_upstream_type: Some(HttpUpstreamType::Cluster(DISCOVERY_CLUSTER.to_owned())),
     };
+
     let backoff = BackoffStrategy {
-        base_interval: Some(duration(RETRY_DELAYS.0)),
-        max_interval: Some(duration(RETRY_DELAYS.1)),
+        base_interval: Some(duration(FIRST_RETRY_DELAY)),
+        max_interval: Some(duration(MAX_RETRY_DELAY)),
     };
     let retries = RetryPolicy {
         num_retries: Some(number(RETRIES)),
         retry_back_off: Some(backoff),
         ..RetryPolicy::default()
     };
+
     let remote = RemoteDataSource {
         http_uri: Some(uri),
         sha256: code.sha256().to_string(),

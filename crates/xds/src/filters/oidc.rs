@@ -38,26 +38,42 @@ impl Translate for &OidcAuthentication {
     fn http_filters(&self, _: usize, rule: &Rule, context: &RuleContext<'_>) -> Vec<EnvoyFilter> {
         let needs_id_token = self.needs_id_token(rule);
         let key = names::digest(&(self, needs_id_token));
-        let filter = |step, idle, settings| EnvoyFilter::with_settings(step, &key, idle, settings, context);
-        // The `oauth2` filter replaces the ID token's header, but not its spellings with underscores.
-        let header =
-            self.id_token_header.as_ref().map(HeaderName::as_str).filter(|name| name.contains(['-', '_']));
-        let scheme = self.passes_bearer_tokens().then(|| normalize_scheme("Bearer"));
-        let actions: Vec<_> = header.map(remove_trusted_header).into_iter().chain(scheme).collect();
-        let prepare = (!actions.is_empty()).then(|| {
-            let settings = HeaderMutationPerRoute { mutations: Some(request_mutations(actions)) };
-            filter("oauth2/0-prepare", any(&HeaderMutation::default()), any(&settings))
-        });
-        let settings = chunking::per_route(&config(self, needs_id_token, context));
-        let cookies =
+        let step_filter =
+            |step, idle, settings| EnvoyFilter::with_settings(step, &key, idle, settings, context);
+        let cookie_filter =
             |step, function| EnvoyFilter::script(step, &key, cookie_script(self, &key, function), context);
-        let filters = [
-            cookies("oauth2/0-save", "save"),
-            filter("oauth2/1-check", any(&OAuth2::default()), settings),
-            cookies("oauth2/2-restore", "restore"),
-        ];
-        prepare.into_iter().chain(filters).collect()
+
+        let mut filters = Vec::new();
+        if let Some(preparation) = header_preparation(self) {
+            filters.push(step_filter("oauth2/0-prepare", any(&HeaderMutation::default()), any(&preparation)));
+        }
+
+        // The `oauth2` filter rewrites the Cookie header, so scripts save it before and restore the other cookies after.
+        let settings = chunking::per_route(&config(self, needs_id_token, context));
+        filters.push(cookie_filter("oauth2/0-save", "save"));
+        filters.push(step_filter("oauth2/1-check", any(&OAuth2::default()), settings));
+        filters.push(cookie_filter("oauth2/2-restore", "restore"));
+        filters
     }
+}
+
+/// The header changes that must precede the `oauth2` filter. `None` if there are none.
+fn header_preparation(oidc: &OidcAuthentication) -> Option<HeaderMutationPerRoute> {
+    let mut actions = Vec::new();
+    // The `oauth2` filter replaces the ID token's header, but not its spellings with underscores.
+    if let Some(name) = &oidc.id_token_header
+        && name.as_str().contains(['-', '_'])
+    {
+        actions.push(remove_trusted_header(name.as_str()));
+    }
+    if oidc.passes_bearer_tokens() {
+        actions.push(normalize_scheme("Bearer"));
+    }
+
+    if actions.is_empty() {
+        return None;
+    }
+    Some(HeaderMutationPerRoute { mutations: Some(request_mutations(actions)) })
 }
 
 /// The filter that removes the policy's cookies from a request that skips the login.
@@ -75,6 +91,7 @@ fn cookie_script(oidc: &OidcAuthentication, key: &str, function: &str) -> String
     )
 }
 
+/// A Lua table literal in which each name is `true`.
 fn lua_set(names: &[&str]) -> String {
     let entries = names.iter().map(|name| format!("[\"{}\"] = true", name.as_bytes().escape_ascii()));
     format!("{{ {} }}", entries.collect::<Vec<_>>().join(", "))
@@ -87,12 +104,14 @@ pub(crate) fn upstream_filter() -> HttpFilter {
     http_filter("envoy.filters.http.lua", &lua)
 }
 
-/// The token endpoint's URL, with a fragment for [`TOKEN_REQUESTS`].
+/// The token endpoint's URL. Its fragment passes this policy's settings to [`TOKEN_REQUESTS`], the script that all requests
+/// of the endpoint's cluster share.
 fn token_uri(oidc: &OidcAuthentication, needs_id_token: bool) -> String {
     let scope: String = form_urlencoded::byte_serialize(oidc.scopes.join(" ").as_bytes()).collect();
     format!("{}#{}&{needs_id_token}&{scope}", oidc.provider.token_endpoint, oidc.policy)
 }
 
+/// The settings of the `oauth2` filter for a policy.
 fn config(oidc: &OidcAuthentication, needs_id_token: bool, context: &RuleContext<'_>) -> OAuth2Config {
     let provider = &oidc.provider;
     // Over HTTP/2, Envoy's token requests have `:scheme: http`, even with TLS. Keycloak takes its issuer from that, and then
@@ -103,6 +122,7 @@ fn config(oidc: &OidcAuthentication, needs_id_token: bool, context: &RuleContext
         timeout: Some(duration(provider.timeout)),
         http_upstream_type: Some(http_uri::HttpUpstreamType::Cluster(cluster)),
     };
+
     let id_token_header = oidc.id_token_header.as_ref().map(|name| name.as_str().to_owned());
     OAuth2Config {
         token_endpoint: Some(token_endpoint),
@@ -138,7 +158,8 @@ fn config(oidc: &OidcAuthentication, needs_id_token: bool, context: &RuleContext
     }
 }
 
-/// Envoy always appends `?id_token_hint=`, which would become part of the last parameter of a query.
+/// The provider's logout URL as Envoy gets it. Envoy always appends `?id_token_hint=`, which would become part of the last
+/// parameter of a query, so a query is ended with `&`.
 fn end_session_endpoint(url: &str) -> String {
     if url.contains('?') { format!("{url}&") } else { url.to_owned() }
 }
@@ -151,10 +172,12 @@ fn post_logout_redirect(redirect: &PostLogoutRedirect) -> PostLogoutRedirectUri 
     PostLogoutRedirectUri { config: Some(config) }
 }
 
+/// The client's credentials and the names of its cookies. Records that Envoy must be sent the two secrets.
 fn credentials(oidc: &OidcAuthentication, context: &RuleContext<'_>) -> OAuth2Credentials {
     let secret = |purpose, value| {
         context.upstreams.use_secret(names::oidc_secret(&oidc.policy, purpose), value, &oidc.policy)
     };
+
     let cookies = &oidc.cookies.names;
     OAuth2Credentials {
         client_id: oidc.client_id.to_string(),
@@ -173,6 +196,7 @@ fn credentials(oidc: &OidcAuthentication, context: &RuleContext<'_>) -> OAuth2Cr
     }
 }
 
+/// The attributes of each cookie. Those that only a login in progress needs are limited to the callback's path.
 fn cookie_configs(oidc: &OidcAuthentication) -> CookieConfigs {
     let same_site = match oidc.cookies.same_site {
         None => cookie_config::SameSite::Disabled,
@@ -180,6 +204,7 @@ fn cookie_configs(oidc: &OidcAuthentication) -> CookieConfigs {
         Some(SameSite::Strict) => cookie_config::SameSite::Strict,
         Some(SameSite::None) => cookie_config::SameSite::None,
     };
+
     let on_path = |path: &str| {
         Some(CookieConfig { same_site: same_site.into(), path: path.to_owned(), partitioned: false })
     };
@@ -194,19 +219,33 @@ fn cookie_configs(oidc: &OidcAuthentication) -> CookieConfigs {
     }
 }
 
-/// The hosts that a login may return to. Envoy does not sign the URL in `state`, and checks it against this list instead. It
-/// checks the host of the redirect URL too. `None` if any host is possible.
+/// The hosts that a login may return to. `None` if any host is possible, or the hosts cannot be known.
+///
+/// Envoy does not sign the URL in `state`, and checks it against this list instead. It checks the host of the redirect URL
+/// too.
 fn redirect_domains(oidc: &OidcAuthentication, hostname: &HostPattern) -> Option<Vec<String>> {
     if *hostname == HostPattern::Any {
         return None;
     }
+
     let mut domains = vec![hostname.to_string()];
-    domains.extend(oidc.cookies.domain.iter().flat_map(|domain| [domain.to_string(), format!("*.{domain}")]));
-    let (authority, _) = oidc.redirect_url.as_str().split_once("://")?.1.split_once('/')?;
-    if !authority.eq_ignore_ascii_case("%REQ(:authority)%") {
-        let host = authority.split(':').next().filter(|_| !authority.contains(['%', '[']))?;
-        domains.push(host.to_owned());
+    if let Some(domain) = &oidc.cookies.domain {
+        domains.push(domain.to_string());
+        domains.push(format!("*.{domain}"));
     }
+
+    let (_scheme, after_scheme) = oidc.redirect_url.as_str().split_once("://")?;
+    let (authority, _path) = after_scheme.split_once('/')?;
+    if authority.eq_ignore_ascii_case("%REQ(:authority)%") {
+        // This is the request's own host, which is listed already.
+        return Some(domains);
+    }
+    // Any other command operator, or an IPv6 address, cannot be listed.
+    if authority.contains(['%', '[']) {
+        return None;
+    }
+    let host = authority.split(':').next()?;
+    domains.push(host.to_owned());
     Some(domains)
 }
 
@@ -214,14 +253,16 @@ fn exact_path(path: &str) -> PathMatcher {
     PathMatcher { rule: Some(path_matcher::Rule::Path(exact(path))) }
 }
 
+/// The headers with which a request passes without a login.
 fn pass_through(oidc: &OidcAuthentication) -> Vec<HeaderMatcher> {
-    let normalized = oidc.pass_through.iter().map(|(name, condition)| match condition {
+    let matchers = oidc.pass_through.iter().map(|(name, condition)| match condition {
+        // By now the scheme has been normalized to this spelling.
         StringMatch::Prefix(prefix) if name.is_bearer_scheme(prefix) => {
-            (name.clone(), StringMatch::Prefix("Bearer ".into()))
+            header(name.as_str(), string_match(&StringMatch::Prefix("Bearer ".into())))
         }
-        _ => (name.clone(), condition.clone()),
+        _ => header(name.as_str(), string_match(condition)),
     });
-    header_matchers(&normalized.collect::<Vec<_>>())
+    matchers.collect()
 }
 
 fn header_matchers(conditions: &[(HeaderName, StringMatch)]) -> Vec<HeaderMatcher> {

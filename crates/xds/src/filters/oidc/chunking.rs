@@ -27,7 +27,7 @@ struct Chunking {
 /// A route's settings for the filter: `config`, with chunking enabled.
 pub(super) fn per_route(config: &OAuth2Config) -> Any {
     // Protobuf merges concatenated messages.
-    let mut config = config.encode_to_vec();
-    config.extend(Chunking { token_cookie_chunking: Some(()) }.encode_to_vec());
-    any(&OAuth2PerRoute { config })
+    let mut encoded = config.encode_to_vec();
+    encoded.extend(Chunking { token_cookie_chunking: Some(()) }.encode_to_vec());
+    any(&OAuth2PerRoute { config: encoded })
 }
