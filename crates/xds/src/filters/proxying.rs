@@ -1,4 +1,5 @@
-//! The filters for a rule's [`IngressProxying`]. Its timeouts are settings of the route.
+//! The filters for a rule's [`IngressProxying`]: the ways in which nginx proxies an Ingress's requests, and Envoy by default
+//! does not. Its timeouts need no filter, because they are settings of the route.
 
 use envoy_types::pb::envoy::config::route::v3::HeaderMatcher;
 use envoy_types::pb::envoy::extensions::filters::http::buffer::v3::buffer_per_route::Override;
@@ -22,6 +23,7 @@ use crate::values::{any, exact, number};
 
 const BUFFER_FILTER: &str = "rule/unsized_body";
 
+/// The filters for a rule's proxying settings. Empty if it has none.
 pub(super) fn filters(rule: &Rule, context: &RuleContext<'_>) -> Vec<EnvoyFilter> {
     let Some(proxying) = rule.proxying() else { return Vec::new() };
     let mut filters = vec![accel_redirect(context)];
@@ -31,7 +33,7 @@ pub(super) fn filters(rule: &Rule, context: &RuleContext<'_>) -> Vec<EnvoyFilter
     filters
 }
 
-/// Replaces a response that has `X-Accel-Redirect` with a 502.
+/// The filter that replaces a response that has `X-Accel-Redirect` with a 502.
 fn accel_redirect(context: &RuleContext<'_>) -> EnvoyFilter {
     let header = HttpResponseHeaderMatchInput { header_name: IngressProxying::ACCEL_REDIRECT.to_owned() };
     let bad_gateway =
@@ -41,14 +43,18 @@ fn accel_redirect(context: &RuleContext<'_>) -> EnvoyFilter {
         predicate: Some(single(any(&header), regex(r"\C+".to_owned()))),
         on_match: Some(header_matcher::action(any(&bad_gateway))),
     };
+
     let list = MatcherType::MatcherList(MatcherList { matchers: vec![has_header] });
     let matcher = Matcher { matcher_type: Some(list), on_no_match: None };
     let settings = any(&CustomResponse { custom_response_matcher: Some(matcher) });
     EnvoyFilter::with_settings("accel_redirect", "502", any(&CustomResponse::default()), settings, context)
 }
 
-/// The filter that buffers a body, which gives it a Content-Length. [`with_buffering`] enables it. It cannot go on to stream a
-/// body that exceeds its limit, so `resolve` asks for it only where the rule's body limit is no higher.
+/// The filter that buffers a body, which gives it a Content-Length. It is disabled except on the routes of
+/// [`with_buffering`].
+///
+/// The filter cannot go on to stream a body that exceeds its limit, so resolution asks for it only where the rule's body
+/// limit is no higher.
 fn disabled_buffer() -> EnvoyFilter {
     let buffer = Buffer { max_request_bytes: Some(number(IngressProxying::MAX_BUFFER_BYTES)) };
     let disabled = BufferPerRoute { r#override: Some(Override::Disabled(true)) };
@@ -56,12 +62,14 @@ fn disabled_buffer() -> EnvoyFilter {
     EnvoyFilter { name: BUFFER_FILTER.to_owned(), scope: Scope::Route, config }
 }
 
-/// If a rule buffers bodies of unknown length, puts copies of its routes first that match such requests. The filter chain of a
-/// route cannot have a condition.
+/// If a rule buffers bodies of unknown length, adds copies of its routes that match such requests and buffer them. The
+/// copies come first. They are needed because the filter chain of a route cannot have a condition.
 pub(crate) fn with_buffering(rule: &Rule, routes: Vec<Route>) -> Vec<Route> {
     if !rule.proxying().is_some_and(|proxying| proxying.buffers_bodies) {
         return routes;
     }
+
+    // A request is streamed if any of these matches, and buffered if none does.
     let has_length = header_regex("content-length", ".+".to_owned());
     // Every upgrade passes the connection manager as a WebSocket upgrade.
     let is_upgrade = header("upgrade", exact(WEBSOCKET));
@@ -70,9 +78,16 @@ pub(crate) fn with_buffering(rule: &Rule, routes: Vec<Route>) -> Vec<Route> {
         treat_missing_header_as_empty: true,
         ..streamed
     });
-    let buffering = routes.clone().into_iter().map(|mut route| {
-        route.typed_per_filter_config.remove(BUFFER_FILTER);
-        conditions.iter().fold(route, with_header_match)
-    });
-    buffering.chain(routes).collect()
+
+    let mut all_routes = Vec::with_capacity(2 * routes.len());
+    for mut buffering in routes.iter().cloned() {
+        // Without the per-route configuration that disables it, the filter runs.
+        buffering.typed_per_filter_config.remove(BUFFER_FILTER);
+        for condition in &conditions {
+            buffering = with_header_match(buffering, condition);
+        }
+        all_routes.push(buffering);
+    }
+    all_routes.extend(routes);
+    all_routes
 }

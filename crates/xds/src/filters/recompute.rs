@@ -25,39 +25,49 @@ pub(crate) fn is_requested(rule: &Rule) -> bool {
     rule.filters.iter().any(Filter::recomputes_route) && !matches!(rule.action, Action::Fail(_))
 }
 
-/// A rule's OIDC filter, if it is a routing filter. It decrypts the cookies that JWT authentication may read, and so cannot
-/// run a second time.
+/// A rule's OIDC filter, if it is a routing filter. That is so if it precedes a JWT filter that recomputes routes, because
+/// it decrypts the cookies that the JWT filter may read. For the same reason it cannot run a second time.
 pub(super) fn routing_oidc<'r>(rule: &'r Rule, order: &FilterOrder) -> Option<&'r Filter> {
     let find = |kind| rule.filters.iter().find(|filter| filter.kind() == kind);
-    let precedes_jwt = || order.position(FilterKind::Oidc) < order.position(FilterKind::Jwt);
-    find(FilterKind::Oidc)
-        .filter(|_| find(FilterKind::Jwt).is_some_and(Filter::recomputes_route) && precedes_jwt())
+    let oidc = find(FilterKind::Oidc)?;
+    let jwt = find(FilterKind::Jwt)?;
+    if jwt.recomputes_route() && order.position(FilterKind::Oidc) < order.position(FilterKind::Jwt) {
+        Some(oidc)
+    } else {
+        None
+    }
 }
 
-/// The routing filters of a rule, each with its position in the first part of the chain.
+/// The routing filters of a rule, each with its position in the first part of the chain. The last one matches routes again.
 pub(super) fn routing_filters(rule: &Rule, context: &RuleContext<'_>) -> Vec<(usize, EnvoyFilter)> {
     if !is_requested(rule) {
         return Vec::new();
     }
+
     let order = FilterOrder::new(&context.listener.tuning.filter_order);
     let oidc = routing_oidc(rule, &order);
-    let copies =
-        rule.filters.iter().filter(|filter| filter.recomputes_route()).chain(oidc).flat_map(|filter| {
-            let position = order.position(filter.kind());
-            let copy = move |original: EnvoyFilter| {
-                (position, EnvoyFilter { name: format!("routing/{}", original.name), ..original })
-            };
-            let originals = match filter {
-                Filter::Jwt(authentication) => jwt::routing_filters(authentication, context),
-                _ => translator(filter).http_filters(0, rule, context),
-            };
-            https_login::around("rule", filter.kind(), originals, context).into_iter().map(copy)
-        });
-    copies.chain([(usize::MAX, script("routing/match_again".to_owned(), MATCH_AGAIN, oidc))]).collect()
+    let recomputing = rule.filters.iter().filter(|filter| filter.recomputes_route());
+
+    let mut positioned = Vec::new();
+    for filter in recomputing.chain(oidc) {
+        let position = order.position(filter.kind());
+        let originals = match filter {
+            Filter::Jwt(authentication) => jwt::routing_filters(authentication, context),
+            _ => translator(filter).http_filters(0, rule, context),
+        };
+        // The copies need other names than the same filters in the second part of the chain.
+        for original in https_login::around("rule", filter.kind(), originals, context) {
+            positioned
+                .push((position, EnvoyFilter { name: format!("routing/{}", original.name), ..original }));
+        }
+    }
+
+    positioned.push((usize::MAX, script("routing/match_again".to_owned(), MATCH_AGAIN, oidc)));
+    positioned
 }
 
-/// Responds 500 if the request would now match another rule, or has not passed the rule's [`routing_oidc`]. Its name
-/// sorts after those of the filters of this kind.
+/// The filter that responds 500 if the request would now match another rule, or has not passed the rule's
+/// [`routing_oidc`]. Its name sorts after those of the filters of this kind.
 pub(super) fn guard(kind: FilterKind, oidc: Option<&Filter>) -> EnvoyFilter {
     script(format!("rule/verify_route/{kind}"), GUARD, oidc)
 }
@@ -66,12 +76,15 @@ pub(super) fn guard(kind: FilterKind, oidc: Option<&Filter>) -> EnvoyFilter {
 pub(super) fn script(name: String, source: &str, oidc: Option<&Filter>) -> EnvoyFilter {
     const SCRIPT: &str = "script";
     let lua = Lua { source_codes: [(SCRIPT.to_owned(), text(source.to_owned()))].into(), ..Lua::default() };
-    let context = [("oidc".to_owned(), oidc.map(names::digest).unwrap_or_default().into())];
-    let on = LuaPerRoute {
+
+    let mut script_context = serde_json::Map::new();
+    script_context.insert("oidc".to_owned(), oidc.map(names::digest).unwrap_or_default().into());
+    let enabled = LuaPerRoute {
         r#override: Some(Override::Name(SCRIPT.to_owned())),
-        filter_context: Some(json_struct(&context.into_iter().collect())),
+        filter_context: Some(json_struct(&script_context)),
         ..LuaPerRoute::default()
     };
-    let config = SwitchedConfig { config: any(&lua), per_route: Some(any(&on)), per_host: None };
+
+    let config = SwitchedConfig { config: any(&lua), per_route: Some(any(&enabled)), per_host: None };
     EnvoyFilter { name, scope: Scope::VirtualHost, config }
 }

@@ -1,4 +1,4 @@
-//! RequestRedirect.
+//! The RequestRedirect filter, as Envoy routes with a redirect action.
 
 use envoy_types::pb::envoy::config::core::v3::HeaderValueOption;
 use envoy_types::pb::envoy::config::core::v3::header_value_option::HeaderAppendAction;
@@ -15,7 +15,8 @@ use crate::routes::proto::{Action, Route};
 use crate::routes::{RuleContext, header_with_operators};
 use crate::values::{matcher, regex};
 
-/// The redirect routes for a match, in order. `None` if the port offset overflows the port range.
+/// The redirect routes for a match, in order. They are built from `base`, which has the match but no action yet. `None` if
+/// the port offset, by which the bound port differs from the listener's, overflows the port range.
 pub(crate) fn routes(
     redirect: &Redirect,
     rule: &Rule,
@@ -24,18 +25,21 @@ pub(crate) fn routes(
     context: &RuleContext<'_>,
 ) -> Option<Vec<Route>> {
     let redirect = &*redirect.with_port_of_host(rule, context.listener.port, context.port_offset).ok()?;
+
     let mut routes = Vec::new();
     if redirect.path == Some(PathRewrite::WithoutFinalSlash) {
-        // Envoy's rewrite does not see whether a query follows.
+        // A path that a query follows keeps its slash. Envoy's rewrite does not see the query, so that takes separate routes.
         let has_query = header(":path", matcher(MatchPattern::Contains("?".to_owned())));
         let unchanged = Redirect { path: None, ..redirect.clone() };
-        routes = by_host(&unchanged, with_header_match(base.clone(), &has_query), conditions, context)?;
+        routes =
+            routes_for_host(&unchanged, with_header_match(base.clone(), &has_query), conditions, context)?;
     }
-    routes.extend(by_host(redirect, base, conditions, context)?);
+    routes.extend(routes_for_host(redirect, base, conditions, context)?);
     Some(routes)
 }
 
-fn by_host(
+/// The routes of one redirect: one, or two if the request's Host may have a port that must be removed.
+fn routes_for_host(
     redirect: &Redirect,
     base: Route,
     conditions: &Match,
@@ -43,7 +47,8 @@ fn by_host(
 ) -> Option<Vec<Route>> {
     let request_scheme = if context.tls { "https" } else { "http" };
     let target = redirect.target(request_scheme, context.listener.port, context.port_offset).ok()?;
-    let host = host(redirect.hostname.as_ref(), context.hostname, target.port.is_some());
+    let host = location_host(redirect.hostname.as_ref(), context.hostname, target.port);
+
     let action = RedirectAction {
         scheme_rewrite_specifier: redirect
             .scheme
@@ -57,6 +62,7 @@ fn by_host(
         response_code: code(redirect.status).into(),
         ..RedirectAction::default()
     };
+
     let redirecting =
         |base: Route, action: RedirectAction| Route { action: Some(Action::Redirect(action)), ..base };
     Some(match host {
@@ -82,12 +88,19 @@ enum Host {
     FromRequestWithPort,
 }
 
-fn host(hostname: Option<&Hostname>, pattern: &HostPattern, has_port: bool) -> Host {
-    match (hostname, pattern) {
-        (Some(name), _) => Host::Literal(name.as_str().to_owned()),
-        (None, _) if has_port => Host::FromRequest,
-        (None, HostPattern::Exact(name)) => Host::Literal(name.as_str().to_owned()),
-        (None, _) => Host::FromRequestWithPort,
+/// Where the Location's host comes from, given the redirect's own `hostname` and `port`, and the hostnames that the virtual
+/// host matches.
+fn location_host(hostname: Option<&Hostname>, virtual_host: &HostPattern, port: Option<u16>) -> Host {
+    if let Some(name) = hostname {
+        return Host::Literal(name.as_str().to_owned());
+    }
+    // An explicit port replaces the request's.
+    if port.is_some() {
+        return Host::FromRequest;
+    }
+    match virtual_host {
+        HostPattern::Exact(name) => Host::Literal(name.as_str().to_owned()),
+        _ => Host::FromRequestWithPort,
     }
 }
 

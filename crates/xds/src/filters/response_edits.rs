@@ -1,4 +1,5 @@
-//! The directives that only change a response's headers, as a fixed Lua script. The others need regular expressions.
+//! The nginx directives that only change a response's headers, as a fixed Lua script. Envoy cannot run the other
+//! directives, which need regular expressions.
 
 use portcullis_model::{Directive, Directives, ResponseEdit, Rule, ValuePattern};
 use serde_json::{Value, json};
@@ -8,32 +9,63 @@ use super::chain::EnvoyFilter;
 use super::{Translate, scripted};
 use crate::routes::RuleContext;
 
+/// The filter that edits the attributes of the session cookie.
 const SESSION_COOKIE_FILTER: &str = "cookie_attributes";
 
 impl Translate for &Directives {
+    /// If the script cannot run all of the directives, the rule denies every request.
     fn http_filters(&self, index: usize, rule: &Rule, context: &RuleContext<'_>) -> Vec<EnvoyFilter> {
-        let Directives { server, location, body } = self;
-        let (of_session, others): (Vec<_>, Vec<_>) = server.iter().chain(location).partition(|directive| {
-            matches!(directive, Directive::Response(ResponseEdit::CookieAttributes(..)))
-        });
-        let groups = [(SESSION_COOKIE_FILTER, of_session), ("response_edits", others)].into_iter();
-        let filters = groups.filter(|(_, directives)| !directives.is_empty()).map(|(kind, directives)| {
-            let edits: Value = directives.into_iter().map(edit).collect::<Option<_>>()?;
-            Some(scripted::filter(kind, include_str!("response_edits.lua"), &edits, context))
-        });
-        let filters = filters.collect::<Option<_>>().filter(|_| body.is_none());
-        filters.unwrap_or_else(|| NativeOnly.http_filters(index, rule, context))
+        script_filters(self, context).unwrap_or_else(|| NativeOnly.http_filters(index, rule, context))
     }
 }
 
-/// Whether it must precede the session's filter, so that responses pass it after Envoy has set the cookie.
+/// One filter for the edits of the session cookie, and one for all other edits, as far as there are any. `None` if a
+/// directive is beyond the script.
+fn script_filters(directives: &Directives, context: &RuleContext<'_>) -> Option<Vec<EnvoyFilter>> {
+    let Directives { server, location, body } = directives;
+    if body.is_some() {
+        return None;
+    }
+
+    let mut session_edits = Vec::new();
+    let mut other_edits = Vec::new();
+    for directive in server.iter().chain(location) {
+        let edit = script_edit(directive)?;
+        if matches!(directive, Directive::Response(ResponseEdit::CookieAttributes(..))) {
+            session_edits.push(edit);
+        } else {
+            other_edits.push(edit);
+        }
+    }
+
+    let mut filters = Vec::new();
+    for (kind, edits) in [(SESSION_COOKIE_FILTER, session_edits), ("response_edits", other_edits)] {
+        if !edits.is_empty() {
+            filters.push(scripted::filter(
+                kind,
+                include_str!("response_edits.lua"),
+                &Value::Array(edits),
+                context,
+            ));
+        }
+    }
+    Some(filters)
+}
+
+/// Whether a filter edits the session cookie. It must then precede the session's filter, so that responses pass it after
+/// Envoy has set the cookie.
 pub(super) fn edits_session_cookie(filter: &EnvoyFilter) -> bool {
     filter.name.contains(SESSION_COOKIE_FILTER)
 }
 
-/// The script's name for an edit, and its two arguments as templates.
-fn edit(directive: &Directive) -> Option<Value> {
-    let Some(Directive::Response(edit)) = directive.is_basic_edit().then_some(directive) else { return None };
+/// A directive as the script reads it: the name of an edit, and its two arguments as templates. `None` if the script cannot
+/// run the directive.
+fn script_edit(directive: &Directive) -> Option<Value> {
+    if !directive.is_basic_edit() {
+        return None;
+    }
+    let Directive::Response(edit) = directive else { return None };
+
     let text = |text: &str| json!([{"text": text}]);
     let replacement = |name, from: &ValuePattern, to| match from {
         ValuePattern::Text(from) => Some(json!([name, from, to])),

@@ -1,4 +1,7 @@
 //! Response overrides, as Envoy's `custom_response` filter.
+//!
+//! An override replaces a response by a fixed one, or by a *redirect*. That redirect is internal: Envoy routes a second
+//! request, and sends the client the response to that.
 
 mod kept_headers;
 
@@ -43,7 +46,7 @@ use crate::values::{any, extension, number, text};
 use crate::{header_matcher, names};
 
 const FINISH_REDIRECT: &str = include_str!("response_override/finish_redirect.lua");
-/// Marks the second request of a redirect. Listeners remove a client's.
+/// The header that marks the second request of a redirect. Listeners remove it from a client's request.
 pub(crate) const REDIRECT_HEADER: &str = "x-portcullis-page";
 
 impl Translate for &ResponseOverride {
@@ -51,14 +54,16 @@ impl Translate for &ResponseOverride {
         if self.rules.is_empty() {
             return Vec::new();
         }
+
         let credentials: BTreeSet<&str> = rule.injected_headers().collect();
-        let matchers = self.rules.iter().map(|rule| FieldMatcher {
-            predicate: Some(predicate(rule)),
-            on_match: Some(header_matcher::action(policy(&rule.action, &credentials, context))),
+        let matchers = self.rules.iter().map(|override_rule| FieldMatcher {
+            predicate: Some(predicate(override_rule)),
+            on_match: Some(header_matcher::action(policy(&override_rule.action, &credentials, context))),
         });
         let list = MatcherType::MatcherList(MatcherList { matchers: matchers.collect() });
         let matcher = Matcher { matcher_type: Some(list), on_no_match: None };
         let settings = any(&OverrideFilter { custom_response_matcher: Some(matcher) });
+
         let idle = any(&OverrideFilter::default());
         let key = names::digest(&(self, &credentials));
         vec![
@@ -68,57 +73,75 @@ impl Translate for &ResponseOverride {
     }
 }
 
-/// The filters for all routes of a table, if a rule of these listeners has a redirect. Envoy sets the status and the headers
-/// only if the redirect's target has a `custom_response` filter too.
+/// The filters that all routes of a table need if a rule of these listeners has a redirect, and otherwise none. Envoy sets
+/// the status and the headers only if the redirect's target has a `custom_response` filter too.
 pub(crate) fn for_redirect_targets(listeners: &[Arc<Listener>]) -> Vec<core::TypedExtensionConfig> {
     let routes = listeners.iter().flat_map(|listener| listener.routes.iter());
     let mut filters = routes.flat_map(|route| &route.rules).flat_map(|rule| &rule.filters);
-    let is_redirect = |rule: &OverrideRule| matches!(rule.action, OverrideAction::Redirect(_));
-    if !filters
-        .any(|filter| matches!(filter, Filter::ResponseOverride(it) if it.rules.iter().any(is_redirect)))
-    {
+    if !filters.any(has_redirect) {
         return Vec::new();
     }
+
     let source = format!("local REDIRECT_HEADER = '{REDIRECT_HEADER}'\n{FINISH_REDIRECT}");
     let script = Lua { default_source_code: Some(text(source)), ..Lua::default() };
     vec![extension("finish_redirect", &script), extension("custom_response", &OverrideFilter::default())]
 }
 
+/// Whether a filter is a response override with a redirect among its actions.
+fn has_redirect(filter: &Filter) -> bool {
+    let Filter::ResponseOverride(overrides) = filter else { return false };
+    overrides.rules.iter().any(|rule| matches!(rule.action, OverrideAction::Redirect(_)))
+}
+
+/// True for the responses that an override rule replaces.
 fn predicate(rule: &OverrideRule) -> Predicate {
     let status = single(any(&HttpResponseStatusCodeMatchInput {}), regex(status_regex(&rule.statuses)));
-    let headers = rule.headers.iter().map(|(name, value)| {
-        single(any(&HttpResponseHeaderMatchInput { header_name: name.as_str().to_owned() }), pattern(value))
-    });
-    let request_headers = rule.request_headers.iter().map(|(name, value)| {
-        single(any(&HttpRequestHeaderMatchInput { header_name: name.as_str().to_owned() }), pattern(value))
-    });
-    let is_local = match rule.source {
+
+    let mut conditions = Vec::new();
+    for (name, value) in &rule.headers {
+        let input = HttpResponseHeaderMatchInput { header_name: name.as_str().to_owned() };
+        conditions.push(single(any(&input), pattern(value)));
+    }
+    for (name, value) in &rule.request_headers {
+        let input = HttpRequestHeaderMatchInput { header_name: name.as_str().to_owned() };
+        conditions.push(single(any(&input), pattern(value)));
+    }
+
+    let must_be_local = match rule.source {
         ResponseSource::All => None,
         ResponseSource::Local => Some(true),
         ResponseSource::Backend => Some(false),
     };
-    let source = is_local.map(|is_local| {
-        single(any(&HttpResponseLocalReplyMatchInput {}), MatchPattern::Exact(is_local.to_string()))
-    });
-    let mut predicate: Vec<Predicate> = headers.chain(request_headers).chain(source).collect();
-    if predicate.is_empty() {
+    if let Some(is_local) = must_be_local {
+        conditions.push(single(
+            any(&HttpResponseLocalReplyMatchInput {}),
+            MatchPattern::Exact(is_local.to_string()),
+        ));
+    }
+
+    if conditions.is_empty() {
         return status; // Envoy requires at least two predicates in a list
     }
-    predicate.insert(0, status);
-    Predicate { match_type: Some(MatchType::AndMatcher(PredicateList { predicate })) }
+    conditions.insert(0, status);
+    Predicate { match_type: Some(MatchType::AndMatcher(PredicateList { predicate: conditions })) }
 }
 
-/// Matches the statuses in these ranges, or any status if there are none.
+/// A regular expression for the statuses in these ranges, or for any status if there are none. Statuses that differ only
+/// in their last digit share an alternative, as in `40[134]|50[23]`.
 fn status_regex(ranges: &[RangeInclusive<u16>]) -> String {
     if ranges.is_empty() {
         return ".*".to_owned();
     }
-    let statuses = Vec::from_iter(ranges.iter().cloned().flatten().collect::<BTreeSet<u16>>());
-    let alternatives = statuses.chunk_by(|one, next| one / 10 == next / 10).filter_map(|same_tens| {
+
+    let distinct: BTreeSet<u16> = ranges.iter().cloned().flatten().collect();
+    let statuses = Vec::from_iter(distinct);
+    let mut alternatives = Vec::new();
+    for same_tens in statuses.chunk_by(|previous, next| previous / 10 == next / 10) {
+        let Some(first) = same_tens.first() else { continue };
         let last_digits: String = same_tens.iter().map(|status| (status % 10).to_string()).collect();
-        Some(format!("{}[{last_digits}]", same_tens.first()? / 10))
-    });
-    alternatives.collect::<Vec<_>>().join("|")
+        alternatives.push(format!("{}[{last_digits}]", first / 10));
+    }
+    alternatives.join("|")
 }
 
 fn pattern(condition: &StringMatch) -> MatchPattern {
@@ -136,6 +159,7 @@ pub(super) fn regex(regex: String) -> MatchPattern {
     MatchPattern::SafeRegex(RegexMatcher { regex, engine_type: Some(EngineType::GoogleRe2(GoogleRe2 {})) })
 }
 
+/// A predicate that is true if the value of `input` matches `pattern`.
 pub(super) fn single(input: Any, pattern: MatchPattern) -> Predicate {
     let value = StringMatcher { match_pattern: Some(pattern), ignore_case: false };
     let single = SinglePredicate {
@@ -145,7 +169,7 @@ pub(super) fn single(input: Any, pattern: MatchPattern) -> Predicate {
     Predicate { match_type: Some(MatchType::SinglePredicate(single)) }
 }
 
-/// `credentials` are the headers that the rule injects.
+/// The policy that carries out an override's action. `credentials` are the headers that the rule injects.
 fn policy(action: &OverrideAction, credentials: &BTreeSet<&str>, context: &RuleContext<'_>) -> Any {
     match action {
         OverrideAction::Respond(response) => any(&LocalResponsePolicy {
@@ -156,27 +180,40 @@ fn policy(action: &OverrideAction, credentials: &BTreeSet<&str>, context: &RuleC
                 .collect(),
             ..LocalResponsePolicy::default()
         }),
-        OverrideAction::Redirect(redirect) => {
-            let (mut request_headers_to_add, response_headers_to_add) = kept_headers::for_redirect();
-            request_headers_to_add
-                .extend(credentials.iter().copied().chain(OverrideAction::CONDITIONAL_HEADERS).map(emptied));
-            request_headers_to_add.push(header_with_operators(REDIRECT_HEADER, "true"));
-            // The router has removed it, and without it the second request would be misdirected.
-            let listener = context.tls.then(|| names::tls_listener(context.listener));
-            request_headers_to_add.extend(listener.map(|name| header_with_operators(LISTENER_HEADER, &name)));
-            any(&RedirectPolicy {
-                status_code: (redirect.status != OverrideAction::DEFAULT_REDIRECT_STATUS)
-                    .then(|| number(redirect.status.into())),
-                redirect_action_specifier: Some(RedirectActionSpecifier::RedirectAction(target(redirect))),
-                request_headers_to_add,
-                response_headers_to_add,
-                ..RedirectPolicy::default()
-            })
-        }
+        OverrideAction::Redirect(redirect) => any(&redirect_policy(redirect, credentials, context)),
     }
 }
 
-/// Keeps a header from the target of a redirect, whose policy can overwrite headers but not remove them.
+/// The policy that makes Envoy route a second request to the redirect's target.
+fn redirect_policy(
+    redirect: &Redirect,
+    credentials: &BTreeSet<&str>,
+    context: &RuleContext<'_>,
+) -> RedirectPolicy {
+    let (mut request_headers_to_add, response_headers_to_add) = kept_headers::for_redirect();
+
+    // The rule's credentials and the request's conditions were meant for the original backend.
+    request_headers_to_add
+        .extend(credentials.iter().copied().chain(OverrideAction::CONDITIONAL_HEADERS).map(emptied));
+    request_headers_to_add.push(header_with_operators(REDIRECT_HEADER, "true"));
+    if context.tls {
+        // The router has removed this header, and without it the second request would be misdirected.
+        request_headers_to_add
+            .push(header_with_operators(LISTENER_HEADER, &names::tls_listener(context.listener)));
+    }
+
+    let has_own_status = redirect.status != OverrideAction::DEFAULT_REDIRECT_STATUS;
+    RedirectPolicy {
+        status_code: has_own_status.then(|| number(redirect.status.into())),
+        redirect_action_specifier: Some(RedirectActionSpecifier::RedirectAction(target(redirect))),
+        request_headers_to_add,
+        response_headers_to_add,
+        ..RedirectPolicy::default()
+    }
+}
+
+/// Empties a request header, to withhold it from the target of a redirect. The policy can overwrite headers, but not remove
+/// them.
 fn emptied(name: &str) -> HeaderValueOption {
     HeaderValueOption {
         append_action: HeaderAppendAction::OverwriteIfExists.into(),

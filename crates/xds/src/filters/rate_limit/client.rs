@@ -1,5 +1,7 @@
-//! The rate limit for each client address, as Envoy's `local_ratelimit` filter. An Ingress or a zone has one set of
-//! buckets in each virtual host, which therefore stands for the host in a key.
+//! nginx's rate limit for each client address, as Envoy's `local_ratelimit` filter.
+//!
+//! The limit belongs to an Ingress, or to a *zone*: a set of counters that several Ingresses share. Either has one set of
+//! buckets in each virtual host, so a limit whose key includes the host needs no descriptor for that.
 
 use envoy_types::pb::envoy::config::route::v3::RateLimit;
 use envoy_types::pb::envoy::extensions::common::ratelimit::v3::LocalRateLimitDescriptor;
@@ -24,16 +26,19 @@ impl Translate for &ClientRateLimit {
             tokens_per_fill: Some(number(*requests)),
             fill_interval: Some(duration(unit.duration())),
         };
-        // `resolve` gives Envoy no key that reads more than the client and the host.
-        let (actions, entries): (Vec<_>, Vec<Entry>) =
-            if context.extras.get(rule).limit_key(self).is_none_or(LimitKey::has_client) {
-                selector::each_client_except(exempt).unzip()
-            } else {
-                [selector::all_requests()].into_iter().unzip()
-            };
+
+        // Resolution gives Envoy no key that reads more than the client and the host.
+        let counts_each_client = context.extras.get(rule).limit_key(self).is_none_or(LimitKey::has_client);
+        let descriptor = if counts_each_client {
+            selector::each_client_except(exempt)
+        } else {
+            vec![selector::all_requests()]
+        };
+        let (actions, entries): (Vec<_>, Vec<Entry>) = descriptor.into_iter().unzip();
         let settings = RateLimitFilter {
             status: Some(HttpStatus { code: (*status).into() }),
-            token_bucket: Some(local::bucket(None)),
+            // Exempt clients have no descriptor, and get this bucket.
+            token_bucket: Some(local::unlimited_bucket()),
             always_consume_default_token_bucket: Some(boolean(false)),
             filter_enabled: Some(fraction(100, DenominatorType::Hundred)),
             filter_enforced: Some(fraction(100, DenominatorType::Hundred)),
@@ -47,7 +52,8 @@ impl Translate for &ClientRateLimit {
             ..local::idle()
         };
 
-        // Routes with one key get the same settings, and each Ingress may use a zone with its own burst and status.
+        // Routes with one key share their settings. Each Ingress may use a zone with its own burst and status, so a zone's key
+        // includes those.
         let settings_key =
             if *owner == rule.id.route { owner.to_string() } else { format!("{owner}/{burst}/{status}") };
         let kind = format!("client_ratelimit/{index}");

@@ -29,9 +29,11 @@ impl Translate for &GlobalRateLimit {
         if !matches!(rule.action, Action::Forward(_)) {
             return Vec::new();
         }
+
         let rate_limits =
             self.rules.iter().flat_map(|limit| rate_limits(limit, rule, context.listener)).collect();
         let settings = RateLimitPerRoute { rate_limits, ..RateLimitPerRoute::default() };
+
         let filter = filter(self, context.cluster(&self.cluster), context.listener);
         let kind = format!("ratelimit/{index}");
         vec![EnvoyFilter::with_settings(&kind, &rule_key(rule), any(&filter), any(&settings), context)]
@@ -57,12 +59,14 @@ fn filter(config: &GlobalRateLimit, cluster_name: String, listener: &Listener) -
     }
 }
 
-/// The descriptor for the request's cost and, if the response has a cost, the same again for the end of the stream.
+/// The descriptors for one rule of a rate limit: one that charges the request's cost and, if the response has a cost, one
+/// that charges that at the end of the stream.
 fn rate_limits(rule: &GlobalRateLimitRule, route_rule: &Rule, listener: &Listener) -> Vec<RateLimit> {
     let name = rule.counter_name(&listener.id, Some(&route_rule.id));
     let sends_headers =
         rule.limit.response_headers.unwrap_or(!listener.client.headers.omit_rate_limit_headers);
     let headers = if sends_headers { XRateLimitOption::DraftVersion03 } else { XRateLimitOption::Off };
+
     let on_request = RateLimit {
         actions: rule.limit.selector.descriptor(&name).iter().map(selector::action).collect(),
         hits_addend: Some(hits_addend(&rule.request_cost)),
@@ -70,6 +74,7 @@ fn rate_limits(rule: &GlobalRateLimitRule, route_rule: &Rule, listener: &Listene
         x_ratelimit_option: headers.into(),
         ..RateLimit::default()
     };
+
     let on_response = rule.response_cost.as_ref().map(|cost| RateLimit {
         hits_addend: Some(hits_addend(cost)),
         apply_on_stream_done: true,
@@ -78,6 +83,7 @@ fn rate_limits(rule: &GlobalRateLimitRule, route_rule: &Rule, listener: &Listene
     std::iter::once(on_request).chain(on_response).collect()
 }
 
+/// How much a request adds to a counter: a fixed number, or one from the dynamic metadata.
 fn hits_addend(cost: &RateLimitCost) -> HitsAddend {
     match cost {
         RateLimitCost::Number(value) => {
@@ -89,6 +95,7 @@ fn hits_addend(cost: &RateLimitCost) -> HitsAddend {
     }
 }
 
+/// Lets an entry of the dynamic metadata override the configured limit.
 fn limit_override(entry: &MetadataKey) -> Override {
     let path = vec![PathSegment { segment: Some(Segment::Key(entry.key.to_string())) }];
     let metadata_key = Some(MetadataPath { key: entry.namespace.to_string(), path });

@@ -33,20 +33,30 @@ impl Translate for &LocalRateLimit {
         if !matches!(rule.action, Action::Forward(_)) {
             return Vec::new();
         }
-        let has_mode = |shadow_mode: bool| self.rules.iter().any(|limit| limit.shadow_mode == shadow_mode);
-        let filter = |(kind, shadow_mode)| {
-            let buckets = Buckets {
-                rules: &self.rules,
-                shadow_mode,
-                // Two filters would send each header twice.
-                may_send_headers: !(shadow_mode && has_mode(false)),
-                listener_sends_headers: !context.listener.client.headers.omit_rate_limit_headers,
-                sends_retry_after: !context.listener.client.headers.omit_retry_after,
-            };
+
+        let has_shadow_rules = self.rules.iter().any(|limit| limit.shadow_mode);
+        let has_enforced_rules = self.rules.iter().any(|limit| !limit.shadow_mode);
+        let enforced = Buckets {
+            rules: &self.rules,
+            shadow_mode: false,
+            may_send_headers: true,
+            listener_sends_headers: !context.listener.client.headers.omit_rate_limit_headers,
+            sends_retry_after: !context.listener.client.headers.omit_retry_after,
+        };
+        // Two filters would send each header twice.
+        let shadow = Buckets { shadow_mode: true, may_send_headers: !has_enforced_rules, ..enforced };
+
+        let filter = |kind, buckets: &Buckets<'_>| {
             EnvoyFilter::with_settings(kind, &rule_key(rule), any(&idle()), any(&buckets.config()), context)
         };
-        let modes = [("local_ratelimit/0-shadow", true), ("local_ratelimit/1-enforced", false)];
-        modes.into_iter().filter(|(_, shadow_mode)| has_mode(*shadow_mode)).map(filter).collect()
+        let mut filters = Vec::new();
+        if has_shadow_rules {
+            filters.push(filter("local_ratelimit/0-shadow", &shadow));
+        }
+        if has_enforced_rules {
+            filters.push(filter("local_ratelimit/1-enforced", &enforced));
+        }
+        filters
     }
 }
 
@@ -62,22 +72,26 @@ struct Buckets<'r> {
     shadow_mode: bool,
     /// False if the other mode's filter sends the `X-RateLimit-*` headers.
     may_send_headers: bool,
-    /// Whether they are sent for a rule that does not say.
+    /// Whether those headers are sent for a rule that has no setting for them.
     listener_sends_headers: bool,
     sends_retry_after: bool,
 }
 
 impl Buckets<'_> {
+    /// The filter's per-route configuration.
     fn config(&self) -> RateLimitFilter {
+        let selective_rules = self.rules.iter().enumerate().filter(|(_, rule)| !rule.selector.is_empty());
+        let (rate_limits, descriptors) =
+            selective_rules.map(|(index, rule)| self.descriptor(index, rule)).unzip();
+
         // The rule without a selector is the default bucket, for the requests that no other rule selects.
         let default_rule = self.rules.iter().find(|rule| rule.selector.is_empty());
-        let selective = self.rules.iter().enumerate().filter(|(_, rule)| !rule.selector.is_empty());
-        let (rate_limits, descriptors) = selective.map(|(index, rule)| self.descriptor(index, rule)).unzip();
         let headers = if self.sends_headers(default_rule) {
             XRateLimitHeadersRfcVersion::DraftVersion03
         } else {
             XRateLimitHeadersRfcVersion::Off
         };
+
         RateLimitFilter {
             token_bucket: Some(self.bucket(default_rule)),
             always_consume_default_token_bucket: Some(boolean(false)),
@@ -102,35 +116,41 @@ impl Buckets<'_> {
             .into_iter()
             .map(|entry| Entry { value: entry.value().unwrap_or_default().to_owned(), key: entry.key })
             .collect();
+
         let headers = if self.sends_headers(Some(rule)) {
             XRateLimitOption::DraftVersion03
         } else {
             XRateLimitOption::Off
         };
-        (
-            RateLimit { actions, x_ratelimit_option: headers.into(), ..RateLimit::default() },
-            LocalRateLimitDescriptor {
-                entries,
-                token_bucket: Some(self.bucket(Some(rule))),
-                shadow_mode: false,
-            },
-        )
+        let rate_limit = RateLimit { actions, x_ratelimit_option: headers.into(), ..RateLimit::default() };
+        let token_bucket = Some(self.bucket(Some(rule)));
+        (rate_limit, LocalRateLimitDescriptor { entries, token_bucket, shadow_mode: false })
     }
 
+    /// Whether this filter sends the `X-RateLimit-*` headers for a rule. `None` stands for requests that no rule selects.
     fn sends_headers(&self, rule: Option<&RateLimitRule>) -> bool {
         self.may_send_headers
             && rule.and_then(|rule| rule.response_headers).unwrap_or(self.listener_sends_headers)
     }
 
+    /// A rule's bucket in this filter. It is unlimited if there is no rule, or the rule is in the other mode.
     fn bucket(&self, rule: Option<&RateLimitRule>) -> TokenBucket {
-        bucket(rule.filter(|rule| rule.shadow_mode == self.shadow_mode))
+        match rule {
+            Some(rule) if rule.shadow_mode == self.shadow_mode => {
+                token_bucket(rule.requests, rule.unit.duration())
+            }
+            _ => unlimited_bucket(),
+        }
     }
 }
 
-/// A rule's bucket. Envoy requires one even where there is no limit; that one never runs out.
-pub(super) fn bucket(rule: Option<&RateLimitRule>) -> TokenBucket {
-    let (requests, period) =
-        rule.map_or((u32::MAX, Duration::from_secs(1)), |rule| (rule.requests, rule.unit.duration()));
+/// A bucket that never runs out. Envoy requires a bucket even where there is no limit.
+pub(super) fn unlimited_bucket() -> TokenBucket {
+    token_bucket(u32::MAX, Duration::from_secs(1))
+}
+
+/// A bucket that allows this many requests in each period.
+fn token_bucket(requests: u32, period: Duration) -> TokenBucket {
     TokenBucket {
         max_tokens: requests,
         // Envoy rejects a fill of zero. A bucket without capacity stays empty anyway.

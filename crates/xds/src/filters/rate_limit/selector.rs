@@ -26,13 +26,14 @@ use crate::routes::matching::{
 };
 use crate::values::{boolean, exact, number, value_match};
 
-/// The action that yields an entry.
+/// The action that yields a descriptor entry for the requests that meet the entry's condition.
 pub(super) fn action(entry: &DescriptorEntry<'_>) -> Action {
-    // Envoy expands command operators in the value.
+    // Envoy expands command operators in the value, so `%` is escaped.
     let yielded = ConditionalEntry {
         key: entry.key.clone(),
         value: entry.value().unwrap_or_default().replace('%', "%%"),
     };
+
     let specifier = match entry.source {
         EntrySource::Name(_) => yielded.always(),
         EntrySource::Header(name, ValueSelector::Match(Invertible { condition, invert })) => {
@@ -61,25 +62,33 @@ pub(super) fn action(entry: &DescriptorEntry<'_>) -> Action {
     Action { action_specifier: Some(specifier) }
 }
 
-/// The actions that give each client a descriptor of its own, unless it is exempt, each with the entry that matches it.
-pub(super) fn each_client_except(exempt: &ClientNetworks) -> impl Iterator<Item = (Action, Entry)> {
-    let is_limited = (!exempt.as_slice().is_empty()).then(|| {
-        let entry = ConditionalEntry { key: "exempt".to_owned(), value: "false".to_owned() };
-        (
-            Entry { key: entry.key.clone(), value: entry.value.clone() },
-            entry.if_client_in(exempt.as_slice(), true),
-        )
-    });
+/// The actions that give each client a descriptor of its own, unless it is `exempt`. Each action comes with the entry that
+/// a bucket must list to match it.
+pub(super) fn each_client_except(exempt: &ClientNetworks) -> Vec<(Action, Entry)> {
+    let mut parts = Vec::new();
+    if !exempt.as_slice().is_empty() {
+        let not_exempt = ConditionalEntry { key: "exempt".to_owned(), value: "false".to_owned() };
+        let entry = not_exempt.to_entry();
+        let invert = true;
+        parts.push((
+            Action { action_specifier: Some(not_exempt.if_client_in(exempt.as_slice(), invert)) },
+            entry,
+        ));
+    }
+
     // An empty value stands for any, with a bucket for each.
     let any_address = Entry { key: "remote_address".to_owned(), value: String::new() };
-    let all = is_limited.into_iter().chain([(any_address, ActionSpecifier::RemoteAddress(RemoteAddress {}))]);
-    all.map(|(entry, specifier)| (Action { action_specifier: Some(specifier) }, entry))
+    parts.push((
+        Action { action_specifier: Some(ActionSpecifier::RemoteAddress(RemoteAddress {})) },
+        any_address,
+    ));
+    parts
 }
 
 /// The action that gives all requests the same descriptor, with the entry that matches it.
 pub(super) fn all_requests() -> (Action, Entry) {
     let yielded = ConditionalEntry { key: "requests".to_owned(), value: "all".to_owned() };
-    let entry = Entry { key: yielded.key.clone(), value: yielded.value.clone() };
+    let entry = yielded.to_entry();
     (Action { action_specifier: Some(yielded.always()) }, entry)
 }
 
@@ -90,6 +99,10 @@ struct ConditionalEntry {
 }
 
 impl ConditionalEntry {
+    /// The entry as a bucket lists it.
+    fn to_entry(&self) -> Entry {
+        Entry { key: self.key.clone(), value: self.value.clone() }
+    }
     fn always(self) -> ActionSpecifier {
         ActionSpecifier::GenericKey(GenericKey {
             descriptor_key: self.key,
@@ -98,7 +111,7 @@ impl ConditionalEntry {
         })
     }
 
-    /// If a header matches or, with `invert`, if it is absent or does not match.
+    /// Yields the entry if a header matches or, with `invert`, if it is absent or does not match.
     fn if_header(self, condition: HeaderMatcher, invert: bool) -> ActionSpecifier {
         ActionSpecifier::HeaderValueMatch(HeaderValueMatch {
             descriptor_key: self.key,
@@ -109,6 +122,7 @@ impl ConditionalEntry {
         })
     }
 
+    /// Yields the entry if a query parameter has the expected value. Some conditions are tested on `:path` instead.
     fn if_query(self, name: &Arc<str>, expected: &Invertible<ValueMatch>) -> ActionSpecifier {
         let condition = QueryMatch { name: Arc::clone(name), value: expected.condition.clone() };
         if let Some(on_path) = query_on_path(&condition) {
@@ -123,32 +137,42 @@ impl ConditionalEntry {
         })
     }
 
+    /// Yields the entry if the method meets any of these conditions, each of which requires or excludes one method.
     fn if_any_method(self, methods: &[Invertible<Arc<str>>]) -> ActionSpecifier {
-        let named = |invert: bool| -> BTreeSet<&str> {
-            methods.iter().filter(|method| method.invert == invert).map(|method| &*method.condition).collect()
-        };
-        let (included, excluded) = (named(false), named(true));
+        let mut included: BTreeSet<&str> = BTreeSet::new();
+        let mut excluded: BTreeSet<&str> = BTreeSet::new();
+        for method in methods {
+            let set = if method.invert { &mut excluded } else { &mut included };
+            set.insert(&method.condition);
+        }
+
+        let invert = !excluded.is_empty();
         match excluded.first() {
             None => {
                 let alternatives: Vec<String> = included.into_iter().map(regex_escape).collect();
-                self.if_header(header_regex(":method", alternatives.join("|")), false)
+                self.if_header(header_regex(":method", alternatives.join("|")), invert)
             }
+            // "Not this method" covers all the included ones.
             Some(only) if excluded.len() == 1 && !included.contains(only) => {
-                self.if_header(header(":method", exact(only)), true)
+                self.if_header(header(":method", exact(only)), invert)
             }
-            Some(_) => self.always(), // every method satisfies one of the conditions
+            // "Not A or not B", and "not A or A", hold for every method.
+            Some(_) => self.always(),
         }
     }
 
+    /// Yields the entry if the path, without its query, meets a condition.
     fn if_path(self, path: &Invertible<PathMatch>) -> ActionSpecifier {
-        let expression = path_match_regex(&path.condition).unwrap_or_else(|| match &path.condition {
-            // Its assertions cannot be rewritten, so it may also match into the query.
-            PathMatch::Regex(pattern) => format!(r"(?:{})(?:\?.*)?", pattern.as_str()),
-            PathMatch::Exact(_) | PathMatch::Prefix(_) | PathMatch::Call(_) => ".*".to_owned(),
-        });
+        let expression = match (path_match_regex(&path.condition), &path.condition) {
+            (Some(expression), _) => expression,
+            // This pattern has assertions that cannot be rewritten for `:path`, so it may also match into the query.
+            (None, PathMatch::Regex(pattern)) => format!(r"(?:{})(?:\?.*)?", pattern.as_str()),
+            (None, PathMatch::Exact(_) | PathMatch::Prefix(_) | PathMatch::Call(_)) => ".*".to_owned(),
+        };
         self.if_header(header_regex(":path", expression), path.invert)
     }
 
+    /// Yields the entry if the client is in one of these networks or, with `invert_match`, in none.
     fn if_client_in(self, networks: &[IpNet], invert_match: bool) -> ActionSpecifier {
         let range = |network: &IpNet| CidrRange {
             address_prefix: network.network().to_string(),

@@ -1,5 +1,7 @@
-//! The headers that a replacement keeps. Envoy drops them all, and no filter sees its reply. So a script saves some by name in
-//! filter state, from which the policy adds them again. Dynamic metadata would reach access log services.
+//! The headers of an overridden response that its replacement keeps.
+//!
+//! Envoy drops them all, and no filter sees the replacement. So a script saves some by name in filter state, from which
+//! the override's policy adds them again. Dynamic metadata would reach access log services.
 
 use envoy_types::pb::envoy::config::core::v3::HeaderValueOption;
 use envoy_types::pb::envoy::config::core::v3::header_value_option::HeaderAppendAction;
@@ -8,12 +10,14 @@ use portcullis_model::{HeaderMutations, ResponseOverride};
 use crate::routes::header_with_operators;
 
 const SCRIPT: &str = include_str!("save_headers.lua");
+/// The prefix of the saved headers' keys in the filter state.
 const PREFIX: &str = "portcullis.replaced.";
+/// How many `Set-Cookie` headers are kept. Each has its own key.
 const MAX_COOKIES: usize = 8;
 
-/// Kept by both kinds of replacement, besides cookies.
+/// The headers that both a fixed response and a redirect keep, besides cookies.
 const ALWAYS: [&str; 2] = ["retry-after", "www-authenticate"];
-/// Not kept by a redirect, which needs a request header for each.
+/// The headers that only a fixed response keeps. A redirect would need a request header for each.
 const WITHOUT_REDIRECT: [&str; 12] = [
     "access-control-allow-credentials",
     "access-control-allow-origin",
@@ -29,12 +33,9 @@ const WITHOUT_REDIRECT: [&str; 12] = [
     "x-request-id",
 ];
 
-/// The script that saves them. It must see a response before the `custom_response` filter does.
+/// The script that saves the headers. It must see a response before the `custom_response` filter does.
 pub(super) fn script(config: &ResponseOverride) -> String {
-    let matches_any = config.rules.iter().any(|rule| rule.statuses.is_empty());
-    let ranges = config.rules.iter().flat_map(|rule| &rule.statuses).filter(|_| !matches_any);
-    let lowest = ranges.clone().map(|range| *range.start()).min().unwrap_or(0);
-    let highest = ranges.map(|range| *range.end()).max().unwrap_or(u16::MAX);
+    let (lowest, highest) = status_bounds(config);
     let headers = [&ALWAYS[..], &WITHOUT_REDIRECT].concat().join(" ");
     format!(
         "local PREFIX, HEADERS = '{PREFIX}', '{headers}'\n\
@@ -42,36 +43,60 @@ pub(super) fn script(config: &ResponseOverride) -> String {
     )
 }
 
-/// The headers for a fixed response, except those that it sets itself.
-pub(super) fn for_response(own: &HeaderMutations) -> impl Iterator<Item = HeaderValueOption> {
-    let all = entries().chain(WITHOUT_REDIRECT.map(|name| (name, name.to_owned())));
-    all.filter(|(name, _)| own.set.iter().all(|(other, _)| other.as_str() != *name))
-        .map(|(name, key)| restored(name, &saved(&key)))
+/// The lowest and the highest status that may be overridden. The script skips all other responses.
+fn status_bounds(config: &ResponseOverride) -> (u16, u16) {
+    let matches_any_status = config.rules.iter().any(|rule| rule.statuses.is_empty());
+    if matches_any_status {
+        return (0, u16::MAX);
+    }
+
+    let ranges = config.rules.iter().flat_map(|rule| &rule.statuses);
+    let lowest = ranges.clone().map(|range| *range.start()).min().unwrap_or(0);
+    let highest = ranges.map(|range| *range.end()).max().unwrap_or(u16::MAX);
+    (lowest, highest)
 }
 
-/// The request headers and the response headers for a redirect. Its second request does not have that filter state.
+/// The saved headers that a fixed response gets, except those that its own `mutations` set.
+pub(super) fn for_response(mutations: &HeaderMutations) -> impl Iterator<Item = HeaderValueOption> {
+    let kept = always_kept().chain(WITHOUT_REDIRECT.map(|name| (name, name.to_owned())));
+    kept.filter(|(name, _)| !sets_header(mutations, name))
+        .map(|(name, key)| restored(name, &saved_value(&key)))
+}
+
+fn sets_header(mutations: &HeaderMutations, name: &str) -> bool {
+    mutations.set.iter().any(|(set_name, _)| set_name.as_str() == name)
+}
+
+/// The request headers and the response headers that a redirect adds. Its second request does not have the filter state, so
+/// each saved value travels in a private request header, from which the response gets it.
 pub(super) fn for_redirect() -> (Vec<HeaderValueOption>, Vec<HeaderValueOption>) {
-    let pair = |(name, key): (&str, String)| {
-        let private = format!("x-portcullis-{key}");
-        // Also when empty, to overwrite a client's.
-        let request =
-            HeaderValueOption { keep_empty_value: true, ..header_with_operators(&private, &saved(&key)) };
-        (request, restored(name, &format!("%REQ({private})%")))
-    };
-    entries().map(pair).unzip()
+    let mut request_headers = Vec::new();
+    let mut response_headers = Vec::new();
+    for (name, key) in always_kept() {
+        let carrier = format!("x-portcullis-{key}");
+        // The private header is set even if it is empty, to overwrite one that the client sent.
+        request_headers.push(HeaderValueOption {
+            keep_empty_value: true,
+            ..header_with_operators(&carrier, &saved_value(&key))
+        });
+        response_headers.push(restored(name, &format!("%REQ({carrier})%")));
+    }
+    (request_headers, response_headers)
 }
 
-/// Each header's name, and its key in the filter state.
-fn entries() -> impl Iterator<Item = (&'static str, String)> {
+/// The name of each header that every replacement keeps, and its key in the filter state.
+fn always_kept() -> impl Iterator<Item = (&'static str, String)> {
     let cookies = (0..MAX_COOKIES).map(|index| ("set-cookie", format!("set-cookie-{index}")));
     ALWAYS.map(|name| (name, name.to_owned())).into_iter().chain(cookies)
 }
 
-fn saved(key: &str) -> String {
+/// The command operator that expands to the value saved under `key`.
+fn saved_value(key: &str) -> String {
     format!("%FILTER_STATE({PREFIX}{key}:PLAIN)%")
 }
 
-/// Envoy skips it if the value is empty.
+/// A response header that is added again. Envoy skips it if the value is empty. Cookies are appended, since there may be
+/// several.
 fn restored(name: &str, value: &str) -> HeaderValueOption {
     let mut header = header_with_operators(name, value);
     if name == "set-cookie" {
