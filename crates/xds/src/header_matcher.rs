@@ -22,6 +22,7 @@ pub(crate) fn when_header(name: &str, value: &str, then: OnMatch) -> Matcher {
         input: Some(TypedExtensionConfig { name: name.to_owned(), typed_config: Some(any(&input)) }),
         matcher: Some(single_predicate::Matcher::ValueMatch(value)),
     };
+
     let predicate = Some(Predicate { match_type: Some(MatchType::SinglePredicate(single)) });
     let matchers = vec![FieldMatcher { predicate, on_match: Some(then) }];
     Matcher { matcher_type: Some(MatcherType::MatcherList(MatcherList { matchers })), on_no_match: None }

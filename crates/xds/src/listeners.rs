@@ -51,28 +51,36 @@ pub(crate) fn resource(
     upstreams: &UpstreamRecorder<'_>,
 ) -> Option<Arc<Resource>> {
     for listener in &port.listeners {
-        let listener_options = &listener.tuning;
-        for sink in &listener_options.metric_sinks {
+        for sink in &listener.tuning.metric_sinks {
             // The sink's cluster is in the bootstrap, but its endpoints come from EDS.
             upstreams.use_cluster(&sink.cluster, listener);
         }
     }
+
     let name = names::listener(address);
     let socket_address = SocketAddr::new(address.ip, address.port.checked_add(settings.port_offset)?);
     let listener = match address.transport {
         Transport::Tcp => tcp_listener(&name, address, socket_address, port, settings, upstreams),
+        // A UDP port serves HTTP/3 if it has such listeners, and otherwise UDPRoutes.
         Transport::Udp => quic::listener(&name, address, socket_address, port, settings, upstreams)
             .unwrap_or_else(|| udp::listener(&name, socket_address, port, settings, upstreams)),
     };
-    let origins = port.listeners.iter().map(|listener| listener.id.owner.clone());
-    let mut origins: Vec<Origin> = origins.collect();
+
+    let mut origins: Vec<Origin> = port.listeners.iter().map(|listener| listener.id.owner.clone()).collect();
     origins.sort();
     origins.dedup();
-    let (port, settings, clusters) = (port.clone(), settings.clone(), upstreams.clusters());
-    let source = ListenerSource { address: *address, port, settings, clusters };
+
+    // If Envoy rejects the listener, a fallback is built from this.
+    let source = ListenerSource {
+        address: *address,
+        port: port.clone(),
+        settings: settings.clone(),
+        clusters: upstreams.clusters(),
+    };
     Some(Arc::new(encode(name, &listener, origins).with_listener_recovery(Arc::new(source))))
 }
 
+/// The Envoy listener of a TCP port. `address` is the port as the model names it, and `socket_address` is what Envoy binds.
 fn tcp_listener(
     name: &str,
     address: &BindAddress,
@@ -82,24 +90,29 @@ fn tcp_listener(
     upstreams: &UpstreamRecorder<'_>,
 ) -> EnvoyListener {
     let mut chains = chains::for_port(address, port, settings, upstreams);
-    let needs_tls_inspector = chains.iter().any(is_for_tls);
     let options = port.socket_options();
-    let by_default =
+    let mut listener_filters = Vec::new();
+
+    // The PROXY header precedes the TLS handshake, so its filter comes first.
+    let default_proxy_mode =
         settings.proxy_protocol_ports.contains(&address.port).then_some(ProxyProtocolMode::Required);
-    let proxy_protocol = options.proxy_protocol.or(by_default).map(socket::proxy_protocol);
-    if proxy_protocol.is_some()
-        && let Some(peers) = port.proxy_protocol_peers()
-    {
-        socket::accept_only(peers, &mut chains);
+    let needs_tls_inspector = chains.iter().any(is_for_tls);
+    if let Some(mode) = options.proxy_protocol.or(default_proxy_mode) {
+        listener_filters.push(socket::proxy_protocol(mode));
+        if let Some(peers) = port.proxy_protocol_peers() {
+            socket::accept_only(peers, &mut chains);
+        }
     }
-    let inspector = needs_tls_inspector.then(|| socket::tls_inspector(port));
+    if needs_tls_inspector {
+        listener_filters.push(socket::tls_inspector(port));
+    }
     let serves_http = !plaintext(port).is_empty() || !over_tls(port).is_empty();
     EnvoyListener {
         name: name.to_owned(),
         per_connection_buffer_high_watermark_timeout: serves_http.then(|| duration(settings.send_timeout)),
         address: Some(tcp(socket_address)),
         enable_reuse_port: Some(boolean(true)),
-        listener_filters: proxy_protocol.into_iter().chain(inspector).collect(),
+        listener_filters,
         filter_chains: chains,
         access_log: access_log::for_connections(port, upstreams),
         ..socket::listener(&options)
@@ -110,6 +123,7 @@ fn is_for_tls(chain: &FilterChain) -> bool {
     chain.filter_chain_match.as_ref().is_some_and(|chain_match| chain_match.transport_protocol == chains::TLS)
 }
 
+/// An Envoy listener filter with this name and configuration.
 fn filter<M: Message + Name>(name: &str, config: &M) -> ListenerFilter {
     ListenerFilter {
         name: name.to_owned(),

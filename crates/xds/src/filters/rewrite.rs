@@ -24,30 +24,33 @@ impl Translate for &RewriteUrl {
 fn rewrite(change: &PathRewrite, path_match: &PathMatch) -> Option<RegexMatchAndSubstitute> {
     match (change, path_match) {
         (PathRewrite::Full(path), _) => Some(substitute("^/.*$".to_owned(), path.as_str().to_owned())),
-        (PathRewrite::Prefix(replacement), PathMatch::Prefix(path)) => {
-            let (normalized_prefix, replacement) = (normalized_prefix(path), replacement.as_str());
-            let trimmed = replacement.strip_suffix('/').unwrap_or(replacement);
-            // The cases: (the prefix is the root, the replacement has no trailing slash).
-            Some(match (normalized_prefix.is_empty(), trimmed.len() == replacement.len()) {
-                // The capture is never empty, because a path starts with a slash.
-                (true, _) => substitute(r"^(/.*)$".to_owned(), format!(r"{trimmed}\1")),
-                (false, true) => substitute(
-                    format!(r"^{}(.*)$", regex_escape(&normalized_prefix)),
-                    format!(r"{trimmed}\1"),
-                ),
-                // The replacement's trailing slash replaces the one that may follow the prefix.
-                (false, false) => substitute(
-                    format!(r"^{}/?(.*)$", regex_escape(&normalized_prefix)),
-                    format!(r"{replacement}\1"),
-                ),
-            })
+        (PathRewrite::Prefix(replacement), PathMatch::Prefix(prefix)) => {
+            Some(replace_prefix(&normalized_prefix(prefix), replacement.as_str()))
         }
         (PathRewrite::Prefix(_), _) => None,
         (PathRewrite::WithoutFinalSlash, _) => Some(substitute("^(.+)/$".to_owned(), r"\1".to_owned())),
     }
 }
 
-/// The path of a redirect.
+/// The rewrite that replaces a matched prefix without doubling a slash. The root is the empty `prefix`.
+fn replace_prefix(prefix: &str, replacement: &str) -> RegexMatchAndSubstitute {
+    if prefix.is_empty() {
+        // The capture is the whole path, which starts with its own slash.
+        let without_slash = replacement.strip_suffix('/').unwrap_or(replacement);
+        return substitute(r"^(/.*)$".to_owned(), format!(r"{without_slash}\1"));
+    }
+
+    let prefix = regex_escape(prefix);
+    let expression = if replacement.ends_with('/') {
+        // The replacement's trailing slash replaces the one that may follow the prefix.
+        format!(r"^{prefix}/?(.*)$")
+    } else {
+        format!(r"^{prefix}(.*)$")
+    };
+    substitute(expression, format!(r"{replacement}\1"))
+}
+
+/// How a redirect changes the path. `None` if it keeps the request's.
 pub(super) fn redirect(change: &PathRewrite, path_match: &PathMatch) -> Option<PathRewriteSpecifier> {
     match change {
         PathRewrite::Full(path) => Some(PathRewriteSpecifier::PathRedirect(path.as_str().to_owned())),

@@ -8,8 +8,8 @@
 //!   it can still change headers while a later filter holds the request.
 //! - Where the route is not final, an earlier filter could move a request to a rule whose modules were never created. There
 //!   the chain starts with a [`marker`] of the first rule, for a later [`marker_check`].
-//! - It could also move a request away from a rule, whose modules would still run but whose authentication would not. A
-//!   module may respond itself, so there it is also preceded by a [`guard`].
+//! - Such a filter could also move a request away from a rule, whose modules would still run but whose authentication would
+//!   not. A module may respond itself, so where the route is not final it is also preceded by a [`guard`].
 
 use envoy_types::pb::envoy::config::rbac::v3::{
     Permission, Policy, Principal, Rbac as RbacRules, SourcedMetadata, permission, principal,
@@ -30,16 +30,17 @@ use crate::names;
 use crate::routes::RuleContext;
 use crate::values::{any, exact};
 
-/// How the name of the last guard begins.
+/// The prefix of the name of the guard that ends a chain.
 const GUARD_PREFIX: &str = "rule/route_guard/";
-/// The name of the filter that must be the first of its chain.
+/// The name of the marker filter, which must be the first of its chain, and of its namespace in the dynamic metadata.
 pub(super) const MARKER: &str = "portcullis.first_rule";
-/// The key of the marker in the dynamic metadata of that name.
+/// The key under which the marker stores the digest of the first rule's filters.
 const MARKER_KEY: &str = "filters";
 
 /// A module's filter with this configuration, and the filters that guard it.
 pub(super) fn guarded(name: &str, config: Any, rule: &Rule, context: &RuleContext<'_>) -> Vec<EnvoyFilter> {
-    // The router applies the other filters, for whichever rule matches last.
+    // The digest covers only the filters that run in the chain. The router applies the others, for whichever rule matches
+    // last.
     let in_chain: Vec<&Filter> =
         rule.filters.iter().filter(|filter| filter.kind().envoy_name().is_some()).collect();
     let digest = names::digest(&(&context.listener.id, in_chain));
@@ -60,14 +61,16 @@ pub(super) fn is_guard(filter: &EnvoyFilter) -> bool {
     filter.name.starts_with(GUARD_PREFIX)
 }
 
-/// Denies every request, except on the routes that turn it off. It is named for the digest of the rule's filters, so those
-/// are the routes of rules with the same ones.
+/// A filter that denies every request, except on the routes that turn it off. Its name has the digest of the rule's filters,
+/// so only the routes of rules with the same filters turn it off.
 fn guard(prefix: &str, digest: &str) -> EnvoyFilter {
-    let (deny_all, off) = (rbac(RbacRules::default()), RbacPerRoute::default());
-    filter(format!("{prefix}{digest}"), Scope::Route, any(&deny_all), Some(any(&off)))
+    // An allow list without policies allows nothing.
+    let deny_all = rbac(RbacRules::default());
+    let turned_off = RbacPerRoute::default();
+    filter(format!("{prefix}{digest}"), Scope::Route, any(&deny_all), Some(any(&turned_off)))
 }
 
-/// Records the digest of the rule's filters. Every request has the header.
+/// The filter that records the digest of the filters of the rule that a request matches first.
 fn marker(digest: &str) -> EnvoyFilter {
     let entry = KeyValuePair {
         metadata_namespace: MARKER.to_owned(),
@@ -75,13 +78,15 @@ fn marker(digest: &str) -> EnvoyFilter {
         value: digest.to_owned(),
         ..KeyValuePair::default()
     };
+
+    // Every request has a method, so this rule always applies.
     let rule =
         HeaderRule { header: ":method".to_owned(), on_header_present: Some(entry), ..HeaderRule::default() };
-    let on = HeaderToMetadata { request_rules: vec![rule], ..HeaderToMetadata::default() };
-    filter(MARKER.to_owned(), Scope::VirtualHost, any(&HeaderToMetadata::default()), Some(any(&on)))
+    let enabled = HeaderToMetadata { request_rules: vec![rule], ..HeaderToMetadata::default() };
+    filter(MARKER.to_owned(), Scope::VirtualHost, any(&HeaderToMetadata::default()), Some(any(&enabled)))
 }
 
-/// Allows only the requests that were marked with this digest.
+/// The filter that allows only the requests that were marked with this digest.
 fn marker_check(digest: &str) -> EnvoyFilter {
     let is_marked = MetadataMatcher {
         filter: MARKER.to_owned(),
@@ -95,12 +100,14 @@ fn marker_check(digest: &str) -> EnvoyFilter {
         principals: vec![Principal { identifier: Some(principal::Identifier::SourcedMetadata(metadata)) }],
         ..Policy::default()
     };
+
     let rules = RbacRules { policies: [("marked".to_owned(), policy)].into(), ..RbacRules::default() };
-    let on = RbacPerRoute { rbac: Some(rbac(rules)) };
-    filter("rule/first_rule_check".to_owned(), Scope::VirtualHost, any(&Rbac::default()), Some(any(&on)))
+    let enabled = RbacPerRoute { rbac: Some(rbac(rules)) };
+    filter("rule/first_rule_check".to_owned(), Scope::VirtualHost, any(&Rbac::default()), Some(any(&enabled)))
 }
 
-/// The prefix keeps its statistics and metadata apart from those of a SecurityPolicy's authorization.
+/// An RBAC filter's configuration with these rules. The prefix keeps its statistics and metadata apart from those of a
+/// SecurityPolicy's authorization.
 fn rbac(rules: RbacRules) -> Rbac {
     Rbac { rules: Some(rules), rules_stat_prefix: "route_guard_".to_owned(), ..Rbac::default() }
 }

@@ -10,9 +10,10 @@ use crate::names;
 use crate::routes::RuleContext;
 use crate::values::{any, boolean, json_struct, text};
 
+/// The Lua functions that precede each script.
 const LIBRARY: &str = include_str!("scripted/library.lua");
 
-/// The script finds `settings` under that name in its filter context.
+/// A filter that runs `script`, which finds `settings` under that name in its filter context.
 pub(super) fn filter(kind: &str, script: &str, settings: &Value, context: &RuleContext<'_>) -> EnvoyFilter {
     let data = json!({"settings": settings, "max_bytes": FormatString::MAX_EXPANSION_BYTES});
     let idle = Lua { clear_route_cache: Some(boolean(false)), ..Lua::default() };

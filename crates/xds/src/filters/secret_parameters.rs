@@ -24,24 +24,28 @@ pub(super) const NAME: &str = "portcullis.secret_parameters";
 /// The metadata key of the path to log.
 pub(super) const PATH_KEY: &str = "path";
 
-/// The filter, if any of these rules needs it. It must precede all filters that may deny a request.
+/// The filter for a virtual host's chain. It must precede all filters that may deny a request. `None` if none of these rules
+/// needs it.
 pub(super) fn filter<'r>(mut rules: impl Iterator<Item = &'r Rule>) -> Option<TypedExtensionConfig> {
-    rules.any(|rule| secrets(rule).is_some()).then(|| extension(NAME, &Config::default()))
+    let is_needed = rules.any(|rule| secrets(rule).is_some());
+    is_needed.then(|| extension(NAME, &Config::default()))
 }
 
-/// The filter of a listener that fails every request.
+/// The filter of a listener that fails every request. No rule is known there, so it hides every query.
 pub(super) fn filter_for_all() -> TypedExtensionConfig {
     extension(NAME, &Config { request_rules: vec![path_rule(&SecretParameters::All)], ..Config::default() })
 }
 
-/// The filter's configuration on a rule's routes.
+/// The filter's name and configuration on a rule's routes. `None` if the rule has no secret parameters.
 pub(super) fn route_config(rule: &Rule) -> Option<(String, Any)> {
     let mut request_rules = vec![path_rule(&secrets(rule)?)];
-    // The token stays in the request if it moves to a route whose own metadata lacks the placeholder.
+
+    // An OIDC token in `Authorization` stays in a request that moves to another route. That route's metadata may lack the
+    // placeholder that logs show for the header, so the placeholder is stored in the dynamic metadata too.
     let forwards_token = |filter: &Filter| matches!(filter, Filter::Oidc(oidc) if oidc.sets_authorization());
     if recompute::is_requested(rule) && rule.filters.iter().any(forwards_token) {
-        request_rules
-            .push(store(HEADER, KeyValuePair { value: PLACEHOLDER.to_owned(), ..KeyValuePair::default() }));
+        let placeholder = KeyValuePair { value: PLACEHOLDER.to_owned(), ..KeyValuePair::default() };
+        request_rules.push(store(HEADER, placeholder));
     }
     Some((NAME.to_owned(), any(&Config { request_rules, ..Config::default() })))
 }
@@ -58,20 +62,25 @@ pub(crate) fn url_tag() -> CustomTag {
     CustomTag { tag: "http.url".to_owned(), r#type: Some(custom_tag::Type::Metadata(source)) }
 }
 
-/// The filter runs before routes are recomputed, when the parameters of the final rule are not known.
+/// The query parameters to hide for a rule, if any. If it recomputes routes, these are all of them: the filter runs before
+/// that, when the parameters of the final rule are not known.
 fn secrets(rule: &Rule) -> Option<SecretParameters> {
     if recompute::is_requested(rule) { Some(SecretParameters::All) } else { SecretParameters::of(rule) }
 }
 
-/// Stores the path to log. It mirrors [`SecretParameters::loggable_length`].
+/// The rule that stores the path up to the value of its first secret parameter. It mirrors
+/// [`SecretParameters::loggable_length`].
 fn path_rule(secrets: &SecretParameters) -> HeaderRule {
     let last_logged = match secrets {
         SecretParameters::Named(names) => {
             let names: Vec<String> = names.iter().map(|name| regex_escape(name)).collect();
+
+            // A percent-encoded name may be a secret one in disguise.
             format!("[?&](?:{}|[^?&=]*%[^?&=]*)=", names.join("|"))
         }
         SecretParameters::All => r"\?".to_owned(),
     };
+
     // Every path matches as a whole. One without a credential leaves an empty string, for which Envoy sets no metadata.
     let start = RegexMatchAndSubstitute {
         pattern: Some(regex(format!(r"^(\C*?{last_logged})?\C*"))),
@@ -80,7 +89,7 @@ fn path_rule(secrets: &SecretParameters) -> HeaderRule {
     store(PATH_KEY, KeyValuePair { regex_value_rewrite: Some(start), ..KeyValuePair::default() })
 }
 
-/// Stores a value that is constant or derived from the path.
+/// A rule that stores `value` under `key`. The value is constant, or derived from the path.
 fn store(key: &str, value: KeyValuePair) -> HeaderRule {
     let entry = KeyValuePair { metadata_namespace: NAME.to_owned(), key: key.to_owned(), ..value };
     HeaderRule { header: ":path".to_owned(), on_header_present: Some(entry), ..HeaderRule::default() }

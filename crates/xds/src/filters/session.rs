@@ -30,22 +30,32 @@ const SCRIPT: &str = include_str!("session/session_cookie.lua");
 impl Translate for &SessionPersistence {
     fn http_filters(&self, _index: usize, rule: &Rule, context: &RuleContext<'_>) -> Vec<EnvoyFilter> {
         let attributes = cookie_attributes(rule, context);
-        let key = attributes.iter().fold(names::digest(self), |key, attribute| key + "/" + &attribute.name);
-        let filter = session_filter(&key, enabled(self, attributes), context);
-        max_age_removal([*self].into_iter(), context).into_iter().chain([filter]).collect()
+        let mut key = names::digest(self);
+        for attribute in &attributes {
+            key.push('/');
+            key.push_str(&attribute.name);
+        }
+
+        let mut filters = Vec::from_iter(max_age_removal(std::iter::once(*self), context));
+        filters.push(session_filter(&key, enabled(self, attributes), context));
+        filters
     }
 }
 
 /// The filters of a rule whose backends have session persistence. [`backend_config`] enables them.
 pub(super) fn for_backends(rule: &Rule, context: &RuleContext<'_>) -> Vec<EnvoyFilter> {
-    let sessions = || rule.backends().iter().filter_map(session_of);
-    if sessions().next().is_none() {
+    let mut sessions = rule.backends().iter().filter_map(session_of).peekable();
+    if sessions.peek().is_none() {
         return Vec::new();
     }
-    max_age_removal(sessions(), context).into_iter().chain([backends_filter(context)]).collect()
+
+    let mut filters = Vec::from_iter(max_age_removal(sessions, context));
+    filters.push(backends_filter(context));
+    filters
 }
 
-/// The per-route configuration for requests to a backend with session persistence.
+/// The filter's name and per-route configuration for requests to a backend. `None` if the backend has no session
+/// persistence.
 pub(crate) fn backend_config(
     rule: &Rule,
     backend: &WeightedBackend,
@@ -57,10 +67,10 @@ pub(crate) fn backend_config(
 }
 
 fn session_of(backend: &WeightedBackend) -> Option<&SessionPersistence> {
-    backend
-        .filters
-        .iter()
-        .find_map(|filter| if let Filter::Session(session) = filter { Some(session) } else { None })
+    backend.filters.iter().find_map(|filter| match filter {
+        Filter::Session(session) => Some(session),
+        _ => None,
+    })
 }
 
 /// The filter for all backends of a rule. It is disabled until the selected backend configures it.
@@ -73,7 +83,7 @@ fn session_filter(key: &str, settings: Override, context: &RuleContext<'_>) -> E
     EnvoyFilter::with_settings(SESSION_FILTER, key, any(&StatefulSession::default()), settings, context)
 }
 
-/// The cookie of an Ingress is `Secure` over TLS, as in ingress-nginx.
+/// The extra attributes of the session cookie. That of an Ingress is `Secure` over TLS, as in ingress-nginx.
 fn cookie_attributes(rule: &Rule, context: &RuleContext<'_>) -> Vec<CookieAttribute> {
     if context.tls && rule.proxying().is_some() {
         vec![CookieAttribute { name: "Secure".to_owned(), value: String::new() }]
@@ -82,6 +92,7 @@ fn cookie_attributes(rule: &Rule, context: &RuleContext<'_>) -> Vec<CookieAttrib
     }
 }
 
+/// The per-route setting that turns sessions on, carried by a cookie with these attributes or by a header.
 fn enabled(session: &SessionPersistence, attributes: Vec<CookieAttribute>) -> Override {
     let (carrier, state) = match &session.carrier {
         SessionCarrier::Cookie { name, path, .. } => {
@@ -94,6 +105,7 @@ fn enabled(session: &SessionPersistence, attributes: Vec<CookieAttribute>) -> Ov
             ("header", any(&HeaderBasedSessionState { name: name.as_str().to_owned() }))
         }
     };
+
     let state = TypedExtensionConfig {
         name: format!("envoy.http.stateful_session.{carrier}"),
         typed_config: Some(state),
@@ -108,14 +120,18 @@ fn max_age_removal<'s>(
     sessions: impl Iterator<Item = &'s SessionPersistence>,
     context: &RuleContext<'_>,
 ) -> Option<EnvoyFilter> {
-    let cookies = sessions.filter_map(|session| match &session.carrier {
-        SessionCarrier::Cookie { name, permanent: false, .. } => session.absolute_timeout.map(|_| &**name),
-        SessionCarrier::Cookie { .. } | SessionCarrier::Header(_) => None,
-    });
-    let cookies: Vec<&str> = cookies.collect();
+    let mut cookies: Vec<&str> = Vec::new();
+    for session in sessions {
+        if let SessionCarrier::Cookie { name, permanent: false, .. } = &session.carrier
+            && session.absolute_timeout.is_some()
+        {
+            cookies.push(name);
+        }
+    }
     if cookies.is_empty() {
         return None;
     }
+
     let values =
         cookies.iter().map(|name| Value { kind: Some(Kind::StringValue((*name).to_owned())) }).collect();
     let list = Value { kind: Some(Kind::ListValue(ListValue { values })) };
@@ -124,11 +140,7 @@ fn max_age_removal<'s>(
         r#override: Some(lua_per_route::Override::SourceCode(text(SCRIPT.to_owned()))),
         ..LuaPerRoute::default()
     });
-    Some(EnvoyFilter::with_settings(
-        SCRIPT_FILTER,
-        &names::digest(&cookies),
-        any(&Lua::default()),
-        settings,
-        context,
-    ))
+
+    let key = names::digest(&cookies);
+    Some(EnvoyFilter::with_settings(SCRIPT_FILTER, &key, any(&Lua::default()), settings, context))
 }

@@ -38,7 +38,8 @@ impl Translate for &WasmModule {
                 .then(|| EnvironmentVariables { host_env_keys, ..EnvironmentVariables::default() }),
             capability_restriction_config: self.is_isolated.then(capabilities::isolated),
         };
-        // `FailReload` fails closed too, but replaces a VM that has crashed, so that one request cannot disable it for good.
+
+        // `FailReload` fails closed, and also replaces a VM that has crashed, so that one request cannot disable it for good.
         let failure_policy =
             if self.fail_open { FailurePolicy::Unspecified } else { FailurePolicy::FailReload };
         let plugin = PluginConfig {
@@ -49,26 +50,31 @@ impl Translate for &WasmModule {
             fail_open: self.fail_open,
             failure_policy: failure_policy.into(),
         };
+
         let config = any(&Wasm { config: Some(plugin) });
         route_guard::guarded(&format!("wasm/{index:02}/{id}"), config, rule, context)
     }
 }
 
-/// Routes with the same ID share a VM on each worker, with its memory and its shared data. The ID has the code, because
-/// Envoy looks for a VM before it has fetched that.
+/// The ID of a module's VM. Routes with the same ID share a VM on each worker, with its memory and its shared data. The ID
+/// covers the code, because Envoy looks for a VM before it has fetched the code.
 fn vm_id(module: &WasmModule) -> String {
     if !module.shares_vm {
         return names::digest(module);
     }
+
     let WasmModule { policy, code, file, host_env_keys, is_isolated, .. } = module;
     names::digest(&(&policy.namespace, code, file, host_env_keys, is_isolated))
 }
 
-/// Whether a NACK says that Envoy cannot load this module. The digest comes first in its name, so that the part which a
-/// policy chooses can neither imitate another module nor push the digest out of a truncated message.
+/// Whether a NACK says that Envoy cannot load this module.
+///
+/// The message names the module's file or its plugin. A plugin's name begins with the module's digest, so that the part
+/// which a policy chooses can neither imitate another module nor push the digest out of a truncated message.
 pub(crate) fn is_rejected(module: &WasmModule, nack_message: &str) -> bool {
     if let Some(path) = FILE_ERRORS.iter().find_map(|start| nack_message.strip_prefix(start)) {
         return module.file.as_deref() == Some(path);
     }
-    nack_message.split_once(LOAD_ERROR).is_some_and(|(_, name)| name.starts_with(&names::digest(module)))
+    let Some((_, plugin_name)) = nack_message.split_once(LOAD_ERROR) else { return false };
+    plugin_name.starts_with(&names::digest(module))
 }

@@ -15,45 +15,47 @@ const MAX_AGE: u32 = 86_400;
 
 /// The `Alt-Svc` values of a port's listeners.
 pub(super) struct AltSvc<'p> {
-    /// The HTTP/3 listeners that do not advertise it.
+    /// The HTTP/3 listeners that do not advertise HTTP/3, because their certificates overlap with an earlier one's.
     withdrawn: BTreeSet<&'p ListenerId>,
     port_offset: u16,
 }
 
 impl<'p> AltSvc<'p> {
     pub(super) fn new(port: &'p Port, settings: &Settings) -> AltSvc<'p> {
-        // Of the listeners so far that advertise HTTP/3, with their namespace. Any tenant can have a self-signed certificate
-        // for a neighbour's host, and must not switch its HTTP/3 off that way.
-        let mut certified = HashSet::new();
-        let mut served = HashSet::new();
+        // Both sets describe the listeners so far that advertise HTTP/3: the names in their certificates, and the names that
+        // would make a certificate valid for their hosts.
+        //
+        // Each name is paired with its namespace. Any tenant can have a self-signed certificate for a neighbour's host, and must
+        // not switch off the neighbour's HTTP/3 that way.
+        let mut earlier_certified = HashSet::new();
+        let mut earlier_served = HashSet::new();
 
         let mut withdrawn = BTreeSet::new();
         for listener in &port.listeners {
             let ListenerProtocol::Http3(Some(server)) = &listener.protocol else { continue };
             let namespace = &*listener.id.owner.namespace;
-            let own_certified: Vec<_> =
-                certified_names(server).map(|name| (namespace, name.clone())).collect();
-            let own_served: Vec<_> =
+            let certified: Vec<_> = certified_names(server).map(|name| (namespace, name.clone())).collect();
+            let served: Vec<_> =
                 names_that_reach(listener, server).into_iter().map(|name| (namespace, name)).collect();
 
-            if own_served.iter().any(|name| certified.contains(name))
-                || own_certified.iter().any(|name| served.contains(name))
-            {
+            let is_covered_by_earlier = served.iter().any(|name| earlier_certified.contains(name));
+            if is_covered_by_earlier || certified.iter().any(|name| earlier_served.contains(name)) {
                 withdrawn.insert(&listener.id);
                 continue;
             }
-            certified.extend(own_certified);
-            served.extend(own_served);
+            earlier_certified.extend(certified);
+            earlier_served.extend(served);
         }
         AltSvc { withdrawn, port_offset: settings.port_offset }
     }
 
-    /// The value for a listener's responses. `None` if it does not serve HTTP/3.
+    /// The `Alt-Svc` value for a listener's responses. `None` if the listener does not serve HTTP/3.
     pub(super) fn value(&self, listener: &Listener) -> Option<String> {
         if !matches!(listener.protocol, ListenerProtocol::Http3(_)) {
             return None;
         }
         if self.withdrawn.contains(&listener.id) {
+            // This makes browsers forget what the listener advertised before.
             return Some("clear".to_owned());
         }
         let port = listener.client.http3_advertised_port.or(listener.port.checked_add(self.port_offset))?;

@@ -18,7 +18,8 @@ use envoy_types::pb::envoy::r#type::matcher::v3::string_matcher::MatchPattern;
 use crate::values::{any, matcher, regex};
 
 const FILTER: &str = "envoy.filters.http.rbac";
-/// What access logs show in `%RESPONSE_CODE_DETAILS%`. A local reply mapper gives `invalid-` policies the status 400.
+/// The name of the RBAC policy, which access logs show in `%RESPONSE_CODE_DETAILS%`. A local reply mapper gives policies that
+/// begin with `invalid-` the status 400.
 const POLICY: &str = "invalid-authority";
 
 /// A registered name or something in brackets, and a port up to 65535.
@@ -29,6 +30,9 @@ const HOST_AND_PORT: &str = concat!(
 
 // The grammar of IPv6 addresses (RFC 3986 §3.2.2) in pieces, each within Envoy's default limit for regular expressions. They
 // rely on `HOST_AND_PORT` for the alphabet.
+//
+// In order: an address with all its groups; one with `::`; one with so many groups that `::` would stand for none; one with a
+// group of more than four digits; and one whose IPv4 part, if it has one, has only octets up to 255.
 const UNCOMPRESSED: &str = r"(?i)\[(?:[0-9a-f]+:){6}(?:[0-9a-f]+:[0-9a-f]+|(?:\d+\.){3}\d+)\][0-:]*";
 const COMPRESSED: &str =
     r"(?i)\[(?:(?:[0-9a-f]+:)+|:):(?:(?:[0-9a-f]+:)*(?:[0-9a-f]+|(?:\d+\.){3}\d+))?\][0-:]*";
@@ -36,7 +40,7 @@ const TOO_MANY_GROUPS: &str = r"(?i)\[:*(?:[0-9a-f]+:+){6}[0-9a-f]+(?::+[0-9a-f]
 const LONG_GROUP: &str = r"(?i)\[[0-:a-f]*[0-9a-f]{5}[!-~]*";
 const VALID_OCTETS: &str = r"(?i)\[[0-:a-f]*(?:\]|:(?:(?:25[0-5]|(?:2[0-4]|1\d|[1-9])?\d)[.\]])+)(?::\d*)?";
 
-/// The filter that rejects such requests.
+/// The filter that rejects requests with an invalid authority.
 pub(super) fn check() -> HttpFilter {
     let anybody = Principal { identifier: Some(principal::Identifier::Any(true)) };
     let policy = Policy { permissions: vec![is_invalid()], principals: vec![anybody], ..Policy::default() };
@@ -50,13 +54,17 @@ pub(super) fn check() -> HttpFilter {
     }
 }
 
+/// Matches an authority that is no host and port, or that has something other than an IPv6 address in brackets.
 fn is_invalid() -> Permission {
-    let groups = one_of([matches(UNCOMPRESSED), all([matches(COMPRESSED), not(matches(TOO_MANY_GROUPS))])]);
-    let is_address = all([groups, not(matches(LONG_GROUP)), matches(VALID_OCTETS)]);
+    let is_compressed = all([matches(COMPRESSED), not(matches(TOO_MANY_GROUPS))]);
+    let has_valid_groups = one_of([matches(UNCOMPRESSED), is_compressed]);
+    let is_ipv6_address = all([has_valid_groups, not(matches(LONG_GROUP)), matches(VALID_OCTETS)]);
+
     let in_brackets = authority(matcher(MatchPattern::Prefix("[".to_owned())));
-    one_of([not(matches(HOST_AND_PORT)), all([in_brackets, not(is_address)])])
+    one_of([not(matches(HOST_AND_PORT)), all([in_brackets, not(is_ipv6_address)])])
 }
 
+/// Matches if the whole authority matches a regular expression.
 fn matches(expression: &str) -> Permission {
     authority(matcher(MatchPattern::SafeRegex(regex(expression))))
 }

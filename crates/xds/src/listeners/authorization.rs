@@ -12,31 +12,44 @@ use portcullis_model::{AuthorizationAction, AuthorizationRule, AuthorizationRule
 use crate::filters::authorization::predicate::all_networks;
 use crate::values::cidr_range;
 
-/// Splits a route's chain into one for allowed clients, and one without filters, which closes connections.
+/// Splits a route's chain into one for allowed clients, and one without filters, which closes the connections of denied
+/// clients. A route without authorization keeps its one chain.
 pub(super) fn split_by_client(chain: FilterChain, route: Option<&L4Route>) -> Vec<FilterChain> {
     let Some(config) = route.and_then(|route| route.authorization.as_deref()) else { return vec![chain] };
+
+    // The networks that the rules name, and those that cover all other clients.
     let named = config.rules.iter().flat_map(|rule| &rule.client_networks).flat_map(ClientNetworks::as_slice);
     let networks: BTreeSet<IpNet> = named.copied().chain(all_networks()).collect();
     let (allowed, denied): (Vec<IpNet>, Vec<IpNet>) =
         networks.into_iter().partition(|network| action(config, *network) == AuthorizationAction::Allow);
+
     let closing = FilterChain {
         name: format!("{}/denied", chain.name),
         filter_chain_match: chain.filter_chain_match.clone(),
         ..FilterChain::default()
     };
-    let chains =
-        [(chain, allowed), (closing, denied)].into_iter().filter(|(_, networks)| !networks.is_empty());
-    chains.map(|(chain, networks)| for_clients(chain, &networks)).collect()
+    let mut chains = Vec::new();
+    if !allowed.is_empty() {
+        chains.push(for_clients(chain, &allowed));
+    }
+    if !denied.is_empty() {
+        chains.push(for_clients(closing, &denied));
+    }
+    chains
 }
 
-/// The action for the clients for which `network` is the longest match, by which Envoy selects a chain. Any other network
-/// that has such a client contains all of this one.
+/// The action for the clients whose longest matching network is `network`. Envoy selects a chain by that match.
+///
+/// Any other listed network that has such a client contains all of `network`. So a rule matches either all of these clients
+/// or none, and the first rule that contains the network decides.
 fn action(config: &AuthorizationRules, network: IpNet) -> AuthorizationAction {
-    let matches =
-        |rule: &&AuthorizationRule| rule.client_networks.iter().all(|own| own.contains_network(network));
+    let matches = |rule: &&AuthorizationRule| {
+        rule.client_networks.as_ref().is_none_or(|clients| clients.contains_network(network))
+    };
     config.rules.iter().find(matches).map_or(config.default_action, |rule| rule.action)
 }
 
+/// Restricts a chain to the clients in these networks.
 fn for_clients(chain: FilterChain, networks: &[IpNet]) -> FilterChain {
     let source_prefix_ranges = networks.iter().map(cidr_range).collect();
     let matched =

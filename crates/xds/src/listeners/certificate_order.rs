@@ -9,28 +9,29 @@ use portcullis_model::{HostPattern, TlsServer};
 
 use crate::routes::domain;
 
-/// The most chains that one listener gets for this.
+/// The most chains that one listener gets for the names of its certificates.
 const MAX_HOSTS: usize = 64;
 
-/// The names that need a chain: none if all certificates have the same.
+/// The certificate names that need a chain of their own. There are none if all certificates have the same names.
 pub(super) fn hosts(server: &TlsServer) -> Vec<&HostPattern> {
+    // The first certificate's names need none, because it is the one that Envoy presents by default.
     let Some((first, others)) = server.certificates.split_first() else { return Vec::new() };
-    let of_others =
-        others.iter().flat_map(|other| other.names()).filter(|name| !first.names().contains(name));
-    let mut hosts: Vec<_> = of_others.take(MAX_HOSTS).collect();
+    let other_names = others.iter().flat_map(|certificate| certificate.names());
+    let mut hosts: Vec<_> =
+        other_names.filter(|name| !first.names().contains(name)).take(MAX_HOSTS).collect();
 
-    // The chain of another certificate's wildcard would take these.
-    let is_covered = |name: &&HostPattern| name.covering().any(|pattern| hosts.contains(&&pattern));
-    let covered: Vec<_> = first.names().iter().filter(is_covered).collect();
+    // They do need one where the chain of another certificate's wildcard would take their connections.
+    let covered_by_wildcard = |name: &&HostPattern| name.covering().any(|pattern| hosts.contains(&&pattern));
+    let covered: Vec<_> = first.names().iter().filter(covered_by_wildcard).collect();
     hosts.extend(covered);
 
-    // The chain of an Ingress's host may validate clients.
+    // A host with TLS settings of its own, from an Ingress, has a chain that may validate clients. No chain may bypass that.
     hosts.retain(|name| !name.covering().any(|pattern| server.by_host.contains_key(&pattern)));
     hosts.truncate(MAX_HOSTS);
     hosts
 }
 
-/// The same settings, with the certificates that name a host most closely first.
+/// A copy of `server` whose certificates are ordered by how closely they name `host`, the closest first.
 pub(super) fn for_host(server: &TlsServer, host: &HostPattern) -> TlsServer {
     let name = domain(host).unwrap_or_default();
     let mut ordered = server.clone();

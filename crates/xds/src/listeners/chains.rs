@@ -35,10 +35,16 @@ pub(super) fn for_port(
 ) -> Vec<FilterChain> {
     let alt_svc = AltSvc::new(port, settings);
     let context = PortContext { address, settings, upstreams, server_names: server_names(port), alt_svc };
-    let plaintext = plaintext(port);
-    let plaintext = (!plaintext.is_empty()).then(|| context.plaintext(&plaintext));
-    let others = port.listeners.iter().flat_map(|listener| context.chains(listener));
-    plaintext.into_iter().chain(others).collect()
+
+    let mut chains = Vec::new();
+    let plaintext_listeners = plaintext(port);
+    if !plaintext_listeners.is_empty() {
+        chains.push(context.plaintext(&plaintext_listeners));
+    }
+    for listener in &port.listeners {
+        chains.extend(context.chains(listener));
+    }
+    chains
 }
 
 /// The hostnames of all listeners that accept TLS connections.
@@ -52,10 +58,12 @@ pub(super) fn server_names(port: &Port) -> Hostnames<'_> {
     port.listeners.iter().filter(accepts_tls).map(|listener| &listener.hostname).collect()
 }
 
+/// What all chains of one port are built from.
 struct PortContext<'m> {
     address: &'m BindAddress,
     settings: &'m Settings,
     upstreams: &'m UpstreamRecorder<'m>,
+    /// The hostnames of all the port's listeners that accept TLS.
     server_names: Hostnames<'m>,
     alt_svc: AltSvc<'m>,
 }
@@ -79,22 +87,20 @@ impl PortContext<'_> {
         }
     }
 
+    /// The chains of one listener. Plaintext HTTP listeners have none of their own, because they share one.
     fn chains(&self, listener: &Arc<Listener>) -> Vec<FilterChain> {
         match &listener.protocol {
             ListenerProtocol::Http | ListenerProtocol::Udp(_) => Vec::new(),
             ListenerProtocol::Https(server) | ListenerProtocol::Http3(server) => {
-                let server =
-                    server.as_ref().map(|server| certificate_order::for_host(server, &listener.hostname));
-                let https = self.https(listener, &listener.hostname, server.as_ref());
-                let of_host = |host: &_, server: &_| self.https(listener, host, Some(server));
-                let of_hosts = host_chains(listener, &self.server_names, of_host);
-                std::iter::once(https).chain(of_hosts).chain(self.acme_challenge(listener)).collect()
+                self.https_chains(listener, server.as_deref())
             }
             ListenerProtocol::TlsTerminate(server, routes) => {
                 self.chains_by_sni(listener, routes, |host, chain| match server {
                     Some(server) => {
                         with_tls(chain, listener, &certificate_order::for_host(server, host), self.upstreams)
                     }
+
+                    // Without a certificate, the chain closes its connections.
                     None => FilterChain { filters: Vec::new(), ..chain },
                 })
             }
@@ -113,26 +119,49 @@ impl PortContext<'_> {
         }
     }
 
+    /// The chains of an HTTPS listener: one for its hostname, one for each host with its own certificate or settings, and one for
+    /// a pending ACME challenge.
+    fn https_chains(&self, listener: &Arc<Listener>, server: Option<&TlsServer>) -> Vec<FilterChain> {
+        let ordered = server.map(|server| certificate_order::for_host(server, &listener.hostname));
+        let mut chains = vec![self.https(listener, &listener.hostname, ordered.as_ref())];
+        chains.extend(host_chains(listener, &self.server_names, |host, server| {
+            self.https(listener, host, Some(server))
+        }));
+        chains.extend(self.acme_challenge(listener));
+        chains
+    }
+
     /// The chain for HTTPS to a host. Without a certificate it closes connections, so that no broader listener gets them.
     fn https(&self, listener: &Arc<Listener>, host: &HostPattern, server: Option<&TlsServer>) -> FilterChain {
-        let chain = sni_chain(names::listener_id(&listener.id), &listener.hostname);
+        let mut chain = sni_chain(names::listener_id(&listener.id), &listener.hostname);
         let Some(server) = server else { return chain };
+
         let table = names::tls_routes(self.address, listener);
         let downstream = match self.alt_svc.value(listener) {
             Some(value) => Downstream::TlsWithQuic(server, value),
             None => Downstream::Tls(server),
         };
-        let filters = http::network_filters(&table, &downstream, &[listener], self.upstreams, self.settings);
-        let Some(clients) =
-            server.by_host.get(host).and_then(|own| own.clients.clone()).filter(|_| server.clients.is_none())
-        else {
-            return with_tls(FilterChain { filters, ..chain }, listener, server, self.upstreams);
-        };
-        let filters = [vec![record_authorities(&clients)], filters].concat();
-        let server = TlsServer { clients: Some(clients), ..server.clone() };
-        // Envoy does not report the certificate of a resumed session as validated.
-        let resumption = Some(SessionResumption { stateful: false, stateless: false });
-        with_tls_and(resumption, FilterChain { filters, ..chain }, listener, &server, self.upstreams)
+        chain.filters =
+            http::network_filters(&table, &downstream, &[listener], self.upstreams, self.settings);
+
+        // A host may validate client certificates itself, unless the listener does so for all hosts.
+        if server.clients.is_none()
+            && let Some(host_settings) = server.by_host.get(host)
+            && let Some(clients) = &host_settings.clients
+        {
+            chain.filters.insert(0, record_authorities(clients));
+            let validating_server = TlsServer { clients: Some(clients.clone()), ..server.clone() };
+            // Envoy does not report the certificate of a resumed session as validated.
+            let no_resumption = Some(SessionResumption { stateful: false, stateless: false });
+            return with_tls_and_resumption(
+                chain,
+                listener,
+                &validating_server,
+                no_resumption,
+                self.upstreams,
+            );
+        }
+        with_tls(chain, listener, server, self.upstreams)
     }
 
     /// The chain for a pending TLS-ALPN-01 challenge (RFC 8737). Adding and removing it drains no other chain.
@@ -146,6 +175,7 @@ impl PortContext<'_> {
         };
         let alpn = vec![ACME_TLS_ALPN.to_owned()];
         let context = tls::downstream(&server, None, alpn.clone(), self.upstreams);
+
         let mut chain = sni_chain(format!("{}/acme", names::listener_id(&listener.id)), &listener.hostname);
         chain.filter_chain_match.as_mut()?.application_protocols = alpn;
         Some(FilterChain {
@@ -157,54 +187,65 @@ impl PortContext<'_> {
         })
     }
 
-    /// A chain for each server name that may select a different route or certificate.
+    /// The chains of a TLS listener: one for each server name that may select a different route or certificate.
+    /// `add_transport` completes the chain of a server name, for example with TLS termination.
     fn chains_by_sni(
         &self,
         listener: &Arc<Listener>,
         routes: &L4Routes,
-        finish: impl Fn(&HostPattern, FilterChain) -> FilterChain,
+        add_transport: impl Fn(&HostPattern, FilterChain) -> FilterChain,
     ) -> Vec<FilterChain> {
-        let of_certificates =
-            listener.protocol.tls().into_iter().flat_map(|server| certificate_order::hosts(server));
-        let hostnames = routes.iter().flat_map(|route| &route.hostnames).chain(of_certificates);
+        let certificate_names =
+            listener.protocol.tls().map(|server| certificate_order::hosts(server)).unwrap_or_default();
+        let hostnames = routes.iter().flat_map(|route| &route.hostnames).chain(certificate_names);
         let table = l4::table(routes);
-        let chain = |pattern: &HostPattern| {
-            let name = format!("{}/{}", names::listener_id(&listener.id), domain(pattern)?);
+
+        let mut chains = Vec::new();
+        for pattern in routable_hostnames(listener, hostnames, &self.server_names) {
+            let Some(server_name) = domain(pattern) else { continue };
+            let name = format!("{}/{server_name}", names::listener_id(&listener.id));
             let route = l4::select_route(&table, pattern);
             let filters = l4::network_filters(listener, route, self.upstreams, self.settings);
-            Some(split_by_client(
-                finish(pattern, FilterChain { filters, ..sni_chain(name, pattern) }),
-                route.map(Arc::as_ref),
-            ))
-        };
-        routable_hostnames(listener, hostnames, &self.server_names)
-            .into_iter()
-            .filter_map(chain)
-            .flatten()
-            .collect()
+
+            let chain = add_transport(pattern, FilterChain { filters, ..sni_chain(name, pattern) });
+            chains.extend(split_by_client(chain, route.map(Arc::as_ref)));
+        }
+        chains
     }
 }
 
-/// A copy of a listener's chain for each host that has TLS settings of its own. In one chain, Envoy would present a
-/// certificate for all of its names.
+/// A copy of a listener's chain for each host that has a certificate or TLS settings of its own. In one chain, Envoy would
+/// present a certificate for all of its names. `listener_chain` builds the listener's chain with a host's settings.
 pub(super) fn host_chains(
     listener: &Listener,
     server_names: &Hostnames<'_>,
-    chain: impl Fn(&HostPattern, &TlsServer) -> FilterChain,
+    listener_chain: impl Fn(&HostPattern, &TlsServer) -> FilterChain,
 ) -> Vec<FilterChain> {
     let Some(server) = listener.protocol.tls() else { return Vec::new() };
     let hosts = server.by_host.keys().chain(certificate_order::hosts(server));
-    let hosts = routable_hostnames(listener, hosts, server_names).into_iter();
-    let for_host = |host: &HostPattern| {
-        let own = server.host_certificate(host).cloned();
-        let certificates =
-            own.map_or_else(|| certificate_order::for_host(server, host).certificates, |own| vec![own]);
-        let mut chain = chain(host, &TlsServer { certificates, ..TlsServer::clone(server) });
+
+    let mut chains = Vec::new();
+    for host in routable_hostnames(listener, hosts, server_names) {
+        // The listener's own chain serves its hostname.
+        if *host == listener.hostname {
+            continue;
+        }
+
+        let certificates = match server.host_certificate(host) {
+            Some(certificate) => vec![Arc::clone(certificate)],
+            None => certificate_order::for_host(server, host).certificates,
+        };
+        let mut chain = listener_chain(host, &TlsServer { certificates, ..TlsServer::clone(server) });
         chain.name = format!("{}/{host}", chain.name);
-        chain.filter_chain_match.as_mut()?.server_names = vec![domain(host)?];
-        Some(chain)
-    };
-    hosts.filter(|host| **host != listener.hostname).filter_map(for_host).collect()
+
+        if let Some(chain_match) = &mut chain.filter_chain_match
+            && let Some(server_name) = domain(host)
+        {
+            chain_match.server_names = vec![server_name];
+            chains.push(chain);
+        }
+    }
+    chains
 }
 
 /// An empty chain for a server name, which closes connections.
@@ -232,14 +273,15 @@ fn with_tls(
     server: &TlsServer,
     upstreams: &UpstreamRecorder<'_>,
 ) -> FilterChain {
-    with_tls_and(listener.client.tls.resumption, chain, listener, server, upstreams)
+    with_tls_and_resumption(chain, listener, server, listener.client.tls.resumption, upstreams)
 }
 
-fn with_tls_and(
-    resumption: Option<SessionResumption>,
+/// Adds TLS termination to a chain, with this session resumption in place of the listener's.
+fn with_tls_and_resumption(
     chain: FilterChain,
     listener: &Listener,
     server: &TlsServer,
+    resumption: Option<SessionResumption>,
     upstreams: &UpstreamRecorder<'_>,
 ) -> FilterChain {
     let alpn = match listener.parse_alpn_protocols() {

@@ -27,11 +27,13 @@ const WASI_FUNCTIONS: &str = "args_get args_sizes_get clock_time_get environ_get
     fd_fdstat_set_flags fd_filestat_get fd_prestat_dir_name fd_prestat_get fd_read fd_readdir fd_seek fd_write \
     path_filestat_get path_open poll_oneoff proc_exit random_get sched_yield";
 
-/// The functions that keep a module to its own requests.
+/// The restriction that allows only the listed functions, which keep a module to its own requests.
 pub(super) fn isolated() -> CapabilityRestriction {
-    let groups = [("proxy_on_", CALLBACKS), ("proxy_", HOST_FUNCTIONS), ("", WASI_FUNCTIONS)];
-    let names = groups
-        .into_iter()
-        .flat_map(|(prefix, names)| names.split(' ').map(move |name| format!("{prefix}{name}")));
-    CapabilityRestriction { allowed_capabilities: names.map(|name| (name, ())).collect() }
+    let mut restriction = CapabilityRestriction::default();
+    for (prefix, names) in [("proxy_on_", CALLBACKS), ("proxy_", HOST_FUNCTIONS), ("", WASI_FUNCTIONS)] {
+        for name in names.split(' ') {
+            restriction.allowed_capabilities.insert(format!("{prefix}{name}"), ());
+        }
+    }
+    restriction
 }
