@@ -4,8 +4,9 @@
 //! presents the first. So the names of certificates get chains of their own, in which the right one is first.
 
 use std::cmp::Reverse;
+use std::sync::Arc;
 
-use portcullis_model::{HostPattern, TlsServer};
+use portcullis_model::{Certificate, HostPattern, TlsServer};
 
 use crate::routes::domain;
 
@@ -31,10 +32,21 @@ pub(super) fn hosts(server: &TlsServer) -> Vec<&HostPattern> {
     hosts
 }
 
-/// A copy of `server` whose certificates are ordered by how closely they name `host`, the closest first.
+/// A copy of `server` with its certificates in the order of `certificates_for_host`.
 pub(super) fn for_host(server: &TlsServer, host: &HostPattern) -> TlsServer {
-    let name = domain(host).unwrap_or_default();
     let mut ordered = server.clone();
-    ordered.certificates.sort_by_key(|certificate| Reverse(certificate.rank_for(&name)));
+    sort_for_host(&mut ordered.certificates, host);
     ordered
+}
+
+/// The certificates of `server`, with those that name `host` most closely first.
+pub(super) fn certificates_for_host(server: &TlsServer, host: &HostPattern) -> Vec<Arc<Certificate>> {
+    let mut certificates = server.certificates.clone();
+    sort_for_host(&mut certificates, host);
+    certificates
+}
+
+fn sort_for_host(certificates: &mut [Arc<Certificate>], host: &HostPattern) {
+    let name = domain(host).unwrap_or_default();
+    certificates.sort_by_key(|certificate| Reverse(certificate.rank_for(&name)));
 }

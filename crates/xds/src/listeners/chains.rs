@@ -233,7 +233,7 @@ pub(super) fn host_chains(
 
         let certificates = match server.host_certificate(host) {
             Some(certificate) => vec![Arc::clone(certificate)],
-            None => certificate_order::for_host(server, host).certificates,
+            None => certificate_order::certificates_for_host(server, host),
         };
         let mut chain = listener_chain(host, &TlsServer { certificates, ..TlsServer::clone(server) });
         chain.name = format!("{}/{host}", chain.name);
