@@ -14,7 +14,7 @@ use crate::tls::accepts_untrusted;
 use crate::values::{any, boolean};
 
 const HEADER: &str = "x-forwarded-client-cert";
-/// Holds the result of the verification where the client's own [`HEADER`] has to be kept.
+/// The private header that holds the result of the verification where the client's own [`HEADER`] has to be kept.
 const VERIFIED_HEADER: &str = "x-portcullis-verified";
 const DEFAULT_DETAILS: [CertificateDetail; 3] =
     [CertificateDetail::Subject, CertificateDetail::Dns, CertificateDetail::Uri];
@@ -28,7 +28,7 @@ pub(super) struct CertificateForwarding<'o> {
 }
 
 impl<'o> CertificateForwarding<'o> {
-    /// `clients` is `None` if clients are not asked for a certificate.
+    /// `clients` says how client certificates are validated, and is `None` if clients are not asked for one.
     pub(super) fn new(clients: Option<ClientMode>, options: Option<&'o XfccOptions>) -> Self {
         let default_mode = if clients.is_some() { XfccMode::SanitizeSet } else { XfccMode::Sanitize };
         CertificateForwarding {
@@ -38,21 +38,24 @@ impl<'o> CertificateForwarding<'o> {
         }
     }
 
-    /// The header that tells the connection manager's matcher whether the certificate is valid, if that matters.
+    /// The header that tells the connection manager's matcher whether the certificate is valid. `None` if that does not matter:
+    /// every accepted certificate is valid, or the mode treats all connections alike.
     fn verdict_header(&self) -> Option<&'static str> {
-        let header = match self.mode {
+        if !self.accepts_untrusted {
+            return None;
+        }
+        match self.mode {
             XfccMode::Sanitize | XfccMode::AlwaysForwardOnly => None,
-            // Envoy then replaces or removes it.
+            // The header itself can carry the verdict, because Envoy then replaces or removes it.
             XfccMode::SanitizeSet => Some(HEADER),
             XfccMode::ForwardOnly | XfccMode::AppendForward => Some(VERIFIED_HEADER),
-        };
-        header.filter(|_| self.accepts_untrusted)
+        }
     }
 
     /// The early header mutations that record the result of the verification.
-    pub(super) fn early_mutations(&self) -> impl Iterator<Item = Action> {
-        let record = |header| [remove(header), set(header, "%CEL(connection.peer_certificate_valid)%")];
-        self.verdict_header().into_iter().flat_map(record)
+    pub(super) fn early_mutations(&self) -> Vec<Action> {
+        let Some(header) = self.verdict_header() else { return Vec::new() };
+        vec![remove(header), set(header, "%CEL(connection.peer_certificate_valid)%")]
     }
 
     /// The header of [`Self::early_mutations`] that a filter has to remove.
@@ -65,6 +68,7 @@ impl<'o> CertificateForwarding<'o> {
         let config = self.config();
         match self.verdict_header() {
             Some(header) => {
+                // The header is removed, unless the matcher finds that the certificate is valid.
                 manager.forward_client_cert_details = ForwardClientCertDetails::Sanitize.into();
                 manager.forward_client_cert_matcher = Some(when_header(header, "true", action(any(&config))));
             }
@@ -75,6 +79,7 @@ impl<'o> CertificateForwarding<'o> {
         }
     }
 
+    /// What is forwarded for a connection with a valid certificate.
     fn config(&self) -> ForwardClientCertConfig {
         let mode = match self.mode {
             XfccMode::Sanitize => ForwardClientCertDetails::Sanitize,
@@ -83,6 +88,7 @@ impl<'o> CertificateForwarding<'o> {
             XfccMode::SanitizeSet => ForwardClientCertDetails::SanitizeSet,
             XfccMode::AlwaysForwardOnly => ForwardClientCertDetails::AlwaysForwardOnly,
         };
+
         let has = |detail| self.details.contains(&detail);
         let details = SetCurrentClientCertDetails {
             subject: Some(boolean(has(CertificateDetail::Subject))),
@@ -93,6 +99,7 @@ impl<'o> CertificateForwarding<'o> {
             issuer: has(CertificateDetail::Issuer),
             ..SetCurrentClientCertDetails::default()
         };
+
         let adds_entry = matches!(self.mode, XfccMode::AppendForward | XfccMode::SanitizeSet);
         ForwardClientCertConfig {
             forward_client_cert_details: mode.into(),

@@ -19,42 +19,61 @@ use super::header_mutations::{actions, list, remove};
 use crate::routes::matching::header;
 use crate::values::{any, boolean, exact, http_filter};
 
-/// Applies the late response headers if they are moved. Virtual hosts that have them in their chain disable it.
+/// The name of the filter that applies the late response headers if `filterOrder` moves them. It serves requests without a
+/// virtual host: a virtual host has those headers in its chain, and disables this filter.
 pub(crate) const LATE_HEADERS_FALLBACK: &str = "envoy.filters.http.header_mutation/unrouted";
 
-/// The filters that precede all others. The first is the last to see a response; it also removes `internal_header`
-/// from requests.
+/// The filters that precede all others. The first is the last to see a response, so it applies the late response headers. It
+/// also removes `internal_header` from requests.
 pub(super) fn before_chain(listener: &Listener, internal_header: Option<&str>) -> Vec<HttpFilter> {
     let options = &listener.client;
-    let mut mutations =
-        Mutations { request_mutations: list(internal_header.map(remove)), ..late_headers(options) };
-    let fallback = listener.moves(ImpliedFilter::HeaderMutation).then(|| {
-        mutations.response_mutations.clear();
-        http_filter(LATE_HEADERS_FALLBACK, &header_mutation(late_headers(options)))
-    });
-    let mutations = (mutations != Mutations::default())
-        .then(|| http_filter("envoy.filters.http.header_mutation/listener", &header_mutation(mutations)));
-    let health_check =
-        filter(ImpliedFilter::HealthCheck, listener).filter(|_| !listener.moves(ImpliedFilter::HealthCheck));
-    [mutations, fallback, health_check].into_iter().flatten().collect()
+    let moves_late_headers = listener.moves(ImpliedFilter::HeaderMutation);
+    let mut filters = Vec::new();
+
+    let mut mutations = if moves_late_headers { Mutations::default() } else { late_headers(options) };
+    mutations.request_mutations = list(internal_header.map(remove));
+    if mutations != Mutations::default() {
+        filters.push(http_filter("envoy.filters.http.header_mutation/listener", &header_mutation(mutations)));
+    }
+    if moves_late_headers {
+        filters.push(http_filter(LATE_HEADERS_FALLBACK, &header_mutation(late_headers(options))));
+    }
+
+    if !listener.moves(ImpliedFilter::HealthCheck) {
+        filters.extend(implied_filter(ImpliedFilter::HealthCheck, listener));
+    }
+    filters
 }
 
-/// The filters that follow the chain. A second health check or gRPC-Web filter has nothing left to do.
-pub(super) fn after_chain(listener: &Listener) -> impl Iterator<Item = HttpFilter> {
-    let health_check =
-        filter(ImpliedFilter::HealthCheck, listener).filter(|_| listener.moves(ImpliedFilter::HealthCheck));
-    let statistics =
-        filter(ImpliedFilter::GrpcStats, listener).filter(|_| !listener.moves(ImpliedFilter::GrpcStats));
-    [health_check, filter(ImpliedFilter::GrpcWeb, listener), statistics].into_iter().flatten()
+/// The filters that follow the chain. If the chain has a health check or gRPC-Web filter too, the one here has nothing left
+/// to do, and serves only requests without a virtual host.
+pub(super) fn after_chain(listener: &Listener) -> Vec<HttpFilter> {
+    let mut filters = Vec::new();
+    if listener.moves(ImpliedFilter::HealthCheck) {
+        filters.extend(implied_filter(ImpliedFilter::HealthCheck, listener));
+    }
+    filters.extend(implied_filter(ImpliedFilter::GrpcWeb, listener));
+    if !listener.moves(ImpliedFilter::GrpcStats) {
+        filters.extend(implied_filter(ImpliedFilter::GrpcStats, listener));
+    }
+    filters
 }
 
-fn filter(filter: ImpliedFilter, listener: &Listener) -> Option<HttpFilter> {
-    let config = config(filter, &listener.client).filter(|_| listener.implies(filter))?;
-    let (name, config_type) = (filter.envoy_name().to_owned(), Some(ConfigType::TypedConfig(config)));
-    Some(HttpFilter { name, config_type, ..HttpFilter::default() })
+/// One of the connection manager's filters. `None` if the listener's options do not call for it.
+fn implied_filter(filter: ImpliedFilter, listener: &Listener) -> Option<HttpFilter> {
+    if !listener.implies(filter) {
+        return None;
+    }
+    let config = config(filter, &listener.client)?;
+    Some(HttpFilter {
+        name: filter.envoy_name().to_owned(),
+        config_type: Some(ConfigType::TypedConfig(config)),
+        ..HttpFilter::default()
+    })
 }
 
-/// The configuration of a filter. `None` for those that a listener does not imply.
+/// The configuration of a filter. `None` for the kinds that never follow from a listener's options, and for a health check
+/// without a path.
 pub(crate) fn config(filter: ImpliedFilter, options: &ClientOptions) -> Option<Any> {
     Some(match filter {
         ImpliedFilter::HealthCheck => any(&health_check(options.health_check_path.as_deref()?)),
@@ -67,6 +86,7 @@ pub(crate) fn config(filter: ImpliedFilter, options: &ClientOptions) -> Option<A
     })
 }
 
+/// The listener's changes to response headers, which apply after those of routes.
 fn late_headers(options: &ClientOptions) -> Mutations {
     Mutations { response_mutations: list(actions(&options.headers.late_response)), ..Mutations::default() }
 }
@@ -75,6 +95,7 @@ fn header_mutation(mutations: Mutations) -> HeaderMutation {
     HeaderMutation { mutations: Some(mutations), ..HeaderMutation::default() }
 }
 
+/// The filter that itself responds to a load balancer's health checks at `path`.
 fn health_check(path: &str) -> HealthCheck {
     HealthCheck {
         pass_through_mode: Some(boolean(false)),

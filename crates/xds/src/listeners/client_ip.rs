@@ -20,8 +20,8 @@ const HOST: &str = "%REQ(:authority)%";
 
 /// The most entries of X-Forwarded-For whose ports are removed. Each costs a regular expression for every request.
 const MAX_ENTRIES_WITH_PORTS: u32 = 4;
-/// A list with an entry that has a port. Of the last such entry, the groups are what is before it, its IPv4 or IPv6 address, and what
-/// is after it. Only `\C` matches any byte.
+/// A regular expression for a list with an entry that has a port. For the last such entry, its four groups are: what is
+/// before the entry, its IPv4 address, its IPv6 address, and what is after it. In RE2, only `\C` matches any byte.
 const ENTRY_WITH_PORT: &str = r"^(\C*,)?\s*(?:([0-9.]+)|\[([0-9a-fA-F:.]+)\]):[0-9]+\s*(,\C*)?$";
 
 /// Headers that Envoy removes from a client's request only if it uses no detection extension.
@@ -40,13 +40,24 @@ const EDGE_HEADERS: [&str; 6] = [
 pub(super) fn configure(manager: &mut HttpConnectionManager, detection: &ClientIpDetection) {
     // Envoy would append its own address for peers on the same host, so an early mutation appends the peer's where it can.
     manager.skip_xff_append = true;
-    let detector = detection_extension(detection);
-    manager.use_remote_address = Some(boolean(detector.is_none()));
-    // A detected address can be any address, so it must not be compared with a list.
-    manager.internal_address_config = detector.is_none().then(no_internal_peer);
-    manager.original_ip_detection_extensions.extend(detector);
+
+    match detection_extension(detection) {
+        Some(detector) => {
+            manager.use_remote_address = Some(boolean(false));
+            // A detected address can be any address, so it must not be compared with a list.
+            manager.internal_address_config = None;
+            manager.original_ip_detection_extensions.push(detector);
+        }
+        None => {
+            manager.use_remote_address = Some(boolean(true));
+            manager.internal_address_config = Some(no_internal_peer());
+        }
+    }
+
     if let ClientIpSource::TrustedHops(hops @ 1..) = detection.source {
-        manager.xff_num_trusted_hops = hops.saturating_add((!detection.skip_xff_append).into());
+        // The entry that the early mutation has appended is one more to skip.
+        let appended_entries = u32::from(!detection.skip_xff_append);
+        manager.xff_num_trusted_hops = hops.saturating_add(appended_entries);
     }
 }
 
@@ -56,6 +67,7 @@ fn no_internal_peer() -> InternalAddressConfig {
     InternalAddressConfig { cidr_ranges: vec![unused], unix_sockets: false }
 }
 
+/// The extension that detects the client's address. `None` if the connection manager's own settings are enough.
 fn detection_extension(detection: &ClientIpDetection) -> Option<TypedExtensionConfig> {
     match &detection.source {
         // Resolution gives Envoy no trusted header.
@@ -81,6 +93,7 @@ fn detection_extension(detection: &ClientIpDetection) -> Option<TypedExtensionCo
     }
 }
 
+/// Whether the client's address may come from a header that a proxy has set.
 fn trusts_a_proxy(source: &ClientIpSource) -> bool {
     match source {
         ClientIpSource::Peer | ClientIpSource::TrustedHeader { .. } => false,
@@ -90,28 +103,18 @@ fn trusts_a_proxy(source: &ClientIpSource) -> bool {
     }
 }
 
-/// The changes to X-Forwarded-For and X-Forwarded-Host. Only a trusted proxy's X-Forwarded-For is kept.
+/// The changes to the forwarding headers that precede Envoy's detection of the client.
 pub(super) fn early_mutations(options: &ClientOptions) -> Vec<Action> {
-    let ClientIpDetection { source, skip_xff_append } = &options.client_ip;
-    let may_append = match source {
-        ClientIpSource::TrustedCidrs(networks) => networks.is_empty(),
-        // A custom header must hold one address.
-        ClientIpSource::Header { name, .. } => name.as_str() != FORWARDED_FOR,
-        ClientIpSource::Peer | ClientIpSource::TrustedHops(_) | ClientIpSource::TrustedHeader { .. } => true,
-    };
-    // The cases: (the received header is kept, the peer's address is not added here).
-    let forwarded_for = match (trusts_a_proxy(source), *skip_xff_append || !may_append) {
-        (false, false) => Some(set(FORWARDED_FOR, PEER)),
-        (false, true) => Some(remove(FORWARDED_FOR)),
-        (true, false) => Some(add(FORWARDED_FOR, PEER, HeaderAppendAction::AppendIfExistsOrAdd)),
-        (true, true) => None,
-    };
-    let forwarded_host = (!is_set_by_policy(FORWARDED_HOST, options)).then(|| set(FORWARDED_HOST, HOST));
-    let mut actions = normalize_addresses(source);
-    actions.extend(forwarded_for.into_iter().chain(forwarded_host));
+    let mut actions = normalize_addresses(&options.client_ip.source);
+    actions.extend(forwarded_for_mutation(&options.client_ip));
+    if !is_set_by_policy(FORWARDED_HOST, options) {
+        actions.push(set(FORWARDED_HOST, HOST));
+    }
+
+    // With a detection extension, Envoy skips its own cleaning of a client's request.
     if detection_extension(&options.client_ip).is_some() {
         actions.extend(EDGE_HEADERS.map(remove));
-        // Envoy then only generates a missing ID.
+        // It also generates a request ID only if there is none.
         if matches!(options.headers.request_id, None | Some(RequestIdMode::Generate)) {
             actions.push(remove("x-request-id"));
         }
@@ -119,45 +122,72 @@ pub(super) fn early_mutations(options: &ClientOptions) -> Vec<Action> {
     actions
 }
 
-/// The scheme by the PROXY header's port, where Envoy sets `X-Forwarded-Proto` itself.
+/// The change to X-Forwarded-For, if any. The received header is kept only if a proxy is trusted.
+fn forwarded_for_mutation(detection: &ClientIpDetection) -> Option<Action> {
+    let may_append = match &detection.source {
+        // The detection extension appends the peer.
+        ClientIpSource::TrustedCidrs(networks) => networks.is_empty(),
+        // A custom header must hold one address.
+        ClientIpSource::Header { name, .. } => name.as_str() != FORWARDED_FOR,
+        ClientIpSource::Peer | ClientIpSource::TrustedHops(_) | ClientIpSource::TrustedHeader { .. } => true,
+    };
+    let adds_peer = may_append && !detection.skip_xff_append;
+
+    if trusts_a_proxy(&detection.source) {
+        adds_peer.then(|| add(FORWARDED_FOR, PEER, HeaderAppendAction::AppendIfExistsOrAdd))
+    } else if adds_peer {
+        Some(set(FORWARDED_FOR, PEER))
+    } else {
+        Some(remove(FORWARDED_FOR))
+    }
+}
+
+/// The setting that derives the scheme from the PROXY header's destination port, where Envoy sets `X-Forwarded-Proto` itself.
+/// `None` if the port says nothing about the scheme.
 pub(super) fn scheme_by_port(options: &ClientOptions) -> Option<ForwardProtoConfig> {
-    let widened = |ports: &[u16]| ports.iter().copied().map(u32::from).collect();
+    let to_u32 = |ports: &[u16]| ports.iter().copied().map(u32::from).collect();
     let (https, http): (&[u16], &[u16]) = match &options.scheme_ports {
         Some(ports) => (&ports.https, &ports.http),
         None if options.scheme.uses_proxy_port => (&[SchemeDetection::HTTPS_PORT], &[]),
         None => return None,
     };
-    Some(ForwardProtoConfig {
-        https_destination_ports: widened(https),
-        http_destination_ports: widened(http),
-    })
+    Some(ForwardProtoConfig { https_destination_ports: to_u32(https), http_destination_ports: to_u32(http) })
 }
 
-/// The same where Envoy keeps the received header, which it does for any peer if it has a detection extension.
+/// The mutation that derives the scheme from the PROXY header's destination port, where Envoy keeps the received
+/// `X-Forwarded-Proto`. It does that for any peer if it has a detection extension.
 pub(super) fn scheme_mutation(detection: SchemeDetection) -> Option<Action> {
+    if !detection.uses_proxy_port {
+        return None;
+    }
     let scheme = format!("%CEL(destination.port == {} ? 'https' : '')%", SchemeDetection::HTTPS_PORT);
-    detection.uses_proxy_port.then(|| set("x-forwarded-proto", &scheme))
+    Some(set("x-forwarded-proto", &scheme))
 }
 
-/// Makes Envoy read the client's address as the native proxy does. It cannot read an address with a port, which some load
-/// balancers write. And of a repeated custom header it would take the first, which may be the client's own.
+/// The mutations that make Envoy read the client's address as the native proxy does. Envoy cannot read an address with a
+/// port, which some load balancers write. And of a repeated custom header it would take the first, which may be the client's
+/// own.
 ///
 /// An expression that is empty or fails leaves the header as it is.
 fn normalize_addresses(source: &ClientIpSource) -> Vec<Action> {
-    let Some(name) = source.header_name().filter(|name| trusts_a_proxy(source) && *name != "host") else {
+    let Some(name) = source.header_name() else { return Vec::new() };
+    if !trusts_a_proxy(source) || name == "host" {
         return Vec::new();
-    };
+    }
+
     // A header's name may have these characters, which would end the string or the operator.
     let value = format!("request.headers['{}']", name.replace('\'', r"\x27").replace('%', r"\x25"));
-    let remove_last_port = set(
-        name,
-        &format!(
-            r"%CEL({value}.matches(r'{ENTRY_WITH_PORT}') ? re.extract({value}, r'{ENTRY_WITH_PORT}', r'\1\2\3\4') : '')%"
-        ),
+    let without_last_port = format!(
+        r"%CEL({value}.matches(r'{ENTRY_WITH_PORT}') ? re.extract({value}, r'{ENTRY_WITH_PORT}', r'\1\2\3\4') : '')%"
     );
+    let remove_last_port = set(name, &without_last_port);
+
+    // Each repetition of `remove_last_port` removes one port, from the end of the list.
     match source {
         ClientIpSource::Header { .. } => {
-            vec![set(name, &format!("%CEL({value}.contains(',') ? {value} : '')%")), remove_last_port]
+            // CEL sees repeated headers joined by commas. Writing that back makes them one header.
+            let join_repeated = set(name, &format!("%CEL({value}.contains(',') ? {value} : '')%"));
+            vec![join_repeated, remove_last_port]
         }
         ClientIpSource::TrustedHops(hops) => {
             vec![remove_last_port; (*hops).min(MAX_ENTRIES_WITH_PORTS) as usize]
@@ -171,7 +201,8 @@ pub(super) fn untrusted_removals(options: &ClientOptions) -> impl Iterator<Item 
     ["forwarded", "x-forwarded-port"].into_iter().filter(|name| !is_set_by_policy(name, options)).map(remove)
 }
 
-/// Whether an early mutation always replaces the client's value. One with operators may expand to nothing, and would not.
+/// Whether the listener's policy always replaces the client's value of a header. A value with operators does not count,
+/// because it may expand to nothing.
 fn is_set_by_policy(name: &str, options: &ClientOptions) -> bool {
     options.headers.early_request.constant(name).is_some()
 }

@@ -37,22 +37,24 @@ use crate::values::{any, text};
 
 const NAME: &str = "portcullis.connection_auth";
 
-/// The filter state that holds what a mirror gets in place of such credentials.
+/// The key of the filter state that holds what a mirror gets in place of NTLM or Negotiate credentials.
 const REDACTED: &str = "portcullis.redacted_credentials";
 
-/// The headers that may hold such credentials.
+/// The headers that may hold NTLM or Negotiate credentials.
 pub(crate) const CREDENTIAL_HEADERS: [&str; 2] = ["authorization", "proxy-authorization"];
 
-/// Matches their values up to the scheme, and captures it. Envoy joins repeated headers with commas. `\C` is any byte, so a
-/// value need not be UTF-8.
+/// A regular expression that matches the value of such a header up to the scheme, and captures the scheme. Envoy joins
+/// repeated headers with commas. `\C` is any byte, so a value need not be UTF-8.
 pub(crate) const AUTH_SCHEME_REGEX: &str = r"(?:\C*,)?[ \t]*((?i:ntlm|negotiate))";
 
-/// The filter. It has to follow all filters that may set credentials.
+/// The filter that sets the filter state, only on requests with such credentials. It has to follow all filters that may set
+/// credentials.
 pub(super) fn filter() -> HttpFilter {
     let config = Config {
         on_request_headers: vec![pool_key(), filter_state_value(REDACTED, "envoy.string", "redacted")],
         ..Config::default()
     };
+
     let conditional = ExtensionWithMatcher {
         xds_matcher: Some(skip_without_credentials()),
         extension_config: Some(TypedExtensionConfig {
@@ -61,6 +63,7 @@ pub(super) fn filter() -> HttpFilter {
         }),
         ..ExtensionWithMatcher::default()
     };
+
     HttpFilter {
         name: NAME.to_owned(),
         config_type: Some(http_filter::ConfigType::TypedConfig(any(&conditional))),
@@ -68,7 +71,8 @@ pub(super) fn filter() -> HttpFilter {
     }
 }
 
-/// The changes to a mirrored request. Without the filter state their value is empty, and Envoy skips them.
+/// The changes that redact such credentials in a mirrored request. For other requests the filter state is missing, so the
+/// new value is empty, and Envoy skips the change.
 pub(crate) fn redactions() -> Vec<HeaderMutation> {
     let redaction = |header| {
         let overwrite = HeaderValueOption {
@@ -80,6 +84,7 @@ pub(crate) fn redactions() -> Vec<HeaderMutation> {
     CREDENTIAL_HEADERS.map(redaction).into()
 }
 
+/// The filter state that gives a client connection its own pool: the connection's ID, shared with the upstream connection.
 fn pool_key() -> FilterStateValue {
     FilterStateValue {
         shared_with_upstream: SharedWithUpstream::Once.into(),
@@ -101,9 +106,11 @@ pub(crate) fn filter_state_value(key: &str, factory: &str, format: &str) -> Filt
     }
 }
 
+/// The matcher that skips the filter if neither header has such credentials.
 fn skip_without_credentials() -> Matcher {
     let predicate = CREDENTIAL_HEADERS.map(has_credentials).into();
     let either = Predicate { match_type: Some(MatchType::OrMatcher(PredicateList { predicate })) };
+
     let skip = MatcherExtension { name: "skip".to_owned(), typed_config: Some(any(&SkipFilter {})) };
     let neither = FieldMatcher {
         predicate: Some(Predicate { match_type: Some(MatchType::NotMatcher(Box::new(either))) }),
@@ -113,6 +120,7 @@ fn skip_without_credentials() -> Matcher {
     Matcher { matcher_type: Some(list), ..Matcher::default() }
 }
 
+/// True if this request header has NTLM or Negotiate credentials.
 fn has_credentials(header: &str) -> Predicate {
     let input = HttpRequestHeaderMatchInput { header_name: header.to_owned() };
     let regex = RegexMatcher {

@@ -23,7 +23,7 @@ const RESET_BY_BACKEND: &str = "response.code_details.endsWith('{remote_reset}')
 ///
 /// Source: "gRPC over HTTP2": the value is up to eight digits and a unit.
 const DEADLINE_GROUPS: [(&str, u32); 5] = [
-    // Below 10 ms, 100 ms, 1 s and 10 s.
+    // Deadlines below 10 ms, 100 ms, 1 s and 10 s, and then all others. Each pattern also matches shorter deadlines.
     (r"\d{1,7}n|\d{1,4}u|\dm", 0),
     (r"\d+n|\d{1,5}u|\d{1,2}m", 10),
     (r"\d{1,6}u|\d{1,3}m", 100),
@@ -31,7 +31,7 @@ const DEADLINE_GROUPS: [(&str, u32); 5] = [
     (r"\d+[umSMH]", 10_000),
 ];
 
-/// The condition on a local reply.
+/// The condition for a local reply that is due to a backend resetting a gRPC call at its deadline.
 pub(super) fn reset_at_deadline() -> FilterSpecifier {
     let groups = DEADLINE_GROUPS.map(|(pattern, milliseconds)| {
         let has_deadline = request(header("grpc-timeout", matcher(MatchPattern::SafeRegex(regex(pattern)))));

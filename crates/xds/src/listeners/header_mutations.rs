@@ -17,32 +17,41 @@ const PSEUDO_HEADERS: [&str; 6] = [":authority", ":method", ":path", ":protocol"
 
 /// The mutations in order, without those that would change `Host` or a pseudo-header.
 pub(crate) fn actions(mutations: &HeaderMutations) -> Vec<Action> {
+    let mut actions: Vec<Action> = mutations.ordered.iter().filter_map(ordered_action).collect();
+
     let additions = [
         (&mutations.add, HeaderAppendAction::AppendIfExistsOrAdd),
         (&mutations.set, HeaderAppendAction::OverwriteIfExistsOrAdd),
         (&mutations.add_if_absent, HeaderAppendAction::AddIfAbsent),
     ];
-    let additions = additions.into_iter().flat_map(|(headers, how)| {
-        headers
-            .iter()
-            .filter(|(name, _)| is_mutable(name))
-            .map(move |(name, value)| addition(name, value, how))
-    });
-    let removals = mutations.remove.iter().filter(|name| is_mutable(name)).map(|name| remove(name.as_str()));
-    let matching = mutations.remove_matching.iter().filter_map(remove_matching);
-    let ordered = mutations.ordered.iter().filter_map(|mutation| match mutation {
+    for (headers, how) in additions {
+        for (name, value) in headers {
+            if is_mutable(name) {
+                actions.push(addition(name, value, how));
+            }
+        }
+    }
+
+    actions.extend(mutations.remove.iter().filter(|name| is_mutable(name)).map(|name| remove(name.as_str())));
+    actions.extend(mutations.remove_matching.iter().filter_map(remove_matching));
+    actions
+}
+
+/// The action for one entry of an ordered list of mutations. `None` if it would change `Host` or a pseudo-header.
+fn ordered_action(mutation: &HeaderMutation) -> Option<Action> {
+    match mutation {
         HeaderMutation::Write(write) => is_mutable(&write.name).then(|| ordered_write(write)),
         HeaderMutation::Remove(name) => is_mutable(name).then(|| remove(name.as_str())),
         HeaderMutation::RemoveMatching(names) => remove_matching(names),
-    });
-    ordered.chain(additions).chain(removals).chain(matching).collect()
+    }
 }
 
-/// `None` if it would remove a pseudo-header.
+/// The action that removes the headers whose names match. `None` if it would remove a pseudo-header.
 fn remove_matching(names: &StringMatch) -> Option<Action> {
-    let spares_pseudo_headers = !PSEUDO_HEADERS.iter().any(|name| names.matches(name.as_bytes()));
-    spares_pseudo_headers
-        .then(|| Action::RemoveOnMatch(RemoveOnMatch { key_matcher: Some(string_match(names)) }))
+    if PSEUDO_HEADERS.iter().any(|name| names.matches(name.as_bytes())) {
+        return None;
+    }
+    Some(Action::RemoveOnMatch(RemoveOnMatch { key_matcher: Some(string_match(names)) }))
 }
 
 fn ordered_write(write: &HeaderWrite) -> Action {
@@ -63,7 +72,8 @@ fn is_mutable(name: &HeaderName) -> bool {
     name.as_str() != "host"
 }
 
-/// A value whose operators expand to nothing adds no header, but a value that is written empty does.
+/// The action that adds or sets a header. A value whose operators expand to nothing adds no header, but a value that is
+/// written empty does.
 fn addition(name: &HeaderName, value: &FormatString, how: HeaderAppendAction) -> Action {
     Action::Append(HeaderValueOption {
         append_action: how.into(),
@@ -86,6 +96,7 @@ pub(crate) fn remove(name: &str) -> Action {
     Action::Remove(name.to_owned())
 }
 
+/// Wraps actions as the list of mutations that Envoy's filters take.
 pub(crate) fn list(actions: impl IntoIterator<Item = Action>) -> Vec<Mutation> {
     actions.into_iter().map(|action| Mutation { action: Some(action) }).collect()
 }

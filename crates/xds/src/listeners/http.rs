@@ -55,13 +55,15 @@ impl<'s> Downstream<'s> {
         }
     }
 
-    /// If ALPN has a single protocol, the codec is fixed to it, so that clients cannot use another even without
-    /// ALPN.
+    /// The connection manager's codec. If ALPN has a single protocol, the codec is fixed to it, so that clients cannot use another
+    /// even without ALPN.
     fn codec(&self) -> CodecType {
-        match (self, self.server().map(|server| &*server.options.alpn)) {
-            (Downstream::Quic(..), _) => CodecType::Http3,
-            (_, Some([Alpn::H2])) => CodecType::Http2,
-            (_, Some([Alpn::Http11])) => CodecType::Http1,
+        if matches!(self, Downstream::Quic(..)) {
+            return CodecType::Http3;
+        }
+        match self.server().map(|server| &*server.options.alpn) {
+            Some([Alpn::H2]) => CodecType::Http2,
+            Some([Alpn::Http11]) => CodecType::Http1,
             _ => CodecType::Auto,
         }
     }
@@ -80,9 +82,11 @@ pub(super) fn network_filters(
         Downstream::TlsWithQuic(_, value) | Downstream::Quic(_, Some(value)) => Some(alt_svc(value)),
         _ => None,
     };
+
     let mut access_log = access_log::for_listeners(listeners, LogPoint::Requests, upstreams);
-    // Last, so that patches find the configured logs at their indexes.
+    // The loggers for traffic statistics come last, so that patches find the configured logs at their indexes.
     access_log.extend(traffic_stats::loggers(listeners, super::local_replies::not_found_for_address()));
+
     let manager = HttpConnectionManager {
         codec_type: downstream.codec().into(),
         stat_prefix: "http".to_owned(),
@@ -98,9 +102,10 @@ pub(super) fn network_filters(
         request_id_extension: request_id(listeners),
         ..request_settings::manager(&first.client, settings)
     };
+
     let copies_headers = listeners.iter().any(|listener| listener.copies_forwarding_headers);
-    let copies = if copies_headers { forwarding::early_mutations(&first.client) } else { Vec::new() };
-    let manager = with_client_identity(manager, first, downstream.server(), copies);
+    let header_copies = if copies_headers { forwarding::early_mutations(&first.client) } else { Vec::new() };
+    let manager = with_client_identity(manager, first, downstream.server(), header_copies);
     connection_limit::before(network_filter(&manager), first)
 }
 
@@ -139,7 +144,8 @@ fn alt_svc(value: &str) -> HttpFilter {
     http_filter("envoy.filters.http.header_mutation/alt-svc", &filter)
 }
 
-/// Set only for HTTP/3, because Envoy logs a warning about extended CONNECT for each listener that has it.
+/// The HTTP/3 options. They are set only on a connection manager that serves HTTP/3, because Envoy logs a warning about
+/// extended CONNECT for each listener that has them.
 fn http3(settings: &Settings) -> Http3ProtocolOptions {
     Http3ProtocolOptions {
         quic_protocol_options: Some(quic::protocol_options(settings)),
@@ -159,18 +165,24 @@ fn with_client_identity(
 ) -> HttpConnectionManager {
     use RequestIdMode::{Generate, Preserve, PreserveOrGenerate};
     let options = &listener.client;
-    let mode = server.and_then(|server| server.clients.as_ref()).map(|clients| clients.mode);
-    let certificate = CertificateForwarding::new(mode, options.headers.xfcc.as_ref());
+
+    let client_mode = server.and_then(|server| server.clients.as_ref()).map(|clients| clients.mode);
+    let certificate = CertificateForwarding::new(client_mode, options.headers.xfcc.as_ref());
     certificate.configure(&mut manager);
+
     client_ip::configure(&mut manager, &options.client_ip);
     manager.forward_proto_config = client_ip::scheme_by_port(options);
+
     let request_id = options.headers.request_id.unwrap_or(Generate);
     manager.generate_request_id = Some(boolean(matches!(request_id, Generate | PreserveOrGenerate)));
     manager.preserve_external_request_id = matches!(request_id, Preserve | PreserveOrGenerate);
-    let tls_listener = server.map(|_| names::tls_listener(listener));
+
+    let tls_listener = server.is_some().then(|| names::tls_listener(listener));
     manager.early_header_mutation_extensions =
         vec![early_mutations(options, header_copies, tls_listener.as_deref(), &certificate)];
-    manager.http_filters.splice(..0, client_filters::before_chain(listener, certificate.leftover_header()));
+
+    let first_filters = client_filters::before_chain(listener, certificate.leftover_header());
+    manager.http_filters.splice(..0, first_filters);
     manager
 }
 
@@ -182,26 +194,36 @@ fn early_mutations(
     tls_listener: Option<&str>,
     certificate: &CertificateForwarding<'_>,
 ) -> TypedExtensionConfig {
-    let actions = header_mutations::actions(&options.headers.early_request)
-        .into_iter()
-        .chain(header_copies)
-        .chain(client_ip::early_mutations(options))
-        .chain(client_ip::scheme_mutation(options.scheme))
-        .chain(tls_listener.map(|name| header_mutations::set(LISTENER_HEADER, name)))
-        .chain(client_ip::untrusted_removals(options))
-        .chain([header_mutations::remove(REDIRECT_HEADER)])
-        .chain(upgrades::early_mutations())
-        .chain(certificate.early_mutations());
+    let mut actions = header_mutations::actions(&options.headers.early_request);
+
+    // The received forwarding headers are copied before they are replaced.
+    actions.extend(header_copies);
+    actions.extend(client_ip::early_mutations(options));
+    actions.extend(client_ip::scheme_mutation(options.scheme));
+
+    // Several TLS listeners share a route table, which tells them apart by this header.
+    if let Some(name) = tls_listener {
+        actions.push(header_mutations::set(LISTENER_HEADER, name));
+    }
+
+    actions.extend(client_ip::untrusted_removals(options));
+    actions.push(header_mutations::remove(REDIRECT_HEADER));
+    actions.extend(upgrades::early_mutations());
+    actions.extend(certificate.early_mutations());
     extension("header_mutation", &HeaderMutation { mutations: header_mutations::list(actions) })
 }
 
-/// How request IDs interact with tracing, unless that is the default.
+/// The setting for how request IDs interact with tracing. `None` if the listeners use Envoy's default.
 fn request_id(listeners: &[&Arc<Listener>]) -> Option<RequestIdExtension> {
     // `tuning` holds the listener's options, such as telemetry settings.
-    let options = listeners.first().map(|listener| listener.tuning.request_id).unwrap_or_default();
+    let options = listeners.first()?.tuning.request_id;
+    if options == RequestIdUse::default() {
+        return None;
+    }
+
     let config = UuidRequestIdConfig {
         pack_trace_reason: Some(boolean(options.packs)),
         use_request_id_for_trace_sampling: Some(boolean(options.samples)),
     };
-    (options != RequestIdUse::default()).then(|| RequestIdExtension { typed_config: Some(any(&config)) })
+    Some(RequestIdExtension { typed_config: Some(any(&config)) })
 }

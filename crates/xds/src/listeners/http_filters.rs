@@ -24,7 +24,9 @@ pub(super) fn for_listeners(
     let mut filters = vec![authority::check()];
     filters.extend(alt_svc);
     filters.extend([ambiguous_paths::gate(), chain::placeholder()]);
-    filters.extend(listeners.first().into_iter().flat_map(|first| client_filters::after_chain(first)));
+    if let Some(first) = listeners.first() {
+        filters.extend(client_filters::after_chain(first));
+    }
     filters.extend([super::connection_auth::filter(), upgrades::filter(), router(listeners, upstreams)]);
     filters
 }

@@ -1,4 +1,4 @@
-//! TCP proxying.
+//! The network filters that proxy the connections of TCPRoutes and TLSRoutes.
 
 use std::sync::Arc;
 
@@ -34,14 +34,16 @@ pub(super) fn table(routes: &L4Routes) -> L4Table<()> {
 /// The route for the server names that match `pattern` and no narrower one. A wildcard is looked up as its literal
 /// text, such as `*.a.test`.
 pub(super) fn select_route<'t>(table: &'t L4Table<()>, pattern: &HostPattern) -> Option<&'t Arc<L4Route>> {
-    let name = Some(pattern).filter(|pattern| **pattern != HostPattern::Any).map(ToString::to_string);
-    Some(&table.lookup(name.as_deref())?.route)
+    let server_name = if *pattern == HostPattern::Any { None } else { Some(pattern.to_string()) };
+    Some(&table.lookup(server_name.as_deref())?.route)
 }
 
 /// The one route of a TCP listener that gets its connections.
 pub(crate) fn served_tcp_route(routes: &L4Routes) -> Option<&Arc<L4Route>> {
     let table = table(routes);
     let selected = select_route(&table, &HostPattern::Any)?;
+
+    // The table holds a clone, so the result is found again in `routes`, which outlive it.
     routes.iter().find(|route| Arc::ptr_eq(route, selected))
 }
 
@@ -53,37 +55,42 @@ pub(super) fn network_filters(
     settings: &Settings,
 ) -> Vec<Filter> {
     let Some(route) = route else { return Vec::new() };
-    let clusters = destination::for_connections(route, listener, upstreams).into_iter().map(|destination| {
-        ClusterWeight { name: destination.cluster, weight: destination.weight, metadata_match: None }
-    });
-    let clusters: Vec<ClusterWeight> = clusters.collect();
+    let clusters: Vec<ClusterWeight> = destination::for_connections(route, listener, upstreams)
+        .into_iter()
+        .map(|destination| ClusterWeight {
+            name: destination.cluster,
+            weight: destination.weight,
+            metadata_match: None,
+        })
+        .collect();
     if clusters.is_empty() {
         return Vec::new();
     }
-    let by_address = HashPolicy { policy_specifier: Some(PolicySpecifier::SourceIp(SourceIp {})) };
-    let proxy = TcpProxy {
-        hash_policy: upstreams
-            .any_hashes_source_address(&route.backends)
-            .then_some(by_address)
-            .into_iter()
-            .collect(),
+
+    let mut hash_policy = Vec::new();
+    if upstreams.any_hashes_source_address(&route.backends) {
+        hash_policy.push(HashPolicy { policy_specifier: Some(PolicySpecifier::SourceIp(SourceIp {})) });
+    }
+    let connection = &listener.client.connection;
+    let config = TcpProxy {
+        hash_policy,
         stat_prefix: "tcp".to_owned(),
         access_log: access_log::for_listeners(&[listener], LogPoint::Requests, upstreams),
         max_connect_attempts: Some(number(CONNECT_ATTEMPTS)),
         cluster_specifier: Some(ClusterSpecifier::WeightedClusters(WeightedCluster { clusters })),
         idle_timeout: listener.client.timeouts.tcp_idle.map(duration),
-        max_downstream_connection_duration: listener.client.connection.max_duration.and_then(unless_zero),
-        max_downstream_connection_duration_jitter_percentage: listener
-            .client
-            .connection
+        max_downstream_connection_duration: connection.max_duration.and_then(unless_zero),
+        max_downstream_connection_duration_jitter_percentage: connection
             .max_duration_jitter_percent
             .map(percent),
         ..TcpProxy::default()
     };
     let proxy = Filter {
         name: "envoy.filters.network.tcp_proxy".to_owned(),
-        config_type: Some(filter::ConfigType::TypedConfig(any(&proxy))),
+        config_type: Some(filter::ConfigType::TypedConfig(any(&config))),
     };
+
+    // A backend that is a dynamic resolver needs the server name resolved before the proxy connects.
     let Some(dns) = upstreams.dynamic_resolution(&route.backends) else {
         return connection_limit::before(proxy, listener);
     };

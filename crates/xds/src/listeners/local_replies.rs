@@ -28,12 +28,12 @@ const ADDRESS_DENIED: &str = "response.code_details.endsWith('{address_denied}')
 /// A CEL condition: an RBAC filter of ours found the host or the rewritten path invalid.
 const INVALID_REQUEST: &str = "response.code_details.contains('_policy[invalid-')";
 
-/// A CEL condition: the reply is Envoy's own error, and not what a service, a script or a response override has written. The
-/// last has no details. The only direct responses on routes with pages are those of rules that fail.
+/// A CEL condition: the reply is Envoy's own error, and not what a service, a script or a response override has written. A
+/// response override's reply has no details. The only direct responses on routes with pages are those of rules that fail.
 const OWN_ERROR: &str = "!(response.code_details in ['', 'ext_authz_denied']) && (response.flags != 0 \
                          || response.code_details.matches('^direct_response|^ext_proc_error|rate_limited$'))";
 
-/// The mappers, of which the first that matches applies.
+/// The local reply mappers. Only the first that matches a reply applies.
 pub(super) fn config() -> LocalReplyConfig {
     let has_pages = browser_pages::route_has_pages();
     let page_statuses = either(BrowserPage::ALL.map(|page| status(Op::Eq, page.status.into())));
@@ -41,21 +41,22 @@ pub(super) fn config() -> LocalReplyConfig {
         // gRPC calls must fail with UNAVAILABLE, which Envoy derives from 503 but not from 421 or 500.
         mapper([either([status(Op::Eq, 421), status(Op::Eq, 500)]), request(is_grpc_call())], 503),
         deadline_exceeded(),
+        // A backend's reset is a 502, which browsers get with a page.
         ResponseMapper { status_code: Some(number(502)), ..browser_page(both(backend_reset()), &has_pages) },
         mapper(backend_reset(), 502),
-        // An ExternalAuth denial must not look like success.
+        // An ExternalAuth denial (the flag UAEX) must not look like success.
         mapper([status(Op::Le, 299), any_flag(&["UAEX"])], 403),
         // CONNECT matches no route, and is reported as not implemented.
         mapper([status(Op::Eq, 404), request(header(":method", exact("CONNECT")))], 501),
         ResponseMapper { body: Some(text("bad request".to_owned())), ..by_details(INVALID_REQUEST, 400) },
-        // Every listener has it, so that none changes when a dynamic resolver is added.
+        // Every listener has this mapper, so that no listener changes when a dynamic resolver is added.
         by_details(ADDRESS_DENIED, 403),
         browser_page(page_statuses, &format!("{has_pages} && {OWN_ERROR}")),
     ];
     LocalReplyConfig { mappers, body_format: None }
 }
 
-/// The backend closed the connection, or reset the stream, without a response.
+/// The conditions for a backend that closed the connection (the flag UC), or reset the stream (UR), without a response.
 fn backend_reset() -> [FilterSpecifier; 2] {
     [status(Op::Eq, 503), any_flag(&["UC", "UR"])]
 }
@@ -68,6 +69,7 @@ fn browser_page(condition: FilterSpecifier, cel_condition: &str) -> ResponseMapp
     let is_not_grpc =
         HeaderMatcher { invert_match: true, treat_missing_header_as_empty: true, ..is_grpc_call() };
     let is_browser = both([request(accepts_html), request(is_not_grpc)]);
+
     ResponseMapper {
         filter: Some(filter(both([both([condition, is_browser]), expression(cel_condition)]))),
         body_format_override: Some(browser_pages::body()),
@@ -103,7 +105,7 @@ fn mapper(conditions: [FilterSpecifier; 2], status: u32) -> ResponseMapper {
     }
 }
 
-/// The requests for an IP address that get 404.
+/// An access log filter for the requests that have an IP address as their host, and get 404.
 pub(super) fn not_found_for_address() -> AccessLogFilter {
     let is_address = header(":authority", matcher(MatchPattern::SafeRegex(regex(r"[0-9.:]*|\[.*"))));
     filter(both([status(Op::Eq, 404), request(is_address)]))
@@ -130,6 +132,7 @@ pub(super) fn comparison(op: Op, constant: u32) -> ComparisonFilter {
     ComparisonFilter { op: op.into(), value: Some(value) }
 }
 
+/// The condition that the request has a matching header.
 pub(super) fn request(header: HeaderMatcher) -> FilterSpecifier {
     FilterSpecifier::HeaderFilter(HeaderFilter { header: Some(header) })
 }

@@ -26,7 +26,7 @@ const ALPN: &str = "h3";
 /// The interval of keepalive pings while a request is open. It is below the 30 s idle timeout of common clients. After six
 /// pings without other traffic, Envoy doubles it each time.
 const PING_INTERVAL: Duration = Duration::from_secs(20);
-/// Stands for a disabled timeout. It is the longest idle timeout that Envoy negotiates.
+/// What a disabled timeout becomes. It is the longest idle timeout that Envoy negotiates.
 const MAX_TIMEOUT: Duration = Duration::from_secs(600);
 
 /// The QUIC listener of a port. `None` if no HTTP/3 listener of the port has a certificate.
@@ -38,26 +38,31 @@ pub(super) fn listener(
     settings: &Settings,
     upstreams: &UpstreamRecorder<'_>,
 ) -> Option<EnvoyListener> {
-    let quic_listeners: Vec<(&Arc<Listener>, Option<&TlsServer>)> =
-        port.listeners.iter().filter_map(|listener| with_quic_tls(listener)).collect();
-    let fallback_server = quic_listeners.iter().find_map(|(_, server)| *server)?;
+    let quic_listeners: Vec<QuicListener<'_>> = port.listeners.iter().filter_map(QuicListener::new).collect();
+    let fallback_server = quic_listeners.iter().find_map(|quic| quic.server)?;
     let alt_svc = AltSvc::new(port, settings);
-    let chain = |(listener, server): &(&Arc<Listener>, Option<&TlsServer>)| match server {
-        Some(server) => http3_chain(address, listener, server, &alt_svc, settings, upstreams),
-        None => with_tls(
-            listener,
-            vec![http::misdirected(listener, CodecType::Http3, settings, upstreams)],
-            fallback_server,
-            upstreams,
-        ),
-    };
-    let server_names = server_names(port);
-    let of_hosts = quic_listeners.iter().filter(|(_, server)| server.is_some()).flat_map(|(listener, _)| {
-        host_chains(listener, &server_names, |_, server| {
+
+    let mut filter_chains = Vec::new();
+    for &QuicListener { listener, server } in &quic_listeners {
+        let chain = if let Some(server) = server {
             http3_chain(address, listener, server, &alt_svc, settings, upstreams)
-        })
-    });
-    let timeouts = || quic_listeners.iter().map(|(listener, _)| listener.client.timeouts);
+        } else {
+            // A QUIC chain cannot close connections, and without a chain a broader listener would get them. So a listener without an
+            // HTTP/3 certificate presents another listener's, and responds 421.
+            let misdirected = http::misdirected(listener, CodecType::Http3, settings, upstreams);
+            quic_chain(listener, vec![misdirected], fallback_server, upstreams)
+        };
+        filter_chains.push(chain);
+    }
+
+    let server_names = server_names(port);
+    for quic in quic_listeners.iter().filter(|quic| quic.server.is_some()) {
+        filter_chains.extend(host_chains(quic.listener, &server_names, |_, server| {
+            http3_chain(address, quic.listener, server, &alt_svc, settings, upstreams)
+        }));
+    }
+
+    let timeouts = || quic_listeners.iter().map(|quic| quic.listener.client.timeouts);
     let idle_timeout = longest(timeouts().map(|timeouts| timeouts.http_idle), settings.idle_timeout);
     let handshake_timeout = longest(timeouts().map(|timeouts| timeouts.tls_handshake), settings.head_timeout);
     Some(EnvoyListener {
@@ -77,13 +82,14 @@ pub(super) fn listener(
             ..UdpListenerConfig::default()
         }),
         per_connection_buffer_limit_bytes: port.socket_options().buffer_bytes.map(number),
-        filter_chains: quic_listeners.iter().map(chain).chain(of_hosts).collect(),
+        filter_chains,
         access_log: access_log::for_connections(port, upstreams),
         ..EnvoyListener::default()
     })
 }
 
-/// QUIC has one timeout for all listeners of a port, so it gets the longest of theirs. It cannot be disabled.
+/// The longest of the listeners' timeouts, because QUIC has one for all listeners of a port. `None` stands for `default`, and
+/// zero for a disabled timeout, which QUIC does not support.
 fn longest(timeouts: impl Iterator<Item = Option<Duration>>, default: Duration) -> Duration {
     let effective = |timeout: Option<Duration>| match timeout {
         Some(Duration::ZERO) => MAX_TIMEOUT,
@@ -92,16 +98,26 @@ fn longest(timeouts: impl Iterator<Item = Option<Duration>>, default: Duration) 
     timeouts.map(effective).max().unwrap_or(default)
 }
 
-/// A listener that owns hostnames on this port, with its TLS settings if it serves HTTP/3. An HTTPS listener is
-/// included so that its hostnames do not fall to a broader listener.
-fn with_quic_tls(listener: &Arc<Listener>) -> Option<(&Arc<Listener>, Option<&TlsServer>)> {
-    match &listener.protocol {
-        ListenerProtocol::Http3(server) => Some((listener, server.as_deref())),
-        ListenerProtocol::Https(_) => Some((listener, None)),
-        _ => None,
+/// A listener that owns hostnames on the QUIC port. An HTTPS listener counts too, so that its hostnames do not fall to a
+/// broader listener.
+struct QuicListener<'p> {
+    listener: &'p Arc<Listener>,
+    /// The TLS settings. `None` if the listener does not serve HTTP/3, or has no certificate.
+    server: Option<&'p TlsServer>,
+}
+
+impl<'p> QuicListener<'p> {
+    /// `None` for a listener of any other protocol.
+    fn new(listener: &'p Arc<Listener>) -> Option<QuicListener<'p>> {
+        match &listener.protocol {
+            ListenerProtocol::Http3(server) => Some(QuicListener { listener, server: server.as_deref() }),
+            ListenerProtocol::Https(_) => Some(QuicListener { listener, server: None }),
+            _ => None,
+        }
     }
 }
 
+/// The stream limit and the keepalive of QUIC connections.
 pub(super) fn protocol_options(settings: &Settings) -> v3::QuicProtocolOptions {
     v3::QuicProtocolOptions {
         max_concurrent_streams: Some(number(settings.streams)),
@@ -127,12 +143,11 @@ fn http3_chain(
     let table = names::tls_routes(&tcp_address, listener);
     let downstream = Downstream::Quic(server, alt_svc.value(listener));
     let filters = http::network_filters(&table, &downstream, &[listener], upstreams, settings);
-    with_tls(listener, filters, server, upstreams)
+    quic_chain(listener, filters, server, upstreams)
 }
 
-/// A chain for a listener's server names. A listener without an HTTP/3 certificate presents another listener's and
-/// serves nothing: a QUIC chain cannot close connections, and without a chain a broader listener would get them.
-fn with_tls(
+/// A chain for a listener's server names, with these filters and the certificates of `server`.
+fn quic_chain(
     listener: &Listener,
     filters: Vec<Filter>,
     server: &TlsServer,
@@ -145,6 +160,7 @@ fn with_tls(
         enable_early_data: Some(boolean(false)),
         ..QuicDownstreamTransport::default()
     };
+
     let server_names = match &listener.hostname {
         HostPattern::Any => Vec::new(),
         pattern => domain(pattern).into_iter().collect(),
