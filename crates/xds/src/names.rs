@@ -43,16 +43,17 @@ pub(crate) fn tls_routes(address: &BindAddress, tls_listener: &Listener) -> Arc<
 pub(crate) fn tls_listener(tls_listener: &Listener) -> String {
     let mut name =
         format!("{}/{}{}", listener_id(&tls_listener.id), tls_listener.hostname, mtls_suffix(tls_listener));
-    let has_further_rules = |clients: &&ClientValidation| {
-        clients.mode != ClientMode::AllowValidOnly || *clients.checks != CertificateChecks::default()
-    };
-    if let Some(clients) = enforced_validation(tls_listener).filter(has_further_rules) {
+
+    if let Some(clients) = enforced_validation(tls_listener)
+        && (clients.mode != ClientMode::AllowValidOnly || *clients.checks != CertificateChecks::default())
+    {
+        // The suffix stands for plain validation. Any other mode or check is added as a digest.
         let _ = write!(name, "={}", digest(&(clients.mode, &*clients.checks)));
     }
     name
 }
 
-/// Marks the names for a listener that may reject clients by their certificates.
+/// The suffix of the names for a listener that may reject clients by their certificates. Empty for any other listener.
 fn mtls_suffix(tls_listener: &Listener) -> &'static str {
     if enforced_validation(tls_listener).is_some() { "?guarded" } else { "" }
 }
@@ -77,14 +78,20 @@ pub(crate) fn cluster(
     variant: ClusterVariant,
 ) -> Arc<str> {
     let mut name = cluster.key.to_string();
-    if let Some(client_certificate) = client_certificate.filter(|_| cluster.tls.is_some()) {
+    if cluster.tls.is_some()
+        && let Some(client_certificate) = client_certificate
+    {
         let _ = write!(name, "?client={}", client_certificate.origin());
     }
     if let Some(defaults) = tls_defaults {
         let _ = write!(name, "?tls={}", digest(defaults));
     }
-    name.push_str(if http1.preserves_case { "?preserve-case" } else { "" });
-    name.push_str(if http1.drops_trailers { "?no-trailers" } else { "" });
+    if http1.preserves_case {
+        name.push_str("?preserve-case");
+    }
+    if http1.drops_trailers {
+        name.push_str("?no-trailers");
+    }
     name.push_str(match variant {
         ClusterVariant::Plain => "",
         ClusterVariant::Retries => "?retries",
@@ -101,9 +108,10 @@ pub(crate) fn cluster(
 /// The name of a cluster's ClusterLoadAssignment (EDS). The clusters of a backend share one, unless a policy has
 /// settings that Envoy reads from the endpoints, such as zone weights or a health check port.
 pub(crate) fn load_assignment(cluster: &Cluster) -> Arc<str> {
-    match EndpointLayout::from_policy(&cluster.policy).is_shared() {
-        true => endpoints(&cluster.key.endpoints),
-        false => cluster.key.to_string().into(),
+    if EndpointLayout::from_policy(&cluster.policy).is_shared() {
+        endpoints(&cluster.key.endpoints)
+    } else {
+        cluster.key.to_string().into()
     }
 }
 
@@ -115,7 +123,7 @@ pub(crate) fn digest(part: &impl Serialize) -> String {
     hex(digest.get(..BYTES).unwrap_or_default())
 }
 
-/// The weighted cluster for all backends of a route.
+/// The name of the weighted cluster for all backends of a UDPRoute.
 pub(crate) fn weighted_udp_cluster(route: &Origin) -> Arc<str> {
     format!("shared:{route}").into()
 }

@@ -15,11 +15,11 @@ use crate::routes::{self, Hostnames};
 /// A rule with a match that responds 500 on a listener, because the route table would otherwise be too large.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct RuleOverLimit {
-    /// Its route.
+    /// The route that has the rule.
     pub route: Origin,
-    /// Its index in the route, from 0.
+    /// The rule's index in the route, from 0.
     pub index: usize,
-    /// The listener on which it is not served.
+    /// The listener on which the rule is not served.
     pub listener: ListenerId,
 }
 
@@ -37,19 +37,18 @@ impl fmt::Display for RuleOverLimit {
 /// The rules of a model that its translation does not serve, sorted.
 #[must_use]
 pub fn rules_over_limit(model: &Model) -> Vec<RuleOverLimit> {
-    let mut found = BTreeSet::new();
-    for port_listeners in
-        model.ports.values().flat_map(|port| [listeners::plaintext(port), listeners::over_tls(port)])
-    {
-        let hostnames: Hostnames<'_> = port_listeners.iter().map(|listener| &listener.hostname).collect();
-        for listener in &port_listeners {
-            let rules = routes::rules_over_limit(listener, &hostnames).into_iter();
-            found.extend(rules.map(|(route, index)| RuleOverLimit {
-                route,
-                index,
-                listener: listener.id.clone(),
-            }));
+    let mut over_limit = BTreeSet::new();
+    for port in model.ports.values() {
+        // Plaintext and TLS listeners have separate route tables.
+        for table_listeners in [listeners::plaintext(port), listeners::over_tls(port)] {
+            let hostnames: Hostnames<'_> =
+                table_listeners.iter().map(|listener| &listener.hostname).collect();
+            for listener in &table_listeners {
+                for (route, index) in routes::rules_over_limit(listener, &hostnames) {
+                    over_limit.insert(RuleOverLimit { route, index, listener: listener.id.clone() });
+                }
+            }
         }
     }
-    found.into_iter().collect()
+    over_limit.into_iter().collect()
 }

@@ -38,13 +38,17 @@ pub(crate) enum OperationError {
 }
 
 impl PatchOperation {
-    /// The value, if this adds a whole document.
+    /// The value, if this operation is an `add` without a target, and so adds a whole document.
     pub(crate) fn added_document(&self) -> Option<&Value> {
-        let has_target = [&self.path, &self.json_path].into_iter().flatten().any(|target| !target.is_empty());
-        self.value.as_ref().filter(|_| self.op == "add" && !has_target)
+        let has_path = self.path.as_ref().is_some_and(|path| !path.is_empty());
+        let has_json_path = self.json_path.as_ref().is_some_and(|path| !path.is_empty());
+        if self.op != "add" || has_path || has_json_path {
+            return None;
+        }
+        self.value.as_ref()
     }
 
-    /// Applies it to each of its targets. After an error, the document may be partly changed.
+    /// Applies this operation to each of its targets. After an error, the document may be partly changed.
     pub(crate) fn apply(&self, document: &mut Value) -> Result<(), OperationError> {
         for target in self.targets(document)? {
             if self.op == "add" {
@@ -52,14 +56,25 @@ impl PatchOperation {
             } else if self.op == "replace" {
                 add_field(document, &target);
             }
-            let mut fields =
-                Map::from_iter([("op".to_owned(), json!(self.op)), ("path".to_owned(), json!(target))]);
-            fields.extend(self.from.as_ref().map(|from| ("from".to_owned(), json!(from))));
-            fields.extend(self.value.clone().map(|value| ("value".to_owned(), value)));
-            let operation = serde_json::from_value(fields.into())?;
+
+            let operation = serde_json::from_value(self.standard_operation(&target))?;
             json_patch::patch(document, &[operation]).map_err(|error| OperationError::Failed(error.kind))?;
         }
         Ok(())
+    }
+
+    /// This operation as plain JSON Patch, for one target.
+    fn standard_operation(&self, target: &str) -> Value {
+        let mut fields = Map::new();
+        fields.insert("op".to_owned(), json!(self.op));
+        fields.insert("path".to_owned(), json!(target));
+        if let Some(from) = &self.from {
+            fields.insert("from".to_owned(), json!(from));
+        }
+        if let Some(value) = &self.value {
+            fields.insert("value".to_owned(), value.clone());
+        }
+        Value::Object(fields)
     }
 
     /// The targets as JSON Pointers, in reverse order, so that removing one does not shift the others.
@@ -68,15 +83,21 @@ impl PatchOperation {
         let Some(expression) = self.json_path.as_ref().filter(|expression| !expression.is_empty()) else {
             return Ok(vec![relative.to_owned()]);
         };
+
         let path = JsonPath::parse(&standard_json_path(expression))
             .map_err(|error| OperationError::JsonPath(expression.clone(), error))?;
+        let matches = path.query_located(document);
+
         let separator = if relative.is_empty() || relative.starts_with('/') { "" } else { "/" };
-        let found = path.query_located(document);
-        let pointers =
-            found.locations().map(|found| format!("{}{separator}{relative}", found.to_json_pointer()));
-        let mut pointers: Vec<String> = pointers.collect();
+        let mut pointers: Vec<String> = matches
+            .locations()
+            .map(|location| format!("{}{separator}{relative}", location.to_json_pointer()))
+            .collect();
+        if pointers.is_empty() {
+            return Err(OperationError::NoMatch(expression.clone()));
+        }
         pointers.reverse();
-        if pointers.is_empty() { Err(OperationError::NoMatch(expression.clone())) } else { Ok(pointers) }
+        Ok(pointers)
     }
 }
 
@@ -84,6 +105,7 @@ impl PatchOperation {
 fn standard_json_path(expression: &str) -> String {
     static REGEX_OPERATOR: LazyLock<Option<Regex>> =
         LazyLock::new(|| Regex::new(r#"(@[\w.]*)\s*=~\s*('[^']*'|"[^"]*")"#).ok());
+
     let root = match expression.bytes().next() {
         Some(b'$') => "",
         Some(b'.' | b'[') => "$",
@@ -104,6 +126,7 @@ fn add_field(document: &mut Value, pointer: &str) {
     }
 }
 
+/// Decodes one token of a JSON Pointer (RFC 6901 §4).
 fn unescape(token: &str) -> String {
     token.replace("~1", "/").replace("~0", "~")
 }
@@ -113,18 +136,27 @@ fn unescape(token: &str) -> String {
 fn add_parents(document: &mut Value, pointer: &str) {
     let tokens: Vec<&str> = pointer.split('/').skip(1).collect();
     let mut parent = document;
-    for (token, next) in tokens.iter().zip(tokens.iter().skip(1)) {
-        let empty = if *next == "-" || next.parse::<usize>().is_ok() { json!([]) } else { json!({}) };
-        let child = match parent {
-            Value::Object(fields) => Some(fields.entry(unescape(token)).or_insert(empty)),
-            Value::Array(items) => token.parse().ok().and_then(|index: usize| {
-                items.extend((index == items.len()).then_some(empty));
-                items.get_mut(index)
-            }),
-            _ => None,
-        };
-        let Some(child) = child else { return };
+    for (token, next_token) in tokens.iter().zip(tokens.iter().skip(1)) {
+        let is_list = *next_token == "-" || next_token.parse::<usize>().is_ok();
+        let empty = if is_list { json!([]) } else { json!({}) };
+        let Some(child) = child_or_insert(parent, token, empty) else { return };
         parent = child;
+    }
+}
+
+/// The member of `parent` that a pointer's token names. It is created as `empty` if an object lacks it, or if it would be the
+/// next item of a list. `None` if there can be no such member.
+fn child_or_insert<'v>(parent: &'v mut Value, token: &str, empty: Value) -> Option<&'v mut Value> {
+    match parent {
+        Value::Object(fields) => Some(fields.entry(unescape(token)).or_insert(empty)),
+        Value::Array(items) => {
+            let index: usize = token.parse().ok()?;
+            if index == items.len() {
+                items.push(empty);
+            }
+            items.get_mut(index)
+        }
+        _ => None,
     }
 }
 

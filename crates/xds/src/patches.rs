@@ -1,8 +1,8 @@
 //! EnvoyPatchPolicy: JSON patches to the finished resources.
 //!
-//! Patches are written for Envoy Gateway's resources. [`targets`] finds ours by its names, [`layout`] presents them in
-//! its shape, and [`rule_clusters`] gives a rule the cluster of its own that it has there. A policy's patches are made
-//! on a [`Draft`], which is taken over whole or not at all.
+//! Patches are written for Envoy Gateway's resources. [`targets`] finds our resources by Envoy Gateway's names, [`layout`]
+//! presents them in its shape, and [`rule_clusters`] gives a rule a cluster of its own, as it has there. A policy's patches
+//! are made on a [`Draft`], which is taken over whole or not at all.
 //!
 //! A policy is also left out if its result is a version that Envoy has rejected. Versions are digests, so it is tried
 //! again when it changes, or the resource that it patches does.
@@ -49,17 +49,21 @@ pub enum PatchFailureKind {
 /// Patches successive snapshots.
 #[derive(Debug, Default)]
 pub(crate) struct Patcher {
-    /// Envoy's messages for the patched versions that it rejected.
+    /// Envoy's error message for each patched version that it rejected.
     rejected: HashMap<Arc<str>, Arc<str>>,
+    /// The last run, which is reused while its inputs stay the same.
     last: Option<PatchRun>,
+    /// The patched snapshot.
     snapshot: Snapshot,
 }
 
 /// The inputs and results of applying all policies.
 #[derive(Debug)]
 struct PatchRun {
+    /// The patches of each policy, in the order in which they apply.
     sets: Vec<Arc<XdsPatchSet>>,
     unpatched: Snapshot,
+    /// The resources that the patches changed or added.
     changed: Vec<(ResourceType, Arc<Resource>)>,
     failures: Vec<PatchFailure>,
 }
@@ -72,11 +76,17 @@ impl Patcher {
             *self = Patcher::default();
             return unpatched;
         }
+
         let reusable = self.last.take().filter(|last| last.has_inputs(&sets, unpatched));
         let run = reusable.unwrap_or_else(|| self.run(sets, model, unpatched));
+
+        // A changed resource comes later, and so replaces the unpatched one of the same name.
         for kind in ResourceType::ENVOY {
-            let changed =
-                run.changed.iter().filter(|(other, _)| *other == kind).map(|(_, resource)| resource);
+            let changed = run
+                .changed
+                .iter()
+                .filter(|(changed_kind, _)| *changed_kind == kind)
+                .map(|(_, resource)| resource);
             self.snapshot.renew(kind, unpatched.of(kind).chain(changed).cloned());
         }
         self.last = Some(run);
@@ -88,60 +98,76 @@ impl Patcher {
         self.last.as_ref().map_or(&[], |last| &last.failures)
     }
 
-    /// Records that Envoy rejected a resource. Returns whether it was patched.
+    /// Records that Envoy rejected a resource. Returns whether it was patched, in which case the next update leaves out the policy
+    /// that produced it.
     pub(crate) fn reject(&mut self, kind: ResourceType, resource: &Resource, message: &str) -> bool {
-        if resource.is_patched {
-            // Such an error starts with the whole resource.
-            let message = message.rfind(CONSTRAINT_ERROR).and_then(|at| message.get(at..)).unwrap_or(message);
-            let message = format!("Envoy rejected {kind:?} {}: {message}", resource.name);
-            self.rejected.insert(Arc::clone(&resource.version), message.into());
-            self.last = None;
+        if !resource.is_patched {
+            return false;
         }
-        resource.is_patched
+
+        // An error about a constraint starts with the whole resource, which is cut off.
+        let cause = message.rfind(CONSTRAINT_ERROR).and_then(|at| message.get(at..)).unwrap_or(message);
+        let description = format!("Envoy rejected {kind:?} {}: {cause}", resource.name);
+        self.rejected.insert(Arc::clone(&resource.version), description.into());
+        self.last = None;
+        true
     }
 
+    /// Applies the policies in order, each on top of the earlier ones. One that fails is left out as a whole.
     fn run(&mut self, sets: Vec<Arc<XdsPatchSet>>, model: &Model, unpatched: &Snapshot) -> PatchRun {
-        let rejected = std::mem::take(&mut self.rejected);
-        let (mut changed, mut failures) = (BTreeMap::new(), Vec::new());
+        // A rejection is remembered only while some policy still produces that version.
+        let previously_rejected = std::mem::take(&mut self.rejected);
+
+        let mut changed = BTreeMap::new();
+        let mut failures = Vec::new();
         for set in &sets {
-            let patched = Draft::new(unpatched, &changed).apply(set, model);
-            let (kind, message) = match patched {
-                Err(error) => (error.kind(), error.to_string().into()),
-                Ok(resources) => {
-                    match resources.values().find_map(|one| rejected.get_key_value(&one.version)) {
-                        Some((version, message)) => {
-                            self.rejected.insert(Arc::clone(version), Arc::clone(message));
-                            (PatchFailureKind::Invalid, Arc::clone(message))
-                        }
-                        None => {
-                            changed.extend(resources);
-                            continue;
-                        }
-                    }
+            let failure = |kind, message| PatchFailure { policy: set.origin.clone(), kind, message };
+            let resources = match Draft::new(unpatched, &changed).apply(set, model) {
+                Ok(resources) => resources,
+                Err(error) => {
+                    failures.push(failure(error.kind(), error.to_string().into()));
+                    continue;
                 }
             };
-            failures.push(PatchFailure { policy: set.origin.clone(), kind, message });
+
+            let rejection =
+                resources.values().find_map(|resource| previously_rejected.get_key_value(&resource.version));
+            if let Some((version, message)) = rejection {
+                self.rejected.insert(Arc::clone(version), Arc::clone(message));
+                failures.push(failure(PatchFailureKind::Invalid, Arc::clone(message)));
+            } else {
+                changed.extend(resources);
+            }
         }
+
         let changed = changed.into_iter().map(|((kind, _), resource)| (kind, resource)).collect();
         PatchRun { sets, unpatched: unpatched.clone(), changed, failures }
     }
 }
 
 impl PatchRun {
-    /// Endpoints and Secrets change often, and matter only to the few patches of their types.
+    /// Whether this run had the same inputs, so that its results still hold.
     fn has_inputs(&self, sets: &[Arc<XdsPatchSet>], unpatched: &Snapshot) -> bool {
-        let is_read = |kind: &ResourceType| {
-            let mut patches = sets.iter().flat_map(|set| &set.patches);
-            !matches!(kind, ResourceType::Endpoints | ResourceType::Secret)
-                || patches.any(|patch| &*patch.type_url == kind.url())
-        };
-        let is_same =
-            |kind| self.unpatched.all(kind).map(Arc::as_ptr) == unpatched.all(kind).map(Arc::as_ptr);
-        self.sets == sets && ResourceType::ENVOY.into_iter().filter(is_read).all(is_same)
+        if self.sets != sets {
+            return false;
+        }
+        let mut relevant_kinds =
+            ResourceType::ENVOY.into_iter().filter(|kind| may_affect_patches(*kind, sets));
+        relevant_kinds
+            .all(|kind| self.unpatched.all(kind).map(Arc::as_ptr) == unpatched.all(kind).map(Arc::as_ptr))
     }
 }
 
-/// The sets of all listeners, each once, in the order in which they apply.
+/// Whether a change of the resources of this type may change the result of the patches. Endpoints and Secrets change often,
+/// and matter only to the few patches of their types.
+fn may_affect_patches(kind: ResourceType, sets: &[Arc<XdsPatchSet>]) -> bool {
+    if !matches!(kind, ResourceType::Endpoints | ResourceType::Secret) {
+        return true;
+    }
+    sets.iter().flat_map(|set| &set.patches).any(|patch| &*patch.type_url == kind.url())
+}
+
+/// The patch sets of all listeners, each once, in the order in which they apply: by priority, then age, then name.
 fn patch_sets(model: &Model) -> Vec<Arc<XdsPatchSet>> {
     let listeners = model.ports.values().flat_map(|port| &port.listeners);
     let sets = listeners.flat_map(|listener| &listener.tuning.patches);

@@ -36,12 +36,13 @@ const STREAM_WINDOW_BYTES: u32 = 4 << 20;
 /// The largest limit on a request's head that Envoy accepts, in KiB.
 const MAX_HEAD_KIBIBYTES: u32 = 8192;
 
-/// A connection manager with only these settings.
+/// A connection manager that has only the settings for parsing and limiting requests.
 pub(super) fn manager(options: &ClientOptions, settings: &Settings) -> HttpConnectionManager {
     let ClientOptions { connection, timeouts, .. } = options;
     let head_kibibytes =
         connection.max_head_bytes.map(|bytes| bytes.div_ceil(1024).clamp(1, MAX_HEAD_KIBIBYTES));
     let match_upstream = SchemeHeaderTransformation { match_upstream: true, transformation: None };
+
     HttpConnectionManager {
         normalize_path: Some(boolean(true)),
         merge_slashes: options.path.merge_slashes,
@@ -77,10 +78,12 @@ fn escaped_slashes(action: EscapedSlashes) -> PathWithEscapedSlashesAction {
     }
 }
 
-/// Unless slashes are merged, Envoy would redirect `/%2Fevil.test` to `//evil.test`, which is another host. That gets 400.
+/// The local reply mappers, with one more if escaped slashes are unescaped by a redirect. Unless slashes are merged, Envoy
+/// would then redirect `/%2Fevil.test` to `//evil.test`, which is another host. Such a request gets 400.
 fn local_reply_config(path: PathOptions) -> LocalReplyConfig {
     const LEAVES_HOST: &str =
         "response.code_details == 'path_normalization_failed' && request.path.startsWith('//')";
+
     let mut config = local_replies::config();
     if path.escaped_slashes == EscapedSlashes::UnescapeAndRedirect && !path.merge_slashes {
         config.mappers.push(ResponseMapper {
@@ -92,6 +95,7 @@ fn local_reply_config(path: PathOptions) -> LocalReplyConfig {
     config
 }
 
+/// The options that apply to every HTTP version.
 fn common(options: &ClientOptions, settings: &Settings) -> HttpProtocolOptions {
     let underscores = match options.headers.underscores {
         UnderscoreAction::Allow => HeadersWithUnderscoresAction::Allow,
@@ -112,19 +116,17 @@ fn common(options: &ClientOptions, settings: &Settings) -> HttpProtocolOptions {
 
 fn http1(options: &Http1Options) -> Http1ProtocolOptions {
     let ignored_upgrades = options.ignored_upgrades.iter().map(string_match);
+    let default_host = options.default_host.as_ref().map_or(NO_HOST, |host| host.as_str());
     Http1ProtocolOptions {
         allow_custom_methods: true,
         ignore_http_11_upgrade: upgrades::ignored_protocols().into_iter().chain(ignored_upgrades).collect(),
         accept_http_10: true,
-        default_host_for_http_10: options
-            .default_host
-            .as_ref()
-            .map_or(NO_HOST, |host| host.as_str())
-            .to_owned(),
+        default_host_for_http_10: default_host.to_owned(),
         ..Http1Format::from_options(options).protocol_options()
     }
 }
 
+/// The HTTP/2 options before a listener's own override them.
 fn default_http2(settings: &Settings) -> Http2ProtocolOptions {
     // Detects dead clients, whose streams may have no idle timeout. A PING can queue behind a response, so its reply gets as
     // much time as a slow reader.

@@ -11,33 +11,33 @@ use super::filter;
 use crate::connection_options::{socket_buffers, tcp_keepalive};
 use crate::values::{boolean, cidr_range, duration, number};
 
-/// The connections that a worker accepts at a time. Envoy's default is all that wait. It would then read a burst of thousands
+/// How many connections a worker accepts at a time. Envoy's default is all that wait. It would then read a burst of thousands
 /// in one turn of its event loop, and run out of memory before the overload manager takes effect.
 const ACCEPTS_PER_EVENT: u32 = 16;
 
-/// A Listener with only these options.
+/// An Envoy listener that has only the socket options.
 pub(super) fn listener(options: &SocketOptions) -> EnvoyListener {
+    // Zero means no limit, for which Envoy's field stays unset.
+    let max_accepts = options.max_accepts_per_event.unwrap_or(ACCEPTS_PER_EVENT);
     EnvoyListener {
         tcp_keepalive: options.tcp_keepalive.map(tcp_keepalive),
         per_connection_buffer_limit_bytes: options.buffer_bytes.map(number),
         socket_options: options.socket_buffer_bytes.map(socket_buffers).unwrap_or_default(),
-        max_connections_to_accept_per_socket_event: options
-            .max_accepts_per_event
-            .or(Some(ACCEPTS_PER_EVENT))
-            .filter(|accepts| *accepts > 0)
-            .map(number),
+        max_connections_to_accept_per_socket_event: (max_accepts > 0).then(|| number(max_accepts)),
         listener_filters_timeout: options.inspection_timeout.map(duration),
         ..EnvoyListener::default()
     }
 }
 
+/// The listener filter that reads a PROXY protocol header.
 pub(super) fn proxy_protocol(mode: ProxyProtocolMode) -> ListenerFilter {
     let allow_requests_without_proxy_protocol = mode == ProxyProtocolMode::Optional;
     let config = ProxyProtocol { allow_requests_without_proxy_protocol, ..ProxyProtocol::default() };
     filter("envoy.filters.listener.proxy_protocol", &config)
 }
 
-/// Closes the connections of all other peers, which then match no chain. Envoy trusts every PROXY header that it reads.
+/// Makes the chains match only connections from `peers`, so that all others are closed. This is needed because Envoy trusts
+/// every PROXY header that it reads.
 pub(super) fn accept_only(peers: &ClientNetworks, chains: &mut [FilterChain]) {
     let mut ranges: Vec<_> = peers.as_slice().iter().map(cidr_range).collect();
     if ranges.is_empty() {
@@ -49,7 +49,8 @@ pub(super) fn accept_only(peers: &ClientNetworks, chains: &mut [FilterChain]) {
     }
 }
 
-/// Reads the ClientHello. The listener is not known yet, so it computes the fingerprints that any listener needs.
+/// The listener filter that reads the ClientHello. The Gateway listener is not known yet, so it computes the fingerprints that
+/// any listener of the port needs.
 pub(super) fn tls_inspector(port: &Port) -> ListenerFilter {
     let options = || port.listeners.iter().map(|listener| listener.client.tls);
     let config = TlsInspector {

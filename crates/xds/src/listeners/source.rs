@@ -16,24 +16,34 @@ pub(crate) struct ListenerSource {
     pub(super) address: BindAddress,
     pub(crate) port: Port,
     pub(super) settings: Settings,
-    /// The clusters that it uses.
+    /// The clusters that the Envoy listener uses.
     pub(super) clusters: Vec<Arc<Cluster>>,
 }
 
 impl ListenerSource {
-    /// Rebuilds the resource with the listeners that `change` replaces. `None` if it replaces none.
+    /// Rebuilds the resource with some Gateway listeners replaced. `change` returns a listener's replacement, or `None` to keep it.
+    /// The result is `None` if it replaces no listener.
     pub(crate) fn rebuild_with(
         &self,
         change: impl Fn(&Listener) -> Option<Listener>,
     ) -> Option<Arc<Resource>> {
-        let each = |listener: &Arc<Listener>| change(listener).map_or_else(|| Arc::clone(listener), Arc::new);
-        let port = Port { listeners: self.port.listeners.iter().map(each).collect() };
-        if port.listeners.iter().zip(&self.port.listeners).all(|(now, before)| Arc::ptr_eq(now, before)) {
+        let mut listeners = Vec::new();
+        let mut is_changed = false;
+        for listener in &self.port.listeners {
+            let replacement = change(listener);
+            is_changed |= replacement.is_some();
+            listeners.push(replacement.map_or_else(|| Arc::clone(listener), Arc::new));
+        }
+        if !is_changed {
             return None;
         }
+        let port = Port { listeners: listeners.into_iter().collect() };
+
+        // Translation looks up clusters in a model, so this makes one that has only the saved clusters.
         let clusters = self.clusters.iter().map(|cluster| (cluster.key.clone(), Arc::clone(cluster)));
         let model = Model { clusters: Arc::new(clusters.collect()), ..Model::default() };
         let backends = Backends::new(&model);
+
         // `tuning` holds the listener's options, such as telemetry settings.
         let statistics = port.listeners.first().map(|listener| listener.tuning.statistics);
         let upstreams =

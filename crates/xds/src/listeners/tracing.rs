@@ -14,7 +14,6 @@ use envoy_types::pb::envoy::extensions::tracers::opentelemetry::samplers::v3::{
 use envoy_types::pb::envoy::r#type::tracing::v3::{CustomTag, custom_tag};
 use envoy_types::pb::envoy::r#type::v3::fractional_percent::DenominatorType;
 use envoy_types::pb::envoy::r#type::v3::{FractionalPercent, Percent};
-use envoy_types::pb::google::protobuf::Any;
 use portcullis_model::{Listener, Sampler, SamplingFraction, Tag, Tracer, Tracing};
 use prost::{Message, Name};
 
@@ -33,11 +32,11 @@ pub(super) fn for_listeners(
     upstreams: &UpstreamRecorder<'_>,
 ) -> Option<EnvoyTracing> {
     let listener = listeners.first()?;
-    let listener_options = &listener.tuning;
-    let tracing = listener_options.tracing.as_ref()?;
-    let names = tracing.span_names.as_ref();
+    let tracing = listener.tuning.tracing.as_ref()?;
+    let span_names = tracing.span_names.as_ref();
+
+    // Of two tags with one name, Envoy uses the first. So a user's `http.url` takes precedence over ours.
     let tags = tracing.tags.iter().map(|(name, tag)| custom_tag(name, tag));
-    // Of two tags with one name, Envoy uses the first.
     let custom_tags = tags.chain([secret_parameters::url_tag()]).collect();
     Some(EnvoyTracing {
         client_sampling: Some(percent(tracing.client_share)),
@@ -47,8 +46,8 @@ pub(super) fn for_listeners(
         provider: Some(provider(tracing, listener, upstreams)),
         // Each upstream attempt gets its own span.
         spawn_upstream_span: Some(boolean(true)),
-        operation: names.map(|names| redacting_log(&names.request)).unwrap_or_default(),
-        upstream_operation: names.map(|names| redacting_log(&names.attempt)).unwrap_or_default(),
+        operation: span_names.map(|names| redacting_log(&names.request)).unwrap_or_default(),
+        upstream_operation: span_names.map(|names| redacting_log(&names.attempt)).unwrap_or_default(),
         ..EnvoyTracing::default()
     })
 }
@@ -57,6 +56,7 @@ fn percent(share: SamplingFraction) -> Percent {
     Percent { value: share.percent() }
 }
 
+/// A span tag with this name. One that reads the request hides its credentials.
 pub(crate) fn custom_tag(name: &Arc<str>, tag: &Tag) -> CustomTag {
     use custom_tag::{Environment, Header, Literal, Type};
     let source = match tag {
@@ -76,6 +76,7 @@ pub(crate) fn custom_tag(name: &Arc<str>, tag: &Tag) -> CustomTag {
     CustomTag { tag: name.to_string(), r#type: Some(source) }
 }
 
+/// The tracer, which sends spans to the collector.
 fn provider(tracing: &Tracing, listener: &Listener, upstreams: &UpstreamRecorder<'_>) -> Http {
     let (name, config) = match &tracing.tracer {
         Tracer::OpenTelemetry { headers, attributes, sampler } => {
@@ -112,35 +113,32 @@ fn provider(tracing: &Tracing, listener: &Listener, upstreams: &UpstreamRecorder
             ("envoy.tracers.datadog", any(&config))
         }
     };
-    typed(name, config)
-}
-
-fn typed(name: &str, config: Any) -> Http {
     Http { name: name.to_owned(), config_type: Some(http::ConfigType::TypedConfig(config)) }
 }
 
 /// The OpenTelemetry sampler, which applies after the sampling percentages.
 fn sampler_config(sampler: &Sampler) -> TypedExtensionConfig {
     match sampler {
-        Sampler::AlwaysOn => extension("always_on", &AlwaysOnSamplerConfig {}),
-        Sampler::ByTraceId(share) => extension(
+        Sampler::AlwaysOn => sampler_extension("always_on", &AlwaysOnSamplerConfig {}),
+        Sampler::ByTraceId(share) => sampler_extension(
             "trace_id_ratio_based",
             &TraceIdRatioBasedSamplerConfig { sampling_percentage: Some(millionths(*share)) },
         ),
-        Sampler::ByParent(root_sampler) => extension(
+        Sampler::ByParent(root_sampler) => sampler_extension(
             "parent_based",
             &ParentBasedSamplerConfig { wrapped_sampler: Some(sampler_config(root_sampler)) },
         ),
     }
 }
 
-fn extension<M: Message + Name>(name: &str, config: &M) -> TypedExtensionConfig {
+fn sampler_extension<M: Message + Name>(name: &str, config: &M) -> TypedExtensionConfig {
     TypedExtensionConfig {
         name: format!("envoy.tracers.opentelemetry.samplers.{name}"),
         typed_config: Some(any(config)),
     }
 }
 
+/// A share as a number of millionths.
 pub(crate) fn millionths(share: SamplingFraction) -> FractionalPercent {
     const MILLIONTHS_PER_PERCENT: f64 = 10_000.0;
     #[allow(clippy::cast_possible_truncation, clippy::cast_sign_loss, reason = "it is from 0 to a million")]
@@ -148,8 +146,8 @@ pub(crate) fn millionths(share: SamplingFraction) -> FractionalPercent {
     FractionalPercent { numerator, denominator: DenominatorType::Million.into() }
 }
 
-/// `envoy.extensions.tracers.opentelemetry.resource_detectors.v3.StaticConfigResourceDetectorConfig`. The map is sorted, so
-/// that equal configurations have equal bytes; that of the generated type is not.
+/// `envoy.extensions.tracers.opentelemetry.resource_detectors.v3.StaticConfigResourceDetectorConfig`. Its map is sorted, so
+/// that equal configurations have equal bytes. The generated type has a hash map.
 #[derive(Clone, PartialEq, prost::Message)]
 struct StaticAttributes {
     #[prost(btree_map = "string, string", tag = "1")]
@@ -162,11 +160,14 @@ encoded_as!(
     "StaticConfigResourceDetectorConfig"
 );
 
-/// The resource detector for static attributes.
+/// The resource detector that adds static attributes to every span. `None` if there are none.
 fn detector(attributes: &BTreeMap<Arc<str>, Arc<str>>) -> Option<TypedExtensionConfig> {
+    if attributes.is_empty() {
+        return None;
+    }
     let entries = attributes.iter().map(|(name, value)| (name.to_string(), value.to_string()));
     let config = StaticAttributes { attributes: entries.collect() };
-    (!attributes.is_empty()).then(|| TypedExtensionConfig {
+    Some(TypedExtensionConfig {
         name: "envoy.tracers.opentelemetry.resource_detectors.static_config".to_owned(),
         typed_config: Some(any(&config)),
     })

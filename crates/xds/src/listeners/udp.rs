@@ -1,6 +1,7 @@
 //! UDP proxying: one session per client flow, each with its own upstream socket.
 
 use std::net::SocketAddr;
+use std::sync::Arc;
 
 use envoy_types::pb::envoy::config::core::v3::socket_option::{SocketState, Value};
 use envoy_types::pb::envoy::config::core::v3::{SocketOption, UdpSocketConfig};
@@ -29,9 +30,11 @@ use crate::values::{any, boolean, duration, udp};
 /// The maximum datagram size in bytes. Envoy's default truncates at 1,500.
 const MAX_DATAGRAM_BYTES: u64 = 65_535;
 
-/// The levels and names of Linux's `IP_MTU_DISCOVER` and `IPV6_MTU_DISCOVER`, and their default `IP_PMTUDISC_WANT`.
+/// The level and name of Linux's socket option `IP_MTU_DISCOVER`.
 const IPV4_MTU_DISCOVER: (i64, i64) = (0, 10);
+/// The level and name of Linux's socket option `IPV6_MTU_DISCOVER`.
 const IPV6_MTU_DISCOVER: (i64, i64) = (41, 23);
+/// `IP_PMTUDISC_WANT`, the kernel's default for both options.
 const FRAGMENT_IF_NEEDED: i64 = 1;
 
 /// The listener of a UDP port. Without a route, datagrams are dropped.
@@ -42,31 +45,28 @@ pub(super) fn listener(
     settings: &Settings,
     upstreams: &UpstreamRecorder<'_>,
 ) -> EnvoyListener {
-    let target = port.listeners.iter().find_map(|listener| match &listener.protocol {
-        ListenerProtocol::Udp(routes) => {
-            let table = l4::table(routes);
-            let route = l4::select_route(&table, &HostPattern::Any)?;
-            let matcher = routing(cluster(listener, route, upstreams), route.authorization.as_deref());
-            Some((matcher, upstreams.any_hashes_source_address(&route.backends)))
+    let mut hash_policies = Vec::new();
+    let matcher = if let Some((listener, route)) = served_route(port) {
+        let matcher = routing(cluster(listener, &route, upstreams), route.authorization.as_deref());
+        if upstreams.any_hashes_source_address(&route.backends) {
+            hash_policies.push(HashPolicy { policy_specifier: Some(PolicySpecifier::SourceIp(true)) });
         }
-        _ => None,
-    });
-    let (matcher, is_hashed) =
-        target.unwrap_or_else(|| (routing(names::MISSING_CLUSTER.to_owned(), None), false));
-    let by_address = HashPolicy { policy_specifier: Some(PolicySpecifier::SourceIp(true)) };
+        matcher
+    } else {
+        routing(names::MISSING_CLUSTER.to_owned(), None)
+    };
+
+    let listeners: Vec<_> = port.listeners.iter().collect();
     let proxy = UdpProxyConfig {
-        hash_policies: is_hashed.then_some(by_address).into_iter().collect(),
+        hash_policies,
         stat_prefix: "udp".to_owned(),
-        access_log: access_log::for_listeners(
-            &port.listeners.iter().collect::<Vec<_>>(),
-            LogPoint::Requests,
-            upstreams,
-        ),
+        access_log: access_log::for_listeners(&listeners, LogPoint::Requests, upstreams),
         idle_timeout: Some(duration(settings.udp_idle_timeout)),
         upstream_socket_config: Some(socket_config()),
         route_specifier: Some(RouteSpecifier::Matcher(matcher)),
         ..UdpProxyConfig::default()
     };
+
     EnvoyListener {
         name: name.to_owned(),
         address: Some(udp(socket_address)),
@@ -81,11 +81,25 @@ pub(super) fn listener(
     }
 }
 
-/// Envoy forbids fragmentation before it binds a UDP socket, and so drops replies that exceed the path's MTU.
+/// The one route that gets a port's datagrams, with its listener. `None` if no UDP listener of the port has a route.
+fn served_route(port: &Port) -> Option<(&Listener, Arc<L4Route>)> {
+    for listener in &port.listeners {
+        if let ListenerProtocol::Udp(routes) = &listener.protocol
+            && let Some(route) = l4::select_route(&l4::table(routes), &HostPattern::Any)
+        {
+            return Some((listener, Arc::clone(route)));
+        }
+    }
+    None
+}
+
+/// The socket options that allow fragmentation again. Envoy forbids it before it binds a UDP socket, and so drops replies that
+/// exceed the path's MTU.
 fn allow_fragmentation(address: SocketAddr) -> Vec<SocketOption> {
     if !cfg!(target_os = "linux") {
         return Vec::new();
     }
+
     let option = |(level, name)| SocketOption {
         description: "allow fragmentation".to_owned(),
         level,
@@ -94,6 +108,7 @@ fn allow_fragmentation(address: SocketAddr) -> Vec<SocketOption> {
         value: Some(Value::IntValue(FRAGMENT_IF_NEEDED)),
         ..SocketOption::default()
     };
+
     // An IPv6 socket may have IPv4 clients too.
     let mut options = vec![option(IPV4_MTU_DISCOVER)];
     if address.is_ipv6() {
@@ -102,7 +117,8 @@ fn allow_fragmentation(address: SocketAddr) -> Vec<SocketOption> {
     options
 }
 
-/// The cluster of a route: that of its only backend, or a weighted one for several.
+/// The name of a route's cluster: that of its only backend, or a weighted one for several. Without a valid backend it is the
+/// missing cluster, which drops datagrams.
 fn cluster(listener: &Listener, route: &L4Route, upstreams: &UpstreamRecorder<'_>) -> String {
     let weighted_backends: Vec<_> = route.backends.iter().filter(|backend| backend.weight > 0).collect();
     match &*weighted_backends {
@@ -122,7 +138,8 @@ pub(super) fn socket_config() -> UdpSocketConfig {
     }
 }
 
-/// A matcher that sends datagrams to one cluster. Those of denied clients go to the missing one, which drops them.
+/// A matcher that sends datagrams to one cluster. Those of clients that `rules` deny go to the missing cluster, which drops
+/// them.
 fn routing(cluster: String, rules: Option<&AuthorizationRules>) -> Matcher {
     if let Some(rules) = rules {
         return authorization::matcher(rules, None, |_, action| match action {
@@ -130,6 +147,7 @@ fn routing(cluster: String, rules: Option<&AuthorizationRules>) -> Matcher {
             AuthorizationAction::Deny => any(&Route { cluster: names::MISSING_CLUSTER.to_owned() }),
         });
     }
+
     let action =
         TypedExtensionConfig { name: "route".to_owned(), typed_config: Some(any(&Route { cluster })) };
     let on_match = OnMatch { on_match: Some(on_match::OnMatch::Action(action)), ..OnMatch::default() };

@@ -39,22 +39,24 @@ pub(crate) const ORIGINAL_UPGRADE_HEADER: &str = "x-portcullis-upgrade";
 /// The name of [`filter`]. The filters inside it read their per-route configuration under this name too.
 pub(crate) const NAME: &str = "portcullis.upgrade";
 pub(crate) const WEBSOCKET: &str = "websocket";
-/// Only HTTP/1.1 has upgrades, and most HTTP/2 servers lack extended CONNECT.
+/// The ALPN protocol that upgrades offer to a TLS backend. Only HTTP/1.1 has upgrades, and most HTTP/2 servers lack extended
+/// CONNECT.
 const DEFAULT_ALPN: &str = "http/1.1";
-/// The filter state with the client's HTTP version, which RBAC cannot match otherwise.
+/// The key of the filter state with the client's HTTP version, which RBAC cannot match otherwise.
 const CLIENT_VERSION: &str = "portcullis.version";
-/// What access logs show in `%RESPONSE_CODE_DETAILS%`.
+/// The name of the RBAC policy, which access logs show in `%RESPONSE_CODE_DETAILS%`.
 const POLICY: &str = "unsupported-upgrade";
 
-/// A key for HTTP/2 and HTTP/3 clients, which send none (RFC 8441 §5): 16 bytes in base64, from [`NONCE_HEADER`].
-/// CEL allows only small regular expressions.
+/// The `Sec-WebSocket-Key` for HTTP/2 and HTTP/3 clients, which send none (RFC 8441 §5). It is 16 bytes in base64, made from the
+/// first 21 digits of the UUID in [`NONCE_HEADER`]. The pattern is loose, because CEL allows only small regular expressions.
 const WEBSOCKET_KEY: &str = concat!(
     "%CEL(request.protocol.startsWith('HTTP/1') ? '' : ",
     "re.extract(request.headers['x-portcullis-nonce'], ",
     r"'^([0-f]+)-([0-f]+)-([0-f]+)-([0-f]+)-([0-f])', '\\1\\2\\3\\4\\5A=='))%"
 );
 
-/// Holds a random ID for [`WEBSOCKET_KEY`]. The request ID may be missing, or the client's.
+/// The temporary header that holds a random ID for [`WEBSOCKET_KEY`]. The request ID would not do: it may be missing, or the
+/// client's.
 const NONCE_HEADER: &str = "x-portcullis-nonce";
 
 /// The one upgrade type of the connection manager.
@@ -103,27 +105,36 @@ pub(crate) fn for_http2_backend() -> (String, Any) {
 
 /// The configurations of filters that a backend adds to [`filter`].
 pub(crate) struct BackendFilters {
-    /// For every request.
+    /// The filter that runs first, for every request.
     pub(crate) first: Any,
-    /// It must be the last, because the composite filter skips whatever follows a filter that waits.
+    /// The filter that runs next, for requests that are no upgrade. It must be the last, because the composite filter skips
+    /// whatever follows a filter that waits.
     pub(crate) unless_upgrade: Any,
 }
 
-/// The per-route configuration for a backend with filters. `is_http2_only` is as for [`for_http2_backend`].
+/// The per-route configuration for a backend with filters. `is_http2_only` says that it is a TLS backend that speaks only
+/// HTTP/2, as in [`for_http2_backend`].
 pub(crate) fn with_backend_filters(filters: BackendFilters, is_http2_only: bool) -> (String, Any) {
     let upgrade = upgrade_filters(if is_http2_only { "h2" } else { DEFAULT_ALPN });
     let for_upgrades = run_filters([filters.first.clone()].into_iter().chain(upgrade));
-    let on_no_match = Some(run_filters([filters.first, filters.unless_upgrade]).into());
-    let matcher = Matcher { on_no_match, ..when_header("upgrade", WEBSOCKET, for_upgrades) };
+    let for_other_requests = run_filters([filters.first, filters.unless_upgrade]);
+
+    let matcher = Matcher {
+        on_no_match: Some(for_other_requests.into()),
+        ..when_header("upgrade", WEBSOCKET, for_upgrades)
+    };
     (NAME.to_owned(), any(&CompositePerRoute { matcher: Some(matcher) }))
 }
 
+/// The filters that an upgrade passes: one sets the ALPN protocol to offer and records the client's HTTP version, one denies
+/// unsupported upgrades, and one restores the headers.
 fn upgrade_filters(offered_protocol: &str) -> [Any; 3] {
     let states =
         vec![alpn(offered_protocol), filter_state_value(CLIENT_VERSION, "envoy.string", "%PROTOCOL%")];
     [set_filter_state(states), any(&deny_unsupported()), any(&backend_headers())]
 }
 
+/// The composite filter's action that runs filters with these configurations, in order.
 fn run_filters(filters: impl IntoIterator<Item = Any>) -> OnMatch {
     let named = |config| TypedExtensionConfig { name: "step".to_owned(), typed_config: Some(config) };
     let filter_chain =
@@ -131,7 +142,7 @@ fn run_filters(filters: impl IntoIterator<Item = Any>) -> OnMatch {
     action(any(&ExecuteFilterAction { filter_chain, ..ExecuteFilterAction::default() }))
 }
 
-/// Restores the client's protocol, and adds the key of a WebSocket.
+/// The filter that restores the client's protocol in `Upgrade`, and adds the key of a WebSocket.
 fn backend_headers() -> HeaderMutation {
     let request_mutations = list([
         replace_upgrade(&format!("%REQ({ORIGINAL_UPGRADE_HEADER})%")),
@@ -152,32 +163,39 @@ fn deny_unsupported() -> RbacFilter {
         let value = matcher(MatchPattern::SafeRegex(regex(pattern)));
         Principal { identifier: Some(principal::Identifier::Header(header(name, value))) }
     };
+
     let version = FilterStateMatcher {
         key: CLIENT_VERSION.to_owned(),
         matcher: Some(filter_state_matcher::Matcher::StringMatch(exact("HTTP/1.1"))),
     };
     let is_http11 = Principal { identifier: Some(principal::Identifier::FilterState(version)) };
-    let other_version = Principal { identifier: Some(principal::Identifier::NotId(Box::new(is_http11))) };
+    let is_extended_connect =
+        Principal { identifier: Some(principal::Identifier::NotId(Box::new(is_http11))) };
+
     let websocket = header(ORIGINAL_UPGRADE_HEADER, StringMatcher { ignore_case: true, ..exact(WEBSOCKET) });
     let is_websocket = Permission { rule: Some(permission::Rule::Header(websocket)) };
+
     let policy = Policy {
         permissions: vec![Permission { rule: Some(permission::Rule::NotRule(Box::new(is_websocket))) }],
         principals: vec![
             header_matches("content-length", "0*[1-9][0-9]*"),
             header_matches("connection", "(?i).*chunked"),
-            other_version,
+            is_extended_connect,
         ],
         ..Policy::default()
     };
+
     let policies = [(POLICY.to_owned(), policy)].into();
     let rules = Rbac { action: rbac::Action::Deny.into(), policies, ..Rbac::default() };
     RbacFilter { rules: Some(rules), ..RbacFilter::default() }
 }
 
+/// The filter state that overrides the ALPN protocol offered to the backend.
 fn alpn(protocol: &str) -> FilterStateValue {
     filter_state_value("envoy.network.application_protocols", "", protocol)
 }
 
+/// Overwrites `Upgrade`, only if the request has that header.
 fn replace_upgrade(value: &str) -> Action {
     let append_action = HeaderAppendAction::OverwriteIfExists.into();
     Action::Append(HeaderValueOption { append_action, ..header_with_operators("upgrade", value) })

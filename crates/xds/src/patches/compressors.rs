@@ -11,48 +11,68 @@ use crate::patch_operation::{OperationError, PatchOperation};
 
 const FILTER_PREFIX: &str = "envoy.filters.http.compressor.";
 
-/// A listener's operation as operations on a route table. `None` unless its JSONPath selects a compressor by name.
+/// Translates an operation on a listener into operations on a route table. `None` unless its JSONPath selects a compressor by
+/// name.
 pub(super) fn for_route_table(operation: &PatchOperation) -> Option<Vec<PatchOperation>> {
-    let (_, selected) = operation.json_path.as_ref()?.split_once(FILTER_PREFIX)?;
-    let (coding, rest) = selected.split_once(['"', '\''])?;
-    let (_, inside) = rest.split_once(']').filter(|_| ["brotli", "gzip", "zstd"].contains(&coding))?;
+    // The JSONPath has the form `..[?@.name == 'PREFIX.CODING']INSIDE`, where INSIDE leads into the filter.
+    let (_, after_prefix) = operation.json_path.as_ref()?.split_once(FILTER_PREFIX)?;
+    let (coding, after_name) = after_prefix.split_once(['"', '\''])?;
+    if !["brotli", "gzip", "zstd"].contains(&coding) {
+        return None;
+    }
+    let (_, inside) = after_name.split_once(']')?;
+
     let library = format!("envoy.compression.{coding}.compressor");
     let json_path = format!("$..filters[?@.typed_config.compressor_library.name == '{library}']{inside}");
     let moved = PatchOperation { json_path: Some(json_path), ..operation.clone() };
+
+    let Some(Value::Object(config)) = &operation.value else { return Some(vec![moved]) };
+    let replaces_whole_config = config.contains_key("compressor_library") && operation.op != "test";
+    if !replaces_whole_config {
+        return Some(vec![moved]);
+    }
+
+    // Setting the fields one by one keeps ours. Without those, ranges would be compressed, and later compressors would not see
+    // `Accept-Encoding`.
     let path = operation.path.as_deref().unwrap_or_default();
-    Some(match &operation.value {
-        Some(Value::Object(config))
-            if config.contains_key("compressor_library") && operation.op != "test" =>
-        {
-            let add = |(field, value): (String, &Value)| PatchOperation {
-                op: "add".to_owned(),
-                path: Some(format!("{path}/{field}")),
-                value: Some(value.clone()),
-                ..moved.clone()
-            };
-            settings(config).map(add).collect()
-        }
-        _ => vec![moved],
-    })
+    let additions = settings(config).into_iter().map(|(field, value)| PatchOperation {
+        op: "add".to_owned(),
+        path: Some(format!("{path}/{field}")),
+        value: Some(value.clone()),
+        ..moved.clone()
+    });
+    Some(additions.collect())
 }
 
-/// The fields of a whole configuration. Setting them one by one keeps ours, without which ranges would be compressed, and
-/// later compressors would not see `Accept-Encoding`.
-fn settings(config: &Map<String, Value>) -> impl Iterator<Item = (String, &Value)> {
+/// The fields of a compressor's configuration that a patch may set, each with its relative JSON Pointer. Those for responses are
+/// listed one by one.
+fn settings(config: &Map<String, Value>) -> Vec<(String, &Value)> {
     const RESPONSES: &str = "response_direction_config";
-    let outer =
-        config.iter().filter(|(field, _)| *field != RESPONSES).map(|(field, value)| (field.clone(), value));
-    let inner = config.get(RESPONSES).and_then(Value::as_object).into_iter().flatten();
-    let inner = inner.filter(|(field, _)| *field != "remove_accept_encoding_header");
-    outer.chain(inner.map(|(field, value)| (format!("{RESPONSES}/{field}"), value)))
+
+    let mut settings = Vec::new();
+    for (field, value) in config {
+        if field != RESPONSES {
+            settings.push((field.clone(), value));
+        }
+    }
+    if let Some(Value::Object(response_config)) = config.get(RESPONSES) {
+        for (field, value) in response_config {
+            if field != "remove_accept_encoding_header" {
+                settings.push((format!("{RESPONSES}/{field}"), value));
+            }
+        }
+    }
+    settings
 }
 
-/// Applies them to the route tables of the listener with this name. They need not have the coding yet.
+/// Applies the result of `for_route_table` to the route tables of the listener with this name. `index` is that of the patch, for
+/// errors. A table without a compressor for the coding is no error, because a route may get one later.
 pub(super) fn apply(
     draft: &mut Draft<'_>,
     scope: &PatchScope<'_>,
     listener: &str,
-    (index, operations): (usize, &[PatchOperation]),
+    index: usize,
+    operations: &[PatchOperation],
 ) -> Result<(), PatchError> {
     for table in scope.tables_of(listener) {
         let document = draft.document(ResourceType::Routes, &table)?;
@@ -81,7 +101,7 @@ pub(super) fn prefer_patched_media_types(document: &mut Value) {
 }
 
 fn are_default_media_types(matchers: &Value) -> bool {
-    let names =
-        matchers.as_array().into_iter().flatten().filter_map(|matcher| matcher.get("exact")?.as_str());
+    let Some(matchers) = matchers.as_array() else { return false };
+    let names = matchers.iter().filter_map(|matcher| matcher.get("exact")?.as_str());
     names.eq(Compression::default_media_types())
 }

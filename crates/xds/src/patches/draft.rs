@@ -99,7 +99,7 @@ impl<'d> Draft<'d> {
         if let (Some(PatchTarget::Listener { .. }), Some(moved)) =
             (targets.first(), compressors::for_route_table(&operation))
         {
-            return compressors::apply(self, scope, &patch.name, (index, &moved));
+            return compressors::apply(self, scope, &patch.name, index, &moved);
         }
         for target in &targets {
             let document = self.document(kind, target.name())?;
