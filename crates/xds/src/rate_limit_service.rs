@@ -12,9 +12,11 @@ use portcullis_model::{Filter, Listener, Model, RATE_LIMIT_DOMAIN, RateLimitRule
 pub fn rate_limit_config(model: &Model) -> RateLimitConfig {
     let ports = model.ports.values().chain(model.fleets.values().flat_map(|ports| ports.values()));
     let listeners = ports.flat_map(|port| port.listeners.iter());
-    // The service rejects a descriptor that is listed twice, as a shared one would be.
+
+    // The map removes duplicates. The service rejects a descriptor that is listed twice, as that of a shared counter would be.
     let rules: BTreeMap<String, &RateLimitRule> =
         listeners.flat_map(|listener| named_rules(listener)).collect();
+
     RateLimitConfig {
         name: RATE_LIMIT_DOMAIN.to_owned(),
         domain: RATE_LIMIT_DOMAIN.to_owned(),
@@ -25,34 +27,40 @@ pub fn rate_limit_config(model: &Model) -> RateLimitConfig {
 /// The global rate limit rules of a listener, with the names of their counters.
 fn named_rules(listener: &Listener) -> Vec<(String, &RateLimitRule)> {
     let mut named = Vec::new();
-    for route_rule in listener.routes.iter().chain(listener.grpc_routes.iter()).flat_map(|route| &route.rules)
-    {
+    let routes = listener.routes.iter().chain(listener.grpc_routes.iter());
+    for route_rule in routes.flat_map(|route| &route.rules) {
         for filter in &route_rule.filters {
             let Filter::GlobalRateLimit(config) = filter else { continue };
-            let rules = config.rules.iter();
-            named.extend(
-                rules.map(|rule| (rule.counter_name(&listener.id, Some(&route_rule.id)), &rule.limit)),
-            );
+            for rule in &config.rules {
+                named.push((rule.counter_name(&listener.id, Some(&route_rule.id)), &rule.limit));
+            }
         }
     }
     named
 }
 
-/// Each entry is nested in the one before it, and the last has the limit.
+/// The service's descriptor for a rule. Each entry is nested in the one before it, and the innermost has the limit. `None` if
+/// the rule has no entries.
 fn descriptor(name: &str, rule: &RateLimitRule) -> Option<RateLimitDescriptor> {
-    let mut entries = rule.selector.descriptor(name).into_iter().rev().map(|entry| RateLimitDescriptor {
-        value: entry.value().unwrap_or_default().to_owned(),
-        key: entry.key,
-        ..RateLimitDescriptor::default()
-    });
+    let mut from_innermost =
+        rule.selector.descriptor(name).into_iter().rev().map(|entry| RateLimitDescriptor {
+            value: entry.value().unwrap_or_default().to_owned(),
+            key: entry.key,
+            ..RateLimitDescriptor::default()
+        });
     let limit = RateLimitPolicy {
         requests_per_unit: rule.requests,
         unit: unit(rule.unit).into(),
         ..RateLimitPolicy::default()
     };
-    let last =
-        RateLimitDescriptor { rate_limit: Some(limit), shadow_mode: rule.shadow_mode, ..entries.next()? };
-    Some(entries.fold(last, |inner, outer| RateLimitDescriptor { descriptors: vec![inner], ..outer }))
+
+    let innermost = from_innermost.next()?;
+    let mut nested =
+        RateLimitDescriptor { rate_limit: Some(limit), shadow_mode: rule.shadow_mode, ..innermost };
+    for outer in from_innermost {
+        nested = RateLimitDescriptor { descriptors: vec![nested], ..outer };
+    }
+    Some(nested)
 }
 
 fn unit(unit: RateLimitUnit) -> ServiceUnit {

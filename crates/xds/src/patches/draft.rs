@@ -42,10 +42,12 @@ impl PatchError {
     }
 }
 
+/// The changes of one policy, on top of the unpatched snapshot and the changes of earlier policies.
 pub(super) struct Draft<'d> {
     unpatched: &'d Snapshot,
     /// What earlier policies have changed.
     earlier: &'d Resources,
+    /// The resources that this policy has changed or added so far, by type and name.
     documents: BTreeMap<(ResourceType, Arc<str>), Value>,
 }
 
@@ -54,12 +56,13 @@ impl<'d> Draft<'d> {
         Draft { unpatched, earlier, documents: BTreeMap::new() }
     }
 
-    /// The resources that the set changes or adds.
+    /// Applies a policy's patches, and returns the resources that they change or add.
     pub(super) fn apply(mut self, set: &XdsPatchSet, model: &Model) -> Result<Resources, PatchError> {
-        let scope = PatchScope::of(set, model);
+        let scope = PatchScope::new(set, model);
         for (index, patch) in set.patches.iter().enumerate() {
             self.apply_patch(index, patch, &scope)?;
         }
+
         let mut resources = Resources::new();
         for ((kind, name), mut document) in self.documents {
             if resource_name(kind, &document) != &*name {
@@ -74,32 +77,40 @@ impl<'d> Draft<'d> {
         Ok(resources)
     }
 
+    /// Applies the patch at `index` of a policy to each resource that its name stands for.
     fn apply_patch(
         &mut self,
         index: usize,
         patch: &XdsPatch,
         scope: &PatchScope<'_>,
     ) -> Result<(), PatchError> {
-        let kind = ResourceType::ENVOY.into_iter().find(|kind| kind.url() == &*patch.type_url);
-        let kind = kind.ok_or_else(|| PatchError::UnknownType(Arc::clone(&patch.type_url)))?;
+        let Some(kind) = ResourceType::ENVOY.into_iter().find(|kind| kind.url() == &*patch.type_url) else {
+            return Err(PatchError::UnknownType(Arc::clone(&patch.type_url)));
+        };
         let failed = |error| PatchError::Operation(index, error);
         let operation: PatchOperation =
             serde_json::from_str(&patch.operation).map_err(|error| failed(error.into()))?;
         if let Some(document) = operation.added_document() {
             return self.add(kind, document.clone());
         }
-        let targets = match kind {
-            _ if self.contains(kind, &patch.name) => vec![PatchTarget::Whole(Arc::clone(&patch.name))],
-            ResourceType::Cluster => rule_clusters::targets(self, scope, &patch.name)?,
-            _ => scope.targets(kind, &patch.name),
+
+        // A patch may use our own name for a resource. Any other name is taken to be Envoy Gateway's.
+        let targets = if self.contains(kind, &patch.name) {
+            vec![PatchTarget::Whole(Arc::clone(&patch.name))]
+        } else if kind == ResourceType::Cluster {
+            rule_clusters::targets(self, scope, &patch.name)?
+        } else {
+            scope.targets(kind, &patch.name)
         };
         if targets.is_empty() {
             return Err(PatchError::NotFound(kind, Arc::clone(&patch.name)));
         }
-        if let (Some(PatchTarget::Listener { .. }), Some(moved)) =
-            (targets.first(), compressors::for_route_table(&operation))
+
+        // Envoy Gateway has compressors in its listeners, and we have them in route tables.
+        if let Some(PatchTarget::Listener { .. }) = targets.first()
+            && let Some(table_operations) = compressors::for_route_table(&operation)
         {
-            return compressors::apply(self, scope, &patch.name, index, &moved);
+            return compressors::apply(self, scope, &patch.name, index, &table_operations);
         }
         for target in &targets {
             let document = self.document(kind, target.name())?;
@@ -108,6 +119,7 @@ impl<'d> Draft<'d> {
         Ok(())
     }
 
+    /// Adds a new resource. Fails if its name is empty or in use.
     pub(super) fn add(&mut self, kind: ResourceType, document: Value) -> Result<(), PatchError> {
         let name: Arc<str> = resource_name(kind, &document).into();
         if name.is_empty() || self.contains(kind, &name) {
@@ -121,7 +133,7 @@ impl<'d> Draft<'d> {
         self.documents.contains_key(&(kind, Arc::clone(name))) || self.resource(kind, name).is_ok()
     }
 
-    /// A resource to change.
+    /// The JSON of a resource, for changing it. From now on the resource counts as changed by this policy.
     pub(super) fn document(&mut self, kind: ResourceType, name: &Arc<str>) -> Result<&mut Value, PatchError> {
         let resource = self.resource(kind, name);
         Ok(match self.documents.entry((kind, Arc::clone(name))) {
@@ -130,7 +142,7 @@ impl<'d> Draft<'d> {
         })
     }
 
-    /// A copy of a resource, which stays as it is.
+    /// A copy of a resource's JSON. The resource itself does not count as changed.
     pub(super) fn copy(&self, kind: ResourceType, name: &Arc<str>) -> Result<Value, PatchError> {
         match self.documents.get(&(kind, Arc::clone(name))) {
             Some(document) => Ok(document.clone()),
@@ -138,12 +150,14 @@ impl<'d> Draft<'d> {
         }
     }
 
+    /// A resource as it was before this policy.
     fn resource(&self, kind: ResourceType, name: &Arc<str>) -> Result<&'d Arc<Resource>, PatchError> {
-        let found = self.earlier.get(&(kind, Arc::clone(name))).or_else(|| self.unpatched.get(kind, name));
-        found.ok_or_else(|| PatchError::NotFound(kind, Arc::clone(name)))
+        let resource = self.earlier.get(&(kind, Arc::clone(name))).or_else(|| self.unpatched.get(kind, name));
+        resource.ok_or_else(|| PatchError::NotFound(kind, Arc::clone(name)))
     }
 }
 
+/// The name in a resource's JSON. Empty if it has none.
 fn resource_name(kind: ResourceType, document: &Value) -> &str {
     let fields: &[&str] =
         if kind == ResourceType::Endpoints { &["cluster_name", "clusterName"] } else { &["name"] };

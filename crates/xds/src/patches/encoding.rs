@@ -10,9 +10,9 @@ use prost_reflect::{DynamicMessage, FieldDescriptor, Kind, ReflectMessage, Value
 
 /// The protobuf encoding of a resource.
 pub(super) fn encode(kind: ResourceType, name: &str, json: &serde_json::Value) -> Result<Vec<u8>, JsonError> {
-    let kind = message_name(kind.url());
-    let message = DynamicMessage::deserialize(descriptor(kind)?, json).map_err(|error| {
-        JsonError::Malformed { name: name.to_owned(), kind: kind.to_owned(), cause: error.to_string() }
+    let type_name = message_name(kind.url());
+    let message = DynamicMessage::deserialize(descriptor(type_name)?, json).map_err(|error| {
+        JsonError::Malformed { name: name.to_owned(), kind: type_name.to_owned(), cause: error.to_string() }
     })?;
     Ok(canonical(&message))
 }
@@ -21,26 +21,28 @@ fn message_name(type_url: &str) -> &str {
     type_url.rsplit('/').next().unwrap_or_default()
 }
 
-/// The fields in order, and the entries of each map sorted.
+/// Encodes a message with its fields in order and the entries of each map sorted, at every depth.
 fn canonical(message: &DynamicMessage) -> Vec<u8> {
     let mut bytes = Vec::new();
     for (field, value) in message.fields() {
-        let Some(parts) = embedded_messages(message, &field, value) else {
-            let mut alone = DynamicMessage::new(message.descriptor());
-            alone.set_field(&field, value.clone());
-            bytes.extend(alone.encode_to_vec());
-            continue;
-        };
-        for part in parts {
-            encode_key(field.number(), WireType::LengthDelimited, &mut bytes);
-            encode_varint(part.len() as u64, &mut bytes);
-            bytes.extend(part);
+        if let Some(encoded_messages) = embedded_messages(message, &field, value) {
+            for encoded in encoded_messages {
+                encode_key(field.number(), WireType::LengthDelimited, &mut bytes);
+                encode_varint(encoded.len() as u64, &mut bytes);
+                bytes.extend(encoded);
+            }
+        } else {
+            // Scalars have only one encoding, so prost-reflect writes them, as a message with just this field.
+            let mut only_this_field = DynamicMessage::new(message.descriptor());
+            only_this_field.set_field(&field, value.clone());
+            bytes.extend(only_this_field.encode_to_vec());
         }
     }
     bytes
 }
 
-/// The encodings of the messages in a field. `None` if it holds scalars.
+/// The canonical encodings of the messages in a field of `parent`. A map's entries and the content of an `Any` count as
+/// messages. `None` if the field holds scalars.
 fn embedded_messages(
     parent: &DynamicMessage,
     field: &FieldDescriptor,
@@ -50,20 +52,21 @@ fn embedded_messages(
         (Value::Message(message), _) => Some(vec![canonical(message)]),
         (Value::List(items), _) => items.iter().map(|item| item.as_message().map(canonical)).collect(),
         (Value::Map(entries), Kind::Message(entry_type)) => {
-            let entries = entries.iter().map(|(key, value)| {
+            let mut encoded_entries = Vec::new();
+            for (key, value) in entries {
                 let mut entry = DynamicMessage::new(entry_type.clone());
                 entry.set_field(&entry_type.map_entry_key_field(), key.clone().into());
                 entry.set_field(&entry_type.map_entry_value_field(), value.clone());
-                canonical(&entry)
-            });
-            let mut entries: Vec<_> = entries.collect();
-            entries.sort();
-            Some(entries)
+                encoded_entries.push(canonical(&entry));
+            }
+            encoded_entries.sort();
+            Some(encoded_entries)
         }
         (Value::Bytes(content), _) if parent.descriptor().full_name() == "google.protobuf.Any" => {
             let type_url = parent.get_field_by_name("type_url")?;
             let content_type = descriptor(message_name(type_url.as_str()?)).ok()?;
-            Some(vec![canonical(&DynamicMessage::decode(content_type, content.as_ref()).ok()?)])
+            let decoded = DynamicMessage::decode(content_type, content.as_ref()).ok()?;
+            Some(vec![canonical(&decoded)])
         }
         _ => None,
     }

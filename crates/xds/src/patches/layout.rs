@@ -9,7 +9,7 @@ use super::targets::{ChainName, PatchTarget, listener_name};
 use crate::listeners::upgrades::WEBSOCKET;
 use crate::names;
 
-/// Runs `patch` on the target's view of a document.
+/// Runs `patch` on a document that is temporarily given Envoy Gateway's shape for this target.
 pub(super) fn edit<T>(
     target: &PatchTarget<'_>,
     document: &mut Value,
@@ -30,22 +30,29 @@ pub(super) fn edit<T>(
     }
 }
 
-/// Envoy Gateway's connection managers have no `upgrade_configs`. Ours need exactly one entry for WebSocket, as which all
-/// upgrades pass, whether a patch replaces the list or adds that type.
+/// Makes WebSocket the first entry in the `upgrade_configs` of each connection manager, and its only entry of that type.
+///
+/// All upgrades pass our connection managers as WebSocket, so they need exactly one such entry. Envoy Gateway's have no
+/// `upgrade_configs`, so a patch may replace the list or add that type again. The patch's entry then wins.
 fn keep_websocket_upgrade(listener: &mut Value) {
-    let filters = items(listener, "filter_chains").flat_map(|chain| items(chain, "filters"));
-    for upgrades in
-        filters.filter_map(|filter| filter.pointer_mut("/typed_config/upgrade_configs")?.as_array_mut())
-    {
-        let is_websocket = |upgrade: &mut Value| {
-            let name = upgrade.get("upgrade_type").or(upgrade.get("upgradeType"));
-            name.and_then(Value::as_str).is_some_and(|name| name.eq_ignore_ascii_case(WEBSOCKET))
-        };
-        let last = upgrades.extract_if(.., is_websocket).last();
-        upgrades.insert(0, last.unwrap_or_else(|| json!({"upgrade_type": WEBSOCKET})));
+    for chain in items(listener, "filter_chains") {
+        for filter in items(chain, "filters") {
+            let Some(Value::Array(upgrades)) = filter.pointer_mut("/typed_config/upgrade_configs") else {
+                continue;
+            };
+            let last_websocket = upgrades.extract_if(.., |upgrade| is_websocket(upgrade)).last();
+            upgrades.insert(0, last_websocket.unwrap_or_else(|| json!({"upgrade_type": WEBSOCKET})));
+        }
     }
 }
 
+/// Whether an entry of `upgrade_configs` is for WebSocket. A patch may spell the field in either way.
+fn is_websocket(upgrade: &Value) -> bool {
+    let name = upgrade.get("upgrade_type").or(upgrade.get("upgradeType"));
+    name.and_then(Value::as_str).is_some_and(|name| name.eq_ignore_ascii_case(WEBSOCKET))
+}
+
+/// The items of a list field. There are none if the field is missing or no list.
 fn items<'v>(object: &'v mut Value, field: &str) -> impl Iterator<Item = &'v mut Value> + use<'v> {
     object.get_mut(field).and_then(Value::as_array_mut).into_iter().flatten()
 }
@@ -59,80 +66,107 @@ fn rename_chains(listener: &mut Value, names: &[ChainName], direction: fn(&Chain
     }
 }
 
-/// The chain for plaintext HTTP, our first, is the default filter chain there.
+/// Runs `patch` on a listener whose chain for plaintext HTTP is the default filter chain, as in Envoy Gateway. In ours, it is the
+/// first of the list.
 fn edit_listener<T>(name: &str, listener: &mut Value, patch: impl FnOnce(&mut Value) -> T) -> T {
     let mut chains = take_list(listener, "filter_chains");
-    let is_moved = chains.first().is_some_and(|first| name_of(first) == format!("{name}/http"));
-    if is_moved {
+    let has_plaintext_chain = chains.first().is_some_and(|first| name_of(first) == format!("{name}/http"));
+    if has_plaintext_chain {
         set(listener, "default_filter_chain", chains.remove(0));
     }
     set(listener, "filter_chains", chains.into());
+
     let result = patch(listener);
-    if is_moved
-        && let Some(chain) = listener.as_object_mut().and_then(|fields| fields.remove("default_filter_chain"))
+
+    if has_plaintext_chain
+        && let Some(plaintext_chain) =
+            listener.as_object_mut().and_then(|fields| fields.remove("default_filter_chain"))
     {
-        let chains = [chain].into_iter().chain(take_list(listener, "filter_chains")).collect();
-        set(listener, "filter_chains", chains);
+        let mut chains = take_list(listener, "filter_chains");
+        chains.insert(0, plaintext_chain);
+        set(listener, "filter_chains", chains.into());
     }
     result
 }
 
-/// A table has only the virtual hosts of these listeners there, and only those with rules.
+/// Runs `patch` on a route table that has only the virtual hosts that Envoy Gateway's would have, under its names: those of
+/// these listeners that have rules. `is_scheme_v2` selects Envoy Gateway's second naming scheme.
 fn edit_table<T>(
     listeners: &[&Listener],
     is_scheme_v2: bool,
     table: &mut Value,
     patch: impl FnOnce(&mut Value) -> T,
 ) -> T {
-    let (mut shown, mut hidden, mut originals) = (Vec::new(), Vec::new(), HashMap::new());
+    let mut shown = Vec::new();
+    let mut hidden = Vec::new();
+    let mut originals = HashMap::new();
     for mut host in take_list(table, "virtual_hosts") {
-        let is_owner = |listener: &&&Listener| name_of(&host).starts_with(&names::host_prefix(&listener.id));
-        let Some(listener) = listeners.iter().find(is_owner).filter(|_| has_rules(&host)) else {
-            hidden.push(host);
-            continue;
-        };
-        let hostname =
-            host.pointer("/domains/0").and_then(Value::as_str).unwrap_or_default().replace('.', "_");
-        let name =
-            if is_scheme_v2 { hostname.clone() } else { format!("{}/{hostname}", listener_name(listener)) };
-        originals.insert(name.clone(), OriginalHost::replace(&mut host, &name, &hostname));
-        shown.push(host);
+        let owner =
+            listeners.iter().find(|listener| name_of(&host).starts_with(&names::host_prefix(&listener.id)));
+        match owner {
+            Some(listener) if has_rules(&host) => {
+                let first_domain = host.pointer("/domains/0").and_then(Value::as_str).unwrap_or_default();
+                let hostname = first_domain.replace('.', "_");
+                let name = if is_scheme_v2 {
+                    hostname.clone()
+                } else {
+                    format!("{}/{hostname}", listener_name(listener))
+                };
+                let original = OriginalHost::replace(&mut host, &name, &hostname);
+                originals.insert(name, original);
+                shown.push(host);
+            }
+            _ => hidden.push(host),
+        }
     }
     set(table, "virtual_hosts", shown.into());
+
     let result = patch(table);
+
     let mut hosts = take_list(table, "virtual_hosts");
     for host in &mut hosts {
-        originals.remove(name_of(host)).into_iter().for_each(|original| original.restore(host));
+        // A host that the patch has added or renamed has no original.
+        if let Some(original) = originals.remove(name_of(host)) {
+            original.restore(host);
+        }
     }
-    set(table, "virtual_hosts", hosts.into_iter().chain(hidden).collect());
+    hosts.extend(hidden);
+    set(table, "virtual_hosts", hosts.into());
     result
 }
 
-/// The routes of rules have names. Those for 421 and 404 do not.
-fn is_of_rule(route: &Value) -> bool {
+/// Whether a route belongs to a rule. Only such routes have names: those for 421 and 404 do not.
+fn belongs_to_rule(route: &Value) -> bool {
     !name_of(route).is_empty()
 }
 
+/// Whether a virtual host serves any rule, from a match tree or from a list of routes.
 fn has_rules(host: &Value) -> bool {
     let routes = host.get("routes").and_then(Value::as_array);
-    host.get("matcher").is_some() || routes.is_some_and(|routes| routes.iter().any(is_of_rule))
+    host.get("matcher").is_some() || routes.is_some_and(|routes| routes.iter().any(belongs_to_rule))
 }
 
 /// What a virtual host had before it was shown to a patch.
 struct OriginalHost {
     name: String,
-    /// Our names of its routes, by Envoy Gateway's.
+    /// Our name for each of the host's routes, by Envoy Gateway's name.
     route_names: HashMap<String, String>,
-    /// The routes before and after those of its rules.
-    around: (Vec<Value>, Vec<Value>),
+    /// The routes before those of the rules, which the patch does not see.
+    leading_routes: Vec<Value>,
+    /// The routes after those of the rules, which the patch does not see.
+    trailing_routes: Vec<Value>,
 }
 
 impl OriginalHost {
-    /// Gives a virtual host and its routes Envoy Gateway's names. `hostname` has underscores for dots.
+    /// Gives a virtual host Envoy Gateway's names and only the routes of its rules, and returns what it had before. `hostname` has
+    /// underscores for dots.
     fn replace(host: &mut Value, name: &str, hostname: &str) -> OriginalHost {
-        let mut before = take_list(host, "routes");
-        let after = before.split_off(before.iter().rposition(is_of_rule).map_or(0, |last| last + 1));
-        let mut routes = before.split_off(before.iter().position(is_of_rule).unwrap_or_default());
+        let mut routes = take_list(host, "routes");
+        let rules_end = routes.iter().rposition(belongs_to_rule).map_or(0, |last| last + 1);
+        let trailing_routes = routes.split_off(rules_end);
+        let rules_start = routes.iter().position(belongs_to_rule).unwrap_or_default();
+        let leading_routes = routes.drain(..rules_start).collect();
+
         let mut route_names = HashMap::new();
         for route in &mut routes {
             let Some(renamed) = route_name(name_of(route), hostname) else { continue };
@@ -142,43 +176,48 @@ impl OriginalHost {
                 action.entry("upgrade_configs").or_insert_with(default_upgrades);
             }
         }
-        let original = OriginalHost { name: name_of(host).to_owned(), route_names, around: (before, after) };
+
+        let original =
+            OriginalHost { name: name_of(host).to_owned(), route_names, leading_routes, trailing_routes };
         set(host, "name", name.into());
         set(host, "routes", routes.into());
         original
     }
 
+    /// Undoes `replace`, keeping what the patch has changed.
     fn restore(self, host: &mut Value) {
         let mut routes = take_list(host, "routes");
         for route in &mut routes {
             if let Some(name) = self.route_names.get(name_of(route)) {
                 set(route, "name", name.as_str().into());
             }
+            // The `upgrade_configs` that `replace` added are removed, unless the patch has changed them.
             if let Some(Value::Object(action)) = route.get_mut("route") {
                 action.retain(|field, value| field != "upgrade_configs" || *value != default_upgrades());
             }
         }
-        let (before, after) = self.around;
+
         set(host, "name", self.name.into());
-        set(host, "routes", [before, routes, after].concat().into());
+        set(host, "routes", [self.leading_routes, routes, self.trailing_routes].concat().into());
     }
 }
 
-/// The `upgrade_configs` that every route has there.
+/// The `upgrade_configs` that every route has in Envoy Gateway.
 fn default_upgrades() -> Value {
     json!([{"upgrade_type": WEBSOCKET}])
 }
 
-/// `HTTPRoute/shop/cart/0/1` is `httproute/shop/cart/rule/0/match/1/HOSTNAME` there.
+/// Envoy Gateway's name for one of our routes: `HTTPRoute/shop/cart/0/1` becomes `httproute/shop/cart/rule/0/match/1/HOSTNAME`.
+/// `None` if our name has another form.
 fn route_name(ours: &str, hostname: &str) -> Option<String> {
     let [kind, namespace, name, rule, index] = *ours.split('/').collect::<Vec<_>>() else { return None };
     Some(format!("{}/{namespace}/{name}/rule/{rule}/match/{index}/{hostname}", kind.to_ascii_lowercase()))
 }
 
+/// The `name` field of an object. Empty if it has none.
 pub(super) fn name_of(object: &Value) -> &str {
     object.get("name").and_then(Value::as_str).unwrap_or_default()
 }
-
 /// Sets a field, unless a patch has replaced the object by something else, which then fails to encode.
 pub(super) fn set(object: &mut Value, field: &str, value: Value) {
     if let Some(fields) = object.as_object_mut() {
@@ -186,7 +225,8 @@ pub(super) fn set(object: &mut Value, field: &str, value: Value) {
     }
 }
 
-/// The items of a list field. Any other value counts as one item, so that it fails to encode rather than disappears.
+/// Removes a list field and returns its items. Any other value counts as one item, so that it fails to encode rather than
+/// disappears.
 fn take_list(object: &mut Value, field: &str) -> Vec<Value> {
     match object.as_object_mut().and_then(|fields| fields.remove(field)) {
         Some(Value::Array(items)) => items,

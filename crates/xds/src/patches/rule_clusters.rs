@@ -19,89 +19,133 @@ use crate::names;
 
 /// Where a rule refers to its clusters.
 struct RuleLocation<'m> {
-    resource: (ResourceType, Arc<str>),
-    /// The name of its filter chain, or of its routes without the index of their match.
+    /// The type of the resource that has the rule: a route table, or a listener.
+    kind: ResourceType,
+    /// The name of that resource.
+    resource: Arc<str>,
+    /// The name of the rule's filter chain, or of its routes without the index of their match.
     owner: String,
     backends: &'m [WeightedBackend],
 }
 
-/// The clusters that one of Envoy Gateway's names stands for.
+impl RuleLocation<'_> {
+    /// The cluster keys of the rule's valid backends, or only of the backend at `wanted_index`.
+    fn cluster_keys(&self, wanted_index: Option<&str>) -> Vec<String> {
+        let mut keys = Vec::new();
+        for (index, backend) in self.backends.iter().enumerate() {
+            if wanted_index.is_none_or(|wanted| wanted == index.to_string())
+                && let Some(key) = backend.cluster()
+            {
+                keys.push(key.to_string());
+            }
+        }
+        keys
+    }
+}
+
+/// The clusters that one of Envoy Gateway's names stands for. They are the rule's own copies, which this adds to the draft and
+/// points the rule's routes at, unless an earlier patch has done so.
 pub(super) fn targets<'m>(
     draft: &mut Draft<'_>,
     scope: &PatchScope<'_>,
     name: &str,
 ) -> Result<Vec<PatchTarget<'m>>, PatchError> {
-    let (rule, backend) =
-        name.split_once("/backend/").map_or((name, None), |(rule, index)| (rule, Some(index)));
-    let suffix = format!("?for={rule}");
-    let mut copies = BTreeSet::new();
-    let listeners =
-        scope.0.iter().flat_map(|(address, listeners)| listeners.iter().map(|one| (*address, *one)));
-    for location in listeners.filter_map(|(address, listener)| locate(rule, address, listener)) {
-        let backends = location.backends.iter().enumerate();
-        let backends = backends.filter(|(index, _)| backend.is_none_or(|wanted| wanted == index.to_string()));
-        let keys: Vec<String> = backends.filter_map(|(_, one)| Some(one.cluster()?.to_string())).collect();
-        let (kind, resource) = &location.resource;
-        for_each_cluster(draft.document(*kind, resource)?, &location.owner, false, &mut |cluster| {
-            let shared = cluster.strip_suffix(&suffix).unwrap_or(cluster).to_owned();
-            // Variants append to the key after a question mark.
-            let is_variant = |key: &String| {
-                shared.strip_prefix(key).is_some_and(|rest| rest.is_empty() || rest.starts_with('?'))
-            };
-            if keys.iter().any(is_variant) {
-                *cluster = format!("{shared}{suffix}");
-                copies.insert(shared);
-            }
-        });
-    }
-    let copy = |shared: String| {
-        let name: Arc<str> = format!("{shared}{suffix}").into();
-        if !draft.contains(ResourceType::Cluster, &name) {
-            let mut cluster = draft.copy(ResourceType::Cluster, &shared.into())?;
-            set(&mut cluster, "name", (*name).into());
-            draft.add(ResourceType::Cluster, cluster)?;
-        }
-        Ok(PatchTarget::Whole(name))
+    let (rule, backend_index) = match name.split_once("/backend/") {
+        Some((rule, index)) => (rule, Some(index)),
+        None => (name, None),
     };
-    copies.into_iter().map(copy).collect()
+    // A copy has the name of the shared cluster with this suffix.
+    let suffix = format!("?for={rule}");
+
+    let mut shared_clusters = BTreeSet::new();
+    for port in &scope.ports {
+        for listener in &port.listeners {
+            let Some(location) = locate(rule, port.address, listener) else { continue };
+            let keys = location.cluster_keys(backend_index);
+            let document = draft.document(location.kind, &location.resource)?;
+            for_each_cluster(document, &location.owner, &mut |cluster| {
+                let shared = cluster.strip_suffix(&suffix).unwrap_or(cluster).to_owned();
+                if keys.iter().any(|key| is_variant_of(&shared, key)) {
+                    *cluster = format!("{shared}{suffix}");
+                    shared_clusters.insert(shared);
+                }
+            });
+        }
+    }
+
+    let mut targets = Vec::new();
+    for shared in shared_clusters {
+        let copy_name: Arc<str> = format!("{shared}{suffix}").into();
+        if !draft.contains(ResourceType::Cluster, &copy_name) {
+            let mut copy = draft.copy(ResourceType::Cluster, &shared.into())?;
+            set(&mut copy, "name", (*copy_name).into());
+            draft.add(ResourceType::Cluster, copy)?;
+        }
+        targets.push(PatchTarget::Whole(copy_name));
+    }
+    Ok(targets)
 }
 
-/// Finds a rule of an HTTPRoute or a GRPCRoute, or a TCPRoute, whose rule has the index -1.
-fn locate<'m>(rule: &str, address: &BindAddress, listener: &'m Listener) -> Option<RuleLocation<'m>> {
-    let (route, index) = rule.rsplit_once("/rule/")?;
-    let is_route = |origin: &Origin| route == route_name(origin);
+/// Whether a cluster belongs to the backend with this key. The names of its variants append to the key after a question mark.
+fn is_variant_of(cluster: &str, key: &str) -> bool {
+    cluster.strip_prefix(key).is_some_and(|rest| rest.is_empty() || rest.starts_with('?'))
+}
+
+/// Finds the rule with Envoy Gateway's name `rule_name` on a listener. It may belong to an HTTPRoute, a GRPCRoute, or a TCPRoute,
+/// whose one rule has the index -1.
+fn locate<'m>(rule_name: &str, address: &BindAddress, listener: &'m Listener) -> Option<RuleLocation<'m>> {
+    let (wanted_route, index) = rule_name.rsplit_once("/rule/")?;
+    let is_wanted = |origin: &Origin| wanted_route == route_name(origin);
+
     if let ListenerProtocol::Tcp(routes) = &listener.protocol {
-        let route = served_tcp_route(routes).filter(|route| is_route(&route.origin) && index == "-1")?;
-        let resource = (ResourceType::Listener, names::listener(address));
+        let route = served_tcp_route(routes)?;
+        if !is_wanted(&route.origin) || index != "-1" {
+            return None;
+        }
         return Some(RuleLocation {
-            resource,
+            kind: ResourceType::Listener,
+            resource: names::listener(address),
             owner: names::listener_id(&listener.id),
             backends: &route.backends,
         });
     }
-    let route = listener.routes.iter().chain(&listener.grpc_routes).find(|route| is_route(&route.origin))?;
+
+    let route = listener.routes.iter().chain(&listener.grpc_routes).find(|route| is_wanted(&route.origin))?;
     let rule = route.rules.iter().find(|rule| rule.id.index.to_string() == index)?;
-    let resource = (ResourceType::Routes, table_name(address, listener)?);
-    Some(RuleLocation { resource, owner: format!("{}/{index}", route.origin), backends: rule.backends() })
+    Some(RuleLocation {
+        kind: ResourceType::Routes,
+        resource: table_name(address, listener)?,
+        owner: format!("{}/{index}", route.origin),
+        backends: rule.backends(),
+    })
 }
 
-/// Visits the names of the clusters that the routes or the filter chain of `owner` forward to.
-fn for_each_cluster(json: &mut Value, owner: &str, is_inside: bool, visit: &mut impl FnMut(&mut String)) {
+/// Visits the names of the clusters that the routes or the filter chain of `owner` forward to. Mirrors are left out.
+fn for_each_cluster(document: &mut Value, owner: &str, visit: &mut impl FnMut(&mut String)) {
+    let is_within_owner = false;
+    visit_clusters(document, owner, is_within_owner, visit);
+}
+
+/// The recursion of `for_each_cluster`. `is_within_owner` says whether `json` is nested in a route or chain of `owner`.
+fn visit_clusters(json: &mut Value, owner: &str, is_within_owner: bool, visit: &mut impl FnMut(&mut String)) {
     let is_owner =
         name_of(json).strip_prefix(owner).is_some_and(|rest| rest.is_empty() || rest.starts_with('/'));
-    let is_inside = is_inside || is_owner;
+    let is_within_owner = is_within_owner || is_owner;
+
     match json {
         Value::Array(items) => {
-            items.iter_mut().for_each(|item| for_each_cluster(item, owner, is_inside, visit));
+            for item in items {
+                visit_clusters(item, owner, is_within_owner, visit);
+            }
         }
         Value::Object(fields) => {
             // A weighted cluster has its name in `name`.
-            let field = if fields.contains_key("weight") { "name" } else { "cluster" };
+            let cluster_field = if fields.contains_key("weight") { "name" } else { "cluster" };
             for (name, value) in fields {
                 match value {
-                    Value::String(cluster) if is_inside && name == field => visit(cluster),
+                    Value::String(cluster) if is_within_owner && name == cluster_field => visit(cluster),
                     _ if name == "request_mirror_policies" => {}
-                    _ => for_each_cluster(value, owner, is_inside, visit),
+                    _ => visit_clusters(value, owner, is_within_owner, visit),
                 }
             }
         }

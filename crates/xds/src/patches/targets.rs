@@ -13,11 +13,12 @@ use crate::names;
 
 /// A resource to patch, and how the patch sees it.
 pub(super) enum PatchTarget<'m> {
-    /// As it is.
+    /// The resource with this name, as it is.
     Whole(Arc<str>),
     /// A listener, with its plaintext HTTP chain as the default filter chain, and these chains renamed.
     Listener { name: Arc<str>, chains: Vec<ChainName> },
-    /// A route table, with only the virtual hosts of these listeners.
+    /// A route table, with only the virtual hosts of these listeners. `is_scheme_v2` says that the patch uses Envoy Gateway's second
+    /// naming scheme.
     Routes { name: Arc<str>, listeners: Vec<&'m Listener>, is_scheme_v2: bool },
 }
 
@@ -36,69 +37,115 @@ impl PatchTarget<'_> {
     }
 }
 
-/// The listeners of the Gateways that a policy targets, by address.
-pub(super) struct PatchScope<'m>(pub(super) Vec<(&'m BindAddress, Vec<&'m Listener>)>);
+/// The listeners of the Gateways that a policy targets.
+pub(super) struct PatchScope<'m> {
+    pub(super) ports: Vec<ScopedPort<'m>>,
+}
+
+/// An address, with those of its listeners that a policy targets. There is at least one.
+pub(super) struct ScopedPort<'m> {
+    pub(super) address: &'m BindAddress,
+    pub(super) listeners: Vec<&'m Listener>,
+}
 
 impl<'m> PatchScope<'m> {
-    pub(super) fn of(set: &XdsPatchSet, model: &'m Model) -> PatchScope<'m> {
-        let has_set =
-            |listener: &&Listener| listener.tuning.patches.iter().any(|own| own.origin == set.origin);
-        let ports = model.ports.iter().map(|(address, port)| {
-            (address, port.listeners.iter().map(AsRef::as_ref).filter(has_set).collect::<Vec<_>>())
-        });
-        PatchScope(ports.filter(|(_, listeners)| !listeners.is_empty()).collect())
+    pub(super) fn new(set: &XdsPatchSet, model: &'m Model) -> PatchScope<'m> {
+        let has_set = |listener: &&Listener| {
+            listener.tuning.patches.iter().any(|attached| attached.origin == set.origin)
+        };
+
+        let mut ports = Vec::new();
+        for (address, port) in &model.ports {
+            let listeners: Vec<_> = port.listeners.iter().map(AsRef::as_ref).filter(has_set).collect();
+            if !listeners.is_empty() {
+                ports.push(ScopedPort { address, listeners });
+            }
+        }
+        PatchScope { ports }
     }
 
-    /// The route tables that the listener with this name uses. QUIC shares those of TCP.
+    /// The route tables of the Envoy listener that has this name in Envoy Gateway.
     pub(super) fn tables_of(&self, name: &str) -> BTreeSet<Arc<str>> {
-        let ports = self.0.iter().filter(|(address, listeners)| is_listener_name(name, address, listeners));
-        let tables = ports.flat_map(|(address, listeners)| {
-            listeners.iter().filter_map(|listener| {
-                table_name(&BindAddress { transport: Transport::Tcp, ..**address }, listener)
-            })
-        });
-        tables.collect()
+        let mut tables = BTreeSet::new();
+        for port in self.ports.iter().filter(|port| port.has_listener_name(name)) {
+            // QUIC shares the tables of TCP.
+            let tcp_address = BindAddress { transport: Transport::Tcp, ..*port.address };
+            tables.extend(port.listeners.iter().filter_map(|listener| table_name(&tcp_address, listener)));
+        }
+        tables
     }
 
-    /// What a name stands for. A Gateway with several addresses has a resource for each.
+    /// The resources that one of Envoy Gateway's names stands for. A Gateway with several addresses has a resource for each.
     pub(super) fn targets(&self, kind: ResourceType, name: &str) -> Vec<PatchTarget<'m>> {
-        let ports = self.0.iter();
+        let ports = self.ports.iter();
         match kind {
-            ResourceType::Listener => ports
-                .filter(|(address, listeners)| is_listener_name(name, address, listeners))
-                .map(|(address, listeners)| PatchTarget::Listener {
-                    name: names::listener(address),
-                    chains: listeners.iter().copied().filter_map(chain_name).collect(),
-                })
-                .collect(),
-            ResourceType::Routes => {
-                ports.filter_map(|(address, listeners)| route_table(name, address, listeners)).collect()
+            ResourceType::Listener => {
+                ports.filter(|port| port.has_listener_name(name)).map(ScopedPort::listener_target).collect()
             }
-            ResourceType::Secret => {
-                let servers = ports.flat_map(|(_, listeners)| listeners).filter_map(|one| one.protocol.tls());
-                let mut origins =
-                    servers.flat_map(|server| server.all_certificates()).map(|one| one.origin());
-                let origin = origins.find(|origin| origin.qualified_name().to_string() == name);
-                origin.map(|origin| PatchTarget::Whole(names::certificate(origin))).into_iter().collect()
-            }
+            ResourceType::Routes => ports.filter_map(|port| port.route_table_target(name)).collect(),
+            ResourceType::Secret => self.certificate_target(name).into_iter().collect(),
             _ => Vec::new(),
         }
     }
+
+    /// The Secret of the certificate that Envoy Gateway names `namespace/name`, if one of the listeners has it.
+    fn certificate_target(&self, name: &str) -> Option<PatchTarget<'m>> {
+        let listeners = self.ports.iter().flat_map(|port| &port.listeners);
+        let servers = listeners.filter_map(|listener| listener.protocol.tls());
+        let mut origins =
+            servers.flat_map(|server| server.all_certificates()).map(|certificate| certificate.origin());
+
+        let origin = origins.find(|origin| origin.qualified_name().to_string() == name)?;
+        Some(PatchTarget::Whole(names::certificate(origin)))
+    }
 }
 
-/// `tcp-80`, or the name of any of the port's listeners. That of a QUIC listener ends in `-quic`.
-fn is_listener_name(name: &str, address: &BindAddress, listeners: &[&Listener]) -> bool {
-    let is_quic =
-        |listener: &&Listener| address.transport == Transport::Udp && listener.protocol.tls().is_some();
-    let (transport, name) = match name.strip_suffix("-quic") {
-        _ if !listeners.iter().any(is_quic) => (address.transport, name),
-        Some(name) => (Transport::Udp, name),
-        None => return false,
-    };
-    name == format!("{transport}-{}", address.port) || listeners.iter().any(|one| listener_name(one) == name)
+impl<'m> ScopedPort<'m> {
+    /// Whether Envoy Gateway could call this port's Envoy listener `name`: `tcp-80`, or the name of any of its Gateway listeners.
+    /// The name of a QUIC listener also ends in `-quic`.
+    fn has_listener_name(&self, name: &str) -> bool {
+        let is_quic = self.address.transport == Transport::Udp
+            && self.listeners.iter().any(|listener| listener.protocol.tls().is_some());
+        let base_name = if is_quic { name.strip_suffix("-quic") } else { Some(name) };
+        let Some(base_name) = base_name else { return false };
+
+        base_name == format!("{}-{}", self.address.transport, self.address.port)
+            || self.listeners.iter().any(|listener| listener_name(listener) == base_name)
+    }
+
+    fn listener_target(&self) -> PatchTarget<'m> {
+        PatchTarget::Listener {
+            name: names::listener(self.address),
+            chains: self.listeners.iter().copied().filter_map(chain_name).collect(),
+        }
+    }
+
+    /// The route table of this port that Envoy Gateway calls `name`. There, the table of a TLS listener has that listener's name.
+    /// The table of the plaintext listeners is called `http-80` in the second scheme, and otherwise has the name of any of them.
+    fn route_table_target(&self, name: &str) -> Option<PatchTarget<'m>> {
+        let is_scheme_v2 = name == format!("http-{}", self.address.port);
+        let mut candidates = self.listeners.iter().copied();
+        let named = if is_scheme_v2 {
+            candidates.find(|listener| is_plaintext(listener))?
+        } else {
+            candidates.find(|listener| listener_name(listener) == name)?
+        };
+
+        let listeners = if is_plaintext(named) {
+            self.listeners.iter().copied().filter(|listener| is_plaintext(listener)).collect()
+        } else {
+            vec![named]
+        };
+        Some(PatchTarget::Routes { name: table_name(self.address, named)?, listeners, is_scheme_v2 })
+    }
 }
 
-/// The chain of an HTTPS listener has the listener's name there, and that of a TCP listener its route's.
+fn is_plaintext(listener: &Listener) -> bool {
+    matches!(listener.protocol, ListenerProtocol::Http)
+}
+
+/// The two names of a listener's filter chain. In Envoy Gateway, the chain of an HTTPS listener has the listener's name, and that
+/// of a TCP listener its route's. `None` for other listeners, whose chains keep our names.
 fn chain_name(listener: &Listener) -> Option<ChainName> {
     let envoy_gateways = match &listener.protocol {
         ListenerProtocol::Https(_) | ListenerProtocol::Http3(_) => listener_name(listener),
@@ -108,26 +155,9 @@ fn chain_name(listener: &Listener) -> Option<ChainName> {
     Some(ChainName { ours: names::listener_id(&listener.id), envoy_gateways })
 }
 
-/// `httproute/shop/cart`.
+/// Envoy Gateway's name for a route, such as `httproute/shop/cart`.
 pub(super) fn route_name(route: &Origin) -> String {
     format!("{}/{}", route.kind.to_ascii_lowercase(), route.qualified_name())
-}
-
-/// The table of a TLS listener has its name. That of a port's plaintext listeners is `http-80`, or has any of theirs.
-fn route_table<'m>(name: &str, address: &BindAddress, listeners: &[&'m Listener]) -> Option<PatchTarget<'m>> {
-    let is_plaintext = |listener: &&Listener| matches!(listener.protocol, ListenerProtocol::Http);
-    let is_scheme_v2 = name == format!("http-{}", address.port);
-    let is_named = |listener: &&Listener| {
-        if is_scheme_v2 { is_plaintext(listener) } else { listener_name(listener) == name }
-    };
-    let named = listeners.iter().copied().find(is_named)?;
-    let name = table_name(address, named)?;
-    let listeners = if is_plaintext(&named) {
-        listeners.iter().copied().filter(is_plaintext).collect()
-    } else {
-        vec![named]
-    };
-    Some(PatchTarget::Routes { name, listeners, is_scheme_v2 })
 }
 
 /// Our name for a listener's route table. `None` if it has none at this address.
@@ -141,12 +171,14 @@ pub(super) fn table_name(address: &BindAddress, listener: &Listener) -> Option<A
     }
 }
 
-/// `namespace/gateway/listener`, with the ListenerSet's namespace and name before the listener's if it has one.
+/// Envoy Gateway's name for a listener: `namespace/gateway/listener`. If it belongs to a ListenerSet, the set's namespace and name
+/// precede the listener's.
 pub(super) fn listener_name(listener: &Listener) -> String {
     let id = &listener.id;
-    match id.gateway == id.owner {
-        true => format!("{}/{}", id.gateway.qualified_name(), id.name),
-        false => format!("{}/{}/{}", id.gateway.qualified_name(), id.owner.qualified_name(), id.name),
+    if id.gateway == id.owner {
+        format!("{}/{}", id.gateway.qualified_name(), id.name)
+    } else {
+        format!("{}/{}/{}", id.gateway.qualified_name(), id.owner.qualified_name(), id.name)
     }
 }
 

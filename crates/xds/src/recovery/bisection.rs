@@ -8,14 +8,14 @@
 /// The remaining candidates, in groups.
 #[derive(Clone, Debug)]
 pub(crate) struct Bisection<T> {
-    /// The last group is tested next. No group is a single item known to be faulty: that is returned immediately.
+    /// A stack: the last group is tested next. No group is a single item known to be faulty, because such an item is returned at once.
     groups: Vec<Group<T>>,
 }
 
 #[derive(Clone, Debug)]
 struct Group<T> {
     candidates: Vec<T>,
-    /// Whether this group must hold a fault if the next one, its other half, passes.
+    /// Whether this group must hold a fault if its other half passes. That half is above it on the stack, and is tested first.
     faulty_if_sibling_passes: bool,
 }
 
@@ -25,8 +25,9 @@ impl<T> Bisection<T> {
         Bisection { groups: vec![Group { candidates, faulty_if_sibling_passes: false }] }
     }
 
-    /// Starts with candidates of which at least one is faulty, and returns it if there is only one. Those that the
-    /// error message names are tested last.
+    /// Starts with candidates of which at least one is faulty. If there is only one, it is returned beside the finished search.
+    ///
+    /// `is_named` says whether the error message names a candidate. Those are likely at fault, so they are tested last.
     pub(crate) fn after_failure(
         candidates: Vec<T>,
         is_named: impl Fn(&T) -> bool,
@@ -61,16 +62,18 @@ impl<T> Bisection<T> {
     pub(crate) fn record_result(&mut self, failed: bool) -> Option<T> {
         let tested = self.groups.pop()?;
         if failed {
-            if let Some(other) = self.groups.last_mut() {
-                other.faulty_if_sibling_passes = false; // this half explains the failure
+            if let Some(sibling) = self.groups.last_mut() {
+                sibling.faulty_if_sibling_passes = false; // the tested half explains the failure
             }
             return self.record_failure(tested.candidates);
         }
-        let sibling = self.groups.pop_if(|other| other.faulty_if_sibling_passes)?;
+
+        // If the tested half is valid, the fault is in the other half, which then needs no test as a whole.
+        let sibling = self.groups.pop_if(|group| group.faulty_if_sibling_passes)?;
         self.record_failure(sibling.candidates)
     }
 
-    /// Narrows down a group that holds a fault.
+    /// Splits a group that holds a fault into halves. If it has only one candidate, returns that as the faulty one.
     fn record_failure(&mut self, mut candidates: Vec<T>) -> Option<T> {
         if candidates.len() < 2 {
             return candidates.pop();
@@ -80,6 +83,7 @@ impl<T> Bisection<T> {
         None
     }
 
+    /// Pushes two groups of which at least one holds a fault. `first` is tested first.
     fn split(&mut self, first: Vec<T>, second: Vec<T>) {
         self.groups.push(Group { candidates: second, faulty_if_sibling_passes: true });
         self.groups.push(Group { candidates: first, faulty_if_sibling_passes: false });

@@ -23,42 +23,42 @@ pub(crate) struct RejectedRule {
 /// Source: `docs/reference/semantics.md`, on failing closed: the requests of a dropped rule do not reach a broader route.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Replacement {
-    /// Serves without its Wasm modules that fail open. Only if Envoy could not load one of those.
+    /// The rule is served without its Wasm modules that fail open. Used only if Envoy could not load one of those.
     WithoutOptionalWasm,
-    /// Responds 500 for all its matches.
+    /// The rule responds 500 for all its matches.
     Failing,
-    /// Responds 500 for its matches, widened to have none of its regular expressions.
+    /// The rule responds 500 for its matches, which are widened to have none of its regular expressions.
     Widened,
     /// The rule is left out. Never used for a rule with access control.
     Nothing,
 }
 
 impl RejectedRule {
+    /// A rule that Envoy has just rejected with this message, with the first replacement to try.
     pub(crate) fn new(versions: RuleVersions, message: &Arc<str>) -> RejectedRule {
-        let is_cause = |filter: &Filter| is_optional_wasm(filter) && is_unloadable(filter, message);
-        let (replacement, message) = match versions.iter().flat_map(|rule| &rule.filters).any(is_cause) {
-            true => (
-                Replacement::WithoutOptionalWasm,
-                format!("{message}; it is served without its failOpen modules").into(),
-            ),
-            false => (Replacement::Failing, Arc::clone(message)),
-        };
-        RejectedRule { versions, replacement, message }
+        let is_due_to_optional_wasm = versions
+            .iter()
+            .flat_map(|rule| &rule.filters)
+            .any(|filter| is_optional_wasm(filter) && is_unloadable(filter, message));
+
+        if is_due_to_optional_wasm {
+            let message = format!("{message}; it is served without its failOpen modules").into();
+            RejectedRule { versions, replacement: Replacement::WithoutOptionalWasm, message }
+        } else {
+            RejectedRule { versions, replacement: Replacement::Failing, message: Arc::clone(message) }
+        }
     }
 
-    /// Whether these are the versions that were rejected, whichever listeners have them.
+    /// Whether the `current` versions of the rule are the ones that were rejected, whichever listeners have them.
     pub(crate) fn is_unchanged(&self, current: &RuleVersions) -> bool {
-        let includes = |all: &RuleVersions, part: &RuleVersions| {
-            part.iter().all(|rule| all.iter().any(|other| is_equivalent(rule, other)))
-        };
-        includes(&self.versions, current) && includes(current, &self.versions)
+        includes_all(&self.versions, current) && includes_all(current, &self.versions)
     }
 
     fn has_access_control(&self) -> bool {
         self.versions.iter().any(|rule| rule.has_access_control())
     }
 
-    /// The replacement to try if the current one is rejected too.
+    /// The replacement to try if the current one is rejected too. `None` if there is no other that is safe.
     pub(crate) fn next_replacement(&self) -> Option<Replacement> {
         match self.replacement {
             Replacement::WithoutOptionalWasm => Some(Replacement::Failing),
@@ -73,6 +73,7 @@ impl RejectedRule {
         self.versions.filter_map(|rejected| self.replace(rejected))
     }
 
+    /// The replacement for one version of the rule. `None` if it would match nothing, and so is left out.
     fn replace(&self, rejected: &Rule) -> Option<Rule> {
         let mut rule = as_failing_rule(rejected, Arc::clone(&self.message));
         match self.replacement {
@@ -82,13 +83,19 @@ impl RejectedRule {
             }
             // Without access control, skip a match that would make the whole host respond 500 once widened.
             Replacement::Widened if !self.has_access_control() => {
-                rule.matches.retain(|one| !widens_to_all(one));
+                rule.matches.retain(|conditions| !widens_to_all(conditions));
             }
             Replacement::Failing | Replacement::Widened => {}
             Replacement::Nothing => rule.matches.clear(),
         }
-        (!rule.matches.is_empty()).then_some(rule)
+
+        if rule.matches.is_empty() { None } else { Some(rule) }
     }
+}
+
+/// Whether each version in `part` has an equivalent in `all`.
+fn includes_all(all: &RuleVersions, part: &RuleVersions) -> bool {
+    part.iter().all(|rule| all.iter().any(|candidate| is_equivalent(rule, candidate)))
 }
 
 fn is_optional_wasm(filter: &Filter) -> bool {
@@ -100,32 +107,38 @@ pub(crate) fn is_unloadable(filter: &Filter, error_message: &str) -> bool {
     matches!(filter, Filter::Wasm(module) if wasm::is_rejected(module, error_message))
 }
 
-/// Whether widening removes all conditions of a match. `PathMatch::Call` matches a gRPC service and method.
+/// Whether widening changes a match into one that takes every path, whatever its headers and cookies.
 fn widens_to_all(conditions: &Match) -> bool {
     let wide = widened(conditions);
     matches_all_paths(&wide.path) && wide.headers.is_empty() && wide.cookies.is_empty() && wide != *conditions
 }
 
 /// The regular expressions of a match, both as written and as rewritten for match trees.
-fn expressions(conditions: &Match) -> impl Iterator<Item = String> {
-    let (path, grpc_names) = match &conditions.path {
-        PathMatch::Regex(pattern) => (Some(pattern), [None, None]),
-        PathMatch::Call(call) => (None, [call.service.as_ref(), call.method.as_ref()]),
-        PathMatch::Exact(_) | PathMatch::Prefix(_) => (None, [None, None]),
-    };
-    let headers = conditions.headers.iter().map(|header| &header.value);
-    let query = conditions.query.iter().map(|query| &query.value);
-    let cookies = conditions.cookies.iter().map(|cookie| &cookie.value);
-    let in_values =
-        grpc_names.into_iter().flatten().chain(headers).chain(query).chain(cookies).filter_map(|value| {
-            match value {
-                ValueMatch::Regex(pattern) => Some(pattern),
-                ValueMatch::Exact(_) => None,
-            }
-        });
-    let rewritten = path.and_then(|path| path_regex_with_query(path.as_str()));
-    let original = path.into_iter().chain(in_values).map(|pattern| pattern.as_str().to_owned());
-    original.chain(rewritten)
+fn expressions(conditions: &Match) -> Vec<String> {
+    let mut expressions = Vec::new();
+    let mut values: Vec<&ValueMatch> = Vec::new();
+    match &conditions.path {
+        PathMatch::Regex(pattern) => {
+            expressions.push(pattern.as_str().to_owned());
+            expressions.extend(path_regex_with_query(pattern.as_str()));
+        }
+        // This matches a gRPC service and method.
+        PathMatch::Call(call) => {
+            values.extend(&call.service);
+            values.extend(&call.method);
+        }
+        PathMatch::Exact(_) | PathMatch::Prefix(_) => {}
+    }
+
+    values.extend(conditions.headers.iter().map(|header| &header.value));
+    values.extend(conditions.query.iter().map(|query| &query.value));
+    values.extend(conditions.cookies.iter().map(|cookie| &cookie.value));
+    for value in values {
+        if let ValueMatch::Regex(pattern) = value {
+            expressions.push(pattern.as_str().to_owned());
+        }
+    }
+    expressions
 }
 
 /// Whether an error message quotes one of the rule's regular expressions.
@@ -135,9 +148,9 @@ pub(crate) fn quotes_regex_of(error_message: &str, rule: &Rule) -> bool {
 
 /// Whether two rules of a route are equal apart from their position in it.
 pub(crate) fn is_equivalent(one: &Arc<Rule>, other: &Arc<Rule>) -> bool {
-    let key = |rule: &Rule| (rule.timeouts, rule.id.route.clone());
     Arc::ptr_eq(one, other)
-        || (key(one) == key(other)
+        || (one.id.route == other.id.route
+            && one.timeouts == other.timeouts
             && one.action == other.action
             && one.matches == other.matches
             && one.filters == other.filters

@@ -23,23 +23,8 @@ impl ListenerRecovery for ListenerSource {
     /// Removes the log file that Envoy cannot open. If the message names none, removes all access logs, because a format or a
     /// condition may be at fault.
     fn without_logs(&self, nack_message: &str) -> Option<Arc<Resource>> {
-        let is_named = |file: &Arc<str>| nack_message.contains(&format!("file '{file}'"));
-        let without_file = |listener: &Listener| {
-            let kept = |log: &AccessLog| AccessLog {
-                files: log.files.iter().filter(|file| !is_named(file)).cloned().collect(),
-                ..log.clone()
-            };
-            let has_file = listener.access_logs.iter().any(|log| log.files.iter().any(is_named));
-            has_file.then(|| Listener {
-                access_logs: listener.access_logs.iter().map(kept).collect(),
-                ..listener.clone()
-            })
-        };
-        let without_any = |listener: &Listener| {
-            (!listener.access_logs.is_empty())
-                .then(|| Listener { access_logs: Arc::default(), ..listener.clone() })
-        };
-        self.rebuild_with(without_file).or_else(|| self.rebuild_with(without_any))
+        self.rebuild_with(|listener| without_named_log_files(listener, nack_message))
+            .or_else(|| self.rebuild_with(without_any_logs))
     }
 
     /// What to serve when this listener is rejected: the `accepted` version, with those of its Gateway listeners
@@ -47,47 +32,85 @@ impl ListenerRecovery for ListenerSource {
     /// settings are stricter than the defaults.
     fn fallback(&self, accepted: Option<&Resource>) -> Fallback {
         let Some(last_good) = accepted.and_then(Resource::listener_recovery::<ListenerSource>) else {
-            let default_tls = TlsServer {
-                by_host: Arc::default(),
-                certificates: Vec::new(),
-                options: TlsOptions::default(),
-                clients: None,
-            };
-            let mut servers = self.port.listeners.iter().filter_map(|listener| listener.protocol.tls());
-            let may_be_weaker = servers.any(|server| is_stricter(server, &default_tls));
-            return if may_be_weaker { Fallback::Removed } else { Fallback::LastGood };
+            return if has_stricter_tls_than_default(self) { Fallback::Removed } else { Fallback::LastGood };
         };
-        let desired = self.port.listeners.iter();
-        let desired: HashMap<_, _> =
-            desired.map(|one| ((&one.hostname, one.protocol.as_str()), &one.protocol)).collect();
+
+        // The two versions of a Gateway listener are paired by hostname and protocol.
+        let rejected_protocols: HashMap<_, _> = self
+            .port
+            .listeners
+            .iter()
+            .map(|listener| ((&listener.hostname, listener.protocol.as_str()), &listener.protocol))
+            .collect();
         let closed = last_good.rebuild_with(|listener| {
-            let desired = desired.get(&(&listener.hostname, listener.protocol.as_str()))?;
-            let is_weaker = rejects_more_connections(desired, &listener.protocol);
-            is_weaker
-                .then(|| Listener { protocol: without_connections(&listener.protocol), ..listener.clone() })
+            let rejected_protocol =
+                rejected_protocols.get(&(&listener.hostname, listener.protocol.as_str()))?;
+            if !rejects_more_connections(rejected_protocol, &listener.protocol) {
+                return None;
+            }
+            Some(Listener { protocol: without_connections(&listener.protocol), ..listener.clone() })
         });
         closed.map_or(Fallback::LastGood, Fallback::Closed)
     }
 }
 
+/// A listener without the log files that a NACK's message names. `None` if it has none of them.
+fn without_named_log_files(listener: &Listener, nack_message: &str) -> Option<Listener> {
+    let is_named = |file: &Arc<str>| nack_message.contains(&format!("file '{file}'"));
+    if !listener.access_logs.iter().any(|log| log.files.iter().any(is_named)) {
+        return None;
+    }
+
+    let access_logs = listener.access_logs.iter().map(|log| AccessLog {
+        files: log.files.iter().filter(|file| !is_named(file)).cloned().collect(),
+        ..log.clone()
+    });
+    Some(Listener { access_logs: access_logs.collect(), ..listener.clone() })
+}
+
+/// A listener without its access logs. `None` if it has none.
+fn without_any_logs(listener: &Listener) -> Option<Listener> {
+    if listener.access_logs.is_empty() {
+        return None;
+    }
+    Some(Listener { access_logs: Arc::default(), ..listener.clone() })
+}
+
+/// Whether any Gateway listener of an Envoy listener may reject clients that the default TLS settings accept.
+fn has_stricter_tls_than_default(source: &ListenerSource) -> bool {
+    let default_tls = TlsServer {
+        by_host: Arc::default(),
+        certificates: Vec::new(),
+        options: TlsOptions::default(),
+        clients: None,
+    };
+    let mut servers = source.port.listeners.iter().filter_map(|listener| listener.protocol.tls());
+    servers.any(|server| is_stricter(server, &default_tls))
+}
+
 /// Whether a listener may close connections that its earlier version serves, because of TLS settings, or an L4
 /// route that fails or has authorization rules.
 fn rejects_more_connections(protocol: &ListenerProtocol, earlier: &ListenerProtocol) -> bool {
-    let by_tls = |earlier: &Arc<TlsServer>| protocol.tls().is_none_or(|server| is_stricter(server, earlier));
-    let mut changed = protocol.l4_routes().iter().filter(|route| !earlier.l4_routes().contains(route));
-    earlier.tls().is_some_and(by_tls)
-        || changed.any(|route| {
-            route.authorization.is_some()
-                || route.backends.iter().all(|backend| matches!(backend.target, Target::Fail(_)))
-        })
+    // A listener that has lost its certificates rejects every connection.
+    if let Some(earlier_server) = earlier.tls()
+        && protocol.tls().is_none_or(|server| is_stricter(server, earlier_server))
+    {
+        return true;
+    }
+
+    let mut changed_routes = protocol.l4_routes().iter().filter(|route| !earlier.l4_routes().contains(route));
+    changed_routes.any(|route| {
+        route.authorization.is_some()
+            || route.backends.iter().all(|backend| matches!(backend.target, Target::Fail(_)))
+    })
 }
 
 /// Whether a TLS server may reject clients that an earlier one accepts, by certificate or TLS version.
 fn is_stricter(server: &TlsServer, earlier: &TlsServer) -> bool {
-    let validates =
+    let enforces_validation =
         server.clients.as_ref().is_some_and(|clients| clients.mode != ClientMode::AllowInsecureFallback);
-    (validates && server.clients != earlier.clients)
-        || server.options.min_version > earlier.options.min_version
+    let has_new_validation = enforces_validation && server.clients != earlier.clients;
+    has_new_validation || server.options.min_version > earlier.options.min_version
 }
 
 /// The same protocol without TLS settings or L4 routes, so that it serves no connection. Plain HTTP is unchanged.
@@ -106,42 +129,51 @@ fn without_connections(protocol: &ListenerProtocol) -> ListenerProtocol {
 /// The table that Envoy last accepted, with the port's current hostnames, and with 500 for every listener on which
 /// the rejected table adds protection (access control, or a rule that fails closed). `None` if that is no change.
 pub(crate) fn table(rejected: &TableSource, last_good: Option<&TableSource>) -> Option<TableSource> {
-    let previous_listeners = last_good
-        .iter()
-        .flat_map(|last_good| &last_good.listeners)
-        .map(|listener| (&listener.hostname, listener));
-    let previous_listeners: HashMap<_, _> = previous_listeners.collect();
+    let mut earlier_by_hostname = HashMap::new();
+    if let Some(last_good) = last_good {
+        earlier_by_hostname.extend(last_good.listeners.iter().map(|listener| (&listener.hostname, listener)));
+    }
+
     let mut differs = last_good.is_some_and(|last_good| last_good.port_hostnames != rejected.port_hostnames);
     let mut listeners = Vec::new();
     for listener in &rejected.listeners {
-        let earlier = previous_listeners.get(&listener.hostname).copied();
-        if listener_protects_more(listener, earlier.map(|earlier| &**earlier)) {
+        let earlier = earlier_by_hostname.get(&listener.hostname).copied();
+        if listener_protects_more(listener, earlier.map(Arc::as_ref)) {
             differs = true;
             listeners.push(Arc::new(failing_listener(listener)));
-        } else if let Some(earlier) = earlier.filter(|earlier| has_other_connections(listener, earlier)) {
+            continue;
+        }
+
+        // A new listener that protects nothing is left out.
+        let Some(earlier) = earlier else { continue };
+        if has_changed_connection_identity(listener, earlier) {
             // The routes stay, but only for connections that the current client validation accepted.
             differs = true;
             let protocol = listener.protocol.clone();
             listeners.push(Arc::new(Listener { protocol, ..Listener::clone(earlier) }));
         } else {
-            listeners.extend(earlier.cloned());
+            listeners.push(Arc::clone(earlier));
         }
     }
-    let clusters = last_good.map(|last_good| last_good.clusters.clone()).unwrap_or_default();
-    differs.then(|| TableSource {
+
+    if !differs {
+        return None;
+    }
+    Some(TableSource {
         listeners,
         port_hostnames: Arc::clone(&rejected.port_hostnames),
         scheme: rejected.scheme,
         upstream_scope: rejected.upstream_scope.clone(),
-        clusters,
+        clusters: last_good.map(|last_good| last_good.clusters.clone()).unwrap_or_default(),
     })
 }
 
 /// Whether a listener's client validation has changed, so that connections to its earlier version must get 421.
-fn has_other_connections(listener: &Listener, earlier: &Listener) -> bool {
+fn has_changed_connection_identity(listener: &Listener, earlier: &Listener) -> bool {
     listener.id == earlier.id && tls_listener(listener) != tls_listener(earlier)
 }
 
+/// A copy of a listener that has no routes, and responds 500 to every request.
 fn failing_listener(listener: &Listener) -> Listener {
     let failure = Failure { status: 500, reason: FailureReason::FilterUnresolved, message: Arc::default() };
     let (routes, grpc_routes) = Default::default();
@@ -153,27 +185,44 @@ fn listener_protects_more(listener: &Listener, earlier: Option<&Listener>) -> bo
     if !listener.filters.is_empty() && earlier.is_none_or(|earlier| earlier.filters != listener.filters) {
         return true;
     }
-    let previous = earlier.iter().flat_map(|earlier| earlier.routes.iter().chain(&earlier.grpc_routes));
-    let previous: HashMap<_, _> = previous.map(|route| (route.key(), route)).collect();
-    listener.routes.iter().chain(&listener.grpc_routes).any(|route| {
-        let previous = previous.get(&route.key()).filter(|previous| previous.hostnames == route.hostnames);
-        let previous = |rule: &Rule| {
-            previous?.rules.iter().find(|previous| previous.id == rule.id).map(|previous| &**previous)
-        };
-        route.rules.iter().any(|rule| protects_more(rule, previous(rule)))
-    })
+
+    let mut earlier_routes = HashMap::new();
+    if let Some(earlier) = earlier {
+        earlier_routes
+            .extend(earlier.routes.iter().chain(&earlier.grpc_routes).map(|route| (route.key(), route)));
+    }
+
+    for route in listener.routes.iter().chain(&listener.grpc_routes) {
+        // With other hostnames, the earlier route's rules protected other requests.
+        let earlier_route =
+            earlier_routes.get(&route.key()).filter(|earlier| earlier.hostnames == route.hostnames);
+        for rule in &route.rules {
+            let earlier_rule =
+                earlier_route.and_then(|earlier| earlier.rules.iter().find(|earlier| earlier.id == rule.id));
+            if protects_more(rule, earlier_rule.map(Arc::as_ref)) {
+                return true;
+            }
+        }
+    }
+    false
 }
 
 /// Whether a rule has access control (a filter, or it fails closed), and its earlier version lets requests through
-/// that it would not. Rate limits do not count: under a Gateway's, one rejected rule would close all the others.
+/// that it would not. Rate limits do not count: under a Gateway's limit, one rejected rule would close all the others.
 pub(crate) fn protects_more(rule: &Rule, earlier: Option<&Rule>) -> bool {
-    let fails = |rule: &Rule| matches!(rule.action, Action::Fail(_));
-    let is_as_strict = |earlier: &Rule| {
-        earlier.matches == rule.matches
-            && (fails(earlier)
-                || earlier.conditional_access_controls().eq(rule.conditional_access_controls()))
-    };
-    rule.has_access_control() && !earlier.is_some_and(is_as_strict)
+    if !rule.has_access_control() {
+        return false;
+    }
+    let Some(earlier) = earlier else { return true };
+    if earlier.matches != rule.matches {
+        return true;
+    }
+
+    // An earlier version that fails lets no request through.
+    if matches!(earlier.action, Action::Fail(_)) {
+        return false;
+    }
+    !earlier.conditional_access_controls().eq(rule.conditional_access_controls())
 }
 
 #[cfg(test)]
