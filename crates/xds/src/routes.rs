@@ -70,36 +70,37 @@ pub(crate) use widened::{as_failing_rule, widened};
 #[derive(Clone, Debug, PartialEq)]
 pub(crate) struct UsedCluster {
     pub(crate) cluster: Arc<Cluster>,
-    /// The client certificate presented to it.
+    /// The client certificate that is presented to the backend. `None` without TLS.
     pub(crate) client_certificate: Option<Arc<Certificate>>,
     /// The Gateway's defaults, if the cluster uses TLS.
     pub(crate) tls_defaults: Option<Arc<BackendTlsDefaults>>,
-    /// The optional statistics.
+    /// The optional statistics that the cluster tracks.
     pub(crate) statistics: Statistics,
     /// The listener's HTTP/1 settings, if the cluster is for HTTP.
     pub(crate) http1: Http1Format,
     pub(crate) variant: ClusterVariant,
-    /// What a rule adds to it.
+    /// What a rule adds to the cluster: credentials, or fallback clusters.
     pub(crate) extension: Option<Arc<ClusterExtension>>,
 }
 
 /// Distinguishes the Envoy clusters of one backend, for settings that Envoy cannot vary per request.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum ClusterVariant {
+    /// The backend's cluster without any addition.
     Plain,
-    /// It has the default retry policy, for rules without their own.
+    /// The cluster has the default retry policy, for rules without their own.
     Retries,
     /// Each connection carries one request.
     SingleUse,
-    /// For checks of forward authentication, whose method and status it changes.
+    /// For the checks of forward authentication, whose method and status an upstream filter changes.
     ForwardAuth,
-    /// Both of the above.
+    /// For the checks of forward authentication, with one request on each connection.
     SingleUseForwardAuth,
-    /// For mirrored requests, from which it removes what Envoy adds.
+    /// For mirrored requests, from which an upstream filter removes what Envoy adds.
     Mirror,
     /// For an OIDC provider's token endpoint. It uses HTTP/2 only if the backend's settings ask for it.
     TokenRequests,
-    /// For an endpoint picker that may fail open. Unreachable endpoints are known before a request needs them.
+    /// For an endpoint picker that may fail open. Health checks find unreachable endpoints before a request needs them.
     Checked,
 }
 
@@ -109,21 +110,27 @@ pub(crate) type UsedClusters = Vec<(Arc<str>, UsedCluster)>;
 /// The Secrets of the credentials that a resource's filters use, by name.
 pub(crate) type UsedCredentials = BTreeMap<Arc<str>, Arc<Resource>>;
 
-/// Updates the clusters to those of a newer model. False if the resource that uses them must be rebuilt: one was
-/// removed, has a new name because its client certificate changed, or started or stopped hashing the client's
-/// address or hiding load reports, or resolves server names differently.
+/// Updates the clusters to those of a newer model. Returns `false` if the resource that uses them must be rebuilt, because a
+/// cluster was removed, or changed in a way that the resource depends on.
 pub(crate) fn refresh_clusters(used: &mut UsedClusters, backends: &Backends<'_>) -> bool {
-    used.iter_mut().all(|(_, used)| {
-        let by_address = |cluster: &Cluster| hashes_source_address(&cluster.policy.load_balancer);
-        let is_compatible = |current: &&Arc<Cluster>| {
-            has_same_client_certificate(&used.cluster, current)
-                && by_address(&used.cluster) == by_address(current)
-                && hides_load_reports(&used.cluster) == hides_load_reports(current)
-                && dynamic_resolution(&used.cluster) == dynamic_resolution(current)
-        };
-        let current = backends.cluster(&used.cluster).filter(is_compatible).cloned();
-        current.map(|current| used.cluster = current).is_some()
-    })
+    for (_, used) in used {
+        let Some(current) = backends.cluster(&used.cluster) else { return false };
+        if !is_interchangeable(&used.cluster, current) {
+            return false;
+        }
+        used.cluster = Arc::clone(current);
+    }
+    true
+}
+
+/// Whether two versions of a cluster agree in all that listeners and route tables repeat of it: the client certificate, which is
+/// part of its name; hashing the client's address; hiding load reports; and resolving server names.
+fn is_interchangeable(previous: &Cluster, current: &Cluster) -> bool {
+    has_same_client_certificate(previous, current)
+        && hashes_source_address(&previous.policy.load_balancer)
+            == hashes_source_address(&current.policy.load_balancer)
+        && hides_load_reports(previous) == hides_load_reports(current)
+        && dynamic_resolution(previous) == dynamic_resolution(current)
 }
 
 /// The DNS options of a dynamic resolver, which a filter may repeat. `None` for other clusters.
@@ -133,7 +140,10 @@ fn dynamic_resolution(cluster: &Cluster) -> Option<DnsOptions> {
 
 /// Whether the load reports of a cluster's endpoints are removed from responses.
 fn hides_load_reports(cluster: &Cluster) -> bool {
-    matches!(&cluster.policy.load_balancer, LoadBalancer::BackendUtilization(options) if !options.keep_response_headers)
+    match &cluster.policy.load_balancer {
+        LoadBalancer::BackendUtilization(options) => !options.keep_response_headers,
+        _ => false,
+    }
 }
 
 /// Sorts by name and removes duplicates.
@@ -160,12 +170,13 @@ pub(crate) fn is_same_arc<T>(one: &Option<Arc<T>>, other: &Option<Arc<T>>) -> bo
     }
 }
 
-/// Records the clusters that a resource uses while it is built.
+/// Records what a resource refers to while it is built: clusters, Secrets and modules. These are then generated too.
 pub(crate) struct UpstreamRecorder<'m> {
     backends: &'m Backends<'m>,
     locality: &'m Locality,
     statistics: Statistics,
     used: RefCell<UsedClusters>,
+    /// The weighted clusters that were generated for UDPRoutes.
     udp_clusters: RefCell<Vec<Arc<Resource>>>,
     credentials: RefCell<UsedCredentials>,
     modules: RefCell<ModuleMap>,
@@ -176,7 +187,7 @@ pub(crate) struct UpstreamRecorder<'m> {
 }
 
 impl<'m> UpstreamRecorder<'m> {
-    /// For a model's backends, and proxies in this locality with these statistics.
+    /// A recorder for a model's backends, and for proxies in this locality that track these statistics.
     pub(crate) fn new(
         backends: &'m Backends<'m>,
         locality: &'m Locality,
@@ -259,24 +270,30 @@ impl<'m> UpstreamRecorder<'m> {
         self.modules.borrow().clone()
     }
 
+    /// The clusters of the backends that get traffic: those that are valid and have a weight.
+    fn active_clusters<'b>(&'b self, backends: &'b [WeightedBackend]) -> impl Iterator<Item = &'b Cluster> {
+        let keys = backends.iter().filter(|backend| backend.weight > 0).filter_map(WeightedBackend::cluster);
+        keys.filter_map(|key| self.backends.model.clusters.get(key)).map(Arc::as_ref)
+    }
+
     /// Whether any of these backends is balanced by a hash of the client's address.
     pub(crate) fn any_hashes_source_address(&self, backends: &[WeightedBackend]) -> bool {
-        let keys = backends.iter().filter(|backend| backend.weight > 0).filter_map(WeightedBackend::cluster);
-        let mut clusters = keys.filter_map(|key| self.backends.model.clusters.get(key));
-        clusters.any(|cluster| hashes_source_address(&cluster.policy.load_balancer))
+        self.active_clusters(backends).any(|cluster| hashes_source_address(&cluster.policy.load_balancer))
     }
 
-    /// The DNS options of the backend that connects to the host or server name that each client names, if there is one.
+    /// The DNS options of the first of these backends that is a dynamic resolver, which connects to the host or server name that each
+    /// client names. `None` if there is no such backend.
     pub(crate) fn dynamic_resolution(&self, backends: &[WeightedBackend]) -> Option<DnsOptions> {
-        let mut keys =
-            backends.iter().filter(|backend| backend.weight > 0).filter_map(WeightedBackend::cluster);
-        keys.find_map(|key| dynamic_resolution(self.backends.model.clusters.get(key)?))
+        self.active_clusters(backends).find_map(dynamic_resolution)
     }
 
+    /// Records a variant of a cluster as used, and returns its name.
     fn use_cluster_variant(&self, key: &ClusterKey, listener: &Listener, variant: ClusterVariant) -> String {
         self.use_extended_cluster(key, listener, variant, ClusterExtension::default())
     }
 
+    /// Records a variant of a cluster with a rule's additions as used, and returns its name. If the cluster does not exist, that is
+    /// the name of the missing cluster.
     fn use_extended_cluster(
         &self,
         key: &ClusterKey,
@@ -288,11 +305,15 @@ impl<'m> UpstreamRecorder<'m> {
             self.has_missing.set(true);
             return names::MISSING_CLUSTER.to_owned();
         };
+
         if extension != ClusterExtension::default() {
-            extension.credentials.iter().for_each(|injection| self.use_credential(injection));
+            for injection in &extension.credentials {
+                self.use_credential(injection);
+            }
             name = format!("{name}?with={}", names::digest(&extension)).into();
             used.extension = Some(Arc::new(extension));
         }
+
         self.used.borrow_mut().push((Arc::clone(&name), used));
         name.to_string()
     }
@@ -305,26 +326,25 @@ impl<'m> UpstreamRecorder<'m> {
         variant: ClusterVariant,
     ) -> Option<(Arc<str>, UsedCluster)> {
         let cluster = self.backends.model.clusters.get(key)?;
-        let backend_certificate = cluster.tls.as_ref().and_then(|tls| tls.identity.as_ref());
-        let client_certificate = backend_certificate.or(listener.client_certificate.as_ref());
-        let tls_defaults = listener.backend_tls.clone().filter(|_| cluster.tls.is_some());
+
+        // TLS settings matter only to a cluster that uses TLS. Its own client certificate takes precedence over the listener's.
+        let mut client_certificate = None;
+        let mut tls_defaults = None;
+        if let Some(tls) = &cluster.tls {
+            client_certificate = tls.identity.as_ref().or(listener.client_certificate.as_ref()).cloned();
+            tls_defaults.clone_from(&listener.backend_tls);
+        }
         let is_http = matches!(key.protocol, UpstreamProtocol::Http1 | UpstreamProtocol::Http2);
         let http1 =
             if is_http { Http1Format::from_options(&listener.client.http1) } else { Http1Format::default() };
-        let name = names::cluster(
-            cluster,
-            client_certificate.map(|certificate| &**certificate),
-            tls_defaults.as_deref(),
-            http1,
-            variant,
-        );
-        let presented = client_certificate.filter(|_| cluster.tls.is_some()).cloned();
-        let statistics = self.statistics;
+
+        let name =
+            names::cluster(cluster, client_certificate.as_deref(), tls_defaults.as_deref(), http1, variant);
         let used = UsedCluster {
             cluster: Arc::clone(cluster),
-            client_certificate: presented,
+            client_certificate,
             tls_defaults,
-            statistics,
+            statistics: self.statistics,
             http1,
             variant,
             extension: None,
@@ -332,7 +352,8 @@ impl<'m> UpstreamRecorder<'m> {
         Some((name, used))
     }
 
-    /// The name of the Secret for this client validation. `make` is called once for all listeners.
+    /// Records the Secret for a client validation as used, and returns its name. `make` builds the Secret, and is called only once for
+    /// equal validations.
     pub(crate) fn validation_secret(
         &self,
         clients: &Arc<ClientValidation>,
@@ -344,6 +365,7 @@ impl<'m> UpstreamRecorder<'m> {
         {
             return secret.name.to_string();
         }
+
         let secret = make();
         cached.push((Arc::clone(clients), Arc::clone(&secret)));
         secret.name.to_string()
@@ -369,11 +391,13 @@ impl<'m> UpstreamRecorder<'m> {
 pub(crate) struct RuleContext<'m> {
     /// The hostname of the virtual host.
     pub(crate) hostname: &'m HostPattern,
+    /// What is added to a listener's port to get the port that Envoy binds.
     pub(crate) port_offset: u16,
     /// Whether requests arrive over TLS.
     pub(crate) tls: bool,
     pub(crate) listener: &'m Listener,
-    /// Whether any rule of the virtual host has routes recomputed, or has skipping routes.
+    /// Whether Envoy may match routes again in the virtual host, because a rule asks for that or lets some clients skip
+    /// authentication.
     pub(crate) recomputes_routes: bool,
     /// Whether the listener responds to a load balancer's probes.
     pub(crate) responds_to_probes: bool,
@@ -384,6 +408,7 @@ pub(crate) struct RuleContext<'m> {
 }
 
 impl RuleContext<'_> {
+    /// Records a backend's plain cluster as used, and returns its name.
     pub(crate) fn cluster(&self, key: &ClusterKey) -> String {
         self.upstreams.use_cluster(key, self.listener)
     }
@@ -420,10 +445,7 @@ impl RuleContext<'_> {
 
     /// Whether any backend that gets a rule's requests meets a condition.
     fn has_backend(&self, rule: &Rule, condition: fn(&Cluster) -> bool) -> bool {
-        let keys =
-            rule.backends().iter().filter(|backend| backend.weight > 0).filter_map(WeightedBackend::cluster);
-        keys.filter_map(|key| self.upstreams.backends.model.clusters.get(key))
-            .any(|cluster| condition(cluster))
+        self.upstreams.active_clusters(rule.backends()).any(condition)
     }
 
     /// The name of the cluster variant for a rule's requests.

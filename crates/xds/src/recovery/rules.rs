@@ -33,10 +33,11 @@ pub(crate) type DroppedRules = BTreeMap<RuleId, RejectedRule>;
 pub(crate) struct RuleSearch {
     /// The complete table that Envoy should have.
     complete: Option<Arc<Resource>>,
-    /// The variant that it accepted last.
+    /// The variant that Envoy accepted last.
     accepted: Option<Variant>,
-    /// The variant that was sent last.
+    /// The variant that was sent last. `None` if the next variant has yet to be built.
     sent: Option<Variant>,
+    /// The rules that are known to be faulty, each with what is served in its place.
     dropped: DroppedRules,
     /// Rules that another Envoy rejected. They are tried once this one is serving without them.
     untried: Vec<RuleId>,
@@ -80,25 +81,34 @@ impl RuleSearch {
         self.dropped
             .retain(|id, dropped| rules.get(id).is_some_and(|versions| dropped.is_unchanged(versions)));
         self.untried.retain(|id| self.dropped.contains_key(id));
-        (self.search, self.being_replaced, self.sent) = (None, None, None);
+
+        self.abandon_search();
+        self.sent = None;
         self.complete = Some(Arc::clone(complete));
     }
 
+    /// Forgets the bisection, and the rule whose replacements were being tried. Dropped rules stay dropped.
+    fn abandon_search(&mut self) {
+        self.search = None;
+        self.being_replaced = None;
+    }
+
+    /// The variant that was sent last, or else a new one for the current state of the search, which is recorded as sent.
     fn current_variant(&mut self, complete: &Arc<Resource>, source: &Arc<TableSource>) -> Arc<Resource> {
         if let Some(sent) = &self.sent {
             return Arc::clone(&sent.resource);
         }
+
         let (replacements, widened) = self.replacements(source);
-        let resource = match replacements.is_empty() {
-            true => {
-                self.hosts = VirtualHostCache::default();
-                Arc::clone(complete)
-            }
-            false => {
-                let earlier = self.accepted.as_ref().map(|accepted| &*accepted.source);
-                Arc::new(source.table_with(&complete.name, &replacements, &widened, earlier, &mut self.hosts))
-            }
+        let resource = if replacements.is_empty() {
+            // No variant differs from the complete table, so the cache can be freed.
+            self.hosts = VirtualHostCache::default();
+            Arc::clone(complete)
+        } else {
+            let earlier = self.accepted.as_ref().map(|accepted| &*accepted.source);
+            Arc::new(source.table_with(&complete.name, &replacements, &widened, earlier, &mut self.hosts))
         };
+
         self.sent = Some(Variant {
             source: Arc::clone(source),
             replacements,
@@ -108,134 +118,179 @@ impl RuleSearch {
         resource
     }
 
-    /// The replacements for dropped rules and for candidates that are not being tested yet. The latter keep their
-    /// old version, unless that lacks a protection of the new one.
+    /// The replacements for dropped rules and for candidates that are not being tested yet, and which of them are widened. Those
+    /// candidates keep their old version, unless that lacks a protection of the new one.
     fn replacements(&self, source: &TableSource) -> (Replacements, WidenedRules) {
-        let dropped = self.dropped.iter().map(|(id, dropped)| (id.clone(), dropped.replacement_rule()));
-        let mut replacements: Replacements = dropped.collect();
-        let widened = self.dropped.iter().filter(|(_, dropped)| dropped.replacement == Replacement::Widened);
-        let mut widened: WidenedRules = widened.map(|(id, _)| id.clone()).collect();
-        let Some(search) = &self.search else { return (replacements, widened) };
-        let (accepted_rules, desired_rules) =
-            (self.accepted.as_ref().map(Variant::rules).unwrap_or_default(), source.rules());
-        // An undecided rule keeps its accepted version. If the new one protects more, it responds 500 instead.
-        let mut defer = |id: &RuleId| {
-            let accepted = accepted_rules.get(id).cloned().unwrap_or_default();
-            let newly_protected = desired_rules.get(id).filter(|desired| {
-                let earlier = |listener| accepted.for_listener(listener).map(|old| &**old);
-                desired.by_listener().any(|(listener, rule)| fallback::protects_more(rule, earlier(listener)))
-            });
-            if newly_protected.is_some()
-                || self.accepted.as_ref().is_some_and(|accepted| accepted.widened.contains(id))
-            {
+        let mut replacements = Replacements::new();
+        let mut widened = WidenedRules::new();
+        for (id, dropped) in &self.dropped {
+            replacements.insert(id.clone(), dropped.replacement_rule());
+            if dropped.replacement == Replacement::Widened {
                 widened.insert(id.clone());
             }
-            let closed = newly_protected
-                .map(|desired| desired.filter_map(|rule| Some(as_failing_rule(rule, Arc::default()))));
-            replacements.insert(id.clone(), closed.unwrap_or(accepted));
+        }
+
+        let Some(search) = &self.search else { return (replacements, widened) };
+        // While a replacement is tried, nothing else may change, or a NACK could have another cause.
+        let deferred: Vec<&RuleId> = if self.being_replaced.is_some() {
+            search.undecided().collect()
+        } else {
+            search.not_under_test().collect()
         };
-        match self.being_replaced {
-            Some(_) => search.undecided().for_each(&mut defer),
-            None => search.not_under_test().for_each(&mut defer),
+
+        let accepted_rules = self.accepted_rules();
+        let desired_rules = source.rules();
+        for id in deferred {
+            let accepted = accepted_rules.get(id).cloned().unwrap_or_default();
+            if let Some(desired) = desired_rules.get(id)
+                && adds_protection(desired, &accepted)
+            {
+                // The rule responds 500 meanwhile. It is widened, because its own regular expressions may be at fault.
+                replacements.insert(
+                    id.clone(),
+                    desired.filter_map(|rule| Some(as_failing_rule(rule, Arc::default()))),
+                );
+                widened.insert(id.clone());
+            } else {
+                replacements.insert(id.clone(), accepted);
+                if self.accepted.as_ref().is_some_and(|variant| variant.widened.contains(id)) {
+                    widened.insert(id.clone());
+                }
+            }
         }
         (replacements, widened)
     }
 
-    /// Moves on to a rule's next replacement. False if none is left, so the rule was not the cause.
-    fn try_next_replacement(&mut self, id: &RuleId) -> bool {
-        let Some(dropped) = self.dropped.get_mut(id) else { return false };
-        match dropped.next_replacement() {
-            Some(next) => dropped.replacement = next,
-            None => drop(self.dropped.remove(id)),
-        }
-        self.dropped.contains_key(id)
+    /// The rules of the variant that Envoy accepted last. Empty if that is not known.
+    fn accepted_rules(&self) -> BTreeMap<RuleId, RuleVersions> {
+        self.accepted.as_ref().map(Variant::rules).unwrap_or_default()
     }
 
-    /// Drops the rules with a Wasm module that a NACK names. False if there are none.
+    /// Moves on to a rule's next replacement. Returns `false` if none is left: the rule was then not the cause, and is restored.
+    fn try_next_replacement(&mut self, id: &RuleId) -> bool {
+        let Some(dropped) = self.dropped.get_mut(id) else { return false };
+        let Some(next) = dropped.next_replacement() else {
+            self.dropped.remove(id);
+            return false;
+        };
+        dropped.replacement = next;
+        true
+    }
+
+    /// Drops the rules with a Wasm module that a NACK names. Returns whether that changed anything.
     ///
     /// Bisection could not find them: Envoy accepts such a rule at first, and rejects it with the next change of any other.
     fn drop_unloadable_modules(&mut self, source: &TableSource, message: &str) -> bool {
-        let has_module = |versions: &RuleVersions| {
-            versions.iter().flat_map(|rule| &rule.filters).any(|filter| is_unloadable(filter, message))
-        };
         let mut has_changed = false;
-        for (id, versions) in source.rules().into_iter().filter(|(_, versions)| has_module(versions)) {
+        for (id, versions) in source.rules() {
+            let has_module =
+                versions.iter().flat_map(|rule| &rule.filters).any(|filter| is_unloadable(filter, message));
+            if !has_module {
+                continue;
+            }
+
+            // A rule that only lost its optional modules is still served, and may have another module that fails to load.
             let rejected = RejectedRule::new(versions, &message.into());
-            let is_served =
-                |old: &RejectedRule| old.replacement == Replacement::WithoutOptionalWasm && *old != rejected;
-            if self.dropped.get(id).is_none_or(is_served) {
+            let is_new_rejection = match self.dropped.get(id) {
+                None => true,
+                Some(earlier) => {
+                    earlier.replacement == Replacement::WithoutOptionalWasm && *earlier != rejected
+                }
+            };
+            if is_new_rejection {
                 self.dropped.insert(id.clone(), rejected);
                 has_changed = true;
             }
         }
+
         if has_changed {
             // The NACK says nothing about the candidates of a search in progress.
-            (self.search, self.being_replaced) = (None, None);
+            self.abandon_search();
         }
         has_changed
     }
 
-    /// Records that a tested rule is faulty. False if there are no candidates.
+    /// Records that one of the rules under test is faulty, and starts a bisection if none is in progress. Returns `false` if no rule
+    /// can be the cause.
     fn record_failure(&mut self, source: &TableSource, message: &str) -> bool {
         self.error_message = message.into();
-        let faulty = match &mut self.search {
-            Some(search) => search.record_result(true),
-            None => {
-                let candidates = self.candidates(source);
-                if candidates.is_empty() {
-                    return false;
-                }
-                let rules = source.rules();
-                let is_named = |id: &RuleId| {
-                    rules
-                        .get(id)
-                        .is_some_and(|versions| versions.iter().any(|rule| quotes_regex_of(message, rule)))
-                };
-                let (search, faulty) = Bisection::after_failure(candidates, is_named);
-                self.search = Some(search);
-                faulty
+
+        let faulty = if let Some(search) = &mut self.search {
+            let failed = true;
+            search.record_result(failed)
+        } else {
+            let candidates = self.candidates(source);
+            if candidates.is_empty() {
+                return false;
             }
+            let rules = source.rules();
+            let is_quoted = |id: &RuleId| {
+                rules
+                    .get(id)
+                    .is_some_and(|versions| versions.iter().any(|rule| quotes_regex_of(message, rule)))
+            };
+            let (search, faulty) = Bisection::after_failure(candidates, is_quoted);
+            self.search = Some(search);
+            faulty
         };
-        self.drop_rule(faulty);
+
+        if let Some(id) = faulty {
+            self.drop_rule(id);
+        }
         true
     }
 
-    fn drop_rule(&mut self, faulty: Option<RuleId>) {
-        let Some(id) = faulty else { return };
-        let source = self.sent.as_ref().map(|sent| &sent.source);
-        let Some(versions) = source.and_then(|source| source.rules().remove(&id)) else { return };
+    /// Drops a rule that was found faulty, and begins to try its replacements.
+    fn drop_rule(&mut self, id: RuleId) {
+        let Some(sent) = &self.sent else { return };
+        let Some(versions) = sent.source.rules().remove(&id) else { return };
         self.dropped.insert(id.clone(), RejectedRule::new(versions, &self.error_message));
         self.being_replaced = Some(id);
     }
 
-    /// The rules that Envoy does not have yet, at any position in their route.
+    /// The rules that may have caused a NACK: those that are not dropped, and that Envoy does not have yet at any position in their
+    /// route.
     fn candidates(&self, source: &TableSource) -> Vec<RuleId> {
-        let accepted_rules = self.accepted.as_ref().map(Variant::rules).unwrap_or_default();
-        let mut by_route: HashMap<&Origin, Vec<&Arc<Rule>>> = HashMap::new();
+        let accepted_rules = self.accepted_rules();
+        let mut accepted_by_route: HashMap<&Origin, Vec<&Arc<Rule>>> = HashMap::new();
         for (id, versions) in &accepted_rules {
-            by_route.entry(&id.route).or_default().extend(versions.iter());
+            accepted_by_route.entry(&id.route).or_default().extend(versions.iter());
         }
-        let is_known = |rule: &Arc<Rule>| {
-            let accepted_rules = by_route.get(&rule.id.route).into_iter().flatten();
-            accepted_rules.into_iter().any(|old| is_equivalent(old, rule))
+        let was_accepted = |rule: &Arc<Rule>| {
+            accepted_by_route
+                .get(&rule.id.route)
+                .is_some_and(|accepted| accepted.iter().any(|old| is_equivalent(old, rule)))
         };
-        let rules = source.rules().into_iter();
-        let candidates =
-            rules.filter(|(id, versions)| !self.dropped.contains_key(id) && !versions.iter().all(is_known));
-        candidates.map(|(id, _)| id.clone()).collect()
+
+        let mut candidates = Vec::new();
+        for (id, versions) in source.rules() {
+            if !self.dropped.contains_key(id) && !versions.iter().all(was_accepted) {
+                candidates.push(id.clone());
+            }
+        }
+        candidates
     }
 
-    /// The dropped rules, once the search is over and Envoy serves the result. `None` if already reported.
+    /// Takes the dropped rules for a report, once the search is over and Envoy serves the result. `None` until then, or if they were
+    /// already reported.
     pub(crate) fn unreported(&mut self) -> Option<DroppedRules> {
-        let undecided = self.search.is_some() || self.being_replaced.is_some() || !self.untried.is_empty();
-        let version =
-            |variant: &Option<Variant>| variant.as_ref().map(|variant| Arc::clone(&variant.resource.version));
-        if undecided || version(&self.sent) != version(&self.accepted) || self.reported == self.dropped {
+        let is_searching = self.search.is_some() || self.being_replaced.is_some() || !self.untried.is_empty();
+        let sent_version = self.sent.as_ref().map(|sent| &sent.resource.version);
+        let accepted_version = self.accepted.as_ref().map(|accepted| &accepted.resource.version);
+        if is_searching || sent_version != accepted_version || self.reported == self.dropped {
             return None;
         }
+
         self.reported.clone_from(&self.dropped);
         Some(self.dropped.clone())
     }
+}
+
+/// Whether the `desired` version of a rule protects more than the `accepted` one, on any listener.
+fn adds_protection(desired: &RuleVersions, accepted: &RuleVersions) -> bool {
+    desired.by_listener().any(|(listener, rule)| {
+        fallback::protects_more(rule, accepted.for_listener(listener).map(Arc::as_ref))
+    })
 }
 
 impl RuleIsolation for RuleSearch {
@@ -244,10 +299,15 @@ impl RuleIsolation for RuleSearch {
         if self.complete.as_ref().is_none_or(|previous| previous.version != complete.version) {
             self.switch_table(complete, source);
         }
+
+        // A variant that Envoy already has need not be sent. It counts as acknowledged, which may lead to another variant.
         loop {
             let variant = self.current_variant(complete, source);
-            // A variant that Envoy already has need not be sent.
-            if accepted_version != Some(&variant.version) || !self.ack(&variant.version) {
+            if accepted_version != Some(&variant.version) {
+                return variant;
+            }
+            let has_next_variant = self.ack(&variant.version);
+            if !has_next_variant {
                 return variant;
             }
         }
@@ -258,16 +318,21 @@ impl RuleIsolation for RuleSearch {
             return false;
         };
         self.accepted = Some(sent.clone());
+
         match (self.being_replaced.take(), &mut self.search) {
             // The candidates under test are valid, which may prove another one faulty.
             (None, Some(search)) => {
-                let faulty = search.record_result(false);
-                self.drop_rule(faulty);
+                let failed = false;
+                if let Some(faulty) = search.record_result(failed) {
+                    self.drop_rule(faulty);
+                }
             }
             // Envoy serves the table without the rules that another Envoy rejected. Now test those.
             (None, None) if !self.untried.is_empty() => {
                 let untried = mem::take(&mut self.untried);
-                untried.iter().for_each(|id| drop(self.dropped.remove(id)));
+                for id in &untried {
+                    self.dropped.remove(id);
+                }
                 self.search = Some(Bisection::new(untried));
             }
             // No search is in progress, so there is no further variant to send.
@@ -275,6 +340,7 @@ impl RuleIsolation for RuleSearch {
             // Envoy accepted a faulty rule's replacement. The search resumes, if candidates remain.
             (Some(_), _) => {}
         }
+
         self.search.take_if(|search| search.is_finished());
         self.sent = None;
         true
@@ -287,42 +353,47 @@ impl RuleIsolation for RuleSearch {
         if sent.resource.version != rejected.version {
             return NackOutcome::Continue; // the NACK is for an earlier variant
         }
-        let (complete, source) = (Arc::clone(complete), Arc::clone(&sent.source));
-        let can_continue = self.drop_unloadable_modules(&source, message)
-            || match self.being_replaced.clone() {
-                Some(id) => self.try_next_replacement(&id),
-                None => self.record_failure(&source, message),
-            };
+        let complete = Arc::clone(complete);
+        let source = Arc::clone(&sent.source);
+
+        let can_continue = if self.drop_unloadable_modules(&source, message) {
+            true
+        } else if let Some(id) = self.being_replaced.clone() {
+            self.try_next_replacement(&id)
+        } else {
+            self.record_failure(&source, message)
+        };
         self.sent = None;
         if can_continue {
             return NackOutcome::Continue;
         }
-        (self.search, self.being_replaced) = (None, None);
+
+        self.abandon_search();
         NackOutcome::TableRejected(complete)
     }
 
     fn fail_closed(&self) -> Option<Resource> {
         let complete = self.complete.as_ref()?;
-        let closed = fallback::table(
-            &*complete.table_recovery::<TableSource>()?,
-            self.accepted.as_ref().map(|accepted| &*accepted.source),
-        )?;
-        let empty = (Replacements::new(), WidenedRules::new());
-        let (replacements, widened) = self
-            .accepted
-            .as_ref()
-            .map_or((&empty.0, &empty.1), |variant| (&variant.replacements, &variant.widened));
+        let rejected_source = complete.table_recovery::<TableSource>()?;
+        let accepted_source = self.accepted.as_ref().map(|accepted| &*accepted.source);
+        let closed = fallback::table(&rejected_source, accepted_source)?;
+
+        // The closed table derives from the accepted one, and so needs the same replacements.
+        let (replacements, widened) = match &self.accepted {
+            Some(accepted) => (&accepted.replacements, &accepted.widened),
+            None => (&Replacements::new(), &WidenedRules::new()),
+        };
         Some(closed.table_with(&complete.name, replacements, widened, None, &mut VirtualHostCache::default()))
     }
 
     fn take_report(&mut self) -> Option<DroppedRulesReport> {
         let dropped = self.unreported()?;
-        let rule = |(id, dropped): (&RuleId, &RejectedRule)| DroppedRule {
-            rule: id.clone(),
-            message: Arc::clone(&dropped.message),
-        };
+        let rules = dropped
+            .iter()
+            .map(|(id, rejected)| DroppedRule { rule: id.clone(), message: Arc::clone(&rejected.message) })
+            .collect();
         Some(DroppedRulesReport {
-            rules: dropped.iter().map(rule).collect(),
+            rules,
             for_new_proxy: Arc::new(move || Box::new(RuleSearch::starting_without(dropped.clone()))),
         })
     }
@@ -337,12 +408,14 @@ impl RuleIsolation for RuleSearch {
         let has_changed = self.dropped.len() < before;
         if has_changed {
             self.untried.retain(|id| self.dropped.contains_key(id));
-            (self.search, self.being_replaced, self.sent) = (None, None, None);
+            self.abandon_search();
+            self.sent = None;
         }
         has_changed
     }
 
     fn resume(&mut self, version: Option<&str>) {
+        // What was in flight on the old stream is forgotten. The accepted variant counts only if Envoy still has it.
         let RuleSearch { accepted, dropped, untried, .. } = mem::take(self);
         let accepted = accepted.filter(|accepted| Some(&*accepted.resource.version) == version);
         *self = RuleSearch { accepted, dropped, untried, ..RuleSearch::default() };
@@ -350,7 +423,7 @@ impl RuleIsolation for RuleSearch {
 }
 
 impl Variant {
-    /// The rules of this variant.
+    /// The rules of this variant, with the replacements in place of the originals.
     fn rules(&self) -> BTreeMap<RuleId, RuleVersions> {
         let with_replacement = |(id, versions): (&RuleId, RuleVersions)| {
             (id.clone(), self.replacements.get(id).cloned().unwrap_or(versions))

@@ -25,9 +25,9 @@ pub(crate) struct VirtualHostCache(HashMap<ListenerId, ListenerHosts>);
 struct ListenerHosts {
     /// The listener's settings that all its virtual hosts depend on.
     without_routes: Listener,
-    /// The `x-portcullis-listener` value of its TLS connections. Its virtual hosts respond 421 to any other.
+    /// The `x-portcullis-listener` value of the listener's TLS connections. Its virtual hosts respond 421 to any other.
     connection_name: String,
-    /// Whether its virtual hosts have a route for probes.
+    /// Whether the listener's virtual hosts have a route for a load balancer's probes.
     responds_to_probes: bool,
     hosts: HashMap<HostPattern, CachedHost>,
 }
@@ -36,8 +36,9 @@ struct ListenerHosts {
 #[derive(Debug)]
 struct CachedHost {
     hostnames: Vec<HostPattern>,
+    /// Whether the virtual host is a list of routes, rather than a match tree.
     is_list: bool,
-    /// Its routes, in matching order.
+    /// The routes that the virtual host was built from, in matching order.
     routes: Vec<Arc<Route>>,
     used: UsedClusters,
     credentials: UsedCredentials,
@@ -47,7 +48,9 @@ struct CachedHost {
 
 /// Rebuilds the virtual hosts of one listener. Those that are not requested are evicted.
 pub(super) struct CacheUpdate<'k> {
+    /// The listener's entries in the cache, which this update fills again.
     hosts: &'k mut HashMap<HostPattern, CachedHost>,
+    /// The entries from before the update that have not been requested yet.
     previous: HashMap<HostPattern, CachedHost>,
 }
 
@@ -63,14 +66,16 @@ impl VirtualHostCache {
             hosts: HashMap::new(),
         };
         let cached = self.0.entry(listener.id.clone()).or_insert_with(empty);
-        let previous = std::mem::take(&mut cached.hosts);
+
         let is_unchanged = cached.without_routes == without_routes
             && cached.connection_name == connection_name
             && cached.responds_to_probes == responds_to_probes;
-        cached.responds_to_probes = responds_to_probes;
-        cached.connection_name = connection_name;
-        let previous = if is_unchanged { previous } else { HashMap::new() };
+        let cached_hosts = std::mem::take(&mut cached.hosts);
+        let previous = if is_unchanged { cached_hosts } else { HashMap::new() };
+
         cached.without_routes = without_routes;
+        cached.connection_name = connection_name;
+        cached.responds_to_probes = responds_to_probes;
         cached.hosts.reserve(previous.len());
         CacheUpdate { hosts: &mut cached.hosts, previous }
     }
@@ -83,7 +88,8 @@ impl VirtualHostCache {
 }
 
 impl CacheUpdate<'_> {
-    /// The virtual host of the group whose first hostname is `pattern`, from the cache or from `make`.
+    /// The encoded virtual host of the group whose first hostname is `pattern`, from the cache or from `make`. Either way, what it uses
+    /// is recorded in `upstreams`.
     pub(super) fn host(
         &mut self,
         pattern: &HostPattern,
@@ -91,25 +97,34 @@ impl CacheUpdate<'_> {
         upstreams: &UpstreamRecorder<'_>,
         make: impl FnOnce(&UpstreamRecorder<'_>) -> Bytes,
     ) -> Bytes {
-        let cached = self.previous.remove(pattern).filter(|cached| cached.is_built_from(group));
-        if let Some(mut cached) = cached
+        if let Some(mut cached) = self.previous.remove(pattern)
+            && cached.is_built_from(group)
             && refresh_clusters(&mut cached.used, upstreams.backends)
         {
             upstreams.record(&cached.used, Vec::new(), &cached.credentials);
-            cached.modules.values().for_each(|code| upstreams.use_module(code));
+            for code in cached.modules.values() {
+                upstreams.use_module(code);
+            }
             let encoded = cached.encoded.clone();
             self.hosts.insert(pattern.clone(), cached);
             return encoded;
         }
+
         #[cfg(test)]
         HOSTS_BUILT.with(|count| count.set(count.get() + 1));
+
+        // A recorder of its own tells what this one host uses, which is cached with it.
         let host_upstreams = upstreams.empty_copy();
         let encoded = make(&host_upstreams);
         let modules = host_upstreams.modules();
-        modules.values().for_each(|code| upstreams.use_module(code));
-        let (has_missing, credentials) = (host_upstreams.has_missing(), host_upstreams.credentials());
+        for code in modules.values() {
+            upstreams.use_module(code);
+        }
+        let has_missing = host_upstreams.has_missing();
+        let credentials = host_upstreams.credentials();
         let (used, udp_clusters) = host_upstreams.into_used();
-        // Not cached if a missing cluster may appear later, or if a generated cluster holds endpoints.
+
+        // The host is not cached if a missing cluster may appear later, or if a generated cluster holds endpoints.
         if !has_missing && udp_clusters.is_empty() {
             let entry = CachedHost {
                 hostnames: group.hostnames.iter().copied().cloned().collect(),
@@ -138,11 +153,13 @@ fn without_routes(listener: &Listener) -> Listener {
     }
 }
 
+/// The routes of a group, in matching order.
 fn routes<'g>(group: &'g HostGroup<'_>) -> impl Iterator<Item = &'g Arc<Route>> {
     group.routes.iter().flat_map(|host| host.routes())
 }
 
 impl CachedHost {
+    /// Whether this host was built from the same hostnames and the very same routes. An unchanged route keeps its allocation.
     fn is_built_from(&self, group: &HostGroup<'_>) -> bool {
         self.is_list == group.is_list
             && self.hostnames.iter().eq(group.hostnames.iter().copied())

@@ -15,7 +15,7 @@ use crate::filters::credential;
 use crate::limits::MAX_FAILOVER_ATTEMPTS;
 use crate::names;
 
-/// The sum of the weights of pairs.
+/// What the weights of all pairs of a primary and a fallback backend add up to, roughly.
 const TOTAL_WEIGHT: u128 = 1_000_000;
 
 /// A cluster with its share of a rule's requests.
@@ -39,50 +39,68 @@ pub(crate) fn for_connections<'r>(
 ) -> Vec<Destination<'r>> {
     destinations(&route.backends, |backend, fallbacks| {
         let Some(primary) = backend.cluster() else { return names::MISSING_CLUSTER.to_owned() };
-        let members = (!fallbacks.is_empty()).then(|| {
-            let keys =
-                [primary].into_iter().chain(fallbacks.iter().filter_map(|fallback| fallback.cluster()));
-            ClusterMembers::ByHealth(keys.map(|key| upstreams.use_cluster(key, listener)).collect())
-        });
-        let extension = ClusterExtension { members, ..ClusterExtension::default() };
+
+        let mut extension = ClusterExtension::default();
+        if !fallbacks.is_empty() {
+            let names = keys_in_order(primary, fallbacks).map(|key| upstreams.use_cluster(key, listener));
+            extension.members = Some(ClusterMembers::ByHealth(names.collect()));
+        }
         upstreams.use_extended_cluster(primary, listener, ClusterVariant::Plain, extension)
     })
 }
 
-/// `cluster` names the cluster for a backend and its fallbacks.
+/// The destinations for a list of backends. `cluster_name` names the cluster for a primary backend and its fallbacks, in order.
 fn destinations<'r>(
     backends: &'r [WeightedBackend],
-    cluster: impl Fn(&WeightedBackend, &[&WeightedBackend]) -> String,
+    cluster_name: impl Fn(&WeightedBackend, &[&WeightedBackend]) -> String,
 ) -> Vec<Destination<'r>> {
+    // The first level of priority has the primary backends, and all others have fallbacks.
     let mut levels = WeightedBackend::levels(backends).into_iter();
-    let primaries: Vec<_> = levels.next().into_iter().flatten().map(|(_, backend)| backend).collect();
-    let usable = levels.flatten().map(|(_, backend)| backend).filter(|backend| backend.cluster().is_some());
-    let mut fallbacks: Vec<_> = usable.collect();
-    if fallbacks.is_empty() {
-        let alone = |backend: &'r WeightedBackend| Destination {
+    let primaries: Vec<_> =
+        levels.next().unwrap_or_default().into_iter().map(|(_, backend)| backend).collect();
+    let valid_fallbacks: Vec<_> =
+        levels.flatten().map(|(_, backend)| backend).filter(|backend| backend.cluster().is_some()).collect();
+
+    let Some(first_priority) = valid_fallbacks.first().map(|first| first.priority()) else {
+        let without_fallback = |backend: &'r WeightedBackend| Destination {
             backend,
             weight: backend.weight,
-            cluster: cluster(backend, &[]),
+            cluster: cluster_name(backend, &[]),
         };
-        return primaries.into_iter().map(alone).collect();
-    }
-    let sum = |backends: &[&WeightedBackend]| backends.iter().map(|one| u128::from(one.weight)).sum::<u128>();
-    let first_priority = fallbacks.first().map(|first| first.priority());
-    let later = fallbacks.split_off(fallbacks.partition_point(|one| Some(one.priority()) == first_priority));
-    let total = sum(&primaries) * sum(&fallbacks);
+        return primaries.into_iter().map(without_fallback).collect();
+    };
+    let first_level_size = valid_fallbacks.partition_point(|fallback| fallback.priority() == first_priority);
+    let mut first_level = valid_fallbacks;
+    let later_levels = first_level.split_off(first_level_size);
+
+    // A pair's share of the requests is the product of the shares of its two backends.
+    let total = (total_weight(&primaries) * total_weight(&first_level)).max(1);
     let mut destinations = Vec::new();
     for backend in primaries {
-        for _ in 0..fallbacks.len() {
-            // The other fallbacks follow, in case this one is unhealthy too.
-            let share =
-                u128::from(backend.weight) * u128::from(fallbacks.first().map_or(0, |first| first.weight));
-            let weight = u32::try_from(share * TOTAL_WEIGHT / total.max(1)).unwrap_or_default().max(1);
-            let in_order = [fallbacks.as_slice(), &later].concat();
-            destinations.push(Destination { backend, weight, cluster: cluster(backend, &in_order) });
-            fallbacks.rotate_left(1);
+        // Each fallback of the first level leads in turn. The others follow, in case it is unhealthy too.
+        for _ in 0..first_level.len() {
+            let leading_weight = first_level.first().map_or(0, |leading| leading.weight);
+            let share = u128::from(backend.weight) * u128::from(leading_weight);
+            let weight = u32::try_from(share * TOTAL_WEIGHT / total).unwrap_or_default().max(1);
+
+            let fallbacks = [first_level.as_slice(), &later_levels].concat();
+            destinations.push(Destination { backend, weight, cluster: cluster_name(backend, &fallbacks) });
+            first_level.rotate_left(1);
         }
     }
     destinations
+}
+
+fn total_weight(backends: &[&WeightedBackend]) -> u128 {
+    backends.iter().map(|backend| u128::from(backend.weight)).sum()
+}
+
+/// The cluster key of a primary backend, followed by those of its fallbacks.
+fn keys_in_order<'k>(
+    primary: &'k ClusterKey,
+    fallbacks: &'k [&'k WeightedBackend],
+) -> impl Iterator<Item = &'k ClusterKey> {
+    std::iter::once(primary).chain(fallbacks.iter().filter_map(|fallback| fallback.cluster()))
 }
 
 /// The name of the cluster for a backend that falls back to these others, in order.
@@ -92,47 +110,60 @@ fn cluster(
     fallbacks: &[&WeightedBackend],
     context: &RuleContext<'_>,
 ) -> String {
+    // Requests to the cluster without endpoints get 503, and those to the missing one 500.
     let key = match &backend.target {
         Target::Cluster(key) => key,
         Target::Fail(failure) if failure.status == 503 => return names::NO_ENDPOINTS.to_owned(),
         Target::Fail(_) => return names::MISSING_CLUSTER.to_owned(),
     };
-    let credentials = credential::for_cluster(rule, backend, context);
+
     // Credentials are injected before a member is selected, and one backend's must not reach another.
+    let credentials = credential::for_cluster(rule, backend, context);
     if fallbacks.iter().any(|fallback| credential::for_cluster(rule, fallback, context) != credentials) {
         return names::MISSING_CLUSTER.to_owned();
     }
-    let members = (!fallbacks.is_empty()).then(|| members(rule, key, fallbacks, context));
-    context.backend_cluster(
-        key,
-        rule,
-        ClusterExtension { credentials, members, ..ClusterExtension::default() },
-    )
+
+    let members = if fallbacks.is_empty() { None } else { Some(members(rule, key, fallbacks, context)) };
+    let extension = ClusterExtension { credentials, members, ..ClusterExtension::default() };
+    context.backend_cluster(key, rule, extension)
 }
 
-/// The members of the cluster that combines a primary with its fallbacks.
+/// The members of the cluster that combines a primary with its fallbacks. They are chosen by health, unless the rule's retries
+/// move from one level of priority to the next.
 fn members(
     rule: &Rule,
     primary: &ClusterKey,
     fallbacks: &[&WeightedBackend],
     context: &RuleContext<'_>,
 ) -> ClusterMembers {
-    let member = |key: &&ClusterKey| context.backend_cluster(key, rule, ClusterExtension::default());
-    let by_health = |keys: &[&ClusterKey]| ClusterMembers::ByHealth(keys.iter().map(member).collect());
-    let in_order: Vec<_> =
-        [primary].into_iter().chain(fallbacks.iter().filter_map(|it| it.cluster())).collect();
+    let keys: Vec<_> = keys_in_order(primary, fallbacks).collect();
     let Some(retry) = rule.retry.as_ref().filter(|retry| retry.options.attempts_per_priority > 0) else {
-        return by_health(&in_order);
+        return members_by_health(&keys, rule, context);
     };
-    let levels = fallbacks.chunk_by(|one, next| one.priority() == next.priority());
-    let level_sizes: Vec<usize> = [1].into_iter().chain(levels.map(<[_]>::len)).collect();
-    // An aggregate cluster ignores Envoy's retry priority plugin, so each attempt has one that begins with its level.
-    let for_attempt = |attempt: u32| {
+
+    // The primary is a level of its own.
+    let mut level_sizes = vec![1];
+    level_sizes
+        .extend(fallbacks.chunk_by(|previous, next| previous.priority() == next.priority()).map(<[_]>::len));
+
+    // An aggregate cluster ignores Envoy's retry priority plugin. So each attempt has an aggregate cluster of its own, which begins
+    // with that attempt's level.
+    let mut attempt_clusters = Vec::new();
+    for attempt in (0..=retry.attempts).take(MAX_FAILOVER_ATTEMPTS) {
         let level = (attempt / retry.options.attempts_per_priority) as usize % level_sizes.len();
-        let mut keys = in_order.clone();
-        keys.rotate_left(level_sizes.iter().take(level).sum::<usize>().min(in_order.len()));
-        let extension = ClusterExtension { members: Some(by_health(&keys)), ..ClusterExtension::default() };
-        context.backend_cluster(primary, rule, extension)
-    };
-    ClusterMembers::ByAttempt((0..=retry.attempts).take(MAX_FAILOVER_ATTEMPTS).map(for_attempt).collect())
+        let level_start: usize = level_sizes.iter().take(level).sum();
+        let mut rotated = keys.clone();
+        rotated.rotate_left(level_start.min(keys.len()));
+
+        let members = Some(members_by_health(&rotated, rule, context));
+        let extension = ClusterExtension { members, ..ClusterExtension::default() };
+        attempt_clusters.push(context.backend_cluster(primary, rule, extension));
+    }
+    ClusterMembers::ByAttempt(attempt_clusters)
+}
+
+/// The members of an aggregate cluster over these clusters, in order.
+fn members_by_health(keys: &[&ClusterKey], rule: &Rule, context: &RuleContext<'_>) -> ClusterMembers {
+    let names = keys.iter().map(|key| context.backend_cluster(key, rule, ClusterExtension::default()));
+    ClusterMembers::ByHealth(names.collect())
 }

@@ -19,89 +19,105 @@ pub(super) fn for_path(pattern: &str) -> Option<String> {
 }
 
 /// Like [`for_path`], for an expression that starts where `:path` does. An end anchor in the middle can then be
-/// expressed too: it consumes the query, after which only the empty string matches. `None` if it also has word
-/// boundaries, which the query would affect.
+/// expressed too: it consumes the query, after which only the empty string matches. `None` if the expression has both such an
+/// anchor and word boundaries, which the query would affect.
 pub(super) fn for_whole_path(pattern: &str) -> Option<String> {
-    for_path(pattern).or_else(|| {
-        let hir = parsed(pattern).filter(|hir| !hir.properties().look_set().contains_word())?;
-        let mut out = String::new();
-        grouped(&hir, &|bytes| class_excluding(bytes, b"?"), Position::Whole, &mut out)?;
-        Some(out)
-    })
+    if let Some(expression) = for_path(pattern) {
+        return Some(expression);
+    }
+
+    let hir = parsed(pattern)?;
+    if has_word_boundary(&hir) {
+        return None;
+    }
+    let mut out = String::new();
+    grouped(&hir, &|bytes| class_excluding(bytes, b"?"), Position::Whole, &mut out)?;
+    Some(out)
 }
 
-/// The ASCII prefix of every match of a pattern.
+/// The printable ASCII text that every match of a pattern starts with. Empty if there is none, or the pattern does not parse.
 pub(super) fn literal_prefix(pattern: &str) -> String {
-    let prefixes = parsed(pattern).map(|hir| Extractor::new().extract(&hir));
-    let prefix = prefixes.as_ref().and_then(|prefixes| prefixes.longest_common_prefix()).unwrap_or_default();
-    prefix.iter().take_while(|byte| byte.is_ascii_graphic()).map(|byte| char::from(*byte)).collect()
+    let Some(hir) = parsed(pattern) else { return String::new() };
+    let prefixes = Extractor::new().extract(&hir);
+    let common = prefixes.longest_common_prefix().unwrap_or_default();
+    common.iter().take_while(|byte| byte.is_ascii_graphic()).map(|byte| char::from(*byte)).collect()
 }
 
-/// [`for_path`] for one path segment.
+/// Like [`for_path`], for one path segment: the result cannot match a slash either.
 pub(super) fn for_segment(pattern: &str) -> Option<String> {
     excluding(pattern, b"/?")
 }
 
+/// Rewrites a pattern so that it matches only ASCII bytes, and none of the `excluded` ones.
 fn excluding(pattern: &str, excluded: &[u8]) -> Option<String> {
     rewritten(pattern, &|bytes| class_excluding(bytes, excluded))
 }
 
+/// A character class of those `bytes` that are ASCII and not `excluded`.
 fn class_excluding(bytes: &ClassBytes, excluded: &[u8]) -> String {
-    let raw = ranges(bytes, |byte| byte.is_ascii() && !excluded.contains(&byte));
-    if raw.is_empty() { NEVER.to_owned() } else { raw }
+    class(bytes, |byte| byte.is_ascii() && !excluded.contains(&byte)).unwrap_or_else(|| NEVER.to_owned())
 }
 
 /// An expression for a query value whose bytes may be percent-encoded. `None` if it has an anchor in the middle, or
 /// word boundaries.
 pub(super) fn for_query_value(pattern: &str) -> Option<String> {
-    let has_word_boundary = parsed(pattern)?.properties().look_set().contains_word();
-    (!has_word_boundary).then(|| rewritten(pattern, &|bytes| encoded(bytes, b"%&#"))).flatten()
+    if has_word_boundary(&parsed(pattern)?) {
+        return None;
+    }
+    rewritten(pattern, &|bytes| raw_or_encoded(bytes, b"%&#"))
 }
 
 /// An expression for a cookie's value that cannot match into the next cookie. `None` if it has an anchor in the middle.
 pub(super) fn for_cookie_value(pattern: &str) -> Option<String> {
-    rewritten(pattern, &|bytes| {
-        Some(ranges(bytes, |byte| byte != b';'))
-            .filter(|class| !class.is_empty())
-            .unwrap_or_else(|| NEVER.to_owned())
-    })
+    rewritten(pattern, &|bytes| class(bytes, |byte| byte != b';').unwrap_or_else(|| NEVER.to_owned()))
 }
 
-/// An expression for a literal whose bytes may be percent-encoded. Those in `special` must be.
+/// An expression for a literal whose bytes may be percent-encoded. The bytes in `special` match only if they are encoded.
 pub(super) fn for_literal(text: &[u8], special: &[u8]) -> String {
     (0..text.len()).filter_map(|at| for_literal_byte(text, at, special)).collect()
 }
 
-/// Like [`for_literal`], for the byte at index `at`.
+/// Like [`for_literal`], for the byte at index `at`. `None` if that is past the end.
 pub(super) fn for_literal_byte(text: &[u8], at: usize, special: &[u8]) -> Option<String> {
     let byte = *text.get(at)?;
-    // A percent sign is literal unless it starts an escape.
-    let is_digit = |at: usize| text.get(at).is_some_and(u8::is_ascii_hexdigit);
-    let begins_escape = byte == b'%' && is_digit(at + 1) && is_digit(at + 2);
-    let one = ClassBytes::new([ClassBytesRange::new(byte, byte)]);
+
+    // A percent sign may be raw, unless it would then start an escape.
+    let has_hex_digit_at = |index: usize| text.get(index).is_some_and(u8::is_ascii_hexdigit);
+    let begins_escape = byte == b'%' && has_hex_digit_at(at + 1) && has_hex_digit_at(at + 2);
     let special = if begins_escape { &[special, b"%"].concat() } else { special };
-    Some(encoded(&one, special))
+    Some(raw_or_encoded(&single_byte(byte), special))
 }
 
-/// Any byte except one, raw or percent-encoded. Those in `special` must be encoded, and a percent sign always
-/// starts an escape.
+/// An expression for any byte except `byte`, raw or percent-encoded. The bytes in `special` match only if they are encoded, and a
+/// percent sign always starts an escape.
 pub(super) fn other_than(byte: u8, special: &[u8]) -> String {
-    let mut others = ClassBytes::new([ClassBytesRange::new(byte, byte)]);
+    let mut others = single_byte(byte);
     others.negate();
-    encoded(&others, special)
+    raw_or_encoded(&others, special)
 }
 
+fn single_byte(byte: u8) -> ClassBytes {
+    ClassBytes::new([ClassBytesRange::new(byte, byte)])
+}
+
+/// The syntax tree of a pattern that matches bytes, as Envoy's do. `None` if it is invalid.
 fn parsed(pattern: &str) -> Option<Hir> {
     ParserBuilder::new().unicode(false).utf8(false).build().parse(pattern).ok()
 }
 
+fn has_word_boundary(hir: &Hir) -> bool {
+    hir.properties().look_set().contains_word()
+}
+
+/// Rewrites a pattern for one part of `:path`, with the text of `write_class` for each set of bytes in it. `None` if the pattern is
+/// invalid, or has an anchor other than at its start or end.
 fn rewritten(pattern: &str, write_class: &dyn Fn(&ClassBytes) -> String) -> Option<String> {
     let mut out = String::new();
     grouped(&parsed(pattern)?, write_class, Position::Part { first: true, last: true }, &mut out)?;
     Some(out)
 }
 
-/// The position of a subexpression.
+/// Where a subexpression stands, which decides whether its anchors can be kept.
 #[derive(Clone, Copy)]
 enum Position {
     /// Within a part of `:path`, possibly at the part's start or end.
@@ -111,7 +127,7 @@ enum Position {
 }
 
 impl Position {
-    /// The position of one of its children.
+    /// The position of a child of the subexpression, given whether it is the first and the last child.
     fn child(self, is_first: bool, is_last: bool) -> Position {
         match self {
             Position::Part { first, last } => {
@@ -121,7 +137,8 @@ impl Position {
         }
     }
 
-    /// How to write an anchor at this position, if possible.
+    /// How to write an anchor at this position. At the start or end of a part it is redundant, and is left out. `None` if it cannot
+    /// be expressed.
     fn anchor(self, look: Look) -> Option<&'static str> {
         match (self, look) {
             (Position::Part { first, .. }, Look::Start | Look::StartLF) => first.then_some(""),
@@ -133,7 +150,8 @@ impl Position {
     }
 }
 
-/// Writes an expression. `write_class` gives the text for each set of bytes in it.
+/// Writes an expression to `out`. `write_class` gives the text for each set of bytes in it. `None` if the expression has something
+/// that cannot be expressed.
 fn write(
     hir: &Hir,
     write_class: &dyn Fn(&ClassBytes) -> String,
@@ -143,8 +161,9 @@ fn write(
     match hir.kind() {
         HirKind::Empty => {}
         HirKind::Literal(literal) => {
-            let one = |byte: &u8| write_class(&ClassBytes::new([ClassBytesRange::new(*byte, *byte)]));
-            out.extend(literal.0.iter().map(one));
+            for &byte in &literal.0 {
+                out.push_str(&write_class(&single_byte(byte)));
+            }
         }
         HirKind::Class(Class::Bytes(class)) => out.push_str(&write_class(class)),
         HirKind::Class(Class::Unicode(class)) => out.push_str(&write_class(&class.to_byte_class()?)),
@@ -153,7 +172,9 @@ fn write(
         HirKind::Look(look) => out.push_str(position.anchor(*look)?),
         HirKind::Capture(capture) => grouped(&capture.sub, write_class, position, out)?,
         HirKind::Repetition(repetition) => {
-            grouped(&repetition.sub, write_class, position.child(false, false), out)?;
+            // Nothing in a repetition is sure to be at the start or the end.
+            let is_at_edge = false;
+            grouped(&repetition.sub, write_class, position.child(is_at_edge, is_at_edge), out)?;
             out.push_str(&quantifier(repetition));
         }
         HirKind::Concat(parts) => {
@@ -164,7 +185,9 @@ fn write(
         }
         HirKind::Alternation(choices) => {
             for (index, choice) in choices.iter().enumerate() {
-                out.push_str(if index > 0 { "|" } else { "" });
+                if index > 0 {
+                    out.push('|');
+                }
                 write(choice, write_class, position, out)?;
             }
         }
@@ -192,19 +215,24 @@ fn quantifier(Repetition { min, max, .. }: &Repetition) -> String {
     }
 }
 
-/// Matches these bytes raw or percent-encoded (RFC 3986 §2.1). Those in `special` must be encoded.
-fn encoded(bytes: &ClassBytes, special: &[u8]) -> String {
-    let raw = ranges(bytes, |byte| !special.contains(&byte));
-    let escapes: Vec<String> = (0..16u8)
-        .filter_map(|high| {
-            let low: Vec<u8> = (0..16).filter(|low| contains(bytes, high << 4 | low)).collect();
-            (!low.is_empty()).then(|| format!("{}{}", digits(&[high]), digits(&low)))
-        })
-        .collect();
-    match (raw.is_empty(), escapes.is_empty()) {
-        (_, true) => NEVER.to_owned(),
-        (true, false) => format!("%(?:{})", escapes.join("|")),
-        (false, false) => format!("(?:{raw}|%(?:{}))", escapes.join("|")),
+/// An expression for these bytes, raw or percent-encoded (RFC 3986 §2.1). The bytes in `special` match only if they are encoded.
+fn raw_or_encoded(bytes: &ClassBytes, special: &[u8]) -> String {
+    // One alternative for each first digit of an escape, with all the second digits that go with it.
+    let mut escapes = Vec::new();
+    for high in 0..16u8 {
+        let lows: Vec<u8> = (0..16).filter(|low| contains(bytes, high << 4 | low)).collect();
+        if !lows.is_empty() {
+            escapes.push(format!("{}{}", hex_digit_class(&[high]), hex_digit_class(&lows)));
+        }
+    }
+    if escapes.is_empty() {
+        return NEVER.to_owned();
+    }
+
+    let encoded = format!("%(?:{})", escapes.join("|"));
+    match class(bytes, |byte| !special.contains(&byte)) {
+        Some(raw) => format!("(?:{raw}|{encoded})"),
+        None => encoded,
     }
 }
 
@@ -212,26 +240,36 @@ fn contains(bytes: &ClassBytes, byte: u8) -> bool {
     bytes.ranges().iter().any(|range| (range.start()..=range.end()).contains(&byte))
 }
 
-/// Hexadecimal digits in either case.
-fn digits(values: &[u8]) -> String {
-    let digits = values.iter().filter_map(|value| char::from_digit(u32::from(*value), 16));
-    let both = digits.flat_map(|digit| {
-        let upper = digit.to_ascii_uppercase();
-        [digit].into_iter().chain((upper != digit).then_some(upper))
-    });
-    format!("[{}]", both.collect::<String>())
+/// A character class of the hexadecimal digits with these values, in either case.
+fn hex_digit_class(values: &[u8]) -> String {
+    let mut digits = String::new();
+    for digit in values.iter().filter_map(|value| char::from_digit(u32::from(*value), 16)) {
+        digits.push(digit);
+        if digit.is_ascii_lowercase() {
+            digits.push(digit.to_ascii_uppercase());
+        }
+    }
+    format!("[{digits}]")
 }
 
-/// A character class of the bytes that `is_allowed` allows. Empty if there are none.
-fn ranges(bytes: &ClassBytes, is_allowed: impl Fn(u8) -> bool) -> String {
+/// A character class of those `bytes` that `is_allowed` allows. `None` if there are none.
+fn class(bytes: &ClassBytes, is_allowed: impl Fn(u8) -> bool) -> Option<String> {
     let allowed_bytes: Vec<u8> =
         (0..=u8::MAX).filter(|byte| contains(bytes, *byte) && is_allowed(*byte)).collect();
-    let runs = allowed_bytes.chunk_by(|one, next| one + 1 == *next);
-    let rewritten: String = runs
-        .filter_map(|run| match (run.first()?, run.last()?) {
-            (first, last) if first == last => Some(format!(r"\x{first:02x}")),
-            (first, last) => Some(format!(r"\x{first:02x}-\x{last:02x}")),
-        })
-        .collect();
-    if rewritten.is_empty() { rewritten } else { format!("[{rewritten}]") }
+    if allowed_bytes.is_empty() {
+        return None;
+    }
+
+    let consecutive_runs = allowed_bytes.chunk_by(|previous, next| previous + 1 == *next);
+    let ranges: String = consecutive_runs.map(class_range).collect();
+    Some(format!("[{ranges}]"))
+}
+
+/// A run of consecutive bytes as an item of a character class.
+fn class_range(run: &[u8]) -> String {
+    match run {
+        [] => String::new(),
+        [only] => format!(r"\x{only:02x}"),
+        [first, .., last] => format!(r"\x{first:02x}-\x{last:02x}"),
+    }
 }

@@ -25,8 +25,11 @@ pub(crate) fn domain(pattern: &HostPattern) -> Option<String> {
 /// A domain with and without a trailing dot. The dotted form is the same host, and would otherwise match a broader
 /// listener.
 pub(super) fn with_trailing_dot(domain: String) -> Vec<String> {
-    let dotted = (domain != "*").then(|| format!("{domain}."));
-    std::iter::once(domain).chain(dotted).collect()
+    if domain == "*" {
+        return vec![domain];
+    }
+    let dotted = format!("{domain}.");
+    vec![domain, dotted]
 }
 
 /// The hostnames that a listener may route differently, sorted: its own and those of its routes, except those that
@@ -41,14 +44,20 @@ pub(crate) fn routable_hostnames<'m>(
     let mut patterns: BTreeSet<_> =
         hostnames.filter_map(|hostname| hostname.meet(listener_hostname)).collect();
     patterns.insert(listener_hostname);
+
     if port_hostnames.len() > 1 {
-        let has_narrower_listener = |pattern: &HostPattern| {
-            pattern
-                .covering()
-                .take_while(|broader| broader != listener_hostname)
-                .any(|broader| port_hostnames.contains(&broader))
-        };
-        patterns.retain(|pattern| !has_narrower_listener(pattern));
+        patterns.retain(|pattern| !has_narrower_listener(pattern, listener_hostname, port_hostnames));
     }
     patterns
+}
+
+/// Whether requests for `pattern` go to a listener whose hostname is more specific than `listener_hostname`.
+fn has_narrower_listener(
+    pattern: &HostPattern,
+    listener_hostname: &HostPattern,
+    port_hostnames: &Hostnames<'_>,
+) -> bool {
+    // `covering` goes from the pattern itself to ever broader ones.
+    let mut narrower = pattern.covering().take_while(|covering| covering != listener_hostname);
+    narrower.any(|covering| port_hostnames.contains(&covering))
 }

@@ -12,7 +12,7 @@ pub(super) struct HostRoutes<'r> {
     pub(super) hostname: &'r HostPattern,
     pub(super) grpc: Vec<&'r Arc<Route>>,
     pub(super) http: Vec<&'r Arc<Route>>,
-    /// Their total number of matches.
+    /// The total number of matches in these routes.
     pub(super) matches: usize,
     /// Whether one of these matches cannot be part of a match tree.
     pub(super) needs_list: bool,
@@ -34,23 +34,37 @@ pub(super) struct Index<'r>(HashMap<&'r HostPattern, HostRoutes<'r>>);
 
 impl<'r> Index<'r> {
     pub(super) fn new(listener: &'r Listener) -> Index<'r> {
-        let mut index = HashMap::with_capacity(listener.routes.len());
-        let grpc = listener.grpc_routes.iter().map(|route| (route, true));
-        for (route, is_grpc) in grpc.chain(listener.routes.iter().map(|route| (route, false))) {
-            let matches = || route.rules.iter().flat_map(|rule| &rule.matches);
-            let (count, needs_list) = (matches().count(), !matches().all(tree::can_express));
-            for hostname in &route.hostnames {
-                let host = index.entry(hostname).or_insert_with(|| HostRoutes::empty(hostname));
-                let routes = if is_grpc { &mut host.grpc } else { &mut host.http };
-                // A hostname may be named twice.
-                if !routes.last().is_some_and(|last| Arc::ptr_eq(last, route)) {
-                    routes.push(route);
-                    host.matches += count;
-                    host.needs_list |= needs_list;
-                }
-            }
+        let mut index = Index(HashMap::with_capacity(listener.routes.len()));
+        for route in &listener.grpc_routes {
+            index.add(route, |host| &mut host.grpc);
         }
-        Index(index)
+        for route in &listener.routes {
+            index.add(route, |host| &mut host.http);
+        }
+        index
+    }
+
+    /// Adds a route under each of its hostnames, to the list that `select_list` picks.
+    fn add(
+        &mut self,
+        route: &'r Arc<Route>,
+        select_list: impl for<'h> Fn(&'h mut HostRoutes<'r>) -> &'h mut Vec<&'r Arc<Route>>,
+    ) {
+        let matches = route.rules.iter().flat_map(|rule| &rule.matches);
+        let match_count = matches.clone().count();
+        let needs_list = !matches.clone().all(tree::can_express);
+
+        for hostname in &route.hostnames {
+            let host = self.0.entry(hostname).or_insert_with(|| HostRoutes::empty(hostname));
+            let routes = select_list(host);
+            // A route may name a hostname twice.
+            if routes.last().is_some_and(|last| Arc::ptr_eq(last, route)) {
+                continue;
+            }
+            routes.push(route);
+            host.matches += match_count;
+            host.needs_list |= needs_list;
+        }
     }
 
     /// The hostnames of all routes, unordered.
