@@ -19,19 +19,19 @@ use crate::limits::{INHERITED_PER_HOST, INHERITED_PER_LISTENER, LIST_COPIES};
 
 /// The virtual hosts of a listener.
 pub(super) struct Layout<'i> {
-    /// In the order of their first hostnames.
+    /// One group for each virtual host, in the order of their first hostnames.
     pub(super) groups: Vec<HostGroup<'i>>,
-    /// Whether route lists would exceed [`LIST_COPIES`]. Then none is used, and matches that need one respond 500.
+    /// Whether route lists would exceed [`LIST_COPIES`]. Then no list is used, and matches that need one respond 500.
     pub(super) exceeds_limit: bool,
 }
 
 /// The hostnames of one virtual host.
 pub(super) struct HostGroup<'i> {
-    /// Never empty.
+    /// The hostnames, of which there is at least one.
     pub(super) hostnames: Vec<&'i HostPattern>,
-    /// The routes for any of them, the most specific hostname first.
+    /// The routes for any of the hostnames, the most specific hostname first.
     pub(super) routes: Vec<&'i HostRoutes<'i>>,
-    /// Whether it is a single hostname whose routes must be a list, regardless of their number.
+    /// Whether the group is a single hostname whose routes must be a list, regardless of their number.
     pub(super) is_list: bool,
 }
 
@@ -51,14 +51,12 @@ impl<'i> Layout<'i> {
         let hosts = hostnames.map(|hostname| Host { hostname, routes: index.covering(hostname) });
         let (mut lists, mut trees): (Vec<_>, Vec<_>) =
             hosts.partition(|host| prefers_lists || host.needs_list());
-        let mut copies = 0_usize;
-        let exceeds_limit = lists.iter().any(|host| {
-            copies = copies.saturating_add(host.list_copies());
-            copies > LIST_COPIES
-        });
+
+        let exceeds_limit = exceeds_list_limit(&lists);
         if exceeds_limit {
             trees.append(&mut lists);
         }
+
         let mut groups = grouped(trees);
         groups.extend(lists.into_iter().map(|host| HostGroup { is_list: true, ..HostGroup::new(host) }));
         groups.sort_by_key(|group| group.hostnames.first().copied());
@@ -66,17 +64,31 @@ impl<'i> Layout<'i> {
     }
 }
 
+/// Whether a route list for each of these hosts would copy more than `LIST_COPIES` matches in total.
+fn exceeds_list_limit(hosts: &[Host<'_>]) -> bool {
+    let mut copies = 0_usize;
+    for host in hosts {
+        copies = copies.saturating_add(host.list_copies());
+        if copies > LIST_COPIES {
+            return true;
+        }
+    }
+    false
+}
 /// Groups hostnames as the module describes. If few matches are inherited in total, each hostname stays alone.
 fn grouped(mut hosts: Vec<Host<'_>>) -> Vec<HostGroup<'_>> {
     if hosts.iter().map(Host::inherited_matches).sum::<usize>() <= INHERITED_PER_LISTENER {
         return hosts.into_iter().map(HostGroup::new).collect();
     }
+
     // A wildcard sorts directly before the hostnames that it covers, so a group inherits only what its first
     // hostname does.
     hosts.sort_by_cached_key(|host| tree::reversed(host.hostname));
+
     let mut hosts = hosts.into_iter();
     let mut groups = Vec::new();
     while let Some(first) = hosts.next() {
+        // The group takes further hostnames until their own matches make up for what it inherits.
         let excess = first.inherited_matches().saturating_sub(first.own_matches());
         let mut matches_needed = if excess > INHERITED_PER_HOST { excess } else { 0 };
         let mut group = HostGroup::new(first);
@@ -86,6 +98,7 @@ fn grouped(mut hosts: Vec<Host<'_>>) -> Vec<HostGroup<'_>> {
             group.hostnames.push(host.hostname);
             group.routes.extend(host.routes);
         }
+
         let mut seen = BTreeSet::new();
         group.routes.retain(|routes| seen.insert(routes.hostname));
         group.routes.sort_by_cached_key(|routes| Reverse(routes.hostname.rank()));
@@ -118,23 +131,26 @@ impl Host<'_> {
         self.routes.iter().any(|routes| routes.needs_list)
     }
 
-    /// An upper bound on the matches that its list copies: the inherited ones, and with CORS all matches once for
+    /// An upper bound on the matches that this host's list copies: the inherited ones, and with CORS all matches once for
     /// each match that may pass a preflight on to later ones ([`super::preflights`]).
     fn list_copies(&self) -> usize {
         let rules = || self.routes.iter().flat_map(|routes| routes.routes()).flat_map(|route| &route.rules);
         if rules().all(|rule| rule.cors().is_none()) {
             return self.inherited_matches();
         }
-        let has_conditions = |conditions: &&Match| {
-            let is_regex = matches!(conditions.path, PathMatch::Regex(_));
-            is_regex
-                || conditions.method.is_some()
-                || !conditions.headers.is_empty()
-                || !conditions.query.is_empty()
-                || !conditions.cookies.is_empty()
-        };
-        let without_cors = rules().filter(|rule| rule.cors().is_none()).flat_map(|rule| &rule.matches);
-        self.inherited_matches()
-            .saturating_add(without_cors.filter(has_conditions).count().saturating_mul(self.total_matches()))
+
+        let matches_without_cors =
+            rules().filter(|rule| rule.cors().is_none()).flat_map(|rule| &rule.matches);
+        let passing_on = matches_without_cors.filter(|conditions| may_pass_on_preflight(conditions)).count();
+        self.inherited_matches().saturating_add(passing_on.saturating_mul(self.total_matches()))
     }
+}
+
+/// Whether a match is more than a plain path, so that a preflight for its requests may go on to later matches.
+fn may_pass_on_preflight(conditions: &Match) -> bool {
+    matches!(conditions.path, PathMatch::Regex(_))
+        || conditions.method.is_some()
+        || !conditions.headers.is_empty()
+        || !conditions.query.is_empty()
+        || !conditions.cookies.is_empty()
 }

@@ -19,26 +19,36 @@ use crate::values::{exact, matcher, pattern, regex, value_match};
 
 /// A rule's match as an Envoy `RouteMatch`.
 pub(crate) fn route_match(spec: &Match) -> RouteMatch {
-    let method = spec.method.as_ref().map(|method| header(":method", exact(method)));
-    let headers = spec.headers.iter().map(|spec| header(header_name(&spec.name), value_match(&spec.value)));
-    // Query parameters use a regular expression if possible, and otherwise Envoy's own matcher.
-    let (as_regex, as_matcher): (Vec<_>, Vec<_>) =
-        spec.query.iter().map(|spec| (spec, query_on_path(spec))).partition(|(_, it)| it.is_some());
-    let as_regex = as_regex.into_iter().filter_map(|(_, on_path)| on_path);
-    let query = as_matcher.into_iter().map(|(spec, _)| query_matcher(spec));
-    let cookies = spec.cookies.iter().map(|spec| CookieMatcher {
-        name: spec.name.to_string(),
-        string_match: Some(value_match(&spec.value)),
+    let mut headers = Vec::new();
+    if let PathMatch::Call(call) = &spec.path {
+        headers.push(is_grpc_call());
+        headers.extend(non_empty_grpc_names(call));
+    }
+    if let Some(method) = &spec.method {
+        headers.push(header(":method", exact(method)));
+    }
+    headers.extend(
+        spec.headers.iter().map(|wanted| header(header_name(&wanted.name), value_match(&wanted.value))),
+    );
+
+    // Query parameters use a regular expression on `:path` if possible, and otherwise Envoy's own matcher.
+    let mut query_parameters = Vec::new();
+    for parameter in &spec.query {
+        match query_on_path(parameter) {
+            Some(on_path) => headers.push(on_path),
+            None => query_parameters.push(query_matcher(parameter)),
+        }
+    }
+
+    let cookies = spec.cookies.iter().map(|cookie| CookieMatcher {
+        name: cookie.name.to_string(),
+        string_match: Some(value_match(&cookie.value)),
         invert_match: false,
     });
-    let call = match &spec.path {
-        PathMatch::Call(call) => std::iter::once(is_grpc_call()).chain(non_empty_grpc_names(call)).collect(),
-        _ => Vec::new(),
-    };
     RouteMatch {
-        path_specifier: Some(path(&spec.path)),
-        headers: call.into_iter().chain(method).chain(headers).chain(as_regex).collect(),
-        query_parameters: query.collect(),
+        path_specifier: Some(path_specifier(&spec.path)),
+        headers,
+        query_parameters,
         cookies: cookies.collect(),
         ..RouteMatch::default()
     }
@@ -70,11 +80,10 @@ pub(crate) fn is_grpc_call() -> HeaderMatcher {
     header("content-type", StringMatcher { ignore_case: true, ..kind })
 }
 
-/// Requires a non-empty service and method, if the rule's expressions would also match empty ones.
+/// A matcher that requires a non-empty service and method. `None` unless the rule's expressions would also match empty ones.
 fn non_empty_grpc_names(call: &CallMatch) -> Option<HeaderMatcher> {
     let matches_empty = call.service.iter().chain(&call.method).any(|name| name.matches(b""));
-    matches_empty
-        .then(|| header(":path", matcher(MatchPattern::SafeRegex(regex(with_query("/[^?]+/[^/?]+"))))))
+    matches_empty.then(|| header_regex(":path", with_query("/[^?]+/[^/?]+")))
 }
 
 /// Matches every request.
@@ -97,9 +106,9 @@ pub(crate) fn header_regex(name: &str, expression: String) -> HeaderMatcher {
 }
 
 /// Restricts a route to requests that also match a header.
-pub(crate) fn with_header_match(mut route: Route, by: &HeaderMatcher) -> Route {
+pub(crate) fn with_header_match(mut route: Route, condition: &HeaderMatcher) -> Route {
     if let Some(matched) = &mut route.r#match {
-        matched.headers.push(by.clone());
+        matched.headers.push(condition.clone());
     }
     route
 }
@@ -115,7 +124,8 @@ pub(crate) fn normalized_prefix(path: &str) -> String {
     path.strip_suffix('/').unwrap_or(&path).to_owned()
 }
 
-fn path(spec: &PathMatch) -> PathSpecifier {
+/// A path match in Envoy's form. A prefix matches only whole segments.
+fn path_specifier(spec: &PathMatch) -> PathSpecifier {
     match spec {
         PathMatch::Exact(path) => PathSpecifier::Path(normalized_path(path).into_owned()),
         PathMatch::Regex(spec) => PathSpecifier::SafeRegex(pattern(spec)),
@@ -123,7 +133,7 @@ fn path(spec: &PathMatch) -> PathSpecifier {
             root if root.is_empty() => PathSpecifier::Prefix("/".to_owned()),
             path => PathSpecifier::PathSeparatedPrefix(path),
         },
-        PathMatch::Call(call) => self::call(call),
+        PathMatch::Call(call) => grpc_path(call),
     }
 }
 
@@ -132,18 +142,20 @@ pub(crate) fn path_regex_with_query(pattern: &str) -> Option<String> {
     Some(with_query(&path_regex(pattern)?))
 }
 
-/// Like [`path_regex_with_query`], for the caller to append an expression for the query.
+/// A path pattern as a regular expression for `:path` up to the query, for the caller to append an expression for that. `None` if
+/// it cannot be expressed.
 pub(crate) fn path_regex(pattern: &str) -> Option<String> {
     expression::for_whole_path(pattern)
 }
 
+/// Extends an expression for a path to allow any query.
 fn with_query(path: &str) -> String {
     format!(r"{path}(?:\?.*)?")
 }
 
 /// Like [`path_regex_with_query`], for any path match.
 pub(crate) fn path_match_regex(spec: &PathMatch) -> Option<String> {
-    match path(spec) {
+    match path_specifier(spec) {
         PathSpecifier::Path(path) => Some(with_query(&regex_escape(&path))),
         PathSpecifier::PathSeparatedPrefix(path) => Some(format!("{}(?:[/?].*)?", regex_escape(&path))),
         PathSpecifier::SafeRegex(pattern) => path_regex_with_query(&pattern.regex),
@@ -153,24 +165,29 @@ pub(crate) fn path_match_regex(spec: &PathMatch) -> Option<String> {
 }
 
 /// The path of a gRPC call. The last slash separates service and method.
-fn call(spec: &CallMatch) -> PathSpecifier {
+fn grpc_path(spec: &CallMatch) -> PathSpecifier {
     match (&spec.service, &spec.method) {
         (None, None) => PathSpecifier::Prefix(String::new()),
         (Some(ValueMatch::Exact(service)), Some(ValueMatch::Exact(method))) => {
             PathSpecifier::Path(format!("/{service}/{method}"))
         }
         (service, method) => {
-            let service = name(service, ".+", expression::for_path);
-            let method = name(method, "[^/]+", expression::for_segment);
+            let service = grpc_name_expression(service, ".+", expression::for_path);
+            let method = grpc_name_expression(method, "[^/]+", expression::for_segment);
             PathSpecifier::SafeRegex(regex(format!("/{service}/{method}")))
         }
     }
 }
 
-/// A service or method name as part of a path expression, where its own `^` and `$` would never match.
-fn name(spec: &Option<ValueMatch>, any: &str, as_part: fn(&str) -> Option<String>) -> String {
+/// The expression for a service or method name, as a part of one for the path. `any_name` stands in if the rule names none.
+/// `as_part` rewrites the rule's own expression, whose `^` and `$` would never match there.
+fn grpc_name_expression(
+    spec: &Option<ValueMatch>,
+    any_name: &str,
+    as_part: fn(&str) -> Option<String>,
+) -> String {
     match spec {
-        None => any.to_owned(),
+        None => any_name.to_owned(),
         Some(ValueMatch::Exact(name)) => regex_escape(name),
         Some(ValueMatch::Regex(pattern)) => {
             as_part(pattern.as_str()).unwrap_or_else(|| format!("(?:{})", pattern.as_str()))
@@ -180,6 +197,12 @@ fn name(spec: &Option<ValueMatch>, any: &str, as_part: fn(&str) -> Option<String
 
 /// Escapes a literal for use in a regular expression.
 pub(crate) fn regex_escape(text: &str) -> String {
-    let special = |c: char| r"\.+*?()|[]{}^$".contains(c);
-    text.chars().flat_map(|c| special(c).then_some('\\').into_iter().chain([c])).collect()
+    let mut escaped = String::with_capacity(text.len());
+    for character in text.chars() {
+        if r"\.+*?()|[]{}^$".contains(character) {
+            escaped.push('\\');
+        }
+        escaped.push(character);
+    }
+    escaped
 }

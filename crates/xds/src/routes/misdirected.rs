@@ -10,7 +10,7 @@ use crate::filters::chain;
 use crate::names;
 use crate::values::exact;
 
-/// Names the listener whose filter chain accepted the connection, because TLS listeners share route tables. It
+/// The header that names the listener whose filter chain accepted the connection, because TLS listeners share route tables. It
 /// overwrites any client value before routing, and is removed before the backend.
 pub(crate) const LISTENER_HEADER: &str = "x-portcullis-listener";
 

@@ -18,112 +18,128 @@ use crate::values::{matcher, regex};
 
 const OPTIONS: &str = "OPTIONS";
 
-/// The routes for preflight requests.
+/// The routes for the preflight requests of a hostname with these matches, which are in precedence order.
 pub(super) fn routes(ranked: &[RankedMatch<'_>], context: &RuleContext<'_>) -> Vec<Route> {
-    let each = relevant_matches(ranked).into_iter().flat_map(|index| {
-        let (earlier, rest) = ranked.split_at(index);
-        let Some((requested, later)) = rest.split_first() else { return Vec::new() };
-        match responding_cors(requested.rule) {
-            Some(_) => responses(requested, context),
-            None => routes_without_cors(earlier, requested, later, context),
-        }
-    });
-    each.collect()
-}
-
-/// The routes that respond to the preflights for a match. None unless its rule has CORS.
-pub(super) fn responses(ranked: &RankedMatch<'_>, context: &RuleContext<'_>) -> Vec<Route> {
-    let Some(cors) = responding_cors(ranked.rule) else { return Vec::new() };
-    let filters = chain::for_preflights(ranked.rule, context);
-    let finish = |mut route: Route| {
-        route.r#match = route.r#match.map(|conditions| ranked.restrict(conditions));
-        rule::exempt(Route { typed_per_filter_config: filters.clone(), ..route }, context)
-    };
-    cors::preflights(cors, ranked.matched, &rule::name(ranked)).into_iter().map(finish).collect()
-}
-
-/// The indexes of the matches that affect preflights: those with CORS, and those without it whose paths overlap a
-/// later relevant match. `ranked` is in precedence order, and each entry's `matched` holds its conditions.
-fn relevant_matches(ranked: &[RankedMatch<'_>]) -> Vec<usize> {
-    let mut relevant_matches: Vec<(usize, &Match)> = Vec::new();
-    for (index, requested) in ranked.iter().enumerate().rev() {
-        let is_relevant = responding_cors(requested.rule).is_some()
-            || relevant_matches.iter().any(|(_, later)| overlaps(&requested.matched.path, &later.path));
-        if is_relevant {
-            relevant_matches.push((index, requested.matched));
-        }
-    }
-    relevant_matches.into_iter().rev().map(|(index, _)| index).collect()
-}
-
-/// A rule's CORS filter, unless the rule fails every request.
-pub(super) fn responding_cors(rule: &Rule) -> Option<&Cors> {
-    rule.cors().filter(|_| !matches!(rule.action, Action::Fail(_)))
-}
-
-/// The routes for preflights that announce a match without CORS. They are routed like ordinary OPTIONS requests.
-fn routes_without_cors(
-    earlier: &[RankedMatch<'_>],
-    requested: &RankedMatch<'_>,
-    later: &[RankedMatch<'_>],
-    context: &RuleContext<'_>,
-) -> Vec<Route> {
-    let requested_match = requested.matched;
-    let overlap = |other: &&RankedMatch<'_>| overlaps(&requested_match.path, &other.matched.path);
-    // Earlier matches were already tried, except those for OPTIONS alone.
-    let earlier = earlier.iter().filter(|other| other.matched.method.as_deref() == Some(OPTIONS));
-    let accepts_options =
-        |other: &&RankedMatch<'_>| other.matched.method.as_deref().is_none_or(|method| method == OPTIONS);
-    let rest = std::iter::once(requested).chain(later).filter(accepts_options);
-    let candidates = earlier.chain(rest).filter(overlap);
     let mut routes = Vec::new();
-    for preflight_match in requested.preflight_matches() {
-        let mut narrow = |route: Route, source_match: Option<&Match>| {
-            routes.extend(restrict_to_preflight(route, source_match, requested_match, &preflight_match));
-        };
-        let mut is_fully_matched = false;
-        for candidate in candidates.clone() {
-            rule::routes(candidate, context)
-                .into_iter()
-                .for_each(|route| narrow(route, Some(candidate.matched)));
-            is_fully_matched =
-                candidate.second_path.is_none() && matches_all_requests(candidate.matched, requested_match);
-            if is_fully_matched {
-                break;
-            }
-        }
-        if !is_fully_matched {
-            narrow(rule::not_found(context), None);
+    for index in relevant_matches(ranked) {
+        let (earlier, rest) = ranked.split_at(index);
+        let Some((announced, later)) = rest.split_first() else { continue };
+        if responding_cors(announced.rule).is_some() {
+            routes.extend(responses(announced, context));
+        } else {
+            routes.extend(routes_without_cors(earlier, announced, later, context));
         }
     }
     routes
 }
 
-/// Restricts a route, built from `source_match`, to the preflights for `requested_match`. `None` if no regular
-/// expression can express that.
+/// The routes that respond to the preflights for a match. Empty unless its rule has CORS.
+pub(super) fn responses(ranked: &RankedMatch<'_>, context: &RuleContext<'_>) -> Vec<Route> {
+    let Some(cors) = responding_cors(ranked.rule) else { return Vec::new() };
+    let filters = chain::for_preflights(ranked.rule, context);
+
+    let responses =
+        cors::preflights(cors, ranked.matched, &rule::name(ranked)).into_iter().map(|mut route| {
+            route.r#match = route.r#match.map(|conditions| ranked.restrict(conditions));
+            route.typed_per_filter_config = filters.clone();
+            rule::exempt(route, context)
+        });
+    responses.collect()
+}
+
+/// The indexes of the matches that affect preflights, in ascending order: those with CORS, and those without it whose paths
+/// overlap a later relevant match. `ranked` is in precedence order, and each entry's `matched` holds its conditions.
+fn relevant_matches(ranked: &[RankedMatch<'_>]) -> Vec<usize> {
+    let mut relevant: Vec<(usize, &Match)> = Vec::new();
+    for (index, entry) in ranked.iter().enumerate().rev() {
+        let is_relevant = responding_cors(entry.rule).is_some()
+            || relevant.iter().any(|(_, later)| overlaps(&entry.matched.path, &later.path));
+        if is_relevant {
+            relevant.push((index, entry.matched));
+        }
+    }
+    relevant.into_iter().rev().map(|(index, _)| index).collect()
+}
+
+/// A rule's CORS filter, unless the rule fails every request.
+pub(super) fn responding_cors(rule: &Rule) -> Option<&Cors> {
+    if matches!(rule.action, Action::Fail(_)) { None } else { rule.cors() }
+}
+
+/// The routes for preflights that announce a match without CORS, given the matches before and after it.
+///
+/// Such a preflight is routed like an ordinary OPTIONS request. But the routes for that come after those of later matches with
+/// CORS, which would respond. So they are copied here, restricted to these preflights.
+fn routes_without_cors(
+    earlier: &[RankedMatch<'_>],
+    announced: &RankedMatch<'_>,
+    later: &[RankedMatch<'_>],
+    context: &RuleContext<'_>,
+) -> Vec<Route> {
+    let announced_match = announced.matched;
+
+    // The matches that an OPTIONS request for these paths may reach. The earlier ones were already tried with the announced method,
+    // so only those for OPTIONS alone remain.
+    let earlier = earlier.iter().filter(|other| other.matched.method.as_deref() == Some(OPTIONS));
+    let rest = std::iter::once(announced)
+        .chain(later)
+        .filter(|other| other.matched.method.as_deref().is_none_or(|method| method == OPTIONS));
+    let candidates = earlier.chain(rest).filter(|other| overlaps(&announced_match.path, &other.matched.path));
+
+    let mut routes = Vec::new();
+    for preflight_match in announced.preflight_matches() {
+        let restrict = |route: Route, source_match: Option<&Match>| {
+            restrict_to_preflight(route, source_match, announced_match, &preflight_match)
+        };
+
+        let mut is_fully_matched = false;
+        for candidate in candidates.clone() {
+            for route in rule::routes(candidate, context) {
+                routes.extend(restrict(route, Some(candidate.matched)));
+            }
+            is_fully_matched =
+                candidate.second_path.is_none() && matches_all_requests(candidate.matched, announced_match);
+            if is_fully_matched {
+                break;
+            }
+        }
+
+        // The preflights that no candidate takes get 404, so that they do not reach a later rule with CORS.
+        if !is_fully_matched {
+            routes.extend(restrict(rule::not_found(context), None));
+        }
+    }
+    routes
+}
+
+/// Restricts a route to the preflights that announce `announced_match`, whose conditions are `preflight_match`. `source_match` is
+/// what the route was built from, if anything. `None` if no regular expression can express the announced path.
 fn restrict_to_preflight(
-    route: Route,
+    mut route: Route,
     source_match: Option<&Match>,
-    requested_match: &Match,
+    announced_match: &Match,
     preflight_match: &RouteMatch,
 ) -> Option<Route> {
-    let mut route = route;
     let matched = route.r#match.as_mut()?;
     matched.headers.extend(preflight_match.headers.iter().cloned());
     matched.query_parameters.extend(preflight_match.query_parameters.iter().cloned());
-    if !source_match.is_some_and(|source_match| covers(&requested_match.path, &source_match.path)) {
-        let path = MatchPattern::SafeRegex(regex(path_match_regex(&requested_match.path)?));
+
+    // A route has only one path match, so the announced path becomes a condition on `:path`, unless the route's own implies it.
+    let is_path_implied =
+        source_match.is_some_and(|source_match| covers(&announced_match.path, &source_match.path));
+    if !is_path_implied {
+        let path = MatchPattern::SafeRegex(regex(path_match_regex(&announced_match.path)?));
         matched.headers.push(header(":path", matcher(path)));
     }
     Some(route)
 }
 
-/// Whether a match accepts every request for the paths of another.
-fn matches_all_requests(candidate: &Match, requested_match: &Match) -> bool {
+/// Whether `candidate` accepts every request with a fitting method for the paths of `announced_match`.
+fn matches_all_requests(candidate: &Match, announced_match: &Match) -> bool {
     candidate.headers.is_empty()
         && candidate.query.is_empty()
         && candidate.cookies.is_empty()
-        && covers(&candidate.path, &requested_match.path)
+        && covers(&candidate.path, &announced_match.path)
 }
 
 /// Whether two path matches may overlap.
@@ -138,17 +154,19 @@ fn overlaps(one: &PathMatch, other: &PathMatch) -> bool {
 
 /// Whether `broad` matches every path that `narrow` does.
 fn covers(broad: &PathMatch, narrow: &PathMatch) -> bool {
-    let is_below = |path: &str, above: &str| {
-        path.strip_prefix(above).is_some_and(|rest| rest.is_empty() || rest.starts_with('/'))
-    };
     match (broad, narrow) {
         (PathMatch::Prefix(broad), _) if normalized_prefix(broad).is_empty() => true,
         (PathMatch::Prefix(broad), PathMatch::Prefix(narrow)) => {
-            is_below(&normalized_prefix(narrow), &normalized_prefix(broad))
+            is_under_prefix(&normalized_prefix(narrow), &normalized_prefix(broad))
         }
         (PathMatch::Prefix(broad), PathMatch::Exact(narrow)) => {
-            is_below(&normalized_path(narrow), &normalized_prefix(broad))
+            is_under_prefix(&normalized_path(narrow), &normalized_prefix(broad))
         }
-        (one, other) => one == other,
+        _ => broad == narrow,
     }
+}
+
+/// Whether `path` is `prefix` itself, or continues it with further segments.
+fn is_under_prefix(path: &str, prefix: &str) -> bool {
+    path.strip_prefix(prefix).is_some_and(|rest| rest.is_empty() || rest.starts_with('/'))
 }

@@ -26,7 +26,7 @@ pub(super) use matcher::{
 pub(crate) struct RouteTable {
     #[prost(string, tag = "1")]
     pub(crate) name: String,
-    /// Each is an encoded [`VirtualHost`]. On the wire, bytes and embedded messages are the same.
+    /// Each item is an encoded [`VirtualHost`]. On the wire, bytes and embedded messages are the same.
     #[prost(bytes = "bytes", repeated, tag = "2")]
     pub(crate) virtual_hosts: Vec<Bytes>,
     #[prost(string, repeated, tag = "8")]
@@ -52,7 +52,7 @@ pub(crate) struct VirtualHost {
     pub(crate) virtual_clusters: Vec<VirtualCluster>,
     #[prost(btree_map = "string, message", tag = "15")]
     pub(crate) typed_per_filter_config: BTreeMap<String, Any>,
-    /// An alternative to `routes`.
+    /// A match tree, which is used in place of `routes`.
     #[prost(message, optional, tag = "21")]
     pub(crate) matcher: Option<Matcher>,
     #[prost(message, optional, tag = "24")]

@@ -10,35 +10,38 @@ const NAME_DELIMITERS: &[u8] = b"&=#";
 /// The bytes that end a value.
 const VALUE_DELIMITERS: &[u8] = b"&#";
 
-/// Matches a `:path` whose first parameter with this name has the wanted value. `None` if it cannot be expressed.
+/// A regular expression for a `:path` whose first parameter with this name has the wanted value. `None` if it cannot be expressed.
 pub(super) fn expression(query_match: &QueryMatch) -> Option<String> {
-    let name = query_match.name.as_bytes();
+    // An empty value may also be written without its `=`.
     let value = match &query_match.value {
         ValueMatch::Exact(text) if text.is_empty() => "=?".to_owned(),
         ValueMatch::Exact(text) => format!("={}", for_literal(text.as_bytes(), VALUE_DELIMITERS)),
         ValueMatch::Regex(pattern) => {
-            let may_be_absent = if pattern.matches(b"") { "?" } else { "" };
-            format!("(?:={}){may_be_absent}", for_query_value(pattern.as_str())?)
+            let optional_if_empty = if pattern.matches(b"") { "?" } else { "" };
+            format!("(?:={}){optional_if_empty}", for_query_value(pattern.as_str())?)
         }
     };
-    let (earlier_name, name) = (other_names(name), for_literal(name, NAME_DELIMITERS));
+    let name = for_literal(query_match.name.as_bytes(), NAME_DELIMITERS);
+    let other_name = other_names(query_match.name.as_bytes());
+
     // The path, any parameters with other names, this parameter, and the rest of the query.
-    Some(format!(r"[^?]*\?(?:(?:{earlier_name})(?:=[^&]*)?&)*{name}{value}(?:&.*)?"))
+    Some(format!(r"[^?]*\?(?:(?:{other_name})(?:=[^&]*)?&)*{name}{value}(?:&.*)?"))
 }
 
-/// Matches every other name: shorter, different at some byte, or longer. A percent sign that starts no escape is
-/// literal.
+/// A regular expression for every parameter name but `name`: a shorter one, one that differs at some byte, or a longer one. RE2 has
+/// no lookahead, so they have to be spelled out.
 fn other_names(name: &[u8]) -> String {
-    let longer = "[^&=]+".to_owned();
-    (0..name.len()).rev().fold(longer, |rest, at| {
-        let same = for_literal_byte(name, at, NAME_DELIMITERS).unwrap_or_default();
-        let byte = name.get(at).copied().unwrap_or_default();
-        let other = other_than(byte, b"&=#%");
-        let literal_percent = if byte == b'%' {
-            ""
-        } else {
-            r"%(?:[0-9A-Fa-f]?|[^0-9A-Fa-f&=][^&=]*|[0-9A-Fa-f][^0-9A-Fa-f&=][^&=]*)|"
-        };
-        format!("(?:|{literal_percent}{other}[^&=]*|{same}{rest})")
-    })
+    /// An alternative for the rest of a name that goes on with a literal percent sign: one that starts no escape.
+    const LITERAL_PERCENT: &str = r"%(?:[0-9A-Fa-f]?|[^0-9A-Fa-f&=][^&=]*|[0-9A-Fa-f][^0-9A-Fa-f&=][^&=]*)|";
+
+    // It is built from the last byte to the first. After the whole name, any further bytes make another name.
+    let mut expression = "[^&=]+".to_owned();
+    for (index, &byte) in name.iter().enumerate().rev() {
+        let same = for_literal_byte(name, index, NAME_DELIMITERS).unwrap_or_default();
+        let different = other_than(byte, b"&=#%");
+        let literal_percent = if byte == b'%' { "" } else { LITERAL_PERCENT };
+        // At this byte the other name ends, or differs, or is the same and goes on.
+        expression = format!("(?:|{literal_percent}{different}[^&=]*|{same}{expression})");
+    }
+    expression
 }

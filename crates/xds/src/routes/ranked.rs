@@ -1,8 +1,8 @@
 //! The matches of one hostname, as a list in which the first that matches a request gets it.
 //!
-//! A [catch-all](portcullis_model::CatchAll) has two precedences, and a list has one. So it stands where it ranks against
-//! other namespaces. Each match of its own namespace that it would have preceded gets a copy of it in front, restricted to
-//! the requests of that match.
+//! A [catch-all](portcullis_model::CatchAll) has two precedences: a high one against the matches of its own namespace, and a low
+//! one against those of other namespaces. A list has only one. So the catch-all stands where it ranks against other namespaces.
+//! Each match of its own namespace that it would have preceded gets a copy of it in front, restricted to the requests of that match.
 
 use std::borrow::Cow;
 use std::collections::{BTreeMap, HashMap};
@@ -30,21 +30,25 @@ pub(super) struct RankedMatch<'r> {
 }
 
 impl RankedMatch<'_> {
-    /// Adds the second path to conditions that were made from `matched`.
+    /// Adds `second_path`, if there is one, to conditions that were made from `matched`.
     pub(super) fn restrict(&self, mut conditions: RouteMatch) -> RouteMatch {
         conditions.headers.extend(self.second_path.cloned());
         conditions
     }
 
-    /// The conditions of the preflights that announce its requests.
+    /// The conditions of the preflights that announce this entry's requests.
     pub(super) fn preflight_matches(&self) -> Vec<RouteMatch> {
-        cors::preflight_matches(self.matched).into_iter().map(|one| self.restrict(one)).collect()
+        cors::preflight_matches(self.matched)
+            .into_iter()
+            .map(|conditions| self.restrict(conditions))
+            .collect()
     }
 }
 
-/// Owns what the [`RankedMatch`]es of copies refer to.
+/// The list. It owns the copies of catch-alls, which its [`RankedMatch`]es refer to.
 pub(super) struct MatchList<'r>(Vec<Item<'r>>);
 
+/// A `RankedMatch` that may own its rule and conditions.
 struct Item<'r> {
     rule: Cow<'r, Arc<Rule>>,
     matched: Cow<'r, Match>,
@@ -52,124 +56,144 @@ struct Item<'r> {
     second_path: Option<Box<HeaderMatcher>>,
 }
 
-/// The catch-alls of a namespace that are not in the list yet, by their position in their own order.
+/// The catch-alls of one namespace that are not in the list yet.
 #[derive(Default)]
-struct Pending<'r> {
+struct PendingCatchAlls<'r> {
+    /// The catch-alls by their position in the order that holds within a namespace.
     catch_alls: BTreeMap<usize, Ordered<'r>>,
+    /// How many copies the namespace has needed so far.
     copies: usize,
 }
 
 impl<'r> MatchList<'r> {
-    /// `ordered` is in the order of [`portcullis_routing::in_order`].
+    /// `ordered` is in the order of [`portcullis_routing::in_order`], which holds within a namespace.
     pub(super) fn new(order: RouteOrder, ordered: &[Ordered<'r>]) -> MatchList<'r> {
-        let mut pending: HashMap<&str, Pending<'r>> = HashMap::new();
-        for (position, one) in ordered.iter().enumerate().filter(|(_, one)| one.rule.catch_all().is_some()) {
-            pending.entry(namespace(one)).or_default().add(position, one);
+        let mut pending_by_namespace: HashMap<&str, PendingCatchAlls<'r>> = HashMap::new();
+        for (position, entry) in ordered.iter().enumerate() {
+            if entry.rule.catch_all().is_some() {
+                pending_by_namespace.entry(namespace(entry)).or_default().add(position, entry);
+            }
         }
-        let is_one_namespace = || {
-            ordered.iter().zip(ordered.iter().skip(1)).all(|(one, next)| namespace(one) == namespace(next))
-        };
-        if pending.is_empty() || is_one_namespace() {
-            return MatchList(ordered.iter().map(Item::of).collect());
+        if pending_by_namespace.is_empty() || is_one_namespace(ordered) {
+            return MatchList(ordered.iter().map(Item::new).collect());
         }
+
         let mut items = Vec::with_capacity(ordered.len());
         for position in order_between_namespaces(order, ordered) {
             let Some(next) = ordered.get(position) else { continue };
-            if let Some(own) = pending.get_mut(namespace(next)) {
-                own.catch_alls.remove(&position);
-                own.copy_before(position, next, &mut items);
+            if let Some(pending) = pending_by_namespace.get_mut(namespace(next)) {
+                // If `next` is a catch-all, it takes its place in the list now, and needs no more copies.
+                pending.catch_alls.remove(&position);
+                pending.copy_before(position, next, &mut items);
             }
-            items.push(Item::of(next));
+            items.push(Item::new(next));
         }
         MatchList(items)
     }
 
+    /// The entries, in the order in which they are tried.
     pub(super) fn matches(&self) -> Vec<RankedMatch<'_>> {
-        let each = self.0.iter().map(|item| RankedMatch {
+        let entries = self.0.iter().map(|item| RankedMatch {
             rule: &item.rule,
             matched: &item.matched,
             match_index: item.match_index,
             second_path: item.second_path.as_deref(),
         });
-        each.collect()
+        entries.collect()
     }
 }
 
-fn namespace<'r>(one: &Ordered<'r>) -> &'r str {
-    &one.route.origin.namespace
+fn namespace<'r>(entry: &Ordered<'r>) -> &'r str {
+    &entry.route.origin.namespace
 }
 
-impl<'r> Pending<'r> {
-    /// One that repeats an earlier one gets no request, as when each Ingress has the ConfigMap's locations.
-    fn add(&mut self, position: usize, one: &Ordered<'r>) {
+fn is_one_namespace(ordered: &[Ordered<'_>]) -> bool {
+    let Some((first, others)) = ordered.split_first() else { return true };
+    others.iter().all(|entry| namespace(entry) == namespace(first))
+}
+
+impl<'r> PendingCatchAlls<'r> {
+    /// Adds a catch-all, unless it repeats the conditions of an earlier one and so gets no request. That is common: each Ingress has
+    /// the locations of the ConfigMap.
+    fn add(&mut self, position: usize, catch_all: &Ordered<'r>) {
         let mut earlier = self.catch_alls.values().take(CATCH_ALL_COPIES);
-        if !earlier.any(|other| other.matched == one.matched) {
-            self.catch_alls.insert(position, *one);
+        if !earlier.any(|earlier| earlier.matched == catch_all.matched) {
+            self.catch_alls.insert(position, *catch_all);
         }
     }
 
-    /// Adds the copies that go in front of `next`, which has this position in its own order.
+    /// Adds to `items` a copy of each pending catch-all that precedes `next` within the namespace. `position` is that of `next` in
+    /// this order. Beyond the limit on copies, `next` fails instead.
     fn copy_before(&mut self, position: usize, next: &Ordered<'r>, items: &mut Vec<Item<'r>>) {
         for (_, catch_all) in self.catch_alls.range(..position) {
             self.copies += 1;
             if self.copies > CATCH_ALL_COPIES {
-                return items.push(Item::closed(next));
+                items.push(Item::failing(next));
+                return;
             }
-            items.extend(Item::copy(catch_all, next));
+            items.extend(Item::restricted_copy(catch_all, next));
         }
     }
 }
 
 impl<'r> Item<'r> {
-    fn of(one: &Ordered<'r>) -> Item<'r> {
+    fn new(entry: &Ordered<'r>) -> Item<'r> {
         Item {
-            rule: Cow::Borrowed(one.rule),
-            matched: Cow::Borrowed(one.matched),
-            match_index: one.match_index,
+            rule: Cow::Borrowed(entry.rule),
+            matched: Cow::Borrowed(entry.matched),
+            match_index: entry.match_index,
             second_path: None,
         }
     }
 
-    /// Responds 500 in place of a match, since a catch-all that may protect it cannot go in front.
-    fn closed(one: &Ordered<'r>) -> Item<'r> {
-        Item { rule: Cow::Owned(Arc::new(as_failing_rule(one.rule, Arc::default()))), ..Item::of(one) }
+    /// An item that responds 500 to the requests of a match, since a catch-all that may protect them cannot go in front.
+    fn failing(entry: &Ordered<'r>) -> Item<'r> {
+        Item { rule: Cow::Owned(Arc::new(as_failing_rule(entry.rule, Arc::default()))), ..Item::new(entry) }
     }
 
-    /// A catch-all, for only the requests that `within` matches too. `None` if there are none.
-    fn copy(catch_all: &Ordered<'r>, within: &Ordered<'r>) -> Option<Item<'r>> {
+    /// A copy of a catch-all for only the requests that `within` matches too. `None` if there are no such requests.
+    fn restricted_copy(catch_all: &Ordered<'r>, within: &Ordered<'r>) -> Option<Item<'r>> {
         let mut both = with_conditions_of(within.matched, catch_all.matched)?;
         let mut second_path = None;
+
+        // A match has one path, which must stand for both.
         match (&within.matched.path, &catch_all.matched.path) {
+            // An exact path does, if the other path match accepts it.
             (exact @ PathMatch::Exact(path), other) | (other, exact @ PathMatch::Exact(path)) => {
                 if !other.matches(&normalized_path(path)) {
                     return None;
                 }
                 both.path = exact.clone();
             }
+            // If one matches all paths, the other does.
             (all, path) | (path, all) if matches_all_paths(all) => both.path = path.clone(),
+            // Otherwise the catch-all's path becomes a condition on `:path`.
             (_, path) => {
-                let Some(expression) = path_match_regex(path) else { return Some(Item::closed(within)) };
+                let Some(expression) = path_match_regex(path) else { return Some(Item::failing(within)) };
                 second_path = Some(Box::new(header_regex(":path", expression)));
             }
         }
-        Some(Item { matched: Cow::Owned(both), second_path, ..Item::of(catch_all) })
+        Some(Item { matched: Cow::Owned(both), second_path, ..Item::new(catch_all) })
     }
 }
 
-/// `one`, with the conditions of `other` but for its path. `None` if they need different methods.
-fn with_conditions_of(one: &Match, other: &Match) -> Option<Match> {
-    if one.method.as_ref().zip(other.method.as_ref()).is_some_and(|(one, other)| one != other) {
+/// The match `base`, with all conditions of `extra` but its path. `None` if they need different methods.
+fn with_conditions_of(base: &Match, extra: &Match) -> Option<Match> {
+    if let (Some(base_method), Some(extra_method)) = (&base.method, &extra.method)
+        && base_method != extra_method
+    {
         return None;
     }
     Some(Match {
-        path: one.path.clone(),
-        method: one.method.clone().or_else(|| other.method.clone()),
-        headers: [one.headers.as_slice(), &other.headers].concat(),
-        query: [one.query.as_slice(), &other.query].concat(),
-        cookies: [one.cookies.as_slice(), &other.cookies].concat(),
+        path: base.path.clone(),
+        method: base.method.clone().or_else(|| extra.method.clone()),
+        headers: [base.headers.as_slice(), &extra.headers].concat(),
+        query: [base.query.as_slice(), &extra.query].concat(),
+        cookies: [base.cookies.as_slice(), &extra.cookies].concat(),
     })
 }
 
+/// Whether a path match accepts every path: the root prefix, or any gRPC call.
 pub(crate) fn matches_all_paths(path: &PathMatch) -> bool {
     match path {
         PathMatch::Prefix(prefix) => normalized_prefix(prefix).is_empty(),

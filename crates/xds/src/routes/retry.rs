@@ -23,7 +23,7 @@ use super::matching::{header, with_header_match};
 use super::proto::{Action, Route};
 use crate::values::{any, duration, matcher, number, regex};
 
-/// Always retried: connection failures, and streams that the backend refused without processing them.
+/// The conditions that are retried by default: connection failures, and streams that the backend refused without processing them.
 const UNPROCESSED: &str = "connect-failure,refused-stream";
 
 /// The idempotent methods (RFC 9110 §9.2.2).
@@ -36,7 +36,7 @@ const HOST_SELECTION_ATTEMPTS: i64 = 50;
 /// The retries of the default policy. Two endpoints often fail together, because they are on one node.
 const CONNECT_RETRIES: u32 = 2;
 
-/// The retries of the default policy if the backend may speak HTTP/2. It refuses streams beyond its limit and after its
+/// The retries of the default policy if the backend may speak HTTP/2. Such a backend refuses streams beyond its limit and after its
 /// GOAWAY, and a retry can meet the same on its next connection. Envoy has one count for these and for connection failures.
 const HTTP2_ATTEMPTS: u32 = 10;
 
@@ -47,33 +47,41 @@ const DEFAULT_BACKOFF: Duration = Duration::from_millis(25);
 /// The maximum backoff as a multiple of the base, as in Envoy's default.
 const MAX_BACKOFF_FACTOR: u32 = 10;
 
-/// How much of a request body Envoy keeps for a retry, in bytes. It goes on reading while it waits to connect again, and
+/// How much of a request body Envoy keeps for a retry, in bytes. Envoy goes on reading while it waits to connect again, and
 /// responds 507 beyond this. Every upload may take as much memory.
 const RETRY_BUFFER_BYTES: u64 = 8 << 20;
-/// Envoy's default, in bytes.
+/// Envoy's default limit for buffered bodies, in bytes.
 const DEFAULT_BUFFER_BYTES: u64 = 1 << 20;
 
-/// The body buffer limit of a listener's virtual hosts. `None` if a policy or a patch sets that of its connections.
+/// The body buffer limit of a listener's virtual hosts. `None` if a policy or a patch sets the buffer limit of its connections,
+/// which then applies.
 pub(super) fn host_buffer_limit(listener: &Listener) -> Option<UInt64Value> {
     let mut patches = listener.tuning.patches.iter().flat_map(|set| &set.patches);
     let is_patched = patches.any(|patch| patch.operation.contains("buffer_limit_bytes"));
-    (listener.client.socket.buffer_bytes.is_none() && !is_patched)
-        .then_some(UInt64Value { value: RETRY_BUFFER_BYTES })
+    if is_patched || listener.client.socket.buffer_bytes.is_some() {
+        return None;
+    }
+    Some(UInt64Value { value: RETRY_BUFFER_BYTES })
 }
 
-/// Restores the default for a rule with extensions, because the same limit bounds the bodies that they get. A rule's own
-/// limit can only raise it.
+/// The body buffer limit of a rule's routes. `None` if they inherit that of the virtual host or connection.
 pub(super) fn route_buffer_limit(rule: &Rule, listener: &Listener) -> Option<UInt64Value> {
+    // The same limit bounds the bodies that extensions get. So where the virtual host has raised it, a rule with extensions goes back
+    // to the default.
+    let host_limit = host_buffer_limit(listener);
     let has_extension =
         rule.filters.iter().any(|filter| matches!(filter, Filter::Lua(_) | Filter::ExtProc(_)));
-    let of_host = host_buffer_limit(listener);
-    let restored = of_host.and(has_extension.then_some(UInt64Value { value: DEFAULT_BUFFER_BYTES }));
-    let Some(own) = rule.options.as_ref().and_then(|options| options.body_buffer_bytes) else {
-        return restored;
+    let lowered_limit =
+        (has_extension && host_limit.is_some()).then_some(UInt64Value { value: DEFAULT_BUFFER_BYTES });
+
+    let Some(rule_bytes) = rule.options.as_ref().and_then(|options| options.body_buffer_bytes) else {
+        return lowered_limit;
     };
-    let of_connection = listener.client.socket.buffer_bytes.map_or(DEFAULT_BUFFER_BYTES, u64::from);
-    let inherited = restored.or(of_host).map_or(of_connection, |limit| limit.value);
-    Some(UInt64Value { value: inherited.max(own.into()) })
+
+    // A rule's own limit can only raise the one that would otherwise apply.
+    let connection_bytes = listener.client.socket.buffer_bytes.map_or(DEFAULT_BUFFER_BYTES, u64::from);
+    let inherited_bytes = lowered_limit.or(host_limit).map_or(connection_bytes, |limit| limit.value);
+    Some(UInt64Value { value: inherited_bytes.max(rule_bytes.into()) })
 }
 
 /// Whether a rule has the default policy.
@@ -92,18 +100,26 @@ pub(super) fn route_policy(rule: &Rule, context: &RuleContext<'_>) -> Option<Ret
     if is_default(rule) {
         return None;
     }
+
     let mut policy = policy(rule.retry.as_deref(), &rule.timeouts);
     policy.per_try_idle_timeout = rule.proxying().map(|proxying| duration(proxying.read_timeout));
-    let resend = rule.retry.as_ref().and_then(|retry| retry.options.resend.as_ref());
-    if let Some(resend) = resend.filter(|resend| resend.any_method) {
-        ResendConditions::of(resend).add_to(&mut policy);
+
+    // Conditions for idempotent methods alone are added by `with_idempotent_retries`.
+    if let Some(retry) = &rule.retry
+        && let Some(resend) = &retry.options.resend
+        && resend.any_method
+    {
+        ResendConditions::from_policy(resend).add_to(&mut policy);
     }
+
+    // A rule that has only a timeout retries as often as the default policy would.
     if rule.retry.is_none() && context.has_backend(rule, may_speak_http2) {
         return Some(with_http2_attempts(policy));
     }
     Some(policy)
 }
 
+/// Whether requests to a cluster may use HTTP/2: always, by following the client's protocol, or by ALPN.
 fn may_speak_http2(cluster: &Cluster) -> bool {
     let offers_http2 = |protocols: &[Alpn]| protocols.contains(&Alpn::H2);
     let may_negotiate = cluster.tls.as_ref().is_some_and(|tls| tls.alpn.as_deref().is_none_or(offers_http2));
@@ -125,28 +141,35 @@ pub(crate) fn service_retries(retry: &Retry) -> core::RetryPolicy {
     }
 }
 
-/// If a rule retries idempotent requests after more failures than others, puts copies of its routes first that match
-/// those methods. Envoy cannot limit one retry condition to some methods.
+/// If a rule retries idempotent requests after more kinds of failure than other requests, adds copies of its routes that match those
+/// methods. The copies come first. They are needed because Envoy cannot limit one retry condition to some methods.
 pub(super) fn with_idempotent_retries(rule: &Rule, routes: Vec<Route>) -> Vec<Route> {
-    let Some(further) = idempotent_conditions(rule) else { return routes };
+    let Some(extra_conditions) = idempotent_conditions(rule) else { return routes };
     let is_idempotent = header(":method", matcher(MatchPattern::SafeRegex(regex(IDEMPOTENT))));
-    let retrying = routes.clone().into_iter().filter_map(|mut route| {
-        let Some(Action::Route(action)) = &mut route.action else { return None };
-        further.add_to(action.retry_policy.as_mut()?);
-        Some(with_header_match(route, &is_idempotent))
-    });
-    retrying.chain(routes).collect()
+
+    let mut all_routes = Vec::with_capacity(2 * routes.len());
+    for mut copy in routes.iter().cloned() {
+        if let Some(Action::Route(action)) = &mut copy.action
+            && let Some(policy) = &mut action.retry_policy
+        {
+            extra_conditions.add_to(policy);
+            all_routes.push(with_header_match(copy, &is_idempotent));
+        }
+    }
+    all_routes.extend(routes);
+    all_routes
 }
 
 /// Retry conditions for a request that an endpoint may have processed.
 struct ResendConditions<'r> {
     /// Envoy counts a timeout as a reset, so it retries both or neither.
     resets_and_timeouts: bool,
+    /// The statuses that are retried.
     codes: &'r [u16],
 }
 
 impl ResendConditions<'_> {
-    fn of(resend: &ResendPolicy) -> ResendConditions<'_> {
+    fn from_policy(resend: &ResendPolicy) -> ResendConditions<'_> {
         ResendConditions {
             resets_and_timeouts: resend.after_reset && resend.after_timeout,
             codes: &resend.codes,
@@ -164,12 +187,15 @@ impl ResendConditions<'_> {
     }
 }
 
-/// Those of a rule's resend policy, or else the `backendRequest` timeout. A policy's own list of triggers is left as it is.
+/// The retry conditions that apply only to idempotent requests. `None` if there are none.
+///
+/// They are those of the rule's resend policy. Without one, the `backendRequest` timeout is retried, unless the rule has its own
+/// list of triggers.
 fn idempotent_conditions(rule: &Rule) -> Option<ResendConditions<'_>> {
     let options = &rule.retry.as_ref()?.options;
     let conditions = match &options.resend {
         Some(resend) if resend.any_method => return None,
-        Some(resend) => ResendConditions::of(resend),
+        Some(resend) => ResendConditions::from_policy(resend),
         None => ResendConditions {
             resets_and_timeouts: options.triggers.is_none() && rule.timeouts.backend_request.is_some(),
             codes: &[],
@@ -178,17 +204,21 @@ fn idempotent_conditions(rule: &Rule) -> Option<ResendConditions<'_>> {
     (conditions.resets_and_timeouts || !conditions.codes.is_empty()).then_some(conditions)
 }
 
+/// Envoy's retry policy for a rule's settings, or for the default ones if `retry` is `None`. Each retry goes to another endpoint if
+/// possible. Values that equal Envoy's defaults are left out.
 fn policy(retry: Option<&Retry>, timeouts: &Timeouts) -> RetryPolicy {
-    let (attempts, codes, backoff) = match retry {
-        None => (CONNECT_RETRIES, &[][..], Retry::DEFAULT_BACKOFF),
-        Some(retry) => (retry.attempts, &*retry.codes, retry.backoff),
-    };
+    let attempts = retry.map_or(CONNECT_RETRIES, |retry| retry.attempts);
+    let codes = retry.map_or(&[][..], |retry| &*retry.codes);
+    let backoff = retry.map_or(Retry::DEFAULT_BACKOFF, |retry| retry.backoff);
     let max_backoff = retry.and_then(|retry| retry.options.max_backoff);
+
     let mut conditions = match retry.and_then(|retry| retry.options.triggers.as_ref()) {
         None => vec![UNPROCESSED],
         Some(triggers) => triggers.iter().copied().filter_map(condition).collect(),
     };
-    conditions.extend((!codes.is_empty()).then_some("retriable-status-codes"));
+    if !codes.is_empty() {
+        conditions.push("retriable-status-codes");
+    }
     RetryPolicy {
         retry_on: conditions.join(","),
         num_retries: (attempts != DEFAULT_ATTEMPTS).then(|| number(attempts)),

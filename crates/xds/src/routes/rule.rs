@@ -40,33 +40,34 @@ pub(super) fn routes(ranked: &RankedMatch<'_>, context: &RuleContext<'_>) -> Vec
     let extras = context.extras.get(ranked.rule);
     let Some(condition) = SkipCondition::new(ranked.rule, &extras) else { return ordinary };
 
-    // A match tree relies on each skipping route being right before its ordinary one.
+    // Some clients skip the rule's authentication, and take *skipping* routes. A match tree relies on each of those being right before
+    // its ordinary route.
     let skipping = routes_with(chain::for_skipping_routes(ranked.rule, context), ranked, context);
     let pairs = skipping.into_iter().zip(ordinary);
     pairs.flat_map(|(skipping, ordinary)| [condition.restrict(skipping), ordinary]).collect()
 }
 
+/// The routes of a match, with these configurations of HTTP filters.
 fn routes_with(
     typed_per_filter_config: PerFilterConfig,
     ranked: &RankedMatch<'_>,
     context: &RuleContext<'_>,
 ) -> Vec<Route> {
     let rule = &**ranked.rule;
-    let envoy_match = ranked.restrict(route_match(ranked.matched));
-    let metadata = credential::with_placeholder(ambiguous_paths::rule_metadata(rule, context.listener), rule);
-    let metadata = filters::external_auth::with_route_metadata(metadata, rule);
-    let metadata = browser_pages::with_pages(metadata, rule);
     let stat_name = rule.options.as_ref().and_then(|options| options.stat_name.as_deref());
+
+    // What all of the routes have in common. It lacks only the action.
     let base = Route {
         name: name(ranked),
-        r#match: Some(envoy_match),
-        metadata,
+        r#match: Some(ranked.restrict(route_match(ranked.matched))),
+        metadata: route_metadata(rule, context),
         typed_per_filter_config,
         tracing: tracing::for_rule(rule, context.listener),
         request_body_buffer_limit: retry::route_buffer_limit(rule, context.listener),
         stat_prefix: stat_name.unwrap_or_default().to_owned(),
         ..Route::default()
     };
+
     if !context.extras.is_valid(rule) {
         return vec![direct_response(base, 500)];
     }
@@ -82,20 +83,41 @@ fn routes_with(
                 None => vec![direct_response(base, 500)],
             }
         }
-        portcullis_model::Action::Forward(_) => {
-            let denied_upgrades = tunnels::denied_upgrades(rule, &base);
-            let mut routes = forwarding_routes(base, rule, ranked, context);
-            if context.hides_load_reports(rule) {
-                for route in &mut routes {
-                    route.response_headers_to_remove.extend(LOAD_REPORT_HEADERS.map(str::to_owned));
-                }
-            }
-            let upgrades = body_limits::upgrade_routes(rule, &routes);
-            let routes = upgrades.into_iter().chain(proxying::with_buffering(rule, routes)).collect();
-            denied_upgrades.into_iter().chain(retry::with_idempotent_retries(rule, routes)).collect()
-        }
+        portcullis_model::Action::Forward(_) => forwarding_routes(base, rule, ranked, context),
     };
     filters::expand_routes(rule, routes)
+}
+
+/// The metadata of a rule's routes, to which several features add a namespace. `None` if none of them does.
+fn route_metadata(rule: &Rule, context: &RuleContext<'_>) -> Option<ambiguous_paths::Metadata> {
+    let mut metadata = ambiguous_paths::rule_metadata(rule, context.listener);
+    metadata = credential::with_placeholder(metadata, rule);
+    metadata = filters::external_auth::with_route_metadata(metadata, rule);
+    browser_pages::with_pages(metadata, rule)
+}
+
+/// The routes of a rule that forwards requests. Those for special kinds of request precede the general ones.
+fn forwarding_routes(
+    base: Route,
+    rule: &Rule,
+    ranked: &RankedMatch<'_>,
+    context: &RuleContext<'_>,
+) -> Vec<Route> {
+    let denied_upgrades = tunnels::denied_upgrades(rule, &base);
+
+    let mut to_backends = backend_routes(base, rule, ranked, context);
+    if context.hides_load_reports(rule) {
+        for route in &mut to_backends {
+            route.response_headers_to_remove.extend(LOAD_REPORT_HEADERS.map(str::to_owned));
+        }
+    }
+
+    // Each of these steps may put copies of the routes in front, for the requests that it treats differently.
+    let mut with_copies = body_limits::upgrade_routes(rule, &to_backends);
+    with_copies.extend(proxying::with_buffering(rule, to_backends));
+    let with_retries = retry::with_idempotent_retries(rule, with_copies);
+
+    denied_upgrades.into_iter().chain(with_retries).collect()
 }
 
 /// The [`routes`] of a match, after the one for TRACE if its rule refuses that.
@@ -107,6 +129,7 @@ pub(super) fn routes_for_all_methods(ranked: &RankedMatch<'_>, context: &RuleCon
     routes
 }
 
+/// The route that responds 405 to a match's TRACE requests.
 fn refused_trace(ranked: &RankedMatch<'_>, context: &RuleContext<'_>) -> Route {
     let envoy_match = ranked.restrict(route_match(ranked.matched));
     let route = Route { name: name(ranked), r#match: Some(envoy_match), ..Route::default() };
@@ -130,7 +153,7 @@ pub(super) fn not_found(context: &RuleContext<'_>) -> Route {
     exempt(catch_all(404), context)
 }
 
-/// The route for the probes that no rule matches, on a listener with Ingresses.
+/// The route that responds 200 to a load balancer's probes that no rule matches, on a listener with Ingresses.
 pub(super) fn probe(context: &RuleContext<'_>) -> Route {
     let path = PathMatch::Exact(INGRESS_PROBE_PATH.into());
     let matched = Match { path, method: None, headers: Vec::new(), query: Vec::new(), cookies: Vec::new() };
@@ -156,22 +179,20 @@ fn with_response_headers(mut route: Route, rule: &Rule) -> Route {
     route
 }
 
-fn forwarding_routes(
+/// The routes that send requests to a rule's backends: usually one, or one for each backend if a weighted cluster cannot express
+/// their differences. Without any backend, one route responds 503.
+fn backend_routes(
     base: Route,
     rule: &Rule,
     ranked: &RankedMatch<'_>,
     context: &RuleContext<'_>,
 ) -> Vec<Route> {
-    // Envoy can rewrite the path per route, but not per weighted cluster. The filter configurations of a weighted cluster
-    // are a hash map, so several of them would not have a deterministic encoding.
-    let needs_own_route = |backend: &WeightedBackend| {
-        filters::needs_own_route(rule, &backend.filters)
-            || backend_configs(backend, ranked, context).count() > 1
-    };
     match &*destination::for_rule(rule, context) {
         [] => vec![direct_response(base, 503)],
         [only] => vec![single_backend_route(base, rule, only, ranked, context)],
-        several if several.iter().any(|one| needs_own_route(one.backend)) => {
+        several
+            if several.iter().any(|destination| needs_own_route(destination.backend, ranked, context)) =>
+        {
             split::routes_by_weight(several, |destination, fraction| {
                 let mut route = single_backend_route(base.clone(), rule, destination, ranked, context);
                 route.r#match =
@@ -181,6 +202,15 @@ fn forwarding_routes(
         }
         several => vec![weighted_route(base, rule, several, ranked, context)],
     }
+}
+
+/// Whether a backend cannot be one of a route's weighted clusters.
+///
+/// Envoy can rewrite the path per route, but not per weighted cluster. And the filter configurations of a weighted cluster are a
+/// hash map, so several of them would not have a deterministic encoding.
+fn needs_own_route(backend: &WeightedBackend, ranked: &RankedMatch<'_>, context: &RuleContext<'_>) -> bool {
+    filters::needs_own_route(ranked.rule, &backend.filters)
+        || backend_configs(backend, ranked, context).count() > 1
 }
 
 /// A route to a single backend.
@@ -193,16 +223,21 @@ fn single_backend_route(
 ) -> Route {
     let backend = destination.backend;
     let HeaderSettings { request, response, host, .. } = HeaderSettings::new(rule, &backend.filters);
+
     let mut action = action(rule, ranked, &backend.filters, context);
     action.cluster_specifier = Some(ClusterSpecifier::Cluster(destination.cluster.clone()));
+
+    // A Host that depends on the request takes precedence over a fixed one.
     action.host_rewrite_specifier =
         action.host_rewrite_specifier.or(host.map(HostRewriteSpecifier::HostRewriteLiteral));
+
     let mut request_headers_to_add = request.to_add();
     if endpoint_picker::picker_of(backend).is_some() {
         request_headers_to_add.push(endpoint_picker::list_header());
         action.idle_timeout =
             timeouts::idle_with_picker(rule, &ranked.matched.path, context.listener).map(duration);
     }
+
     base.typed_per_filter_config.extend(backend_configs(backend, ranked, context));
     base.typed_per_filter_config.extend(rewrite_check::route_configs(rule, backend));
     Route {
@@ -239,15 +274,18 @@ fn weighted_route(
         }
     });
     let clusters = WeightedCluster { clusters: clusters.collect(), ..WeightedCluster::default() };
+
     let mut action = action(rule, ranked, &[], context);
     action.cluster_specifier = Some(ClusterSpecifier::WeightedClusters(clusters));
+
     // None of these backends rewrites the path itself, so all have the same check.
-    let checks = destinations.iter().flat_map(|one| rewrite_check::route_configs(rule, one.backend));
+    let checks =
+        destinations.iter().flat_map(|destination| rewrite_check::route_configs(rule, destination.backend));
     base.typed_per_filter_config.extend(checks);
     Route { action: Some(Action::Route(action)), ..base }
 }
 
-/// The parts of the action that do not name a cluster.
+/// The parts of a route's action that do not name a cluster.
 fn action(
     rule: &Rule,
     ranked: &RankedMatch<'_>,
@@ -289,8 +327,9 @@ fn upgrade_config(
     ranked: &RankedMatch<'_>,
     context: &RuleContext<'_>,
 ) -> Option<(String, Any)> {
-    let is_grpc = matches!(ranked.matched.path, PathMatch::Call(_));
     let key = backend.cluster()?;
+    // A gRPC call is never an upgrade.
+    let is_grpc = matches!(ranked.matched.path, PathMatch::Call(_));
     let is_http2_only = !is_grpc && key.protocol == UpstreamProtocol::Http2 && context.uses_tls(key);
     let Some(picker) = endpoint_picker::picker_of(backend) else {
         return is_http2_only.then(upgrades::for_http2_backend);
