@@ -99,6 +99,7 @@ fn grouped(mut hosts: Vec<Host<'_>>) -> Vec<HostGroup<'_>> {
             group.routes.extend(host.routes);
         }
 
+        // The hostnames of a group inherit from the same broader ones, which must be listed only once.
         let mut seen = BTreeSet::new();
         group.routes.retain(|routes| seen.insert(routes.hostname));
         group.routes.sort_by_cached_key(|routes| Reverse(routes.hostname.rank()));

@@ -14,7 +14,7 @@ use super::{RuleVersions, Scheme, UpstreamRecorder, VirtualHostCache};
 use crate::backends::Backends;
 use crate::values::encode;
 
-/// The replacement of each rule. Without any version, the rule is left out.
+/// The replacement of each rule that is replaced. A replacement without any version leaves the rule out.
 pub(crate) type Replacements = BTreeMap<RuleId, RuleVersions>;
 
 /// Rules whose matches are [`super::widened()`] and respond 500.
@@ -28,7 +28,7 @@ pub(crate) struct TableSource {
     pub(crate) port_hostnames: Arc<[HostPattern]>,
     pub(crate) scheme: Scheme,
     pub(crate) upstream_scope: UpstreamScope,
-    /// The clusters that it uses.
+    /// The clusters that the table uses.
     pub(crate) clusters: Vec<Arc<Cluster>>,
 }
 
@@ -54,7 +54,7 @@ impl TableSource {
         self.build_table(name, &self.listeners, &WidenedRules::new(), upstreams, hosts)
     }
 
-    /// The same with some rules replaced. The replacements may come from an `earlier` table.
+    /// Builds the table with some rules replaced. The replacements may come from an `earlier` table, whose clusters they then need.
     pub(crate) fn table_with(
         &self,
         name: &Arc<str>,
@@ -65,9 +65,14 @@ impl TableSource {
     ) -> Resource {
         let listeners: Vec<_> =
             self.listeners.iter().map(|listener| with_replacements(listener, replacements)).collect();
-        let clusters = earlier.into_iter().chain([self]).flat_map(|source| &source.clusters);
-        let clusters = clusters.map(|cluster| (cluster.key.clone(), Arc::clone(cluster))).collect();
-        let model = Model { clusters: Arc::new(clusters), ..Model::default() };
+
+        // Translation looks up clusters in a model, so this makes one that has only the saved clusters. This table's come last, and win.
+        let sources = earlier.into_iter().chain([self]);
+        let clusters = sources
+            .flat_map(|source| &source.clusters)
+            .map(|cluster| (cluster.key.clone(), Arc::clone(cluster)));
+        let model = Model { clusters: Arc::new(clusters.collect()), ..Model::default() };
+
         let locality = Locality::default();
         // `tuning` holds the listener's options, such as telemetry settings.
         let statistics = self.listeners.first().map(|listener| listener.tuning.statistics);
@@ -91,9 +96,10 @@ impl TableSource {
             upstream_scope: &self.upstream_scope,
             widened,
         };
-        let table = table.build(name, upstreams, hosts);
+        let message = table.build(name, upstreams, hosts);
+
         let origins = listeners.iter().flat_map(|listener| origins(listener)).collect();
-        encode(Arc::clone(name), &table, origins)
+        encode(Arc::clone(name), &message, origins)
     }
 }
 
@@ -101,26 +107,41 @@ fn routes(listener: &Listener) -> impl Iterator<Item = &Arc<Route>> {
     listener.routes.iter().chain(&listener.grpc_routes)
 }
 
+/// The objects on which a rejection of a listener's table is reported: its Gateway or ListenerSet, and its routes.
 fn origins(listener: &Listener) -> impl Iterator<Item = Origin> {
     std::iter::once(listener.id.owner.clone()).chain(routes(listener).map(|route| route.origin.clone()))
 }
 
+/// A listener with some of its rules replaced. What has no replaced rule keeps its allocation, by which the cache of virtual hosts
+/// recognizes it.
 fn with_replacements(listener: &Arc<Listener>, replacements: &Replacements) -> Arc<Listener> {
-    let affected = |route: &Arc<Route>| route.rules.iter().any(|rule| replacements.contains_key(&rule.id));
-    if !routes(listener).any(affected) {
+    if !routes(listener).any(|route| has_replaced_rule(route, replacements)) {
         return Arc::clone(listener);
     }
-    let changed = |route: &Arc<Route>| {
-        if !affected(route) {
-            return Arc::clone(route);
-        }
-        let rules = route.rules.iter().filter_map(|rule| match replacements.get(&rule.id) {
-            Some(versions) => versions.for_listener(&listener.id).cloned(),
-            None => Some(Arc::clone(rule)),
-        });
-        Arc::new(Route { rules: rules.collect(), ..Route::clone(route) })
-    };
-    let [routes, grpc_routes] =
-        [&listener.routes, &listener.grpc_routes].map(|all| all.iter().map(changed).collect());
+
+    let replace = |route| route_with_replacements(route, listener, replacements);
+    let routes = listener.routes.iter().map(replace).collect();
+    let grpc_routes = listener.grpc_routes.iter().map(replace).collect();
     Arc::new(Listener { routes, grpc_routes, ..Listener::clone(listener) })
+}
+
+/// A route of `listener` with some of its rules replaced, or left out if they have no replacement on that listener.
+fn route_with_replacements(
+    route: &Arc<Route>,
+    listener: &Listener,
+    replacements: &Replacements,
+) -> Arc<Route> {
+    if !has_replaced_rule(route, replacements) {
+        return Arc::clone(route);
+    }
+
+    let rules = route.rules.iter().filter_map(|rule| match replacements.get(&rule.id) {
+        Some(versions) => versions.for_listener(&listener.id).cloned(),
+        None => Some(Arc::clone(rule)),
+    });
+    Arc::new(Route { rules: rules.collect(), ..Route::clone(route) })
+}
+
+fn has_replaced_rule(route: &Route, replacements: &Replacements) -> bool {
+    route.rules.iter().any(|rule| replacements.contains_key(&rule.id))
 }

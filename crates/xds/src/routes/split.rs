@@ -9,25 +9,30 @@ use super::proto::Route;
 
 const MILLION: u64 = 1_000_000;
 
-/// A route for each backend. Envoy draws one random number per request and compares it with each route's threshold,
-/// so thresholds are cumulative and the last route has none. Weights are exact to one millionth.
+/// A route for each backend, which `make_route` builds with the backend's threshold.
+///
+/// Envoy draws one random number per request and compares it with each route's threshold, so thresholds are cumulative and the last
+/// route has none. Weights are exact to one millionth.
 pub(super) fn routes_by_weight(
     backends: &[Destination<'_>],
-    mut route: impl FnMut(&Destination<'_>, Option<RuntimeFractionalPercent>) -> Route,
+    mut make_route: impl FnMut(&Destination<'_>, Option<RuntimeFractionalPercent>) -> Route,
 ) -> Vec<Route> {
-    let total: u64 = backends.iter().map(|backend| u64::from(backend.weight)).sum();
-    let mut sum = 0;
+    let total_weight: u64 = backends.iter().map(|backend| u64::from(backend.weight)).sum();
+
+    let mut cumulative_weight = 0;
     let mut routes = Vec::new();
     for (index, backend) in backends.iter().enumerate() {
-        sum += u64::from(backend.weight);
+        cumulative_weight += u64::from(backend.weight);
         let is_last = index + 1 == backends.len();
-        routes.push(route(backend, (!is_last).then(|| threshold(sum, total))));
+        let threshold = if is_last { None } else { Some(threshold(cumulative_weight, total_weight)) };
+        routes.push(make_route(backend, threshold));
     }
     routes
 }
 
-fn threshold(sum: u64, total: u64) -> RuntimeFractionalPercent {
-    let numerator = u32::try_from(sum.saturating_mul(MILLION) / total.max(1)).unwrap_or_default();
+fn threshold(cumulative_weight: u64, total_weight: u64) -> RuntimeFractionalPercent {
+    let numerator =
+        u32::try_from(cumulative_weight.saturating_mul(MILLION) / total_weight.max(1)).unwrap_or_default();
     fraction(numerator, DenominatorType::Million)
 }
 

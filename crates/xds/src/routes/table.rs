@@ -28,12 +28,12 @@ use crate::values::boolean;
 const INTERNAL_HEADERS: [&str; 3] =
     ["x-envoy-internal", "x-envoy-external-address", upgrades::ORIGINAL_UPGRADE_HEADER];
 
-/// How requests arrive.
+/// How the requests of a table arrive.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Scheme {
-    /// Whether they arrive over TLS.
+    /// Whether requests arrive over TLS.
     pub(crate) tls: bool,
-    /// Added to the ports in redirects.
+    /// What is added to a listener's port to get the port that Envoy binds. Redirects add it too.
     pub(crate) port_offset: u16,
 }
 
@@ -44,6 +44,7 @@ pub(super) struct Table<'t> {
     pub(super) tls_hostnames: &'t [HostPattern],
     pub(super) scheme: Scheme,
     pub(super) upstream_scope: &'t UpstreamScope,
+    /// The rules that respond 500 for widened matches, because Envoy rejected their regular expressions.
     pub(super) widened: &'t WidenedRules,
 }
 
@@ -60,23 +61,22 @@ impl Table<'_> {
             self.listeners.iter().map(|listener| &listener.hostname).collect();
         let port_hostnames: Hostnames<'_> =
             table_hostnames.iter().copied().chain(self.tls_hostnames).collect();
-        let path_checks = &CheckedListeners::new(&self.listeners.iter().collect::<Vec<_>>());
-        let hosts = self.listeners.iter().enumerate().flat_map(|(index, listener)| {
-            let hosts = self.hosts(listener, &port_hostnames, upstreams, cache);
-            hosts.into_iter().map(move |host| path_checks.disable_gate_if_unused(index, host))
-        });
+
+        let path_checks = CheckedListeners::new(&self.listeners.iter().collect::<Vec<_>>());
+        let mut virtual_hosts = Vec::new();
+        for (listener_index, listener) in self.listeners.iter().enumerate() {
+            for host in self.hosts(listener, &port_hostnames, upstreams, cache) {
+                virtual_hosts.push(path_checks.disable_gate_if_unused(listener_index, host));
+            }
+        }
         let in_other_tables =
             self.tls_hostnames.iter().filter(|hostname| !table_hostnames.contains(hostname));
-        let has_copies = self.listeners.iter().any(|listener| listener.copies_forwarding_headers);
-        let copies = if has_copies { forwarding::COPIES.as_slice() } else { &[] };
-        let removed = INTERNAL_HEADERS
-            .into_iter()
-            .chain(copies.iter().copied())
-            .chain(self.scheme.tls.then_some(misdirected::LISTENER_HEADER));
+        virtual_hosts.extend(misdirected_host(in_other_tables));
+
         RouteTable {
             name: name.to_owned(),
-            virtual_hosts: hosts.chain(misdirected_host(in_other_tables)).collect(),
-            request_headers_to_remove: removed.map(str::to_owned).collect(),
+            virtual_hosts,
+            request_headers_to_remove: self.internal_headers(),
             validate_clusters: Some(boolean(false)),
             ignore_port_in_host_matching: true,
             typed_per_filter_config: chain::with_chain(
@@ -86,7 +86,19 @@ impl Table<'_> {
         }
     }
 
-    /// The virtual hosts of a listener.
+    /// The request headers that the connection manager adds for this table's own use, and that backends must not get.
+    fn internal_headers(&self) -> Vec<String> {
+        let mut names = Vec::from(INTERNAL_HEADERS);
+        if self.listeners.iter().any(|listener| listener.copies_forwarding_headers) {
+            names.extend(forwarding::COPIES);
+        }
+        if self.scheme.tls {
+            names.push(misdirected::LISTENER_HEADER);
+        }
+        names.into_iter().map(str::to_owned).collect()
+    }
+
+    /// The encoded virtual hosts of a listener.
     fn hosts(
         &self,
         listener: &Listener,
@@ -97,34 +109,41 @@ impl Table<'_> {
         let index = Index::new(listener);
         let responds_to_probes = listener.routes.iter().any(|route| route.handling().responds_to_probes);
         let mut update = cache.begin_update(listener, responds_to_probes);
-        let host = |group: &HostGroup<'_>| {
-            let pattern = *group.hostnames.first()?;
-            Some(update.host(pattern, group, upstreams, |upstreams| {
-                let Scheme { tls, port_offset } = self.scheme;
-                let upstream_scope = self.upstream_scope;
+
+        let mut hosts = Vec::new();
+        for group in &layout(listener, &index, port_hostnames).groups {
+            let Some(&hostname) = group.hostnames.first() else { continue };
+            let build_host = |upstreams: &UpstreamRecorder<'_>| {
                 let extras = ExtrasCache::default();
-                let routes = group.routes.iter().flat_map(|host| host.routes());
-                let recomputes_routes = routes.flat_map(|route| &route.rules).any(|rule| {
-                    recompute::is_requested(rule) || SkipCondition::new(rule, &extras.get(rule)).is_some()
-                });
                 let context = RuleContext {
-                    hostname: pattern,
-                    port_offset,
-                    tls,
+                    hostname,
+                    port_offset: self.scheme.port_offset,
+                    tls: self.scheme.tls,
                     listener,
-                    recomputes_routes,
+                    recomputes_routes: recomputes_routes(group, &extras),
                     responds_to_probes,
                     upstreams,
-                    upstream_scope,
+                    upstream_scope: self.upstream_scope,
                     extras: &extras,
                 };
                 encoded(&virtual_host::build(group, &context, self.widened))
-            }))
-        };
-        layout(listener, &index, port_hostnames).groups.iter().filter_map(host).collect()
+            };
+            hosts.push(update.host(hostname, group, upstreams, build_host));
+        }
+        hosts
     }
 }
 
+/// Whether Envoy may match routes again in a group's virtual host, because a rule asks for that or lets some clients skip
+/// authentication.
+fn recomputes_routes(group: &HostGroup<'_>, extras: &ExtrasCache) -> bool {
+    let routes = group.routes.iter().flat_map(|host| host.routes());
+    routes
+        .flat_map(|route| &route.rules)
+        .any(|rule| recompute::is_requested(rule) || SkipCondition::new(rule, &extras.get(rule)).is_some())
+}
+
+/// Divides a listener's hostnames among virtual hosts. Hostnames that cannot be a domain, such as IP addresses, are left out.
 fn layout<'i>(listener: &'i Listener, index: &'i Index<'i>, port_hostnames: &Hostnames<'_>) -> Layout<'i> {
     let hostnames = routable_hostnames(listener, index.hostnames(), port_hostnames).into_iter();
     Layout::new(hostnames.filter(|hostname| domain(hostname).is_some()), index, needs_route_lists(listener))
@@ -134,19 +153,21 @@ fn layout<'i>(listener: &'i Listener, index: &'i Index<'i>, port_hostnames: &Hos
 /// too large. `port_hostnames` are the hostnames of the listeners that share its port and scheme.
 pub(crate) fn rules_over_limit(listener: &Listener, port_hostnames: &Hostnames<'_>) -> Vec<(Origin, usize)> {
     let rules = listener.grpc_routes.iter().chain(&listener.routes).flat_map(|route| &route.rules);
-    let affected: Vec<_> = rules.filter(|rule| !rule.matches.iter().all(tree::can_express)).collect();
-    if affected.is_empty() || !layout(listener, &Index::new(listener), port_hostnames).exceeds_limit {
+    let needing_list: Vec<_> = rules.filter(|rule| !rule.matches.iter().all(tree::can_express)).collect();
+    if needing_list.is_empty() || !layout(listener, &Index::new(listener), port_hostnames).exceeds_limit {
         return Vec::new();
     }
-    affected.into_iter().map(|rule| (rule.id.route.clone(), rule.id.index)).collect()
+    needing_list.into_iter().map(|rule| (rule.id.route.clone(), rule.id.index)).collect()
 }
 
-/// The virtual host that responds 421 for the hostnames of listeners in other tables.
+/// The encoded virtual host that responds 421 for the hostnames of listeners in other tables. `None` if there are none.
 fn misdirected_host<'h>(hostnames: impl Iterator<Item = &'h HostPattern>) -> Option<Bytes> {
     let domains: Vec<String> = hostnames.filter_map(domain).flat_map(with_trailing_dot).collect();
+    if domains.is_empty() {
+        return None;
+    }
     let routes = vec![rule::catch_all(421)];
-    let host = VirtualHost { name: "misdirected".to_owned(), domains, routes, ..VirtualHost::default() };
-    (!host.domains.is_empty()).then(|| encoded(&host))
+    Some(encoded(&VirtualHost { name: "misdirected".to_owned(), domains, routes, ..VirtualHost::default() }))
 }
 
 fn encoded(host: &VirtualHost) -> Bytes {

@@ -6,18 +6,19 @@ use portcullis_model::{Listener, Rule};
 use crate::filters::credential::redacting_log;
 use crate::listeners::tracing::{custom_tag, millionths};
 
-/// The tracing of a rule's routes. `None` if it is the listener's.
+/// The tracing settings of a rule's routes. `None` if the rule overrides nothing, or its listener does not trace.
 pub(super) fn for_rule(rule: &Rule, listener: &Listener) -> Option<Tracing> {
-    let own = rule.options.as_ref()?.tracing.as_ref()?;
+    let overrides = rule.options.as_ref()?.tracing.as_ref()?;
     // `tuning` holds the listener's options.
     let inherited = listener.tuning.tracing.as_ref()?;
-    let names = own.span_names.as_ref();
+    let names = overrides.span_names.as_ref();
+
     // A share that a route leaves unset would be 100 %, not the listener's. Tags and names are inherited by Envoy.
     Some(Tracing {
-        client_sampling: Some(millionths(own.client_share.unwrap_or(inherited.client_share))),
-        random_sampling: Some(millionths(own.random_share.unwrap_or(inherited.random_share))),
-        overall_sampling: Some(millionths(own.overall_share.unwrap_or(inherited.overall_share))),
-        custom_tags: own.tags.iter().map(|(name, tag)| custom_tag(name, tag)).collect(),
+        client_sampling: Some(millionths(overrides.client_share.unwrap_or(inherited.client_share))),
+        random_sampling: Some(millionths(overrides.random_share.unwrap_or(inherited.random_share))),
+        overall_sampling: Some(millionths(overrides.overall_share.unwrap_or(inherited.overall_share))),
+        custom_tags: overrides.tags.iter().map(|(name, tag)| custom_tag(name, tag)).collect(),
         operation: names.map(|names| redacting_log(&names.request)).unwrap_or_default(),
         upstream_operation: names.map(|names| redacting_log(&names.attempt)).unwrap_or_default(),
     })

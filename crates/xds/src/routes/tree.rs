@@ -34,26 +34,39 @@ pub(super) struct HostMatches<'r> {
     pub(super) http: Vec<RankedMatch<'r>>,
 }
 
-/// Whether a tree can express a match. It sees path and query as one header, for which some regular expressions
-/// with assertions cannot be rewritten. `PathMatch::Call` matches a gRPC service and method.
+/// Whether a tree can express a match. A tree sees path and query as one header, for which some regular expressions with assertions
+/// cannot be rewritten.
 pub(super) fn can_express(matched: &Match) -> bool {
-    let has_assertion = |value: &ValueMatch| match value {
+    // The first test is cheap, and spares most matches the translation.
+    !may_have_assertions(matched) || Conditions::new(&matching::route_match(matched)).is_some()
+}
+
+/// Whether a match has a regular expression whose text suggests an anchor or a word boundary that a tree cannot express.
+fn may_have_assertions(matched: &Match) -> bool {
+    let may_have_assertion = |value: &ValueMatch| match value {
         ValueMatch::Regex(pattern) => pattern.as_str().contains(['^', '$', '\\']),
         ValueMatch::Exact(_) => false,
     };
-    let may_need_list = match &matched.path {
-        PathMatch::Regex(pattern) => [r"\b", r"\B"].iter().any(|word| pattern.as_str().contains(word)),
-        PathMatch::Call(call) => call.service.iter().chain(&call.method).any(has_assertion),
+    let in_path = match &matched.path {
+        // Anchors in a path can be rewritten, unless it also has a word boundary.
+        PathMatch::Regex(pattern) => {
+            [r"\b", r"\B"].iter().any(|boundary| pattern.as_str().contains(boundary))
+        }
+        // This matches a gRPC service and method.
+        PathMatch::Call(call) => call.service.iter().chain(&call.method).any(may_have_assertion),
         PathMatch::Exact(_) | PathMatch::Prefix(_) => false,
     };
-    let in_cookies = || matched.cookies.iter().any(|cookie| has_assertion(&cookie.value));
-    !(may_need_list || matched.query.iter().any(|query| has_assertion(&query.value)) || in_cookies())
-        || Conditions::new(&matching::route_match(matched)).is_some()
+
+    in_path
+        || matched.query.iter().any(|query| may_have_assertion(&query.value))
+        || matched.cookies.iter().any(|cookie| may_have_assertion(&cookie.value))
 }
 
-/// The tree of a virtual host whose matches it [`can_express`]. It tries the routes for `connect` requests, `first`
-/// (the 421 route of a TLS listener), CORS preflights, GRPCRoutes, HTTPRoutes and `last` (for what no rule matches). `hosts` are
-/// sorted most specific first. `is_shared` means that the virtual host has several hostnames.
+/// The tree of a virtual host whose matches it [`can_express`]. `None` if there are no routes at all.
+///
+/// The tree tries the routes for `connect` requests, `first` (the 421 route of a TLS listener), CORS preflights, GRPCRoutes,
+/// HTTPRoutes and `last` (for what no rule matches). `hosts` are sorted most specific first. `is_shared` means that the virtual
+/// host has several hostnames.
 pub(super) fn build(
     connect: Vec<Route>,
     first: &[Route],
@@ -62,43 +75,47 @@ pub(super) fn build(
     is_shared: bool,
     context: &RuleContext<'_>,
 ) -> Option<Matcher> {
-    let routes = |host: &HostMatches<'_>, matches: &[RankedMatch<'_>]| {
-        let context =
-            RuleContext { hostname: if is_shared { host.hostname } else { context.hostname }, ..*context };
-        let routes = matches.iter().flat_map(|ranked| rule::routes_for_all_methods(ranked, &context));
-        path_matcher(&routes.collect::<Vec<_>>())
+    let matcher_for = |host: &HostMatches<'_>, matches: &[RankedMatch<'_>]| {
+        // In a shared virtual host, a route can rely only on its own hostname, not on the first of the virtual host.
+        let hostname = if is_shared { host.hostname } else { context.hostname };
+        let context = RuleContext { hostname, ..*context };
+        let routes: Vec<_> =
+            matches.iter().flat_map(|ranked| rule::routes_for_all_methods(ranked, &context)).collect();
+        path_matcher(&routes)
     };
-    let grpc = hostnames::steps(hosts, |host| routes(host, &host.grpc));
-    let grpc = first_of(grpc)
-        .map(|then| Step { when: predicate::from_header_matcher(&matching::is_grpc_call()), then });
-    let http = hostnames::steps(hosts, |host| routes(host, &host.http));
-    let as_steps = |routes: &[Route]| entries(routes).map(Entry::step).collect::<Vec<_>>();
-    let steps = connect_step(connect)
-        .into_iter()
-        .chain(as_steps(first))
-        .chain(preflight::step(hosts, context))
-        .chain(grpc)
-        .chain(http);
-    Some(match first_of(steps.chain(as_steps(last)))?.on_match {
+    let grpc_steps = hostnames::steps(hosts, |host| matcher_for(host, &host.grpc));
+    let http_steps = hostnames::steps(hosts, |host| matcher_for(host, &host.http));
+
+    let mut steps = Vec::from_iter(connect_step(connect));
+    steps.extend(entries(first).map(Entry::step));
+    steps.extend(preflight::step(hosts, context));
+    if let Some(then) = first_of(grpc_steps) {
+        steps.push(Step { when: predicate::from_header_matcher(&matching::is_grpc_call()), then });
+    }
+    steps.extend(http_steps);
+    steps.extend(entries(last).map(Entry::step));
+
+    // The root must be a matcher, so a lone action becomes the default of an empty one.
+    Some(match first_of(steps)?.on_match {
         Some(OnMatchKind::Matcher(matcher)) => *matcher,
         action => Matcher { on_no_match: Some(Box::new(OnMatch { on_match: action })), matcher_type: None },
     })
 }
 
-/// The step for CONNECT requests, whose few routes are tried as a list.
+/// The step for CONNECT requests, whose few routes are tried as a list. `None` if there are no such routes.
 fn connect_step(routes: Vec<Route>) -> Option<Step> {
-    (!routes.is_empty()).then(|| Step {
-        when: predicate::from_header_matcher(&matching::header(":method", exact("CONNECT"))),
-        then: TypedExtensionConfig {
-            name: "route".to_owned(),
-            typed_config: Some(any(&RouteList { routes })),
-        }
-        .into(),
-    })
+    if routes.is_empty() {
+        return None;
+    }
+    let when = predicate::from_header_matcher(&matching::header(":method", exact("CONNECT")));
+    let action =
+        TypedExtensionConfig { name: "route".to_owned(), typed_config: Some(any(&RouteList { routes })) };
+    Some(Step { when, then: action.into() })
 }
 
-/// A matcher or action, with an optional predicate.
+/// One attempt to find a route: a matcher or an action, which is tried if the predicate holds.
 struct Step {
+    /// `None` if the step is always tried.
     when: Option<Predicate>,
     then: OnMatch,
 }
@@ -107,85 +124,101 @@ impl Step {
     fn always(then: OnMatch) -> Step {
         Step { when: None, then }
     }
+
+    /// Whether this step finds a route for every request: it is an unconditional action.
+    fn is_final(&self) -> bool {
+        self.when.is_none() && matches!(self.then.on_match, Some(OnMatchKind::Action(_)))
+    }
 }
 
-/// Tries these steps until one finds a route. They form one flat list, because Envoy limits message nesting to 100.
+/// Tries these steps until one finds a route. They form one flat list, because Envoy limits message nesting to 100. `None` if there
+/// are no steps.
 fn first_of(steps: impl IntoIterator<Item = Step>) -> Option<OnMatch> {
     let mut steps: Vec<Step> = steps.into_iter().collect();
-    // An unconditional action always finds a route, so the steps after it are unreachable.
-    let is_final =
-        |step: &Step| step.when.is_none() && matches!(step.then.on_match, Some(OnMatchKind::Action(_)));
-    if let Some(at) = steps.iter().position(is_final) {
-        steps.truncate(at + 1);
+    // The steps after a final one are unreachable.
+    if let Some(index) = steps.iter().position(Step::is_final) {
+        steps.truncate(index + 1);
     }
-    let rest = steps.pop_if(|last| last.when.is_none()).map(|last| last.then);
+
+    // An unconditional last step needs no predicate, because it can be the list's default.
+    let default = steps.pop_if(|last| last.when.is_none()).map(|last| last.then);
     if steps.is_empty() {
-        return rest;
+        return default;
     }
-    let field = |Step { when, then }| FieldMatcher {
+
+    let matchers = steps.into_iter().map(|Step { when, then }| FieldMatcher {
         predicate: Some(when.unwrap_or_else(predicate::always)),
         on_match: Some(then),
-    };
-    let list = MatcherList { matchers: steps.into_iter().map(field).collect() };
-    Some(Matcher { on_no_match: rest.map(Box::new), matcher_type: Some(MatcherType::List(list)) }.into())
+    });
+    let list = MatcherList { matchers: matchers.collect() };
+    Some(Matcher { on_no_match: default.map(Box::new), matcher_type: Some(MatcherType::List(list)) }.into())
 }
 
-/// A list of routes as a matcher that finds them by path.
+/// A list of routes as a matcher that finds them by path. `None` if the list is empty.
 fn path_matcher(routes: &[Route]) -> Option<OnMatch> {
     let mut runs: Vec<Run> = Vec::new();
     for entry in entries(routes) {
-        match runs.last_mut().filter(|run| run.can_append(&entry)) {
-            Some(run) => run.push(entry),
-            None => runs.push(Run::new(entry)),
+        match runs.last_mut() {
+            Some(run) if run.can_append(&entry) => run.push(entry),
+            _ => runs.push(Run::new(entry)),
         }
     }
     first_of(runs.into_iter().flat_map(Run::steps))
 }
 
-/// One route, or several that split requests by weight.
+/// One route, or several with the same conditions that the tree cannot tell apart.
 struct Entry {
     conditions: Conditions,
     action: TypedExtensionConfig,
 }
 
 impl Entry {
+    /// The entry for routes that have the same conditions. If a tree cannot express those, their requests must not reach a later
+    /// route, so every request gets 500.
+    fn new(routes: &[Route]) -> Entry {
+        let route_match = routes.first().and_then(|route| route.r#match.as_ref());
+        match route_match.and_then(Conditions::new) {
+            Some(conditions) => Entry { conditions, action: action(routes) },
+            None => Entry { conditions: Conditions::everything(), action: action(&[rule::catch_all(500)]) },
+        }
+    }
+
     fn step(self) -> Step {
         Step { when: self.conditions.into_predicate(), then: self.action.into() }
     }
 }
 
-/// The entries of a route list. If a tree cannot express a route, its requests must not reach a later one, so all
-/// get 500.
+/// The entries of a route list.
 fn entries(routes: &[Route]) -> impl Iterator<Item = Entry> {
-    let shares_entry_with_next = |route: &Route| {
-        route
-            .r#match
-            .as_ref()
-            .is_some_and(|it| it.runtime_fraction.is_some() || !it.dynamic_metadata.is_empty())
-    };
-    // A weighted split is one entry: its routes with a threshold, and the next route, which has none. So are a route
-    // that skips authentication and its ordinary route.
-    routes.chunk_by(move |one, _| shares_entry_with_next(one)).map(|group| {
-        match group.first().and_then(|route| Conditions::new(route.r#match.as_ref()?)) {
-            Some(conditions) => Entry { conditions, action: action(group) },
-            None => Entry { conditions: Conditions::everything(), action: action(&[rule::catch_all(500)]) },
-        }
-    })
+    routes.chunk_by(|route, _next| shares_entry_with_next(route)).map(Entry::new)
 }
 
-/// Routes as a tree's action. The tree has evaluated their match, so only the weight threshold and the metadata remain.
-fn action(group: &[Route]) -> TypedExtensionConfig {
-    let bare = |route: &Route| {
-        let mut bare = route.clone();
-        let RouteMatch { runtime_fraction, dynamic_metadata, .. } = bare.r#match.take().unwrap_or_default();
-        bare.r#match = Some(RouteMatch { runtime_fraction, dynamic_metadata, ..matching::everything() });
-        bare
-    };
-    let typed_config = match group {
-        [only] => any(&bare(only)),
-        several => any(&RouteList { routes: several.iter().map(bare).collect() }),
+/// Whether a route has a condition that a tree cannot test, and otherwise the same conditions as the next route.
+///
+/// A weighted split is one entry: its routes with a threshold, and the next route, which has none. So are a route that skips
+/// authentication, which tests the dynamic metadata, and its ordinary route.
+fn shares_entry_with_next(route: &Route) -> bool {
+    route
+        .r#match
+        .as_ref()
+        .is_some_and(|matched| matched.runtime_fraction.is_some() || !matched.dynamic_metadata.is_empty())
+}
+
+/// The routes of an entry as a tree's action.
+fn action(routes: &[Route]) -> TypedExtensionConfig {
+    let typed_config = match routes {
+        [only] => any(&without_tree_conditions(only)),
+        several => any(&RouteList { routes: several.iter().map(without_tree_conditions).collect() }),
     };
     TypedExtensionConfig { name: "route".to_owned(), typed_config: Some(typed_config) }
+}
+
+/// A route without the conditions that the tree has evaluated. Only the weight threshold and the metadata remain.
+fn without_tree_conditions(route: &Route) -> Route {
+    let mut route = route.clone();
+    let RouteMatch { runtime_fraction, dynamic_metadata, .. } = route.r#match.take().unwrap_or_default();
+    route.r#match = Some(RouteMatch { runtime_fraction, dynamic_metadata, ..matching::everything() });
+    route
 }
 
 /// The matcher input for a request header or pseudo-header.

@@ -29,6 +29,8 @@ pub(in crate::routes) fn authority_regex(hostname: &HostPattern) -> String {
     }
 }
 
+/// A regular expression for `:authority` values that have `before`, which is an expression, and then `name`. It allows any case, a
+/// trailing dot and a port.
 fn expression(before: &str, name: &str) -> String {
     format!(r"(?i){before}{}\.?(?::[0-9]*)?", regex_escape(name))
 }
@@ -37,36 +39,50 @@ fn matches_hostname(hostname: &HostPattern) -> Predicate {
     predicate::matching(":authority", authority_regex(hostname))
 }
 
-fn ends_with(reversed: &str) -> Predicate {
-    predicate::matching(":authority", expression("[^:]*", &reversed.chars().rev().collect::<String>()))
+/// A predicate for the hosts whose reversed name begins with `reversed_suffix`.
+fn ends_with(reversed_suffix: &str) -> Predicate {
+    let suffix: String = reversed_suffix.chars().rev().collect();
+    predicate::matching(":authority", expression("[^:]*", &suffix))
 }
 
-/// Steps that try the result of `make` for each hostname that matches a request, most specific first.
+/// Steps that try the result of `make` for each hostname that matches a request, most specific first. `make` returns `None` for a
+/// hostname that has nothing to try.
 pub(super) fn steps<'r>(
     hosts: &[HostMatches<'r>],
     make: impl Fn(&HostMatches<'r>) -> Option<OnMatch>,
 ) -> Vec<Step> {
-    let conditional = hosts.iter().filter(|host| !host.covers_all);
-    let conditional =
-        conditional.filter_map(|host| Some((reversed(host.hostname), (host.hostname, make(host)?))));
-    let unconditional = hosts.iter().filter(|host| host.covers_all).filter_map(&make).map(Step::always);
-    steps_of(radix::build(conditional.collect())).into_iter().chain(unconditional).collect()
-}
-
-fn steps_of(nodes: Vec<Node<(&HostPattern, OnMatch)>>) -> Vec<Step> {
-    let step = |node| match node {
-        Node::Leaf((hostname, then)) => Some(Step { when: Some(matches_hostname(hostname)), then }),
-        Node::Branch(key, nodes) => {
-            Some(Step { when: Some(ends_with(&key)), then: first_of(steps_of(nodes))? })
+    let mut by_reversed_name = Vec::new();
+    for host in hosts.iter().filter(|host| !host.covers_all) {
+        if let Some(then) = make(host) {
+            by_reversed_name.push((reversed(host.hostname), (host.hostname, then)));
         }
-    };
-    nodes.into_iter().filter_map(step).collect()
+    }
+    let mut steps = radix_steps(radix::build(by_reversed_name));
+
+    // A hostname that covers the whole virtual host needs no test, and is broader than the others.
+    steps.extend(hosts.iter().filter(|host| host.covers_all).filter_map(&make).map(Step::always));
+    steps
 }
 
-/// Holds if the predicate of any matching hostname does. `None` if there are no hostnames.
-pub(super) fn any<'h>(hosts: impl Iterator<Item = (&'h HostPattern, Predicate)>) -> Option<Predicate> {
-    let each = hosts.filter_map(|(host, holds)| {
-        Some((reversed(host), predicate::all(vec![matches_hostname(host), holds])?))
+/// The nodes of a radix tree as steps. A leaf tests its hostname, and a branch the suffix that its hostnames share.
+fn radix_steps(nodes: Vec<Node<(&HostPattern, OnMatch)>>) -> Vec<Step> {
+    let steps = nodes.into_iter().filter_map(|node| match node {
+        Node::Leaf((hostname, then)) => Some(Step { when: Some(matches_hostname(hostname)), then }),
+        Node::Branch(key, children) => {
+            Some(Step { when: Some(ends_with(&key)), then: first_of(radix_steps(children))? })
+        }
     });
-    predicate::any_in(radix::build(each.collect()), &ends_with)
+    steps.collect()
+}
+
+/// A predicate that holds if the request matches one of the hostnames, and that hostname's own predicate holds. `None` if there are no
+/// hostnames.
+pub(super) fn any<'h>(hosts: impl Iterator<Item = (&'h HostPattern, Predicate)>) -> Option<Predicate> {
+    let mut by_reversed_name = Vec::new();
+    for (hostname, holds) in hosts {
+        if let Some(both) = predicate::all(vec![matches_hostname(hostname), holds]) {
+            by_reversed_name.push((reversed(hostname), both));
+        }
+    }
+    predicate::any_in(radix::build(by_reversed_name), &ends_with)
 }

@@ -23,6 +23,7 @@ const PATH: &str = ":path";
 /// The conditions of a route.
 pub(super) struct Conditions {
     pub(super) path_kind: PathKind,
+    /// The conditions on headers and cookies.
     others: Vec<Predicate>,
 }
 
@@ -31,6 +32,7 @@ pub(super) enum PathKind {
     Exact(String),
     /// A path prefix. The root is empty.
     Prefix(String),
+    /// A regular expression, as a predicate on `:path`.
     Pattern(Predicate),
     Any,
 }
@@ -41,10 +43,16 @@ impl Conditions {
         if !spec.query_parameters.is_empty() {
             return None;
         }
-        let cookies = spec.cookies.iter().map(|spec| Some(matching("cookie", cookie::expression(spec)?)));
-        let others =
-            spec.headers.iter().map(from_header_matcher).chain(cookies).collect::<Option<Vec<_>>>()?;
-        Some(Conditions { path_kind: path_kind(spec.path_specifier.as_ref()?)?, others })
+
+        let mut others = Vec::new();
+        for header in &spec.headers {
+            others.push(from_header_matcher(header)?);
+        }
+        for cookie in &spec.cookies {
+            others.push(matching("cookie", cookie::expression(cookie)?));
+        }
+        let path_kind = path_kind(spec.path_specifier.as_ref()?)?;
+        Some(Conditions { path_kind, others })
     }
 
     /// Matches every request.
@@ -69,25 +77,25 @@ pub(super) fn all(predicates: Vec<Predicate>) -> Option<Predicate> {
     combined(predicates, MatchType::AndMatcher)
 }
 
-/// The disjunction of a radix tree's predicates. `None` if it is empty. `has_key_prefix` guards the branch with a given
+/// The disjunction of a radix tree's predicates. `None` if it is empty. `has_key_prefix` builds the guard of the branch with a given
 /// key.
 pub(super) fn any_in(
     nodes: Vec<Node<Predicate>>,
     has_key_prefix: &impl Fn(&str) -> Predicate,
 ) -> Option<Predicate> {
-    let each = nodes.into_iter().filter_map(|node| match node {
+    let alternatives = nodes.into_iter().filter_map(|node| match node {
         Node::Leaf(predicate) => Some(predicate),
-        Node::Branch(key, nodes) => all(vec![has_key_prefix(&key), any_in(nodes, has_key_prefix)?]),
+        Node::Branch(key, children) => all(vec![has_key_prefix(&key), any_in(children, has_key_prefix)?]),
     });
-    combined(each.collect(), MatchType::OrMatcher)
+    combined(alternatives.collect(), MatchType::OrMatcher)
 }
 
-/// Envoy requires at least two predicates in a list.
-fn combined(mut predicate: Vec<Predicate>, how: fn(PredicateList) -> MatchType) -> Option<Predicate> {
-    match predicate.len() {
-        0 | 1 => predicate.pop(),
-        _ => Some(Predicate { match_type: Some(how(PredicateList { predicate })) }),
+/// Joins predicates by `operator`. Envoy requires at least two in a list, so a single predicate is returned as it is.
+fn combined(mut predicates: Vec<Predicate>, operator: fn(PredicateList) -> MatchType) -> Option<Predicate> {
+    if predicates.len() < 2 {
+        return predicates.pop();
     }
+    Some(Predicate { match_type: Some(operator(PredicateList { predicate: predicates })) })
 }
 
 pub(super) fn not(predicate: Predicate) -> Predicate {
@@ -100,23 +108,23 @@ pub(super) fn always() -> Predicate {
 }
 
 pub(super) fn path_starts_with(text: &str) -> Predicate {
-    single(PATH, MatchPattern::Prefix(text.to_owned()), false)
+    single(PATH, MatchPattern::Prefix(text.to_owned()))
 }
 
 /// Matches a header against a regular expression.
 pub(super) fn matching(name: &str, expression: String) -> Predicate {
-    single(name, MatchPattern::SafeRegex(regex(expression)), false)
+    single(name, MatchPattern::SafeRegex(regex(expression)))
 }
 
+/// The paths that a route's path specifier matches. `None` if a tree cannot express them.
 fn path_kind(path: &PathSpecifier) -> Option<PathKind> {
     match path {
         PathSpecifier::Path(path) => Some(PathKind::Exact(path.clone())),
         PathSpecifier::PathSeparatedPrefix(path) => Some(PathKind::Prefix(path.clone())),
-        PathSpecifier::Prefix(all) if all == "/" => Some(PathKind::Prefix(String::new())),
-        PathSpecifier::Prefix(all) if all.is_empty() => Some(PathKind::Any),
+        PathSpecifier::Prefix(prefix) if prefix == "/" => Some(PathKind::Prefix(String::new())),
+        PathSpecifier::Prefix(prefix) if prefix.is_empty() => Some(PathKind::Any),
         PathSpecifier::SafeRegex(pattern) => {
-            let pattern = MatchPattern::SafeRegex(regex(path_regex_with_query(&pattern.regex)?));
-            Some(PathKind::Pattern(single(PATH, pattern, false)))
+            Some(PathKind::Pattern(matching(PATH, path_regex_with_query(&pattern.regex)?)))
         }
         _ => None,
     }
@@ -134,27 +142,31 @@ pub(super) fn path_has_prefix(path: &str) -> Predicate {
 }
 
 fn one_of<const N: usize>(name: &str, patterns: [MatchPattern; N]) -> Predicate {
-    let predicate = patterns.map(|pattern| single(name, pattern, false)).into();
+    let predicate = patterns.map(|pattern| single(name, pattern)).into();
     Predicate { match_type: Some(MatchType::OrMatcher(PredicateList { predicate })) }
 }
 
-/// A header matcher as a predicate. A missing header matches no predicate, and so matches every negated one.
+/// A header matcher as a predicate. `None` if no predicate is equivalent.
 pub(super) fn from_header_matcher(spec: &HeaderMatcher) -> Option<Predicate> {
+    // A missing header matches no predicate, and so matches every negated one. A header matcher does the same only if it has both of
+    // these flags, or neither.
     if spec.invert_match != spec.treat_missing_header_as_empty {
         return None;
     }
-    let (pattern, ignore_case) = match spec.header_match_specifier.as_ref()? {
-        HeaderMatchSpecifier::PresentMatch(true) => {
-            (MatchPattern::SafeRegex(regex("(?s).*".to_owned())), false)
+
+    let predicate = match spec.header_match_specifier.as_ref()? {
+        HeaderMatchSpecifier::PresentMatch(true) => matching(&spec.name, "(?s).*".to_owned()),
+        HeaderMatchSpecifier::StringMatch(text) => {
+            let match_pattern = Some(tree_pattern(text.match_pattern.as_ref()?)?);
+            header_passes(&spec.name, StringMatcher { match_pattern, ignore_case: text.ignore_case })
         }
-        HeaderMatchSpecifier::StringMatch(text) => (pattern(text.match_pattern.as_ref()?)?, text.ignore_case),
         _ => return None,
     };
-    let predicate = single(&spec.name, pattern, ignore_case);
     Some(if spec.invert_match { not(predicate) } else { predicate })
 }
 
-fn pattern(text: &RouteText) -> Option<MatchPattern> {
+/// A route's string pattern as the equivalent type of the matching API. `None` for the kinds that routes here do not use.
+fn tree_pattern(text: &RouteText) -> Option<MatchPattern> {
     Some(match text {
         RouteText::Exact(text) => MatchPattern::Exact(text.clone()),
         RouteText::Prefix(text) => MatchPattern::Prefix(text.clone()),
@@ -163,8 +175,12 @@ fn pattern(text: &RouteText) -> Option<MatchPattern> {
     })
 }
 
-fn single(name: &str, pattern: MatchPattern, ignore_case: bool) -> Predicate {
-    let text = StringMatcher { match_pattern: Some(pattern), ignore_case };
+/// True if a header matches a pattern, in which case matters.
+fn single(name: &str, pattern: MatchPattern) -> Predicate {
+    header_passes(name, StringMatcher { match_pattern: Some(pattern), ignore_case: false })
+}
+
+fn header_passes(name: &str, text: StringMatcher) -> Predicate {
     Predicate {
         match_type: Some(MatchType::SinglePredicate(SinglePredicate {
             input: Some(header(name)),

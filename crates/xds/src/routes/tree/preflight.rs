@@ -26,34 +26,50 @@ const PARTS: usize = 4;
 
 /// The step that responds to preflight requests. `None` if no rule has CORS.
 pub(super) fn step(hosts: &[HostMatches<'_>], context: &RuleContext<'_>) -> Option<Step> {
-    let paths = CorsPaths::new(hosts)?;
-    // For each hostname so far, by key: the predicate that a request announces a match without CORS.
+    let cors_paths = CorsPaths::new(hosts)?;
+
+    // For each hostname so far, by its reversed name: the predicate that a request announces a match without CORS.
     let mut non_cors_by_host: BTreeMap<String, (&HostPattern, Predicate)> = BTreeMap::new();
     let mut responses = BTreeMap::new();
     for host in hosts {
         let relevant: Vec<&RankedMatch<'_>> =
-            host.http.iter().filter(|one| paths.overlaps(one.matched)).collect();
+            host.http.iter().filter(|ranked| cors_paths.overlaps(ranked.matched)).collect();
         let key = hostnames::reversed(host.hostname);
+
         if let Some(then) = respond_if_cors(&relevant, context) {
             // More specific hostnames have precedence, so their matches without CORS suppress this response.
-            // Keys are reversed hostnames: theirs begin with this one's.
-            let narrower = non_cors_by_host.range::<String, _>((Bound::Excluded(&key), Bound::Unbounded));
-            let narrower = narrower.take_while(|(other, _)| other.starts_with(&key));
-            let narrower = narrower.map(|(_, found)| found.clone());
-            let when = hostnames::any(narrower.filter(|(other, _)| host.hostname.intersects(other)));
-            responses.insert(host.hostname, first_of([Step { when: when.map(predicate::not), then }]));
+            let is_suppressed = narrower_host_has_non_cors(&non_cors_by_host, host.hostname, &key);
+            responses
+                .insert(host.hostname, first_of([Step { when: is_suppressed.map(predicate::not), then }]));
         }
-        non_cors_by_host.extend(
-            matches_non_cors(&relevant).map(|matches_non_cors| (key, (host.hostname, matches_non_cors))),
-        );
+        if let Some(announces_non_cors) = matches_non_cors(&relevant) {
+            non_cors_by_host.insert(key, (host.hostname, announces_non_cors));
+        }
     }
+
     let then = first_of(hostnames::steps(hosts, |host| responses.get(host.hostname)?.clone()))?;
     Some(Step { when: predicate::from_header_matcher(&header(":method", exact("OPTIONS"))), then })
 }
 
-/// Responds to a preflight if the first of these matches that it announces has CORS.
+/// The predicate that a request announces a match without CORS on a hostname that is more specific than `hostname`. `None` if there
+/// is no such match. `key` is `hostname` reversed.
+fn narrower_host_has_non_cors(
+    non_cors_by_host: &BTreeMap<String, (&HostPattern, Predicate)>,
+    hostname: &HostPattern,
+    key: &String,
+) -> Option<Predicate> {
+    // The keys of more specific hostnames begin with this one's, and so directly follow it.
+    let narrower = non_cors_by_host
+        .range::<String, _>((Bound::Excluded(key), Bound::Unbounded))
+        .take_while(|(other_key, _)| other_key.starts_with(key))
+        .map(|(_, host_and_predicate)| host_and_predicate.clone())
+        .filter(|(other_hostname, _)| hostname.intersects(other_hostname));
+    hostnames::any(narrower)
+}
+
+/// The matcher that responds to a preflight if the first of these matches that it announces has CORS. `None` if none has CORS.
 fn respond_if_cors(matches: &[&RankedMatch<'_>], context: &RuleContext<'_>) -> Option<OnMatch> {
-    let runs: Vec<_> = matches.chunk_by(|one, next| has_cors(one) == has_cors(next)).collect();
+    let runs: Vec<_> = matches.chunk_by(|previous, next| has_cors(previous) == has_cors(next)).collect();
     respond_in_parts(&runs, context)
 }
 
@@ -64,15 +80,17 @@ fn respond_if_cors(matches: &[&RankedMatch<'_>], context: &RuleContext<'_>) -> O
 /// then appears in at most `PARTS - 1` guards on each level of the recursion.
 fn respond_in_parts(runs: &[&[&RankedMatch<'_>]], context: &RuleContext<'_>) -> Option<OnMatch> {
     if let [run] = runs {
-        return path_matcher(&run.iter().flat_map(|ranked| responses(ranked, context)).collect::<Vec<_>>());
+        let routes: Vec<_> = run.iter().flat_map(|ranked| responses(ranked, context)).collect();
+        return path_matcher(&routes);
     }
-    let (mut steps, mut earlier) = (Vec::new(), Vec::new());
+
+    let mut steps = Vec::new();
+    let mut earlier_matches = Vec::new();
     for part in runs.chunks(runs.len().div_ceil(PARTS).max(1)) {
-        steps.extend(
-            respond_in_parts(part, context)
-                .map(|then| Step { when: matches_non_cors(&earlier).map(predicate::not), then }),
-        );
-        earlier.extend(part.iter().copied().flatten());
+        if let Some(then) = respond_in_parts(part, context) {
+            steps.push(Step { when: matches_non_cors(&earlier_matches).map(predicate::not), then });
+        }
+        earlier_matches.extend(part.iter().copied().flatten());
     }
     first_of(steps)
 }
@@ -83,17 +101,19 @@ fn has_cors(ranked: &RankedMatch<'_>) -> bool {
 
 /// The predicate that a request announces one of these matches without CORS. `None` if all have CORS.
 fn matches_non_cors(matches: &[&RankedMatch<'_>]) -> Option<Predicate> {
-    let each = matches.iter().filter(|ranked| !has_cors(ranked)).flat_map(|ranked| {
-        let key = literal_path_prefix(ranked.matched).unwrap_or_default();
-        let preflights = ranked.preflight_matches().into_iter();
-        preflights.filter_map(move |route_match| {
-            Some((key.clone(), Conditions::new(&route_match)?.into_predicate()?))
-        })
-    });
-    predicate::any_in(radix::build(each.collect()), &predicate::path_starts_with)
+    let mut by_path_prefix = Vec::new();
+    for ranked in matches.iter().filter(|ranked| !has_cors(ranked)) {
+        let prefix = literal_path_prefix(ranked.matched).unwrap_or_default();
+        for preflight_match in ranked.preflight_matches() {
+            if let Some(announces) = Conditions::new(&preflight_match).and_then(Conditions::into_predicate) {
+                by_path_prefix.push((prefix.clone(), announces));
+            }
+        }
+    }
+    predicate::any_in(radix::build(by_path_prefix), &predicate::path_starts_with)
 }
 
-/// The literal prefix of a match's paths, unless it is a regular expression or a gRPC match.
+/// The literal prefix of a match's paths. `None` for a regular expression or a gRPC match.
 fn literal_path_prefix(matched: &Match) -> Option<String> {
     match &matched.path {
         PathMatch::Exact(path) => Some(normalized_path(path).into_owned()),
@@ -106,6 +126,7 @@ fn literal_path_prefix(matched: &Match) -> Option<String> {
 struct CorsPaths(BTreeSet<String>);
 
 impl CorsPaths {
+    /// `None` if no match has CORS. A regular expression counts as the root, since it may match any path.
     fn new(hosts: &[HostMatches<'_>]) -> Option<CorsPaths> {
         let with_cors = hosts.iter().flat_map(|host| &host.http).filter(|ranked| has_cors(ranked));
         let paths: BTreeSet<_> =
@@ -113,11 +134,15 @@ impl CorsPaths {
         (!paths.is_empty()).then_some(CorsPaths(paths))
     }
 
+    /// Whether a match may overlap one with CORS: their paths are equal, or one lies below the other.
     fn overlaps(&self, matched: &Match) -> bool {
         let Some(path) = literal_path_prefix(matched) else { return true };
+        if self.0.contains(&path) || super::run::ancestors(&path).any(|ancestor| self.0.contains(ancestor)) {
+            return true;
+        }
+
+        // The set is sorted, so if it has a path below this one, that is the first from `PATH/` on.
         let below = format!("{path}/");
-        self.0.contains(&path)
-            || super::run::ancestors(&path).any(|ancestor| self.0.contains(ancestor))
-            || self.0.range(below.clone()..).next().is_some_and(|other| other.starts_with(&below))
+        self.0.range(below.clone()..).next().is_some_and(|cors_path| cors_path.starts_with(&below))
     }
 }

@@ -5,10 +5,10 @@
 
 /// The longest list that is not split.
 const MAX_LEAVES: usize = 8;
-/// A branch holds at most this fraction of its parent's items; a larger part is split within the parent.
+/// A branch holds at most its parent's items divided by this number. A larger part is split within the parent.
 const FAN_OUT: usize = 4;
 
-/// An entry of a list. Lists are ordered: a key comes before the keys that are prefixes of it.
+/// A node of the tree. Lists of nodes are ordered: a key comes before the keys that are prefixes of it.
 pub(super) enum Node<T> {
     Leaf(T),
     /// Items whose keys all begin with this text.
@@ -17,6 +17,7 @@ pub(super) enum Node<T> {
 
 /// The tree of items with ASCII keys.
 pub(super) fn build<T>(mut items: Vec<(String, T)>) -> Vec<Node<T>> {
+    // In descending order, a key precedes its own prefixes.
     items.sort_by(|(one, _), (other, _)| other.cmp(one));
     let mut nodes = Vec::new();
     let max_branch_size = items.len() / FAN_OUT;
@@ -28,21 +29,28 @@ pub(super) fn build<T>(mut items: Vec<(String, T)>) -> Vec<Node<T>> {
 /// it is tiny or its keys end there, divided again if it is too large for a branch, and otherwise as a branch.
 fn split<T>(items: Vec<(String, T)>, max_branch_size: usize, nodes: &mut Vec<Node<T>>) {
     if items.len() <= MAX_LEAVES {
-        return nodes.extend(leaves(items));
+        nodes.extend(leaves(items));
+        return;
     }
-    let shared = common_prefix(&items).len();
+
+    let shared_length = common_prefix(&items).len();
+    let byte_after_prefix = |key: &str| key.as_bytes().get(shared_length).copied();
+
     let mut items = items.into_iter().peekable();
-    while let Some(first) = items.next() {
-        let byte = first.0.as_bytes().get(shared).copied();
-        let others =
-            std::iter::from_fn(|| items.next_if(|(key, _)| key.as_bytes().get(shared) == byte.as_ref()));
-        let part: Vec<_> = std::iter::once(first).chain(others).collect();
+    while let Some((key, item)) = items.next() {
+        let byte = byte_after_prefix(&key);
+        let mut part = vec![(key, item)];
+        while let Some(next) = items.next_if(|(key, _)| byte_after_prefix(key) == byte) {
+            part.push(next);
+        }
+
         if byte.is_none() || part.len() <= 2 {
             nodes.extend(leaves(part));
         } else if part.len() > max_branch_size.max(MAX_LEAVES) {
             split(part, max_branch_size, nodes);
         } else {
-            nodes.push(Node::Branch(String::from_utf8_lossy(common_prefix(&part)).into_owned(), build(part)));
+            let prefix = String::from_utf8_lossy(common_prefix(&part)).into_owned();
+            nodes.push(Node::Branch(prefix, build(part)));
         }
     }
 }
@@ -51,7 +59,7 @@ fn leaves<T>(items: Vec<(String, T)>) -> impl Iterator<Item = Node<T>> {
     items.into_iter().map(|(_, item)| Node::Leaf(item))
 }
 
-/// The common prefix of sorted items.
+/// The common prefix of the keys of sorted items, which is that of the first and the last key.
 fn common_prefix<T>(items: &[(String, T)]) -> &[u8] {
     let (Some((first, _)), Some((last, _))) = (items.first(), items.last()) else { return &[] };
     let length = first.bytes().zip(last.bytes()).take_while(|(one, other)| one == other).count();

@@ -9,7 +9,7 @@ use super::predicate::{self, PathKind};
 use super::{Entry, Step, first_of, header};
 use crate::routes::proto::{MatchMap, Matcher, MatcherTree, MatcherType, OnMatch};
 
-/// Entries of one kind of path.
+/// Consecutive entries with one kind of path.
 pub(super) enum Run {
     /// Exact paths, which never overlap.
     Exact(BTreeMap<String, Vec<Entry>>),
@@ -20,6 +20,7 @@ pub(super) enum Run {
 }
 
 impl Run {
+    /// A run that begins with this entry.
     pub(super) fn new(entry: Entry) -> Run {
         let mut run = match &entry.conditions.path_kind {
             PathKind::Exact(_) => Run::Exact(BTreeMap::new()),
@@ -36,6 +37,8 @@ impl Run {
             (Run::Exact(_), PathKind::Exact(_)) | (Run::Linear(_), PathKind::Pattern(_) | PathKind::Any) => {
                 true
             }
+
+            // The lookup prefers a longer prefix, so this one would overtake a shorter one that is already in the run.
             (Run::Prefix(run), PathKind::Prefix(path)) => {
                 !ancestors(path).any(|ancestor| run.contains_key(ancestor))
             }
@@ -72,21 +75,23 @@ pub(super) fn ancestors(path: &str) -> impl Iterator<Item = &str> {
         .map(|(parent, _)| parent)
 }
 
-/// A prefix map of entries. Envoy matches string prefixes, longest first, so each one also checks for a segment
-/// boundary.
+/// A run as a prefix map over `:path`. Envoy's map matches any string prefix, longest first. So each branch also tests
+/// `path_predicate`, which checks for the end of the path or of a segment.
 fn tree(run: BTreeMap<String, Vec<Entry>>, path_predicate: impl Fn(&str) -> predicate::Predicate) -> OnMatch {
-    let branches = run.into_iter().filter_map(|(path, entries)| {
-        let then = first_of(entries.into_iter().map(|entry| entry.without_path().step()))?;
+    let mut branches = BTreeMap::new();
+    for (path, entries) in run {
+        let Some(then) = first_of(entries.into_iter().map(|entry| entry.without_path().step())) else {
+            continue;
+        };
         if path.is_empty() {
-            return Some(("/".to_owned(), then));
+            // The root prefix matches every path, and needs no further test.
+            branches.insert("/".to_owned(), then);
+        } else if let Some(guarded) = first_of([Step { when: Some(path_predicate(&path)), then }]) {
+            branches.insert(path, guarded);
         }
-        let when = Some(path_predicate(&path));
-        Some((path, first_of([Step { when, then }])?))
-    });
-    let tree = MatcherTree {
-        input: Some(header(":path")),
-        prefix_match_map: Some(MatchMap { map: branches.collect() }),
-    };
+    }
+    let tree =
+        MatcherTree { input: Some(header(":path")), prefix_match_map: Some(MatchMap { map: branches }) };
     Matcher { on_no_match: None, matcher_type: Some(MatcherType::Tree(tree)) }.into()
 }
 
