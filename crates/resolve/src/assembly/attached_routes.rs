@@ -24,7 +24,9 @@ use crate::base::view::View;
 use crate::references::backends::ClusterOf;
 use variants::RouteVariants;
 
-pub(crate) use listener_routes::{IngressCertificates, ListenerRoutes, RouteCount, RoutedListeners};
+pub(crate) use listener_routes::{
+    AttachedRoutes, IngressCertificates, ListenerRoutes, RouteCount, RoutedListeners,
+};
 
 /// Query: a route with its attachments and policies. Both the route's status and its listeners' lists of routes are
 /// made from this.

@@ -1,4 +1,7 @@
 //! The ports and listeners of [the mesh's fleet](crate::mesh_fleet).
+//!
+//! A *frontend* is an address and port of a Service at which its clients' calls are routed. It has one listener for
+//! each namespace that has routes for it.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::hash::BuildHasher;
@@ -9,8 +12,8 @@ use foldhash::quality::FixedState;
 use portcullis_api::service::cluster_ips;
 use portcullis_api::{Kind, ObjectKey};
 use portcullis_model::{
-    BindAddress, HostPattern, L4Route, Listener, ListenerFilters, ListenerId, ListenerProtocol, Origin, Port,
-    Ports, RouteOrder, SharedList,
+    BindAddress, HostPattern, Listener, ListenerFilters, ListenerId, ListenerProtocol, Origin, Port, Ports,
+    RouteOrder, SharedList,
 };
 
 use crate::assembly::attached_routes::{ListenerRoutes, RoutedListeners};
@@ -49,39 +52,43 @@ impl Query for FrontendsOf {
     fn compute(&self, view: &View<'_>) -> Ports {
         let mut by_port: BTreeMap<u16, Vec<Arc<Listener>>> = BTreeMap::new();
         for name in view.get(&RoutedListeners { service: self.service.clone() }).iter() {
-            let listener = view.get(&FrontendListener(ListenerRoutes {
-                owner: self.service.clone(),
-                name: Arc::clone(name),
-            }));
+            let routes = ListenerRoutes { owner: self.service.clone(), name: Arc::clone(name) };
+            let listener = view.get(&FrontendListener(routes));
             if let Some(listener) = &*listener {
                 by_port.entry(listener.port).or_default().push(Arc::clone(listener));
             }
         }
+
         let mut ports = Ports::new();
         for (number, listeners) in by_port {
             let port = Arc::new(Port { listeners: listeners.into_iter().collect() });
-            ports.extend(
-                self.addresses(view).into_iter().map(|ip| (BindAddress::tcp(ip, number), Arc::clone(&port))),
-            );
+            for ip in self.addresses(view) {
+                ports.insert(BindAddress::tcp(ip, number), Arc::clone(&port));
+            }
         }
         ports
     }
 }
 
 impl FrontendsOf {
-    /// Its cluster IPs, or else one of the discard-only block (RFC 6666), which tells it from other Services.
+    /// The Service's cluster IPs. A Service without any gets a made-up address, which only tells it from other Services.
     fn addresses(&self, view: &View<'_>) -> BTreeSet<IpAddr> {
-        let service = view.service(&self.service);
-        let addresses: BTreeSet<IpAddr> = service.iter().flat_map(|service| cluster_ips(service)).collect();
-        if !addresses.is_empty() {
-            return addresses;
+        /// The block `100::/64`, whose packets are discarded (RFC 6666).
+        const DISCARD_ONLY_PREFIX: u128 = 0x100 << 112;
+
+        let mut addresses = BTreeSet::new();
+        if let Some(service) = &view.service(&self.service) {
+            addresses.extend(cluster_ips(service));
         }
-        let hash = FixedState::default().hash_one(self.service.to_string());
-        [Ipv6Addr::from_bits(0x100 << 112 | u128::from(hash)).into()].into()
+        if addresses.is_empty() {
+            let hash = FixedState::default().hash_one(self.service.to_string());
+            addresses.insert(Ipv6Addr::from_bits(DISCARD_ONLY_PREFIX | u128::from(hash)).into());
+        }
+        addresses
     }
 }
 
-/// Query: one listener of a frontend.
+/// Query: one listener of a frontend. `None` if it has no routes.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 struct FrontendListener(ListenerRoutes);
 
@@ -89,21 +96,28 @@ impl Query for FrontendListener {
     type Value = Option<Arc<Listener>>;
 
     fn compute(&self, view: &View<'_>) -> Option<Arc<Listener>> {
-        let port = port_of_listener(&self.0.name)?;
-        let (attached, service) = (view.get(&self.0), origin(&self.0.owner));
+        let FrontendListener(routes_query) = self;
+        let port = port_of_listener(&routes_query.name)?;
+        let attached = view.get(routes_query);
         // The routes of one listener are all of one namespace.
-        let consumer_namespace = consumer_namespace(&self.0.owner, &attached.any_origin()?.namespace);
-        let none = SharedList::default;
-        let (protocol, routes, grpc_routes) = match Option::as_ref(&view.get(&WinnerOf(self.0.clone())))? {
-            Winner::GrpcRoutes => (ListenerProtocol::Http, none(), attached.grpc.clone()),
-            Winner::HttpRoutes => (ListenerProtocol::Http, attached.http.clone(), none()),
+        let consumer_namespace = consumer_namespace(&routes_query.owner, &attached.any_origin()?.namespace);
+
+        let mut protocol = ListenerProtocol::Http;
+        let mut routes = SharedList::new();
+        let mut grpc_routes = SharedList::new();
+        match Option::as_ref(&view.get(&WinnerOf(routes_query.clone())))? {
+            Winner::GrpcRoutes => grpc_routes = attached.grpc.clone(),
+            Winner::HttpRoutes => routes = attached.http.clone(),
             Winner::L4Route(winner) => {
-                let routes = attached.l4(|route| route.l4().filter(|route| route.origin == *winner));
-                (ListenerProtocol::Tcp(routes), none(), none())
+                protocol = ListenerProtocol::Tcp(
+                    attached.l4(|route| route.l4().filter(|route| route.origin == *winner)),
+                );
             }
-        };
+        }
+
+        let service = origin(&routes_query.owner);
         Some(Arc::new(Listener {
-            id: ListenerId { gateway: service.clone(), owner: service, name: Arc::clone(&self.0.name) },
+            id: ListenerId { gateway: service.clone(), owner: service, name: Arc::clone(&routes_query.name) },
             port,
             hostname: HostPattern::Any,
             consumer_namespace,
@@ -123,7 +137,7 @@ impl Query for FrontendListener {
     }
 }
 
-/// The routes that a frontend's listener serves.
+/// The routes that a frontend's listener serves. Of the kinds that are attached, only the first one listed here is served.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) enum Winner {
     GrpcRoutes,
@@ -133,6 +147,7 @@ pub(crate) enum Winner {
 }
 
 impl Winner {
+    /// Whether a route is among those that are served.
     pub(crate) fn includes(&self, route: &ObjectKey) -> bool {
         match self {
             Winner::GrpcRoutes => route.kind == Kind::GrpcRoute,
@@ -142,7 +157,7 @@ impl Winner {
     }
 }
 
-/// Query: which of a listener's routes it serves. `None` if it has none.
+/// Query: which of its attached routes a frontend's listener serves. `None` if it has none.
 ///
 /// Source: GEP-1294, "Route types".
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
@@ -159,9 +174,13 @@ impl Query for WinnerOf {
         if !attached.http.is_empty() {
             return Some(Winner::HttpRoutes);
         }
-        let rank = |route: &Arc<L4Route>| {
-            (*route.origin.kind != *Kind::TlsRoute.as_str(), route.age, route.origin.clone())
-        };
-        attached.l4(ServedRoute::l4).iter().map(rank).min().map(|(_, _, winner)| Winner::L4Route(winner))
+
+        let l4_routes = attached.l4(ServedRoute::l4);
+        let winner = l4_routes.iter().min_by_key(|route| {
+            // `false` sorts first, so TLSRoutes precede TCPRoutes.
+            let is_other_kind = *route.origin.kind != *Kind::TlsRoute.as_str();
+            (is_other_kind, route.age, &route.origin)
+        })?;
+        Some(Winner::L4Route(winner.origin.clone()))
     }
 }

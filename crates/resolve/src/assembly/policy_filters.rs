@@ -1,6 +1,8 @@
 //! What SecurityPolicy and EnvoyExtensionPolicy share: their settings become filters, which are added to each rule that
 //! they govern. While a policy is invalid, those rules respond with 500.
 //!
+//! A *stack* is the policy that applies to a rule, together with the parent policy that it is merged into, if any.
+//!
 //! Each kind converts its own settings: see [`security_policy`] and [`extension_policy`].
 
 mod authentication_skip;
@@ -36,32 +38,42 @@ enum MergedSpec {
 }
 
 impl MergedSpec {
-    fn of(view: &View<'_>, stack: &PolicyStack) -> Result<MergedSpec, Finding> {
-        let read = |key| match view.object(key) {
+    /// Reads the policies of a stack, and merges them. It is an error if either is invalid, or if they do not merge.
+    fn for_stack(view: &View<'_>, stack: &PolicyStack) -> Result<MergedSpec, Finding> {
+        // A rejected edit of the parent may be stricter than its last valid version.
+        if let Some(parent) = &stack.merged_into
+            && view.admission_error(parent).is_some()
+        {
+            return Err(merge_error(format_args!("{parent} is invalid")));
+        }
+
+        let spec = MergedSpec::read(view, &stack.policy)?;
+        let Some(parent) = &stack.merged_into else { return Ok(spec) };
+        match (spec, MergedSpec::read(view, parent)?) {
+            (MergedSpec::Security(spec), MergedSpec::Security(parent_spec)) => {
+                let merged = spec.merged_over(&parent_spec).map_err(merge_error)?;
+                Ok(MergedSpec::Security(Box::new(merged)))
+            }
+            (MergedSpec::Extension(spec), MergedSpec::Extension(parent_spec)) => {
+                let merged = spec.merged_over(&parent_spec).map_err(merge_error)?;
+                Ok(MergedSpec::Extension(Box::new(merged)))
+            }
+            (spec, _) => Ok(spec),
+        }
+    }
+
+    /// The spec of a single policy, as it is written.
+    fn read(view: &View<'_>, key: &ObjectKey) -> Result<MergedSpec, Finding> {
+        match view.object(key) {
             Some(Object::SecurityPolicy(policy)) => Ok(MergedSpec::Security(Box::new(policy.spec.clone()))),
             Some(Object::EnvoyExtensionPolicy(policy)) => {
                 Ok(MergedSpec::Extension(Box::new(policy.spec.clone())))
             }
             _ => Err(merge_error(format_args!("{key} is invalid"))),
-        };
-        // A rejected edit of the parent may be stricter than its last valid version.
-        if let Some(parent) =
-            stack.merged_into.as_ref().filter(|parent| view.admission_error(parent).is_some())
-        {
-            return Err(merge_error(format_args!("{parent} is invalid")));
         }
-        let merged = match (read(&stack.policy)?, stack.merged_into.as_ref().map(read).transpose()?) {
-            (MergedSpec::Security(own), Some(MergedSpec::Security(parent))) => {
-                own.merged_over(&parent).map(Box::new).map(MergedSpec::Security)
-            }
-            (MergedSpec::Extension(own), Some(MergedSpec::Extension(parent))) => {
-                own.merged_over(&parent).map(Box::new).map(MergedSpec::Extension)
-            }
-            (own, _) => Ok(own),
-        };
-        merged.map_err(merge_error)
     }
 
+    /// The policy's settings as a JSON object.
     fn settings(&self) -> Value {
         match self {
             MergedSpec::Security(spec) => spec.settings(),
@@ -88,10 +100,10 @@ impl MergedSpec {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 enum Traffic {
     Http,
-    /// That of a TLSRoute, TCPRoute or UDPRoute, to which only `authorization` applies.
+    /// The traffic of a TLSRoute, TCPRoute or UDPRoute, to which only `authorization` applies.
     L4 {
         route_kind: Kind,
-        /// Whether the policy's target has no HTTP traffic, so that its other settings protect nothing.
+        /// Whether L4 traffic is all that the policy's target has, so that the policy's other settings protect nothing.
         is_whole_target: bool,
     },
 }
@@ -103,11 +115,12 @@ struct FiltersOf {
     traffic: Traffic,
 }
 
+/// What a stack of policies converts to.
 #[derive(Debug, PartialEq, Eq)]
 struct PolicyFilters {
-    /// If the policy fails closed, the response of the rules that it governs.
+    /// The filters or, if the policy fails closed, the error response of the rules that it governs.
     filters: Result<Vec<Filter>, Failure>,
-    /// For [`RuleExtras`](portcullis_model::RuleExtras).
+    /// The value for the field of this name in the rules' [`RuleExtras`](portcullis_model::RuleExtras).
     checks_as_forward_auth: bool,
     /// The clusters of the services that have `backendSettings`.
     clusters: Vec<Arc<Cluster>>,
@@ -115,6 +128,7 @@ struct PolicyFilters {
 }
 
 impl FiltersOf {
+    /// The query for a stack on one Gateway. `listener` is a listener's owner and name.
     fn new(
         view: &View<'_>,
         stack: PolicyStack,
@@ -122,11 +136,15 @@ impl FiltersOf {
         listener: Option<(&ObjectKey, &Arc<str>)>,
         traffic: Traffic,
     ) -> FiltersOf {
-        let listener = listener.filter(|_| needs_listener(view, &stack));
-        let listener = listener.map(|(owner, name)| (owner.clone(), Arc::clone(name)));
+        // The listener is part of the key only if the filters depend on it, so that other listeners share the result.
+        let listener = match listener {
+            Some((owner, name)) if needs_listener(view, &stack) => Some((owner.clone(), Arc::clone(name))),
+            _ => None,
+        };
         FiltersOf { scope: PolicyScope { stack, gateway, listener }, traffic }
     }
 
+    /// Converts the settings that apply to this traffic to filters, and reports their problems to `cx`.
     fn convert(&self, cx: &mut PolicyContext<'_>, spec: &MergedSpec) -> Vec<Filter> {
         let path = FieldPath::of("spec");
         if let Some(PolicyMergeType::Other(other)) = spec.merge_type() {
@@ -141,6 +159,7 @@ impl FiltersOf {
                 );
             }
         }
+
         let filters = match (spec, self.traffic) {
             (MergedSpec::Security(spec), Traffic::Http) => security_policy::filters(cx, &path, spec),
             (MergedSpec::Security(spec), Traffic::L4 { route_kind, .. }) => {
@@ -158,31 +177,33 @@ impl Query for FiltersOf {
     type Value = PolicyFilters;
 
     fn compute(&self, view: &View<'_>) -> PolicyFilters {
-        let failure = || Err(self.scope.stack.failure());
-        let spec = match MergedSpec::of(view, &self.scope.stack) {
+        let spec = match MergedSpec::for_stack(view, &self.scope.stack) {
             Ok(spec) => spec,
             Err(error) => {
                 return PolicyFilters {
-                    filters: failure(),
+                    filters: Err(self.scope.stack.failure()),
                     checks_as_forward_auth: false,
                     clusters: Vec::new(),
                     findings: vec![error],
                 };
             }
         };
+
         let policies = self.scope.stack.policies();
-        let mut cx =
-            PolicyContext::new(Validator::for_objects(view, &policies), &self.scope, spec.settings());
+        let validator = Validator::for_objects(view, &policies);
+        let mut cx = PolicyContext::new(validator, &self.scope, spec.settings());
         let mut filters = self.convert(&mut cx, &spec);
         filters.shrink_to_fit();
-        let checks_as_forward_auth = spec.ext_auth().is_some_and(|ext_auth| {
-            security_policy::checks_as_forward_auth(
-                &mut cx,
-                &FieldPath::of("spec").field("extAuth"),
-                ext_auth,
-            )
-        });
-        let filters = if cx.fails_closed() { failure() } else { Ok(filters) };
+
+        let checks_as_forward_auth = match spec.ext_auth() {
+            Some(ext_auth) => {
+                let path = FieldPath::of("spec").field("extAuth");
+                security_policy::checks_as_forward_auth(&mut cx, &path, ext_auth)
+            }
+            None => false,
+        };
+
+        let filters = if cx.fails_closed() { Err(self.scope.stack.failure()) } else { Ok(filters) };
         let (clusters, findings) = cx.finish();
         PolicyFilters { filters, checks_as_forward_auth, clusters, findings }
     }
@@ -190,16 +211,24 @@ impl Query for FiltersOf {
 
 /// The top-level fields of a policy that cannot apply to L4 routes.
 fn http_only_fields(settings: &Value) -> Vec<FieldPath> {
-    let names = settings.as_object().into_iter().flatten().map(|(name, _)| name);
-    names.filter(|name| *name != "authorization").map(|name| FieldPath::of("spec").field(name)).collect()
+    let Some(fields) = settings.as_object() else { return Vec::new() };
+    fields
+        .keys()
+        .filter(|name| *name != "authorization")
+        .map(|name| FieldPath::of("spec").field(name))
+        .collect()
 }
 
 /// Whether the filters of a stack depend on how the listener determines a client's address.
 fn needs_listener(view: &View<'_>, stack: &PolicyStack) -> bool {
+    // Merging is costly, so only its result is memoized.
     if stack.merged_into.is_some() {
         return *view.get(&NeedsListener { stack: stack.clone() });
     }
-    matches!(view.object(&stack.policy), Some(Object::SecurityPolicy(policy)) if security_policy::matches_locations(&policy.spec))
+    match view.object(&stack.policy) {
+        Some(Object::SecurityPolicy(policy)) => security_policy::matches_locations(&policy.spec),
+        _ => false,
+    }
 }
 
 /// Query: [`needs_listener`] for a stack that must be merged first.
@@ -212,6 +241,9 @@ impl Query for NeedsListener {
     type Value = bool;
 
     fn compute(&self, view: &View<'_>) -> bool {
-        matches!(MergedSpec::of(view, &self.stack), Ok(MergedSpec::Security(spec)) if security_policy::matches_locations(&spec))
+        match MergedSpec::for_stack(view, &self.stack) {
+            Ok(MergedSpec::Security(spec)) => security_policy::matches_locations(&spec),
+            _ => false,
+        }
     }
 }

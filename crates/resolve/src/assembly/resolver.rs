@@ -1,7 +1,8 @@
 //! The entry points: full resolution and incremental updates.
 //!
 //! Resolution turns the objects in the store into the model that proxies serve, plus statuses and diagnostics. Each
-//! result is a memoised query that is *pinned*, so an update reruns only those that a change can affect.
+//! result is a memoised query that is *pinned*: the memo keeps it as a node, and says when a change has made it *stale*.
+//! An update reruns only the stale ones.
 
 mod backends;
 mod listener_clusters;
@@ -56,7 +57,9 @@ pub struct Changed {
 pub struct Resolver {
     engine: Engine,
     memo: Memo,
+    /// The objects that get a status or diagnostics.
     by_object: HashMap<ObjectKey, TrackedObject, FixedState>,
+    /// The node of the `EndpointsOf` query for each set of endpoints in use.
     by_endpoints: HashMap<EndpointsKey, NodeId, FixedState>,
     /// The node of [`AllBoundPorts`].
     ports: NodeId,
@@ -68,8 +71,9 @@ pub struct Resolver {
 /// An object whose result is kept up to date.
 struct TrackedObject {
     admission: Admission,
+    /// The node of the object's `ObjectResultOf` query.
     node: NodeId,
-    /// Its current result.
+    /// The object's current result. `None` until it is first computed.
     result: Option<Arc<ObjectResult>>,
 }
 
@@ -95,6 +99,8 @@ impl Resolver {
             overlaps: RouteOverlaps::default(),
             resolved: Resolved::default(),
         };
+
+        // Everything starts out stale.
         let mut stale = vec![ports];
         for kind in reported_kinds() {
             for key in store.keys(&Bucket::all(kind)).filter(|key| store.get(key).is_some()) {
@@ -104,6 +110,7 @@ impl Resolver {
         for key in store.rejected_keys().filter(|key| store.get(key).is_none() && is_reported(key.kind)) {
             stale.push(resolver.track(key, Admission::Rejected));
         }
+
         resolver.refresh(store, stale, Changed::default());
         resolver
     }
@@ -170,21 +177,21 @@ impl Resolver {
         self.memo.acme_requests()
     }
 
-    /// How those of the [requests](Self::acme_requests) are validated that use DNS-01.
+    /// The settings for validating those [certificate requests](Self::acme_requests) that use DNS-01.
     #[must_use]
     pub fn dns_challenges(&self, store: &Store) -> DnsChallenges {
-        crate::attachment::acme::dns_challenges(
-            &View::new(store, &self.engine, &self.memo),
-            &self.acme_requests(),
-        )
+        let view = View::new(store, &self.engine, &self.memo);
+        crate::attachment::acme::dns_challenges(&view, &self.acme_requests())
     }
 
     /// Whether a policy has errors, and all of them are downloads whose first attempt has not ended.
     #[must_use]
     pub fn lacks_only_downloads(&self, policy: &ObjectKey) -> bool {
-        let diagnostics = self.resolved.diagnostics.get(policy).into_iter().flat_map(|all| all.iter());
-        let mut errors = diagnostics.filter(|found| found.severity() == Severity::Error).peekable();
-        errors.peek().is_some() && errors.all(|error| *error.rule == DOWNLOAD_PENDING.rule)
+        let Some(diagnostics) = self.resolved.diagnostics.get(policy) else { return false };
+        let mut errors =
+            diagnostics.iter().filter(|diagnostic| diagnostic.severity() == Severity::Error).peekable();
+        let has_errors = errors.peek().is_some();
+        has_errors && errors.all(|error| *error.rule == DOWNLOAD_PENDING.rule)
     }
 
     /// The total number of query executions: a machine-independent measure of what changes cost.
@@ -199,6 +206,7 @@ impl Resolver {
     pub fn update(&mut self, store: &Store, changes: &ChangeSet) -> Changed {
         let mut stale = self.memo.invalidate(&View::new(store, &self.engine, &self.memo), changes);
         let mut changed = Changed::default();
+
         // `Refused` reports an admission error.
         let rejected_keys = changes.reports.iter().filter_map(|report| match report {
             ReportKey::Refused(key) => Some(key),
@@ -209,54 +217,65 @@ impl Resolver {
         // Objects that sort together tend to have equal statuses, which are interned if they are built
         // consecutively.
         keys.sort_unstable();
+
+        // The memo knows only the objects that are tracked. These have appeared, gone, or changed their admission.
         for key in keys {
-            let (before, now) =
-                (self.by_object.get(key).map(|tracked| tracked.admission), Admission::of(store, key));
-            if before != now {
-                self.untrack(key, &mut changed);
-                stale.extend(now.map(|admission| self.track(key, admission)));
+            let old_admission = self.by_object.get(key).map(|tracked| tracked.admission);
+            let new_admission = Admission::in_store(store, key);
+            if old_admission == new_admission {
+                continue;
+            }
+            self.untrack(key, &mut changed);
+            if let Some(admission) = new_admission {
+                stale.push(self.track(key, admission));
             }
         }
         self.refresh(store, stale, changed)
     }
 
-    /// Starts tracking an object.
+    /// Starts tracking an object. Returns its node, which is yet to be computed.
     fn track(&mut self, key: &ObjectKey, admission: Admission) -> NodeId {
-        let node =
-            self.memo.pin(&ObjectResultOf { key: key.clone(), admission, losses: self.overlaps.of(key) });
+        let losses = self.overlaps.losses(key);
+        let node = self.memo.pin(&ObjectResultOf { key: key.clone(), admission, losses });
         self.by_object.insert(key.clone(), TrackedObject { admission, node, result: None });
         node
     }
 
-    /// Replaces the query of a route whose losses have changed.
+    /// Replaces the query of a route whose *losses* have changed: the matches in which other routes take precedence over
+    /// it. Returns the new node. `None` if the route is not tracked.
     fn track_losses(&mut self, key: ObjectKey) -> Option<NodeId> {
         let tracked = self.by_object.get_mut(&key)?;
-        let losses = self.overlaps.of(&key);
+        let losses = self.overlaps.losses(&key);
         self.memo.unpin(tracked.node);
         tracked.node = self.memo.pin(&ObjectResultOf { key, admission: tracked.admission, losses });
         Some(tracked.node)
     }
 
-    /// Stops tracking an object.
+    /// Stops tracking an object, and removes its results.
     fn untrack(&mut self, key: &ObjectKey, changed: &mut Changed) {
         let Some(TrackedObject { node, result, .. }) = self.by_object.remove(key) else { return };
         self.memo.unpin(node);
         self.backends.replace_clusters(result.as_ref().map_or(&[], |old| &old.clusters), &[]);
-        let status = self.resolved.statuses.remove(key).is_some();
-        if self.resolved.diagnostics.remove(key).is_some() || status {
+
+        let had_status = self.resolved.statuses.remove(key).is_some();
+        let had_diagnostics = self.resolved.diagnostics.remove(key).is_some();
+        if had_status || had_diagnostics {
             changed.objects.insert(key.clone());
         }
     }
 
+    /// Computes the `stale` nodes, and brings the result up to date. Returns `changed` with all that this has changed.
     fn refresh(&mut self, store: &Store, mut stale: Vec<NodeId>, mut changed: Changed) -> Changed {
         // The ports come first, because the statuses of routes depend on their overlaps.
-        let view = View::new(store, &self.engine, &self.memo);
-        let ports = stale.contains(&self.ports).then(|| view.get(&AllBoundPorts));
-        if let Some(bindings) = &ports {
-            for route in self.overlaps.update(bindings) {
+        let mut new_ports = None;
+        if stale.contains(&self.ports) {
+            let ports = View::new(store, &self.engine, &self.memo).get(&AllBoundPorts);
+            for route in self.overlaps.update(&ports) {
                 stale.extend(self.track_losses(route));
             }
+            new_ports = Some(ports);
         }
+
         for node in stale {
             let view = View::new(store, &self.engine, &self.memo);
             if let Some(query) = self.memo.pinned::<ObjectResultOf>(node) {
@@ -266,26 +285,33 @@ impl Resolver {
                 self.backends.set_endpoints(&view.get(&query));
             }
         }
+
+        // Only now is it known which clusters are in use, and so which endpoints.
         self.track_endpoints(store);
         changed.model |= self.backends.publish(&mut self.resolved.model);
-        if let Some(bindings) = ports
-            && (bindings.local != self.resolved.model.ports || bindings.fleets != *self.resolved.model.fleets)
+
+        if let Some(ports) = new_ports
+            && (ports.local != self.resolved.model.ports || ports.fleets != *self.resolved.model.fleets)
         {
             let model = Arc::make_mut(&mut self.resolved.model);
-            model.ports.clone_from(&bindings.local);
-            model.fleets = Arc::new(bindings.fleets.clone());
+            model.ports.clone_from(&ports.local);
+            model.fleets = Arc::new(ports.fleets.clone());
             changed.model = true;
         }
+
         self.memo.collect();
         changed
     }
 
+    /// Takes over an object's new result: its clusters, its status and its diagnostics.
     fn apply_result(&mut self, key: ObjectKey, result: &Arc<ObjectResult>, changed: &mut Changed) {
         let Some(tracked) = self.by_object.get_mut(&key) else { return };
         let old = tracked.result.replace(Arc::clone(result));
+        // The memo keeps the old allocation if the result is equal.
         if old.as_ref().is_some_and(|old| Arc::ptr_eq(old, result)) {
             return;
         }
+
         self.backends.replace_clusters(old.as_ref().map_or(&[], |old| &old.clusters), &result.clusters);
         self.record_outcome(&key, &result.outcome);
         if old.is_none_or(|old| old.outcome != result.outcome) {
@@ -293,15 +319,19 @@ impl Resolver {
         }
     }
 
+    /// Stores an object's status and diagnostics, or removes the entries for what it no longer has.
     fn record_outcome(&mut self, key: &ObjectKey, outcome: &Outcome) {
-        match &outcome.status {
-            Some(status) => self.resolved.statuses.insert(key.clone(), Arc::clone(status)),
-            None => self.resolved.statuses.remove(key),
-        };
-        match outcome.diagnostics.is_empty() {
-            false => self.resolved.diagnostics.insert(key.clone(), Arc::clone(&outcome.diagnostics)),
-            true => self.resolved.diagnostics.remove(key),
-        };
+        if let Some(status) = &outcome.status {
+            self.resolved.statuses.insert(key.clone(), Arc::clone(status));
+        } else {
+            self.resolved.statuses.remove(key);
+        }
+
+        if outcome.diagnostics.is_empty() {
+            self.resolved.diagnostics.remove(key);
+        } else {
+            self.resolved.diagnostics.insert(key.clone(), Arc::clone(&outcome.diagnostics));
+        }
     }
 
     /// Starts tracking the endpoints of new clusters, and stops tracking those of removed ones.
@@ -312,6 +342,7 @@ impl Resolver {
                 self.memo.unpin(node);
             }
         }
+
         for key in endpoint_changes.new {
             let query = EndpointsOf { key: key.clone() };
             let node = self.memo.pin(&query);

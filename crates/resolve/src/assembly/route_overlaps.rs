@@ -1,7 +1,8 @@
-//! Follows the model's listeners, and keeps what each route loses to other routes.
+//! Keeps track of each route's *losses*: the matches in which another route on the same listener takes precedence.
 //!
-//! This is not a query: the status of every route would read it, and each change of it would run them all again. The
-//! resolver passes a route's overlaps to its status query as an argument instead.
+//! This is not a query, because the status of every route would read it, and each change would run them all again.
+//! Instead it follows the changes of the model's listeners, and the resolver passes a route's losses to its status query
+//! as an argument.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -19,22 +20,26 @@ use crate::base::route_kinds::RouteKind;
 /// What one route loses, on each listener where it loses anything.
 pub(crate) type Losses = BTreeMap<ListenerId, Vec<Overlap>>;
 
+/// The losses of all routes, as of the last `update`.
 #[derive(Default)]
 pub(crate) struct RouteOverlaps {
+    /// The ports as of the last update, with which the next one compares its own.
     bindings: Arc<Bindings>,
     listeners: HashMap<ListenerId, TrackedListener, RandomState>,
     by_route: HashMap<ObjectKey, Arc<Losses>, RandomState>,
 }
 
+/// A listener of the model, with the overlaps among its routes.
 #[derive(Default)]
 struct TrackedListener {
-    /// How many bound addresses serve it.
+    /// How many bound addresses serve the listener. It is forgotten when the last one goes.
     addresses: usize,
     overlaps: ListenerOverlaps,
 }
 
 impl RouteOverlaps {
-    pub(crate) fn of(&self, route: &ObjectKey) -> Option<Arc<Losses>> {
+    /// What a route loses to others. `None` if it loses nothing.
+    pub(crate) fn losses(&self, route: &ObjectKey) -> Option<Arc<Losses>> {
         self.by_route.get(route).cloned()
     }
 
@@ -42,40 +47,53 @@ impl RouteOverlaps {
     pub(crate) fn update(&mut self, bindings: &Arc<Bindings>) -> BTreeSet<ObjectKey> {
         let old = std::mem::replace(&mut self.bindings, Arc::clone(bindings));
         let mut changes = listener_changes(&old.local, &bindings.local);
-        let none = Arc::default();
-        for (fleet, old, new) in pairs(&old.fleets, &bindings.fleets, &none) {
-            // In the mesh, each namespace has listeners of its own.
+        let no_ports = Arc::default();
+        for (fleet, old_ports, new_ports) in changed_entries(&old.fleets, &bindings.fleets, &no_ports) {
+            // The mesh is left out, because each namespace has listeners of its own there.
             if *fleet != mesh_fleet() {
-                changes.extend(listener_changes(old, new));
+                changes.extend(listener_changes(old_ports, new_ports));
             }
         }
-        // A listener that moves to another address keeps its state if it is added first.
+
+        // Removals come last, so that a listener which moves to another address keeps its state.
         changes.sort_by_key(|change| change.new.is_none());
+
         let mut changed = BTreeSet::new();
         for change in changes {
             match (change.old, change.new) {
-                (old, Some(new)) => self.set_listener(&new, old.is_none(), &mut changed),
-                (Some(old), None) => self.release_listener(&old.id, &mut changed),
+                (None, Some(added)) => self.set_listener(&added, 1, &mut changed),
+                (Some(_), Some(edited)) => self.set_listener(&edited, 0, &mut changed),
+                (Some(removed), None) => self.release_listener(&removed.id, &mut changed),
                 (None, None) => {}
             }
         }
         changed
     }
 
-    fn set_listener(&mut self, listener: &Arc<Listener>, is_added: bool, changed: &mut BTreeSet<ObjectKey>) {
+    /// Records the current version of a listener, which is now served at `further_addresses` more addresses. Adds the
+    /// routes whose losses change to `changed`.
+    fn set_listener(
+        &mut self,
+        listener: &Arc<Listener>,
+        further_addresses: usize,
+        changed: &mut BTreeSet<ObjectKey>,
+    ) {
         let tracked = self.listeners.entry(listener.id.clone()).or_default();
-        tracked.addresses += usize::from(is_added);
-        let routes = tracked.overlaps.update(listener, |origin| route_kind(origin).is_some());
-        let with_overlaps = |route| {
+        tracked.addresses += further_addresses;
+        let affected_routes = tracked.overlaps.update(listener, |origin| route_kind(origin).is_some());
+
+        // The losses are copied out first, because `tracked` borrows from `self`.
+        let mut losses: Vec<(Origin, Vec<Overlap>)> = Vec::with_capacity(affected_routes.len());
+        for route in affected_routes {
             let overlaps = tracked.overlaps.of(&route).cloned().collect();
-            (route, overlaps)
-        };
-        let losses: Vec<(Origin, Vec<Overlap>)> = routes.into_iter().map(with_overlaps).collect();
+            losses.push((route, overlaps));
+        }
         for (route, overlaps) in losses {
             self.set_losses(&route, &listener.id, overlaps, changed);
         }
     }
 
+    /// Records that one address no longer serves a listener. With the last address, the losses on that listener end.
     fn release_listener(&mut self, id: &ListenerId, changed: &mut BTreeSet<ObjectKey>) {
         let Some(mut tracked) = self.listeners.remove(id) else { return };
         if tracked.addresses > 1 {
@@ -88,6 +106,7 @@ impl RouteOverlaps {
         }
     }
 
+    /// Replaces what a route loses on one listener. If that is a change, adds the route to `changed`.
     fn set_losses(
         &mut self,
         route: &Origin,
@@ -97,10 +116,11 @@ impl RouteOverlaps {
     ) {
         let Some(kind) = route_kind(route) else { return };
         let key = ObjectKey::new(kind, Arc::clone(&route.namespace), Arc::clone(&route.name));
-        let known = self.by_route.get(&key).and_then(|losses| losses.get(listener));
-        if known.map_or(&[][..], Vec::as_slice) == overlaps {
+        let old_overlaps = self.by_route.get(&key).and_then(|losses| losses.get(listener));
+        if old_overlaps.map(Vec::as_slice).unwrap_or_default() == overlaps {
             return;
         }
+
         let losses = Arc::make_mut(self.by_route.entry(key.clone()).or_default());
         if overlaps.is_empty() {
             losses.remove(listener);
@@ -114,24 +134,28 @@ impl RouteOverlaps {
     }
 }
 
-/// `None` for a route that no object defines, such as that of an ACME challenge.
+/// The kind of a route's object. `None` for a route that no object defines, such as that of an ACME challenge.
 fn route_kind(origin: &Origin) -> Option<Kind> {
     RouteKind::ALL.into_iter().map(RouteKind::kind).find(|kind| kind.as_str() == &*origin.kind)
 }
 
+/// The listeners that differ between two versions of some ports, once for each bound address.
 fn listener_changes(old: &Ports, new: &Ports) -> Vec<ListenerChange> {
-    let none = Arc::new(Port::default());
-    pairs(old, new, &none).flat_map(|(_, old, new)| new.since(old)).collect()
+    let empty_port = Arc::new(Port::default());
+    changed_entries(old, new, &empty_port)
+        .flat_map(|(_, old_port, new_port)| new_port.since(old_port))
+        .collect()
 }
 
-/// The keys whose values differ by pointer, with both values. `none` stands for a missing one.
-fn pairs<'m, K: Ord, V>(
+/// The entries that differ by pointer between two maps, each as its key, old value and new value. `missing` stands for
+/// the value of a key that a map lacks.
+fn changed_entries<'m, K: Ord, V>(
     old: &'m BTreeMap<K, Arc<V>>,
     new: &'m BTreeMap<K, Arc<V>>,
-    none: &'m Arc<V>,
+    missing: &'m Arc<V>,
 ) -> impl Iterator<Item = (&'m K, &'m Arc<V>, &'m Arc<V>)> {
-    let present = new.iter().map(move |(key, value)| (key, old.get(key).unwrap_or(none), value));
-    let removed = old.iter().filter(|(key, _)| !new.contains_key(key));
-    let all = present.chain(removed.map(move |(key, value)| (key, value, none)));
-    all.filter(|(_, old, new)| !Arc::ptr_eq(old, new))
+    let present = new.iter().map(move |(key, value)| (key, old.get(key).unwrap_or(missing), value));
+    let removed =
+        old.iter().filter(|(key, _)| !new.contains_key(key)).map(move |(key, value)| (key, value, missing));
+    present.chain(removed).filter(|(_, old_value, new_value)| !Arc::ptr_eq(old_value, new_value))
 }

@@ -1,7 +1,8 @@
 //! Builds the model's listeners and [`ports`] from the accepted listeners, their routes and their policies.
 //!
-//! [`tls`] loads their certificates. [`state`] (with the engine's reports) and [`overlaps`] (in TLS names) are the inputs
-//! of their status. [`listed_hosts`] adds the listeners of hosts that have owners.
+//! [`tls`] loads the listeners' certificates. [`listed_hosts`] adds a listener for each host that is reserved for some
+//! namespaces. A listener's status is made from [`state`], which includes the engine's reports, and from [`overlaps`],
+//! which finds TLS names that several listeners have.
 
 mod blocked_backends;
 mod client_options;
@@ -21,11 +22,12 @@ use std::sync::Arc;
 
 use portcullis_api::{Kind, ObjectKey};
 use portcullis_model::{
-    AccessLog, BindAddress, ClientOptions, Failure, FailureReason, L4Routes, Listener, ListenerFilters,
-    ListenerId, ListenerOptions, ListenerProtocol, Origin, Ports, Target, TlsServer, Transport,
+    AccessLog, BindAddress, Certificate, ClientOptions, Failure, FailureReason, L4Routes, Listener,
+    ListenerFilters, ListenerId, ListenerOptions, ListenerProtocol, Origin, Ports, Target, TlsServer,
+    Transport,
 };
 
-use crate::assembly::attached_routes::ListenerRoutes;
+use crate::assembly::attached_routes::{AttachedRoutes, ListenerRoutes};
 use crate::assembly::mesh_frontends::AllFrontends;
 use crate::attachment::acme::http_challenges;
 use crate::attachment::gateways::{ClientCertificate, FleetOf, GroupOf};
@@ -67,6 +69,7 @@ pub(crate) struct ServedListener {
 }
 
 impl ServedListener {
+    /// The listener's TLS settings with the certificates of its Ingresses. `None` if it has no usable certificate itself.
     fn with_host_certificates(
         &self,
         view: &View<'_>,
@@ -81,16 +84,20 @@ impl ServedListener {
         Option::as_ref(&with_hosts).map(|with_hosts| Arc::clone(&with_hosts.server))
     }
 
+    /// Whether Ingresses may attach to the listener, on an engine that does not keep the received forwarding headers
+    /// for them by itself.
     fn copies_forwarding_headers(&self, view: &View<'_>, listener: &DeclaredListener) -> bool {
         !view.engine().has(Capability::ReceivedForwardingHeaders)
             && listener.accepts_ingresses
             && !view.attached(Kind::IngressClass, &self.owner).is_empty()
     }
 
-    /// Those of the EnvoyProxy, or else the one that an IngressClass configures.
-    fn access_logs(&self, view: &View<'_>, index: usize, own: &Arc<[AccessLog]>) -> Arc<[AccessLog]> {
-        let defaults = gateway_defaults(view, &self.owner, index).filter(|_| own.is_empty());
-        Arc::clone(defaults.as_ref().map_or(own, |defaults| &defaults.access_logs))
+    /// The access logs of the EnvoyProxy or, if it has none, those that an IngressClass configures.
+    fn access_logs(&self, view: &View<'_>, index: usize, from_proxy: &Arc<[AccessLog]>) -> Arc<[AccessLog]> {
+        match gateway_defaults(view, &self.owner, index) {
+            Some(defaults) if from_proxy.is_empty() => Arc::clone(&defaults.access_logs),
+            _ => Arc::clone(from_proxy),
+        }
     }
 
     /// The options of the EnvoyProxy, with the tracing that an IngressClass configures if they have none.
@@ -98,19 +105,26 @@ impl ServedListener {
         &self,
         view: &View<'_>,
         index: usize,
-        own: &Arc<ListenerOptions>,
+        from_proxy: &Arc<ListenerOptions>,
     ) -> Arc<ListenerOptions> {
-        match default_tracing(view, &self.owner, index) {
-            None => Arc::clone(own),
-            tracing => Arc::new(ListenerOptions { tracing, ..ListenerOptions::clone(own) }),
-        }
+        let Some(tracing) = default_tracing(view, &self.owner, index) else { return Arc::clone(from_proxy) };
+        Arc::new(ListenerOptions { tracing: Some(tracing), ..ListenerOptions::clone(from_proxy) })
     }
 
+    /// The listener's index in its owner. `None` if it does not exist, or does not get its port.
     fn index_if_served(&self, view: &View<'_>) -> Option<usize> {
         let listeners = view.get(&DeclaredListeners { owner: self.owner.clone() });
         let index = listeners.iter().position(|listener| listener.name.as_str() == &*self.name)?;
         let decisions = view.get(&Decisions { owner: self.owner.clone() });
-        decisions.get(index).is_some_and(|decision| decision.holds_port()).then_some(index)
+        decisions.get(index)?.holds_port().then_some(index)
+    }
+
+    /// The Gateway's client certificate for TLS to backends, if it has one that is valid.
+    fn client_certificate(&self, view: &View<'_>) -> Option<Arc<Certificate>> {
+        match &*view.get(&ClientCertificate { gateway: self.gateway.clone() }) {
+            Some(Ok(certificate)) => Some(Arc::clone(certificate)),
+            Some(Err(_)) | None => None,
+        }
     }
 }
 
@@ -122,37 +136,37 @@ impl Query for ServedListener {
         let listeners = view.get(&DeclaredListeners { owner: self.owner.clone() });
         let listener = listeners.get(index)?;
         let attached = view.get(&ListenerRoutes { owner: self.owner.clone(), name: Arc::clone(&self.name) });
-        let policy_blocks = listener_blocks(view, &self.owner, (index, listener));
-        let fail_closed = listener.fail_closed.first().map(|finding| Failure {
-            status: 500,
-            reason: FailureReason::FilterUnresolved,
-            message: Arc::clone(&finding.message),
-        });
-        // Requests must fail as well as handshakes, because a connection may predate the change.
-        let failure = policy_blocks.first().map(PolicyBlock::failure).or(fail_closed);
-        let tls = view.get(&ListenerTls { owner: self.owner.clone(), index });
-        let server = match attached.certificates.is_empty() {
-            true => tls.server.clone(),
-            false => self.with_host_certificates(view, index, listener),
-        };
-        let tls_server =
-            || server.clone().filter(|_| !policy_blocks.iter().any(PolicyBlock::fails_handshakes));
+
+        let policy_blocks = listener_blocks(view, &self.owner, index, listener);
+        let failure = request_failure(listener, &policy_blocks);
         let unapplied = UnappliedPolicies { gateway: self.gateway.clone() };
-        let blocked_backends = BlockedBackends { view, policies: view.get(&unapplied) };
-        let l4 = || with_failure(blocked_backends.block_l4(attached.l4(ServedRoute::l4)), failure.as_ref());
-        let passthrough = || with_failure(attached.l4(ServedRoute::passthrough), failure.as_ref());
-        let protocol = protocol(listener, tls_server, l4, passthrough)?;
-        let filters = blocked_backends
-            .block_filters(&view.get(&FiltersOf { owner: self.owner.clone(), index }).filters);
-        // `Ask` holds the ExternalAuth checks, possibly none. Filters that already fail keep their own error.
-        let filters = match failure.filter(|_| listener.protocol.is_some_and(supports_filters)) {
-            Some(failure) if matches!(filters, ListenerFilters::Ask(_)) => ListenerFilters::Fail(failure),
-            _ => filters,
+
+        let tls = view.get(&ListenerTls { owner: self.owner.clone(), index });
+        let mut tls_server = if attached.certificates.is_empty() {
+            tls.server.clone()
+        } else {
+            self.with_host_certificates(view, index, listener)
         };
+        if policy_blocks.iter().any(PolicyBlock::fails_handshakes) {
+            tls_server = None;
+        }
+
+        let blocked_backends = BlockedBackends { view, policies: view.get(&unapplied) };
+        let protocol = protocol(listener, tls_server, &attached, &blocked_backends, failure.as_ref())?;
+
+        let declared_filters = view.get(&FiltersOf { owner: self.owner.clone(), index });
+        let mut filters = blocked_backends.block_filters(&declared_filters.filters);
+        // Filters that already fail keep their own error.
+        if let Some(failure) = failure
+            && listener.protocol.is_some_and(supports_filters)
+            && !matches!(filters, ListenerFilters::Fail(_))
+        {
+            filters = ListenerFilters::Fail(failure);
+        }
+
         let routes = blocked_backends.block_http(attached.http.clone());
         let settings = view.get(&SettingsOf { gateway: self.gateway.clone() });
-        let loaded_certificate = view.get(&ClientCertificate { gateway: self.gateway.clone() });
-        let client_certificate = loaded_certificate.as_ref().as_ref().and_then(|loaded| loaded.as_ref().ok());
+        let client_certificate = self.client_certificate(view);
         Some(Arc::new(Listener {
             id: ListenerId {
                 gateway: origin(&self.gateway),
@@ -166,7 +180,7 @@ impl Query for ServedListener {
             copies_forwarding_headers: self.copies_forwarding_headers(view, listener),
             acme_challenge: tls.acme_challenge.clone(),
             filters,
-            client_certificate: client_certificate.cloned(),
+            client_certificate,
             backend_tls: settings.backend_tls.clone(),
             route_order: settings.route_order,
             access_logs: self.access_logs(view, index, &settings.access_logs),
@@ -183,6 +197,20 @@ impl Query for ServedListener {
     }
 }
 
+/// The response to all traffic of a listener that a policy blocks, or that fails closed by itself.
+///
+/// Failing its handshakes is not enough, because a connection may predate the change.
+fn request_failure(listener: &DeclaredListener, policy_blocks: &[PolicyBlock]) -> Option<Failure> {
+    if let Some(block) = policy_blocks.first() {
+        return Some(block.failure());
+    }
+    let finding = listener.fail_closed.first()?;
+    Some(Failure {
+        status: 500,
+        reason: FailureReason::FilterUnresolved,
+        message: Arc::clone(&finding.message),
+    })
+}
 /// The options with the application protocols of the listener's `tls.options`.
 fn with_alpn(
     mut options: Arc<ClientOptions>,
@@ -195,46 +223,56 @@ fn with_alpn(
     options
 }
 
-/// The options with the Gateway's patches.
+/// The options with the Gateway's xDS patches, if the engine applies such patches.
 fn with_patches(
     view: &View<'_>,
     gateway: &ObjectKey,
     options: &Arc<ListenerOptions>,
 ) -> Arc<ListenerOptions> {
-    let patches = view.engine().applies_patches.then(|| view.get(&PatchesOf { gateway: gateway.clone() }));
-    match patches.filter(|patches| !patches.is_empty()) {
-        Some(patches) => {
-            Arc::new(ListenerOptions { patches: patches.to_vec(), ..ListenerOptions::clone(options) })
-        }
-        None => Arc::clone(options),
+    if !view.engine().applies_patches {
+        return Arc::clone(options);
     }
+    let patches = view.get(&PatchesOf { gateway: gateway.clone() });
+    if patches.is_empty() {
+        return Arc::clone(options);
+    }
+    Arc::new(ListenerOptions { patches: patches.to_vec(), ..ListenerOptions::clone(options) })
 }
 
-/// A listener's protocol in the model, with the TLS server and the L4 routes that it needs.
+/// A listener's protocol in the model, with the TLS server and the L4 routes that it needs. With a `failure`, the L4
+/// routes reach no backend. `None` if the protocol is unknown.
 fn protocol(
     listener: &DeclaredListener,
-    tls_server: impl Fn() -> Option<Arc<TlsServer>>,
-    l4: impl Fn() -> L4Routes,
-    passthrough: impl Fn() -> L4Routes,
+    tls_server: Option<Arc<TlsServer>>,
+    attached: &AttachedRoutes,
+    blocked_backends: &BlockedBackends<'_>,
+    failure: Option<&Failure>,
 ) -> Option<ListenerProtocol> {
+    let l4_routes = || with_failure(blocked_backends.block_l4(attached.l4(ServedRoute::l4)), failure);
+
     Some(match listener.protocol? {
         Protocol::Http => ListenerProtocol::Http,
-        Protocol::Https => ListenerProtocol::Https(tls_server()),
+        Protocol::Https => ListenerProtocol::Https(tls_server),
+        // A listener that fails closed must not pass TLS through, even if it is left without TLS settings.
         Protocol::Tls if listener.tls.is_some() || !listener.fail_closed.is_empty() => {
-            ListenerProtocol::TlsTerminate(tls_server(), l4())
+            ListenerProtocol::TlsTerminate(tls_server, l4_routes())
         }
-        Protocol::Tls => ListenerProtocol::TlsPassthrough(passthrough()),
-        Protocol::Tcp => ListenerProtocol::Tcp(l4()),
-        Protocol::Udp => ListenerProtocol::Udp(l4()),
-        Protocol::Http3 => ListenerProtocol::Http3(tls_server()),
+        Protocol::Tls => {
+            ListenerProtocol::TlsPassthrough(with_failure(attached.l4(ServedRoute::passthrough), failure))
+        }
+        Protocol::Tcp => ListenerProtocol::Tcp(l4_routes()),
+        Protocol::Udp => ListenerProtocol::Udp(l4_routes()),
+        Protocol::Http3 => ListenerProtocol::Http3(tls_server),
     })
 }
 
 /// The routes with every backend replaced by the failure, if there is one.
 fn with_failure(mut routes: L4Routes, failure: Option<&Failure>) -> L4Routes {
-    if let Some(failure) = failure {
-        let backends = routes.iter_mut().flat_map(|route| &mut Arc::make_mut(route).backends);
-        backends.for_each(|backend| backend.target = Target::Fail(failure.clone()));
+    let Some(failure) = failure else { return routes };
+    for route in &mut routes {
+        for backend in &mut Arc::make_mut(route).backends {
+            backend.target = Target::Fail(failure.clone());
+        }
     }
     routes
 }
@@ -265,15 +303,15 @@ impl Query for AllBoundPorts {
                 group_keys.extend(view.get(&GroupOf { gateway }).key().cloned());
             }
         }
+
         for group_key in group_keys {
             let group = view.get(&GroupOf { gateway: group_key.clone() });
             let ports = view.get(&GroupPorts { group_key });
-            match group.members.first().and_then(|member| member.fleet.as_ref()) {
-                // The Gateways of one fleet share its addresses, so they form one group.
-                Some(fleet) => drop(bindings.fleets.insert(origin(fleet), ports)),
-                None => {
-                    bindings.local.extend(ports.iter().map(|(address, port)| (*address, Arc::clone(port))));
-                }
+            // The Gateways of one fleet share its addresses, so they form one group.
+            if let Some(fleet) = group.members.first().and_then(|member| member.fleet.as_ref()) {
+                bindings.fleets.insert(origin(fleet), ports);
+            } else {
+                bindings.local.extend(ports.iter().map(|(address, port)| (*address, Arc::clone(port))));
             }
         }
         if view.engine().mesh.is_some() {
@@ -294,40 +332,56 @@ impl Query for GroupPorts {
 
     fn compute(&self, view: &View<'_>) -> Ports {
         let group = view.get(&GroupOf { gateway: self.group_key.clone() });
-        let addresses = group.members.iter().flat_map(|member| member.addresses.iter().copied());
+        let addresses: BTreeSet<IpAddr> =
+            group.members.iter().flat_map(|member| member.addresses.iter().copied()).collect();
         let has_owners = has_host_owners(view, &self.group_key);
+
         let mut ports = Ports::new();
-        for ip in addresses.collect::<BTreeSet<IpAddr>>() {
+        for ip in addresses {
             let members_at_ip = group.members.iter().filter(|member| member.covers(ip));
             let gateways: Arc<[ObjectKey]> = members_at_ip.map(|member| member.gateway.clone()).collect();
             let merged_ports = view.get(&AggregateOf(PortsOf { gateways: Arc::clone(&gateways) }));
+
             for (&(port, transport), merged) in &merged_ports.combined {
-                // A QUIC port serves the same listeners as the TCP port of that number, so it shares that entry. A
-                // UDP port has either one UDP listener or only QUIC listeners, so its first listener tells which it
-                // is.
+                let mut served = Arc::clone(&merged.port);
+
+                // A QUIC port serves the same listeners as the TCP port of that number. A UDP port has either one UDP
+                // listener or only QUIC listeners.
                 let is_quic = transport == Transport::Udp && merged.port.serves_http3();
-                let merged =
-                    merged_ports.combined.get(&(port, Transport::Tcp)).filter(|_| is_quic).unwrap_or(merged);
-                let is_split = has_owners && (transport == Transport::Tcp || is_quic);
-                let split =
-                    is_split.then(|| view.get(&SplitPortOf { gateways: Arc::clone(&gateways), port }));
-                let served =
-                    split.as_deref().and_then(Option::as_ref).map_or(&merged.port, |split| &split.port);
-                ports.insert(BindAddress { ip, port, transport }, Arc::clone(served));
+                if is_quic && let Some(tcp) = merged_ports.combined.get(&(port, Transport::Tcp)) {
+                    served = Arc::clone(&tcp.port);
+                }
+
+                // With host owners, each listed host gets a listener of its own.
+                if has_owners
+                    && (transport == Transport::Tcp || is_quic)
+                    && let Some(split) = &*view.get(&SplitPortOf { gateways: Arc::clone(&gateways), port })
+                {
+                    served = Arc::clone(&split.port);
+                }
+                ports.insert(BindAddress { ip, port, transport }, served);
             }
         }
         ports
     }
 }
 
-/// All that blocks a listener: policies that cannot be enforced, and a ClientTrafficPolicy that does not fit it or its port.
+/// All that blocks a listener: policies that cannot be enforced, and a ClientTrafficPolicy that does not fit the listener
+/// or its port.
 fn listener_blocks(
     view: &View<'_>,
     owner: &ObjectKey,
-    (index, listener): (usize, &DeclaredListener),
+    index: usize,
+    listener: &DeclaredListener,
 ) -> Vec<PolicyBlock> {
     let mut blocks = blocks_on_listener(view, owner, listener);
-    blocks.extend(client_policy(view, owner, index).and_then(|policy| policy.block.clone()));
-    blocks.extend(is_displaced(view, owner, index).then(PolicyBlock::for_displaced));
+    if let Some(policy) = client_policy(view, owner, index)
+        && let Some(block) = &policy.block
+    {
+        blocks.push(block.clone());
+    }
+    if is_displaced(view, owner, index) {
+        blocks.push(PolicyBlock::for_displaced());
+    }
     blocks
 }

@@ -1,7 +1,7 @@
 //! The status and diagnostics of each kind of object.
 //!
-//! A status describes what is finally served, so it may depend on every layer. The kinds that need nothing from a higher
-//! layer than their own write their status themselves.
+//! A status describes what is finally served, so it may depend on every layer. A kind whose status needs nothing from a
+//! higher layer than its own has its `outcome` function in its own module instead of here.
 
 mod backend;
 mod backend_tls_policy;
@@ -36,7 +36,8 @@ use crate::references::{backends, envoy_proxy, gateway_classes, http_route_filte
 pub use lost_traffic::ingress_path_field;
 pub(crate) use rejected::rejected_outcome;
 
-/// The status and diagnostics of an admitted object.
+/// The status and diagnostics of an object that has passed admission. For a route, `losses` are the matches in which
+/// other routes take precedence.
 pub(crate) fn admitted_outcome(view: &View<'_>, key: &ObjectKey, losses: Option<&Losses>) -> Outcome {
     match key.kind {
         Kind::GatewayClass => gateway_classes::outcome(view, key),

@@ -304,7 +304,7 @@ impl RoutePlace<'_> {
                 rule.filters = Vec::new();
                 rule.action = Action::Fail(failure);
             } else {
-                FilterApplier { place: self, effects }.rule(&mut rule, &policies);
+                FilterApplier { place: self, effects }.apply_to_rule(&mut rule, &policies);
             }
         }
 
@@ -374,7 +374,7 @@ impl RoutePlace<'_> {
                     backend.target = Target::Fail(failure.clone());
                 }
             } else {
-                FilterApplier { place: self, effects }.l4_route(route, &applied, &policies);
+                FilterApplier { place: self, effects }.apply_to_l4(route, &applied, &policies);
             }
         }
 

@@ -1,4 +1,5 @@
-//! The annotation `portcullis.dev/skip-authentication` of a SecurityPolicy. A mistake in it skips nothing.
+//! The annotation `portcullis.dev/skip-authentication` of a SecurityPolicy, which lets all clients, or those of some
+//! networks, pass without the policy's authentication. With a mistake in the annotation, nobody skips anything.
 
 use std::net::IpAddr;
 
@@ -14,10 +15,10 @@ use crate::base::finding::Finding;
 use crate::base::memo::Query;
 use crate::base::view::View;
 
-/// The most entries of a list. Envoy's configuration repeats the list for each of its filters that a client skips.
+/// The most networks in the annotation. Envoy's configuration repeats the list for each filter that a client skips.
 const MAX_ENTRIES: usize = 256;
 
-/// Query: what the clients of the rules under a stack of policies skip.
+/// Query: which clients skip which authentication, on the rules under a stack of policies.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub(super) struct AuthenticationSkipOf {
     pub(super) stack: PolicyStack,
@@ -25,8 +26,9 @@ pub(super) struct AuthenticationSkipOf {
 
 #[derive(Debug, Default, PartialEq, Eq)]
 pub(super) struct ResolvedSkip {
+    /// `None` if no client skips anything.
     pub(super) skip: Option<AuthenticationSkip>,
-    /// The warning for the most specific policy.
+    /// Why the annotation skips nothing, as a warning for the stack's most specific policy.
     pub(super) warning: Option<Finding>,
 }
 
@@ -57,26 +59,27 @@ impl Query for AuthenticationSkipOf {
 }
 
 impl AuthenticationSkipOf {
+    /// The skip that the policy's own annotation asks for, or else its parent's. `None` if there is none.
     fn skip(&self, view: &View<'_>) -> Result<Option<AuthenticationSkip>, SkipError> {
-        let own = skip_annotation(view, &self.stack.policy);
-        let clients = match own {
-            Some(own) => Some(parse(own)?),
-            // The parent has the warning for its own mistake.
-            None => {
-                self.stack.merged_into.as_ref().and_then(|parent| parse(skip_annotation(view, parent)?).ok())
-            }
+        let own_annotation = skip_annotation(view, &self.stack.policy);
+        let clients = match own_annotation {
+            Some(annotation) => Some(parse_clients(annotation)?),
+            None => self.inherited_clients(view),
         };
         let Some(clients) = clients else { return Ok(None) };
-        let Ok(MergedSpec::Security(merged)) = MergedSpec::of(view, &self.stack) else { return Ok(None) };
-
-        let mut kinds = authentication_kinds(&merged);
-        if own.is_none() {
-            kinds = inherited_kinds(view, &self.stack.policy, &merged);
-        } else if kinds.is_empty() {
-            return Err(SkipError::NoAuthentication);
-        }
-        if kinds.is_empty() {
+        let Ok(MergedSpec::Security(merged)) = MergedSpec::for_stack(view, &self.stack) else {
             return Ok(None);
+        };
+
+        let is_inherited = own_annotation.is_none();
+        let kinds = if is_inherited {
+            inherited_kinds(view, &self.stack.policy, &merged)
+        } else {
+            authentication_kinds(&merged)
+        };
+        if kinds.is_empty() {
+            // Only the policy that has the annotation is warned that it is useless.
+            return if is_inherited { Ok(None) } else { Err(SkipError::NoAuthentication) };
         }
 
         // A rule that a request is moved to trusts that the request has passed the filters of the first rule.
@@ -84,6 +87,12 @@ impl AuthenticationSkipOf {
             return Err(SkipError::RecomputesRoute);
         }
         Ok(Some(AuthenticationSkip::new(clients, kinds)))
+    }
+
+    /// The clients in the annotation of the parent policy. A mistake there gives `None`: the parent has the warning.
+    fn inherited_clients(&self, view: &View<'_>) -> Option<SkippingClients> {
+        let parent = self.stack.merged_into.as_ref()?;
+        parse_clients(skip_annotation(view, parent)?).ok()
     }
 }
 
@@ -97,6 +106,7 @@ impl SkipError {
                 (&SKIP_AUTHENTICATION_UNUSED, "has no effect")
             }
         };
+
         let path = FieldPath::of("metadata").field("annotations").key(SKIP_AUTHENTICATION_ANNOTATION);
         let mut finding =
             Finding::new(cause, path, format!("{SKIP_AUTHENTICATION_ANNOTATION} {verdict}: {self}"));
@@ -107,7 +117,8 @@ impl SkipError {
     }
 }
 
-fn parse(value: &str) -> Result<SkippingClients, SkipError> {
+/// Parses the annotation's value: `all`, or addresses and networks with commas between them.
+fn parse_clients(value: &str) -> Result<SkippingClients, SkipError> {
     match value.trim() {
         "all" => return Ok(SkippingClients::All),
         "" => return Err(SkipError::Empty),
@@ -125,6 +136,7 @@ fn parse(value: &str) -> Result<SkippingClients, SkipError> {
     Ok(SkippingClients::Networks(networks.into()))
 }
 
+/// The kinds of authentication filters that a policy configures.
 fn authentication_kinds(spec: &SecurityPolicySpec) -> FilterKinds {
     let fields = [
         (FilterKind::Auth, spec.ext_auth.is_some()),
@@ -136,23 +148,27 @@ fn authentication_kinds(spec: &SecurityPolicySpec) -> FilterKinds {
     fields.into_iter().filter(|(_, is_set)| *is_set).map(|(kind, _)| kind).collect()
 }
 
-/// The kinds that a parent's annotation covers: those of which the merging policy sets no field.
+/// The kinds of authentication that a parent's annotation lets clients skip: those of which the merging `policy` sets no
+/// field itself.
 fn inherited_kinds(view: &View<'_>, policy: &ObjectKey, merged: &SecurityPolicySpec) -> FilterKinds {
     let Some(Object::SecurityPolicy(policy)) = view.object(policy) else { return FilterKinds::NONE };
-    let mut kept = authentication_kinds(&policy.spec);
+    let mut unskippable = authentication_kinds(&policy.spec);
 
     // The policy's own login lets any request with a token pass, and relies on `jwt` to verify it.
     let passes_tokens = merged.oidc.as_ref().is_some_and(|oidc| oidc.pass_through_auth_header == Some(true));
-    if kept.contains(FilterKind::Oidc) && passes_tokens {
-        kept = kept.with(FilterKind::Jwt);
+    if unskippable.contains(FilterKind::Oidc) && passes_tokens {
+        unskippable = unskippable.with(FilterKind::Jwt);
     }
-    authentication_kinds(merged).iter().filter(|kind| !kept.contains(*kind)).collect()
+    authentication_kinds(merged).iter().filter(|kind| !unskippable.contains(*kind)).collect()
 }
 
+/// Whether any authentication of the policy has requests matched against the rules again.
 fn recomputes_route(spec: &SecurityPolicySpec) -> bool {
-    let mut providers = spec.jwt.iter().flat_map(|jwt| &jwt.providers);
-    spec.ext_auth.as_ref().is_some_and(|auth| auth.recompute_route == Some(true))
-        || providers.any(|provider| provider.recompute_route == Some(true))
+    if spec.ext_auth.as_ref().is_some_and(|auth| auth.recompute_route == Some(true)) {
+        return true;
+    }
+    let Some(jwt) = &spec.jwt else { return false };
+    jwt.providers.iter().any(|provider| provider.recompute_route == Some(true))
 }
 
 #[cfg(test)]

@@ -23,69 +23,86 @@ pub(crate) struct FilterApplier<'a> {
 }
 
 impl FilterApplier<'_> {
-    /// A rule that fails every request gets no filters, since one of them could respond in its place.
-    pub(crate) fn rule(&mut self, rule: &mut Rule, policies: &[AppliedPolicy]) {
+    /// Adds the filters of `policies` to a rule, or makes the rule fail if one of them fails closed. The rule's options are
+    /// replaced by a record of these policies.
+    pub(crate) fn apply_to_rule(&mut self, rule: &mut Rule, policies: &[AppliedPolicy]) {
+        let view = self.place.view;
         let mut extras = RuleExtras::default();
         for applied in policies {
+            // A rule that fails every request gets no filters, since one of them could respond in its place.
             if matches!(rule.action, Action::Fail(_)) {
                 break;
             }
-            let resolved = self.filters(PolicyStack::from_applied(applied), Traffic::Http);
+            let resolved = self.resolve_filters(PolicyStack::from_applied(applied), Traffic::Http);
             extras.checks_as_forward_auth |= resolved.checks_as_forward_auth;
             match &resolved.filters {
                 Ok(filters) => add_filters(rule, filters),
-                Err(failure) => (rule.filters, rule.action) = (Vec::new(), Action::Fail(failure.clone())),
+                Err(failure) => {
+                    rule.filters = Vec::new();
+                    rule.action = Action::Fail(failure.clone());
+                }
             }
         }
-        security_policy::describe_route(self.place.view, self.place.route, rule);
-        let provenance = |applied| self.place.view.get(&Provenance { applied });
-        let filter_policies: Vec<_> = policies.iter().cloned().map(provenance).collect();
+        security_policy::describe_route(view, self.place.route, rule);
+
+        let filter_policies: Vec<_> =
+            policies.iter().map(|applied| view.get(&Provenance { applied: applied.clone() })).collect();
         if let Some(applied) = policies.iter().find(|applied| applied.policy.kind == Kind::SecurityPolicy) {
-            let skip =
-                self.place.view.get(&AuthenticationSkipOf { stack: PolicyStack::from_applied(applied) });
+            let skip = view.get(&AuthenticationSkipOf { stack: PolicyStack::from_applied(applied) });
             extras.authentication_skip.clone_from(&skip.skip);
         }
+
         let mut options = RuleOptions { filter_policies, ..RuleOptions::default() };
         options.set_extras(&extras);
         rule.options = Some(Arc::new(options));
     }
 
-    /// The authorization is that of the most specific policy that has one.
-    pub(crate) fn l4_route(&mut self, route: &mut L4Route, applied: &AppliedPolicy, policies: &RulePolicies) {
+    /// Gives an L4 route the authorization of the most specific policy that has one. If a policy that is tried fails
+    /// closed, so does the route.
+    pub(crate) fn apply_to_l4(
+        &mut self,
+        route: &mut L4Route,
+        applied: &AppliedPolicy,
+        policies: &RulePolicies,
+    ) {
         // Only an authorization is inherited from wider policies.
-        let wider = applied.overridden.iter().filter(|policy| policy.kind == Kind::SecurityPolicy);
-        let wider = wider.map(|policy| PolicyStack::new(policy, None));
-        for stack in [PolicyStack::from_applied(applied)].into_iter().chain(wider) {
-            let mut attached = policies.of_rule.iter().chain(policies.of_listener.iter());
-            let target = attached
-                .find(|attached| attached.policy == stack.policy)
-                .map(|attached| attached.target.clone());
-            let is_whole_target = target.is_some_and(|target| carries_no_http(self.place.view, &target));
+        let wider_policies = applied.overridden.iter().filter(|policy| policy.kind == Kind::SecurityPolicy);
+        let wider_stacks = wider_policies.map(|policy| PolicyStack::new(policy, None));
+
+        for stack in [PolicyStack::from_applied(applied)].into_iter().chain(wider_stacks) {
+            let mut all_attached = policies.of_rule.iter().chain(policies.of_listener.iter());
+            let attached = all_attached.find(|attached| attached.policy == stack.policy);
+            let is_whole_target =
+                attached.is_some_and(|attached| carries_no_http(self.place.view, &attached.target));
             let traffic = Traffic::L4 { route_kind: self.place.route.kind, is_whole_target };
-            match self.filters(stack.clone(), traffic).filters.as_deref() {
+
+            match self.resolve_filters(stack.clone(), traffic).filters.as_deref() {
+                // This policy has no authorization.
                 Ok([]) => {}
-                Ok([filter, ..]) => {
+                Ok([authorization, ..]) => {
                     route.security_policy = Some(self.place.view.get(&L4Provenance { stack }));
-                    return security_policy::apply_to_l4(route, filter);
+                    security_policy::apply_to_l4(route, authorization);
+                    return;
                 }
-                Err(failure) => return close(route, failure),
+                Err(failure) => {
+                    fail_backends(route, failure);
+                    return;
+                }
             }
         }
     }
 
-    fn filters(&mut self, stack: PolicyStack, traffic: Traffic) -> Arc<PolicyFilters> {
+    /// The filters of a stack on this listener. Also records the stack's clusters, and whether it fails closed.
+    fn resolve_filters(&mut self, stack: PolicyStack, traffic: Traffic) -> Arc<PolicyFilters> {
         let RoutePlace { view, gateway, parent, listener, .. } = self.place;
         let policy = stack.policy.clone();
-        let resolved = view.get(&FiltersOf::new(
-            view,
-            stack,
-            Some(gateway.clone()),
-            Some((parent.key(), listener)),
-            traffic,
-        ));
-        self.effects
-            .clusters
-            .extend(resolved.clusters.iter().map(|cluster| (cluster.key.clone(), Arc::clone(cluster))));
+        let query =
+            FiltersOf::new(view, stack, Some(gateway.clone()), Some((parent.key(), listener)), traffic);
+        let resolved = view.get(&query);
+
+        for cluster in &resolved.clusters {
+            self.effects.clusters.insert(cluster.key.clone(), Arc::clone(cluster));
+        }
         if resolved.filters.is_err() {
             self.effects.failed_policies.insert(policy);
         }
@@ -93,14 +110,18 @@ impl FilterApplier<'_> {
     }
 }
 
-/// A rule's own CORS filter beats the policy's.
+/// Appends a policy's filters to a rule. A rule's own CORS filter takes precedence over the policy's.
 fn add_filters(rule: &mut Rule, filters: &[Filter]) {
-    let has_cors = rule.cors().is_some();
-    rule.filters
-        .extend(filters.iter().filter(|filter| !(has_cors && matches!(filter, Filter::Cors(_)))).cloned());
+    let has_own_cors = rule.cors().is_some();
+    for filter in filters {
+        let is_overridden = has_own_cors && matches!(filter, Filter::Cors(_));
+        if !is_overridden {
+            rule.filters.push(filter.clone());
+        }
+    }
 }
 
-fn close(route: &mut L4Route, failure: &Failure) {
+fn fail_backends(route: &mut L4Route, failure: &Failure) {
     for backend in &mut route.backends {
         backend.target = portcullis_model::Target::Fail(failure.clone());
     }
@@ -114,6 +135,7 @@ pub(super) fn carries_no_http(view: &View<'_>, target: &Target) -> bool {
     }
 }
 
+/// Query: whether all listeners that a target covers have an L4 protocol.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 struct HasOnlyL4Listeners {
     target: Target,
@@ -127,7 +149,7 @@ impl Query for HasOnlyL4Listeners {
     }
 }
 
-/// Query: the provenance of the filters of the rules under a policy. The rules share it.
+/// Query: which policy set each field that governs the rules under a policy. All these rules share the result.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 struct Provenance {
     applied: AppliedPolicy,
@@ -138,12 +160,13 @@ impl Query for Provenance {
 
     fn compute(&self, view: &View<'_>) -> EffectivePolicy {
         let stack = PolicyStack::from_applied(&self.applied);
-        let effective = MergedSpec::of(view, &stack).map(|spec| spec.settings()).unwrap_or_default();
+        let effective = MergedSpec::for_stack(view, &stack).map(|spec| spec.settings()).unwrap_or_default();
         provenance(view, &effective, &stack.policies(), &self.applied.overridden)
     }
 }
 
-/// Query: the provenance of an L4 route's authorization. The routes under the same policies share it.
+/// Query: which policy set each field of an L4 route's authorization. The routes under the same policies share the
+/// result.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 struct L4Provenance {
     stack: PolicyStack,
@@ -153,11 +176,11 @@ impl Query for L4Provenance {
     type Value = EffectivePolicy;
 
     fn compute(&self, view: &View<'_>) -> EffectivePolicy {
-        let mut effective = MergedSpec::of(view, &self.stack).map(|spec| spec.settings()).unwrap_or_default();
-        effective
-            .as_object_mut()
-            .into_iter()
-            .for_each(|fields| fields.retain(|name, _| name == "authorization"));
+        let mut effective =
+            MergedSpec::for_stack(view, &self.stack).map(|spec| spec.settings()).unwrap_or_default();
+        if let Some(fields) = effective.as_object_mut() {
+            fields.retain(|name, _| name == "authorization");
+        }
         provenance(view, &effective, &self.stack.policies(), &[])
     }
 }

@@ -14,41 +14,43 @@ use crate::base::finding::Finding;
 use crate::base::outcome::Outcome;
 use crate::base::view::View;
 
+/// The status and diagnostics of a policy, over all of its targets.
 pub(crate) fn outcome(view: &View<'_>, key: &ObjectKey) -> Outcome {
     policy_outcome(view, key, &|policy_use| findings(view, key, policy_use))
 }
 
+/// The findings of a policy for one of its targets, under one ancestor.
 fn findings(view: &View<'_>, key: &ObjectKey, policy_use: &PolicyUse<'_>) -> Vec<Finding> {
     let PolicyUse { target, ancestor, merged_into } = *policy_use;
     if ancestor.kind == Kind::Service {
+        let path = FieldPath::of("spec").field("targetRefs");
         let message = format!("it cannot be enforced for {ancestor}, a parent of {}", target.object);
-        return vec![Finding::new(
-            &MESH_PROTECTION_REFUSED,
-            FieldPath::of("spec").field("targetRefs"),
-            message,
-        )];
+        return vec![Finding::new(&MESH_PROTECTION_REFUSED, path, message)];
     }
-    let is_whole_target = carries_no_http(view, target);
-    let convert = |listener: Option<&CoveredListener>, l4_route_kind: Option<Kind>| {
-        let traffic =
-            l4_route_kind.map_or(Traffic::Http, |route_kind| Traffic::L4 { route_kind, is_whole_target });
-        let listener = listener.map(|listener| (&listener.owner, &listener.name));
-        let stack = PolicyStack::new(key, merged_into);
-        view.get(&FiltersOf::new(view, stack, parent_of(view, ancestor), listener, traffic)).findings.clone()
-    };
+
+    let is_l4_target = carries_no_http(view, target);
+    let l4_traffic = |route_kind| Traffic::L4 { route_kind, is_whole_target: is_l4_target };
     let listeners = covered_listeners(view, key, policy_use);
     let mut findings = Vec::new();
-    if listeners.iter().all(|listener| listener.l4_route_kind.is_some() != is_whole_target) {
-        findings = convert(None, is_whole_target.then_some(Kind::TcpRoute));
+
+    // If no listener carries the target's kind of traffic, the policy is checked for that traffic all the same.
+    let has_listener_for_target =
+        listeners.iter().any(|listener| listener.l4_route_kind.is_some() == is_l4_target);
+    if !has_listener_for_target {
+        let traffic = if is_l4_target { l4_traffic(Kind::TcpRoute) } else { Traffic::Http };
+        findings = conversion_findings(view, key, policy_use, None, traffic);
     }
+
     for listener in &listeners {
-        let mut found = convert(Some(listener), listener.l4_route_kind);
-        if listener.l4_route_kind.is_some() && !is_whole_target {
-            found = l4_warnings(view, key, &found);
+        let traffic = listener.l4_route_kind.map_or(Traffic::Http, l4_traffic);
+        let mut on_listener = conversion_findings(view, key, policy_use, Some(listener), traffic);
+        if listener.l4_route_kind.is_some() && !is_l4_target {
+            on_listener = l4_warnings(view, key, &on_listener);
         }
-        found.retain(|finding| !findings.contains(finding));
-        findings.append(&mut found);
+        on_listener.retain(|finding| !findings.contains(finding));
+        findings.append(&mut on_listener);
     }
+
     if key.kind == Kind::SecurityPolicy {
         let skip = view.get(&AuthenticationSkipOf { stack: PolicyStack::new(key, merged_into) });
         findings.extend(skip.warning.clone());
@@ -56,18 +58,33 @@ fn findings(view: &View<'_>, key: &ObjectKey, policy_use: &PolicyUse<'_>) -> Vec
     findings
 }
 
-/// What a policy that is accepted for HTTP listeners means for the L4 listeners beside them.
+/// The findings from converting a policy to filters for this traffic, on one listener or on none.
+fn conversion_findings(
+    view: &View<'_>,
+    key: &ObjectKey,
+    policy_use: &PolicyUse<'_>,
+    listener: Option<&CoveredListener>,
+    traffic: Traffic,
+) -> Vec<Finding> {
+    let stack = PolicyStack::new(key, policy_use.merged_into);
+    let gateway = parent_of(view, policy_use.ancestor);
+    let listener = listener.map(|listener| (&listener.owner, &listener.name));
+    view.get(&FiltersOf::new(view, stack, gateway, listener, traffic)).findings.clone()
+}
+
+/// The warnings for an L4 listener of a target that has HTTP listeners too, given the policy's `findings` for L4 traffic.
+///
+/// These are only warnings, so that the policy stays accepted for the HTTP listeners.
 fn l4_warnings(view: &View<'_>, key: &ObjectKey, findings: &[Finding]) -> Vec<Finding> {
-    let warning = |path, message: String| Finding::new(&POLICY_PARTLY_FOR_HTTP, path, message);
     if let Some(error) = findings.iter().find(|finding| finding.is_error()) {
-        return vec![warning(
-            error.path.clone(),
-            format!("{}; TLS, TCP and UDP routes get no traffic", error.message),
-        )];
+        let message = format!("{}; TLS, TCP and UDP routes get no traffic", error.message);
+        return vec![Finding::new(&POLICY_PARTLY_FOR_HTTP, error.path.clone(), message)];
     }
-    let unprotected = |path| {
+
+    let mut warnings = Vec::new();
+    for path in http_only_fields(&settings(view, key)) {
         let message = format!("{path} does not apply to the target's TLS, TCP and UDP listeners");
-        warning(path, message)
-    };
-    http_only_fields(&settings(view, key)).into_iter().map(unprotected).collect()
+        warnings.push(Finding::new(&POLICY_PARTLY_FOR_HTTP, path, message));
+    }
+    warnings
 }

@@ -39,6 +39,7 @@ impl Backends {
         }
     }
 
+    /// Adds a reference to a cluster, and records this version of it.
     fn acquire(&mut self, cluster: &Arc<Cluster>) {
         let key = &cluster.key;
         if let Some((current, ref_count)) = self.clusters.get_mut(key) {
@@ -49,34 +50,54 @@ impl Backends {
             }
             return;
         }
+
         self.unpublished_clusters.insert(key.clone(), Some(Arc::clone(cluster)));
         self.clusters.insert(key.clone(), (Arc::clone(cluster), 1));
-        let ref_count = self.endpoints.entry(key.endpoints.clone()).or_insert(0);
-        *ref_count += 1;
-        if *ref_count == 1 && !self.endpoint_changes.removed.remove(&key.endpoints) {
-            self.endpoint_changes.new.insert(key.endpoints.clone());
-        }
+        self.acquire_endpoints(&key.endpoints);
     }
 
+    /// Drops a reference to a cluster, and removes the cluster with its last one.
     fn release(&mut self, key: &ClusterKey) {
         let Some((_, ref_count)) = self.clusters.get_mut(key) else { return };
         *ref_count -= 1;
         if *ref_count > 0 {
             return;
         }
+
         self.clusters.remove(key);
         self.unpublished_clusters.insert(key.clone(), None);
-        let Some(ref_count) = self.endpoints.get_mut(&key.endpoints) else { return };
-        *ref_count -= 1;
-        if *ref_count == 0 {
-            self.endpoints.remove(&key.endpoints);
-            if !self.endpoint_changes.new.remove(&key.endpoints) {
-                self.endpoint_changes.removed.insert(key.endpoints.clone());
-            }
+        self.release_endpoints(&key.endpoints);
+    }
+
+    fn acquire_endpoints(&mut self, key: &EndpointsKey) {
+        let ref_count = self.endpoints.entry(key.clone()).or_insert(0);
+        *ref_count += 1;
+        if *ref_count > 1 {
+            return;
+        }
+
+        // A removal and an addition in the same update cancel out.
+        let was_just_removed = self.endpoint_changes.removed.remove(key);
+        if !was_just_removed {
+            self.endpoint_changes.new.insert(key.clone());
         }
     }
 
-    /// The changes since the last call.
+    fn release_endpoints(&mut self, key: &EndpointsKey) {
+        let Some(ref_count) = self.endpoints.get_mut(key) else { return };
+        *ref_count -= 1;
+        if *ref_count > 0 {
+            return;
+        }
+
+        self.endpoints.remove(key);
+        let was_just_added = self.endpoint_changes.new.remove(key);
+        if !was_just_added {
+            self.endpoint_changes.removed.insert(key.clone());
+        }
+    }
+
+    /// The endpoint sets that came into use or went out of use since the last call. The next `publish` removes the latter.
     pub(super) fn take_endpoint_changes(&mut self) -> EndpointChanges {
         let endpoint_changes = std::mem::take(&mut self.endpoint_changes);
         for key in &endpoint_changes.removed {
@@ -85,19 +106,19 @@ impl Backends {
         endpoint_changes
     }
 
+    /// Records the current version of an endpoint set, for the next `publish`.
     pub(super) fn set_endpoints(&mut self, endpoints: &Arc<Endpoints>) {
         self.unpublished_endpoints.insert(endpoints.key.clone(), Some(Arc::clone(endpoints)));
     }
 
-    /// Updates the model and returns whether it changed.
+    /// Writes the recorded changes into the model. Returns whether the model changed.
     pub(super) fn publish(&mut self, model: &mut Arc<Model>) -> bool {
-        let clusters = std::mem::take(&mut self.unpublished_clusters);
-        let endpoints = std::mem::take(&mut self.unpublished_endpoints);
-        let clusters = differing(&model.clusters, clusters);
-        let endpoints = differing(&model.endpoints, endpoints);
+        let clusters = differing(&model.clusters, std::mem::take(&mut self.unpublished_clusters));
+        let endpoints = differing(&model.endpoints, std::mem::take(&mut self.unpublished_endpoints));
         if clusters.is_empty() && endpoints.is_empty() {
             return false;
         }
+
         let model = Arc::make_mut(model);
         replace(&mut model.clusters, clusters);
         replace(&mut model.endpoints, endpoints);
@@ -105,19 +126,18 @@ impl Backends {
     }
 }
 
-/// The entries that differ from the map's, compared by pointer.
+/// The `entries` that would change the map, compared by pointer. An entry with `None` removes its key.
 fn differing<K: Ord, V>(
     map: &SharedMap<K, Arc<V>>,
     entries: BTreeMap<K, Option<Arc<V>>>,
 ) -> Vec<(K, Option<Arc<V>>)> {
-    let differs = |(key, new): &(K, Option<Arc<V>>)| match (new, map.get(key)) {
-        (Some(new), Some(old)) => !Arc::ptr_eq(new, old),
-        (new, old) => new.is_some() != old.is_some(),
-    };
-    entries.into_iter().filter(differs).collect()
+    entries
+        .into_iter()
+        .filter(|(key, new)| new.as_ref().map(Arc::as_ptr) != map.get(key).map(Arc::as_ptr))
+        .collect()
 }
 
-/// Replaces entries of a shared map. It is not copied if there is nothing to replace.
+/// Replaces or removes entries of a shared map. The map is not copied if there are none.
 fn replace<K: Ord + Clone, V: Clone>(map: &mut Arc<SharedMap<K, V>>, entries: Vec<(K, Option<V>)>) {
     if entries.is_empty() {
         return;

@@ -24,13 +24,18 @@ impl Query for ListenerClusters {
 
     fn compute(&self, view: &View<'_>) -> Vec<Arc<Cluster>> {
         let decisions = view.get(&Decisions { owner: self.owner.clone() });
-        let holding = decisions.iter().enumerate().filter(|(_, decision)| decision.holds_port());
         let mut keys = Vec::new();
-        for (index, _) in holding {
-            let outcome = view.get(&FiltersOf { owner: self.owner.clone(), index });
-            keys.extend(outcome.filters.clusters().cloned());
-            keys.extend(default_tracing(view, &self.owner, index).map(|tracing| tracing.collector));
+        for (index, decision) in decisions.iter().enumerate() {
+            if !decision.holds_port() {
+                continue;
+            }
+            let listener_filters = view.get(&FiltersOf { owner: self.owner.clone(), index });
+            keys.extend(listener_filters.filters.clusters().cloned());
+            if let Some(tracing) = default_tracing(view, &self.owner, index) {
+                keys.push(tracing.collector);
+            }
         }
+
         let mut clusters: Vec<_> =
             keys.into_iter().map(|key| Arc::clone(&*view.get(&ClusterOf { key }))).collect();
         if self.owner.kind == Kind::Gateway {

@@ -18,7 +18,7 @@ use crate::base::route_kinds::RouteKind;
 use crate::base::status_size;
 use crate::base::view::View;
 
-/// Whether admission accepted an object.
+/// Whether an object has passed admission: the validation that the store does before it takes an object.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub(super) enum Admission {
     /// The store has the object.
@@ -28,9 +28,15 @@ pub(super) enum Admission {
 }
 
 impl Admission {
-    pub(super) fn of(store: &Store, key: &ObjectKey) -> Option<Admission> {
-        let rejected = || store.admission_error(key).map(|_| Admission::Rejected);
-        store.get(key).map(|_| Admission::Admitted).or_else(rejected)
+    /// The admission of an object. `None` if the store has neither the object nor a rejection of it.
+    pub(super) fn in_store(store: &Store, key: &ObjectKey) -> Option<Admission> {
+        if store.get(key).is_some() {
+            Some(Admission::Admitted)
+        } else if store.admission_error(key).is_some() {
+            Some(Admission::Rejected)
+        } else {
+            None
+        }
     }
 }
 
@@ -44,8 +50,10 @@ pub(super) fn reported_kinds() -> impl Iterator<Item = Kind> {
     PARENT_KINDS.into_iter().chain(RouteKind::ALL.map(RouteKind::kind)).chain(OTHER_KINDS)
 }
 
+/// The kinds that routes depend on, directly or through a Gateway.
 const PARENT_KINDS: [Kind; 3] = [Kind::GatewayClass, Kind::Gateway, Kind::ListenerSet];
 
+/// The reported kinds that are neither parents nor routes.
 const OTHER_KINDS: [Kind; 16] = [
     Kind::ReferenceGrant,
     Kind::IngressClass,
@@ -70,7 +78,8 @@ const OTHER_KINDS: [Kind; 16] = [
 pub(super) struct ObjectResultOf {
     pub(super) key: ObjectKey,
     pub(super) admission: Admission,
-    /// What a route loses to others. A change of it is another query.
+    /// The matches in which a route loses to other routes. They are computed outside the memo, so they are part of the
+    /// key: when they change, the resolver pins another query.
     pub(super) losses: Option<Arc<Losses>>,
 }
 
@@ -95,11 +104,14 @@ impl Query for ObjectResultOf {
                 ObjectResult { outcome: rejected_outcome(view, key), clusters: Box::default() }
             }
         };
-        result.outcome.status.iter_mut().for_each(status_size::truncate);
+        if let Some(status) = &mut result.outcome.status {
+            status_size::truncate(status);
+        }
         result
     }
 }
 
+/// The clusters that an admitted object needs in the model.
 fn clusters(view: &View<'_>, key: &ObjectKey) -> Box<[Arc<Cluster>]> {
     match key.kind {
         Kind::Gateway | Kind::ListenerSet => {

@@ -1,5 +1,5 @@
-//! Blocks the backends whose BackendTLSPolicy is not in effect for a Gateway, because the policy's
-//! `status.ancestors` is full.
+//! Blocks the backends whose BackendTLSPolicy is not in effect for a Gateway, because the policy's `status.ancestors` is
+//! full. Such a backend must not be reached without its policy, so its traffic gets an error response.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -19,69 +19,81 @@ use crate::references::backends::ClusterOf;
 /// response.
 pub(super) struct BlockedBackends<'a> {
     pub(super) view: &'a View<'a>,
+    /// The BackendTLSPolicies that are not in effect for the Gateway. Nearly always empty.
     pub(super) policies: Arc<BTreeSet<ObjectKey>>,
 }
 
 impl BlockedBackends<'_> {
+    /// The HTTP or gRPC routes with their uses of blocked backends failing.
     pub(super) fn block_http(&self, routes: SharedList<Route>) -> SharedList<Route> {
         if self.policies.is_empty() {
             return routes;
         }
-        let block = |route: &Arc<Route>| {
-            let rules = route.rules.iter().map(|rule| self.block_rule(rule)).collect();
-            Arc::new(Route { rules, ..Route::clone(route) })
-        };
-        routes.iter().map(block).collect()
+        routes.iter().map(|route| self.block_route(route)).collect()
     }
 
-    pub(super) fn block_l4(&self, routes: Vec<Arc<L4Route>>) -> Vec<Arc<L4Route>> {
+    /// The L4 routes with their blocked backends failing.
+    pub(super) fn block_l4(&self, mut routes: Vec<Arc<L4Route>>) -> Vec<Arc<L4Route>> {
         if self.policies.is_empty() {
             return routes;
         }
-        let block = |route: Arc<L4Route>| {
-            let mut route = (*route).clone();
-            route.backends.iter_mut().for_each(|backend| self.block_backend(backend));
-            Arc::new(route)
-        };
-        routes.into_iter().map(block).collect()
+        for route in &mut routes {
+            for backend in &mut Arc::make_mut(route).backends {
+                self.block_backend(backend);
+            }
+        }
+        routes
     }
 
-    /// If an authorization service is blocked, every request fails.
+    /// A listener's filters. If one of their authorization services is blocked, they fail every request.
     pub(super) fn block_filters(&self, filters: &ListenerFilters) -> ListenerFilters {
-        match filters.clusters().any(|cluster| self.is_blocked(cluster)) {
-            true => ListenerFilters::Fail(failure()),
-            false => filters.clone(),
+        if filters.clusters().any(|cluster| self.is_blocked(cluster)) {
+            ListenerFilters::Fail(failure())
+        } else {
+            filters.clone()
         }
     }
 
+    fn block_route(&self, route: &Route) -> Arc<Route> {
+        let rules = route.rules.iter().map(|rule| self.block_rule(rule)).collect();
+        Arc::new(Route { rules, ..route.clone() })
+    }
+
+    /// A rule with its blocked backends failing. If a filter's service is blocked, the whole rule fails.
     fn block_rule(&self, rule: &Arc<Rule>) -> Arc<Rule> {
         if rule.filters.iter().flat_map(Filter::clusters).any(|cluster| self.is_blocked(cluster)) {
             let action = Action::Fail(failure());
-            return Arc::new(Rule { filters: Vec::new(), action, ..(**rule).clone() });
+            return Arc::new(Rule { filters: Vec::new(), action, ..Rule::clone(rule) });
         }
+
         let Action::Forward(Forward { mut backends }) = rule.action.clone() else { return Arc::clone(rule) };
-        backends.iter_mut().for_each(|backend| self.block_backend(backend));
-        Arc::new(Rule { action: Action::Forward(Forward { backends }), ..(**rule).clone() })
+        for backend in &mut backends {
+            self.block_backend(backend);
+        }
+        Arc::new(Rule { action: Action::Forward(Forward { backends }), ..Rule::clone(rule) })
     }
 
-    /// A pool is also blocked with its endpoint picker.
+    /// Makes a backend fail if it is blocked, or if the service of one of its filters is, such as a pool's endpoint picker.
     fn block_backend(&self, backend: &mut WeightedBackend) {
-        let of_filters = backend.filters.iter().flat_map(Filter::clusters);
-        if backend.cluster().into_iter().chain(of_filters).any(|cluster| self.is_blocked(cluster)) {
+        let is_blocked = backend.cluster().is_some_and(|cluster| self.is_blocked(cluster))
+            || backend.filters.iter().flat_map(Filter::clusters).any(|cluster| self.is_blocked(cluster));
+        if is_blocked {
             backend.target = Target::Fail(failure());
         }
     }
 
-    fn is_blocked(&self, cluster: &ClusterKey) -> bool {
+    /// Whether a cluster's TLS settings come from one of the policies that are not in effect.
+    fn is_blocked(&self, key: &ClusterKey) -> bool {
         if self.policies.is_empty() {
             return false;
         }
-        let cluster = self.view.get(&ClusterOf { key: cluster.clone() });
-        let policy = cluster.tls.as_ref().map(|tls| &tls.origin);
-        policy.is_some_and(|policy| self.policies.iter().any(|unapplied| origin(unapplied) == *policy))
+        let cluster = self.view.get(&ClusterOf { key: key.clone() });
+        let Some(tls) = &cluster.tls else { return false };
+        self.policies.iter().any(|unapplied| origin(unapplied) == tls.origin)
     }
 }
 
+/// The response for traffic to a blocked backend.
 fn failure() -> Failure {
     Failure {
         status: 500,

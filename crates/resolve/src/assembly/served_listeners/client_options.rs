@@ -18,10 +18,12 @@ use crate::base::memo::Query;
 use crate::base::view::View;
 use crate::policy_kinds::client_traffic::client_policy;
 
-/// The options of the listener with this index. A class of Envoy Gateway has its defaults for paths.
+/// The client options of the listener with this index.
 pub(super) fn client_options(view: &View<'_>, owner: &ObjectKey, index: usize) -> Arc<ClientOptions> {
     let mut options = policy_options(view, owner, index);
-    // A policy must not undo what it says nothing about.
+
+    // A policy replaces the defaults from an IngressClass, but must not undo those that it says nothing about. Each is
+    // compared first, so that unchanged options stay shared.
     if let Some(defaults) = gateway_defaults(view, owner, index) {
         let ClientOptions { proxy_protocol_peers, scheme, .. } = &*defaults.client;
         if options.proxy_protocol_peers != *proxy_protocol_peers {
@@ -31,9 +33,9 @@ pub(super) fn client_options(view: &View<'_>, owner: &ObjectKey, index: usize) -
             Arc::make_mut(&mut options).scheme.uses_proxy_port = scheme.uses_proxy_port;
         }
     }
-    let gateway = parent_of(view, owner).map(|key| view.get(&ManagedGateway { key }));
-    let class = gateway.as_deref().and_then(Option::as_ref).map(|gateway| &gateway.class);
-    if class.is_some_and(|class| class.controller.as_str() == ENVOY_GATEWAY_CONTROLLER)
+
+    // Under Envoy Gateway's controller name, paths are normalized by its defaults unless a policy says otherwise.
+    if has_envoy_gateway_class(view, owner)
         && client_policy(view, owner, index).is_none_or(|policy| !policy.sets_path)
     {
         Arc::make_mut(&mut options).path =
@@ -42,12 +44,22 @@ pub(super) fn client_options(view: &View<'_>, owner: &ObjectKey, index: usize) -
     options
 }
 
+/// Whether a listener's owner belongs to a Gateway whose class names Envoy Gateway's controller.
+fn has_envoy_gateway_class(view: &View<'_>, owner: &ObjectKey) -> bool {
+    let Some(key) = parent_of(view, owner) else { return false };
+    let gateway = view.get(&ManagedGateway { key });
+    Option::as_ref(&gateway)
+        .is_some_and(|gateway| gateway.class.controller.as_str() == ENVOY_GATEWAY_CONTROLLER)
+}
+
+/// The options of the listener's ClientTrafficPolicy. Without a policy, they are the defaults from an IngressClass.
 fn policy_options(view: &View<'_>, owner: &ObjectKey, index: usize) -> Arc<ClientOptions> {
     let Some(policy) = client_policy(view, owner, index) else {
         return gateway_defaults(view, owner, index)
             .map(|defaults| Arc::clone(&defaults.client))
             .unwrap_or_default();
     };
+
     if policy.uses_default_host
         && policy.block.is_none()
         && let Some(options) = view.get(&OptionsWithDefaultHost { owner: owner.clone(), index }).as_ref()
@@ -76,18 +88,23 @@ impl Query for OptionsWithDefaultHost {
     }
 }
 
-/// The listener's hostname, or else the only exact hostname of its routes.
+/// The listener's hostname if it is exact, or else the only exact hostname that its routes serve there. `None` if they
+/// have none, or several.
 ///
 /// Source: `HTTP10Settings.useDefaultHost`.
 fn default_host(view: &View<'_>, owner: &ObjectKey, listener: &DeclaredListener) -> Option<Hostname> {
     if let HostPattern::Exact(hostname) = &listener.hostname {
         return Some(hostname.clone());
     }
+
     let routes = view.get(&ListenerRoutes { owner: owner.clone(), name: listener.name.shared() });
-    let patterns = routes.http.iter().flat_map(|route| &route.hostnames);
-    let mut hostnames: BTreeSet<&Hostname> = patterns
-        .filter_map(|pattern| if let HostPattern::Exact(hostname) = pattern { Some(hostname) } else { None })
-        .filter(|hostname| listener.hostname.matches(hostname.as_str()))
-        .collect();
-    hostnames.pop_first().filter(|_| hostnames.is_empty()).cloned()
+    let mut hostnames = BTreeSet::new();
+    for pattern in routes.http.iter().flat_map(|route| &route.hostnames) {
+        if let HostPattern::Exact(hostname) = pattern
+            && listener.hostname.matches(hostname.as_str())
+        {
+            hostnames.insert(hostname);
+        }
+    }
+    if hostnames.len() == 1 { hostnames.pop_first().cloned() } else { None }
 }

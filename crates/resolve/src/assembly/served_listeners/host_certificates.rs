@@ -1,4 +1,7 @@
 //! Adds the certificates of Ingresses to the TLS settings of their listener.
+//!
+//! Each Ingress *offers* a certificate and a client validation for each of its hosts. The listener takes at most one of
+//! each for a host.
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, PoisonError};
@@ -10,7 +13,8 @@ use crate::assembly::attached_routes::{IngressCertificates, ListenerRoutes};
 use crate::base::memo::{Changes, Query};
 use crate::base::view::View;
 
-/// Query: a listener's TLS settings with those certificates.
+/// Query: a listener's TLS settings with the certificates of its Ingresses. `None` if the listener has no usable
+/// certificate of its own.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub(super) struct WithHostCertificates {
     pub(super) tls: ListenerTls,
@@ -21,10 +25,10 @@ pub(super) struct WithHostCertificates {
 /// The TLS settings of a listener that has a usable certificate.
 pub(super) struct ServerWithHosts {
     pub(super) server: Arc<TlsServer>,
-    /// What it was built from, so that the next version visits only the hosts that differ.
+    /// The offers that `server` was built from, so that the next version visits only the hosts that differ.
     offered: Arc<IngressCertificates>,
-    /// The version before. By the next change engines have let go of it, so it can be updated in place. Copying
-    /// thousands of hosts would cost more than the rest of that change.
+    /// The previous version's map of hosts. By the next change engines have let go of it, so it can be updated in place.
+    /// Copying thousands of hosts would cost more than the rest of that change.
     spare: Mutex<Option<HostMap>>,
 }
 
@@ -54,11 +58,13 @@ impl Query for WithHostCertificates {
     fn compute(&self, view: &View<'_>) -> Option<ServerWithHosts> {
         let server = view.get(&self.tls).server.clone()?;
         let offered = view.get(&CertificatesOf(self.routes.clone()));
-        let by_host = by_host(&server, &self.hostname, offered.iter().map(|((host, _), tls)| (host, tls)));
+        let offers = offered.iter().map(|((host, _), tls)| (host, tls));
+        let by_host = choose_host_settings(&server, &self.hostname, offers);
         let server = Arc::new(TlsServer { by_host: Arc::new(by_host), ..TlsServer::clone(&server) });
         Some(ServerWithHosts { server, offered, spare: Mutex::default() })
     }
 
+    /// If only the offers have changed, chooses again for just the hosts whose offers differ.
     fn update_incrementally(
         &self,
         view: &View<'_>,
@@ -68,6 +74,7 @@ impl Query for WithHostCertificates {
         changed.only::<CertificatesOf>()?;
         let old = old.as_ref()?;
         let offered = view.get(&CertificatesOf(self.routes.clone()));
+
         let spare = old.spare.lock().unwrap_or_else(PoisonError::into_inner).take();
         let mut map = spare.unwrap_or_else(|| old.host_map());
 
@@ -76,7 +83,7 @@ impl Query for WithHostCertificates {
         for ((host, _), _) in gone.iter().chain(&new).map(Arc::as_ref) {
             let offers = offered.equal_range(|(other, _)| other.cmp(host)).map(|(_, tls)| (host, tls));
             hosts.remove(host);
-            hosts.extend(by_host(&old.server, &self.hostname, offers));
+            hosts.extend(choose_host_settings(&old.server, &self.hostname, offers));
         }
 
         let server = Arc::new(TlsServer { by_host: map.by_host, ..TlsServer::clone(&old.server) });
@@ -84,30 +91,35 @@ impl Query for WithHostCertificates {
     }
 }
 
-/// What a listener with this hostname takes of the settings that Ingresses offer for their hosts.
-pub(super) fn by_host<'o>(
+/// Chooses the TLS settings by host for a listener with this hostname, from those that Ingresses offer. For each host,
+/// the first offer of a certificate wins, and so does the first offer of a client validation.
+pub(super) fn choose_host_settings<'o>(
     server: &TlsServer,
     hostname: &HostPattern,
     offered: impl Iterator<Item = (&'o HostPattern, &'o HostTls)>,
 ) -> BTreeMap<HostPattern, HostTls> {
-    // An Ingress replaces only a wildcard of the listener, and only for narrower hosts.
-    let is_listeners = |host: &HostPattern| {
-        let names = server.certificates.iter().flat_map(|certificate| certificate.names());
-        names.chain([hostname]).any(|name| name.meet(host) == Some(name))
-    };
-    // The certificate and the client validation of a host may come from different namespaces.
     let mut by_host: BTreeMap<HostPattern, HostTls> = BTreeMap::new();
     for (host, tls) in offered.filter(|(host, _)| host.intersects(hostname)) {
-        let merged = by_host.entry(host.clone()).or_default();
-        if merged.certificate.is_none() && !is_listeners(host) {
-            merged.certificate.clone_from(&tls.certificate);
+        // The certificate and the client validation of a host may come from different namespaces.
+        let chosen = by_host.entry(host.clone()).or_default();
+        if chosen.certificate.is_none() && !keeps_own_certificate(server, hostname, host) {
+            chosen.certificate.clone_from(&tls.certificate);
         }
-        if merged.clients.is_none() {
-            merged.clients.clone_from(&tls.clients);
+        if chosen.clients.is_none() {
+            chosen.clients.clone_from(&tls.clients);
         }
     }
+
     by_host.retain(|_, tls| *tls != HostTls::default());
     by_host
+}
+
+/// Whether the listener's own certificates serve `host`, whatever an Ingress offers. An Ingress replaces only a wildcard
+/// of the listener, and only for narrower hosts.
+fn keeps_own_certificate(server: &TlsServer, listener_hostname: &HostPattern, host: &HostPattern) -> bool {
+    let certificate_names = server.certificates.iter().flat_map(|certificate| certificate.names());
+    // The intersection is `name` itself if `name` is at least as narrow as `host`.
+    certificate_names.chain([listener_hostname]).any(|name| name.meet(host) == Some(name))
 }
 
 /// Query: only the certificates of a listener's routes, so that other edits of routes change nothing.

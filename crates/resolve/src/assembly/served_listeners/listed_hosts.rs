@@ -1,9 +1,13 @@
-//! Gives each name that [host ownership](crate::attachment::host_owners) lists a listener of its own.
+//! Gives each *listed name* a listener of its own. A listed name is a hostname that
+//! [host ownership](crate::attachment::host_owners) reserves for some namespaces.
 //!
-//! The most specific listener gets all requests and handshakes for its hosts (GatewayHTTPListenerIsolation). So a copy
-//! of a listener that has only one name, and only the routes and certificates of that name's namespaces, reserves it on
-//! any engine and leaves the precedence among those routes as it is. The copy exists whether or not another namespace
-//! competes, so that no object of theirs moves connections between listeners.
+//! The most specific listener gets all requests and handshakes for its hosts (GatewayHTTPListenerIsolation). So a name
+//! is reserved by a copy of a *declared* listener, one that an object defines. The copy has only that name, and only
+//! the routes and certificates of the name's namespaces. This works on any engine, and leaves the precedence among those
+//! routes as it is.
+//!
+//! The copy exists whether or not another namespace competes for the name, so that no object of such a namespace moves
+//! connections between listeners.
 //!
 //! [`layout`] decides which listener is copied for which name, and [`parts`] fills the copies.
 
@@ -24,13 +28,15 @@ use crate::base::view::View;
 use layout::Layout;
 use parts::Splitter;
 
-/// Query: a TCP port of these Gateways, with a listener for each listed name.
+/// Query: a TCP port of these Gateways, with a listener for each listed name. `None` if they have no such port, or no
+/// host owners.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub(super) struct SplitPortOf {
     pub(super) gateways: Arc<[ObjectKey]>,
     pub(super) port: u16,
 }
 
+/// A port with its listed names split off, and what an incremental update needs.
 #[derive(PartialEq)]
 pub(super) struct SplitPort {
     /// The port with only the listeners that objects declare.
@@ -42,6 +48,7 @@ pub(super) struct SplitPort {
 }
 
 impl SplitPortOf {
+    /// The port before it is split.
     fn declared(&self, view: &View<'_>) -> Option<Arc<Port>> {
         let ports = view.get(&AggregateOf(PortsOf { gateways: Arc::clone(&self.gateways) }));
         ports.combined.get(&(self.port, Transport::Tcp)).map(|merged| Arc::clone(&merged.port))
@@ -57,9 +64,11 @@ impl Query for SplitPortOf {
         let declared = self.declared(view)?;
         let owners = host_owners(view, self.gateways.first()?)?;
         let layout = Layout::new(&declared, &owners);
+
         let mut listeners = vec![None; layout.len()];
         for (source, parts) in declared.listeners.iter().zip(&layout.parts) {
-            for (index, listener) in (Splitter { owners: &owners, source, parts }).split(view) {
+            let splitter = Splitter { owners: &owners, source, parts };
+            for (index, listener) in splitter.split(view) {
                 if let Some(slot) = listeners.get_mut(index) {
                     *slot = Some(listener);
                 }
@@ -69,7 +78,8 @@ impl Query for SplitPortOf {
         Some(SplitPort { declared, owners, layout: Arc::new(layout), port })
     }
 
-    /// An edit of HTTP routes touches only the listeners of their hosts.
+    /// If only HTTP and gRPC routes have changed, updates just the listeners of their hosts. After any other change, this
+    /// returns `None`, and the port is split afresh.
     fn update_incrementally(
         &self,
         view: &View<'_>,
@@ -78,40 +88,47 @@ impl Query for SplitPortOf {
     ) -> Option<Self::Value> {
         changed.only::<AggregateOf<PortsOf>>()?;
         let old = old.as_ref()?;
-        let declared =
-            self.declared(view).filter(|new| new.listeners.len() == old.declared.listeners.len())?;
+        let declared = self.declared(view)?;
+        if declared.listeners.len() != old.declared.listeners.len() {
+            return None;
+        }
+
         let mut port = Arc::clone(&old.port);
         let versions = old.declared.listeners.iter().zip(&declared.listeners);
         for ((earlier, source), parts) in versions.zip(&old.layout.parts) {
             if Arc::ptr_eq(earlier, source) {
                 continue;
             }
-            if without_routes(earlier) != without_routes(source) {
+            if without_http_routes(earlier) != without_http_routes(source) {
                 return None;
             }
             let splitter = Splitter { owners: &old.owners, source, parts };
             splitter.update_routes(earlier, &mut Arc::make_mut(&mut port).listeners);
         }
+
         let owners = Arc::clone(&old.owners);
         Some(Some(SplitPort { declared, owners, layout: Arc::clone(&old.layout), port }))
     }
 
-    /// Engines compare pointers to detect that a listener is unchanged.
+    /// Keeps the old allocation of each unchanged listener, because engines compare pointers to detect changes.
     fn reuse(new: &mut Self::Value, old: &Self::Value) {
         let (Some(new), Some(old)) = (new, old) else { return };
         if new.port == old.port {
-            return new.port.clone_from(&old.port);
+            new.port.clone_from(&old.port);
+            return;
         }
-        let earlier: HashMap<&ListenerId, &Arc<Listener>> =
+
+        let old_listeners: HashMap<&ListenerId, &Arc<Listener>> =
             old.port.listeners.iter().map(|listener| (&listener.id, listener)).collect();
-        let shared = |listener: &Arc<Listener>| {
-            let same = earlier.get(&listener.id).copied().filter(|earlier| *earlier == listener);
-            Arc::clone(same.unwrap_or(listener))
-        };
-        new.port = Arc::new(Port { listeners: new.port.listeners.iter().map(shared).collect() });
+        let listeners = new.port.listeners.iter().map(|listener| match old_listeners.get(&listener.id) {
+            Some(&unchanged) if unchanged == listener => Arc::clone(unchanged),
+            _ => Arc::clone(listener),
+        });
+        new.port = Arc::new(Port { listeners: listeners.collect() });
     }
 }
 
-fn without_routes(listener: &Listener) -> Listener {
+/// A copy of a listener without its HTTPRoutes and GRPCRoutes.
+fn without_http_routes(listener: &Listener) -> Listener {
     Listener { routes: SharedList::new(), grpc_routes: SharedList::new(), ..listener.clone() }
 }

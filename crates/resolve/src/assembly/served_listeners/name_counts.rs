@@ -1,5 +1,8 @@
-//! Counts the names of a port's TLS listeners to find those that overlap, so that a client may reuse a connection
-//! for the wrong listener. [`HostPattern::covering`] yields a name and every wildcard that matches it.
+//! Counts the names of a port's TLS listeners to find those that overlap. Where names overlap, a client may reuse a
+//! connection for the wrong listener.
+//!
+//! Comparing all pairs of listeners would be too slow. Instead, each listener is counted under its names and under every
+//! wildcard that matches them, which [`HostPattern::covering`] yields.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -34,15 +37,17 @@ pub(super) struct NameCounts {
     pub(super) overlapping: OverlappingNames,
 }
 
-/// How many listeners have exactly this name, and how many have it or a name that it matches as a wildcard.
+/// The numbers of listeners that are counted under one name, or a change of these numbers.
 #[derive(Clone, Copy, Default, PartialEq, Eq)]
 struct ListenerCounts {
+    /// The listeners that have exactly this name.
     exact: isize,
+    /// The listeners that have this name, or a name that it matches as a wildcard.
     covered: isize,
 }
 
 impl ListenerCounts {
-    /// Whether one listener has exactly this name and another has it too, or has a name that it matches.
+    /// Whether one listener has exactly this name, and another has it too or has a name that it matches.
     fn overlaps(self) -> bool {
         self.exact > 0 && self.covered > 1
     }
@@ -53,27 +58,45 @@ impl NameCounts {
         self.listeners.is_empty()
     }
 
-    /// Counts the names of listeners that are added (1) or removed (-1).
+    /// Updates the counts. Each item has the names of one listener, with 1 if it is added or -1 if it is removed.
     pub(super) fn count<'n>(&mut self, listeners: impl IntoIterator<Item = (&'n [HostPattern], isize)>) {
+        // The changes are summed first, so that the names which a listener keeps leave the shared maps untouched.
         let mut changes: BTreeMap<HostPattern, ListenerCounts> = BTreeMap::new();
         for (names, delta) in listeners {
             let exact_names: BTreeSet<&HostPattern> = names.iter().collect();
-            for name in names.iter().flat_map(HostPattern::covering).collect::<BTreeSet<_>>() {
-                let exact = if exact_names.contains(&name) { delta } else { 0 };
+            let covering_names: BTreeSet<HostPattern> =
+                names.iter().flat_map(HostPattern::covering).collect();
+            for name in covering_names {
+                let is_exact = exact_names.contains(&name);
                 let change = changes.entry(name).or_default();
-                *change = ListenerCounts { exact: change.exact + exact, covered: change.covered + delta };
+                change.covered += delta;
+                if is_exact {
+                    change.exact += delta;
+                }
             }
         }
-        for (name, change) in changes.into_iter().filter(|(_, change)| *change != ListenerCounts::default()) {
-            self.listeners.update(name.clone(), |old| {
-                let old = old.copied().unwrap_or_default();
-                let new =
-                    ListenerCounts { exact: old.exact + change.exact, covered: old.covered + change.covered };
-                if old.overlaps() != new.overlaps() {
-                    self.overlapping.0.update(name, |_| new.overlaps().then_some(()));
-                }
-                (new.covered > 0).then_some(new)
-            });
+
+        for (name, change) in changes {
+            if change != ListenerCounts::default() {
+                self.apply(name, change);
+            }
+        }
+    }
+
+    /// Adds a change to the counts of one name, and records whether listeners now overlap at that name.
+    fn apply(&mut self, name: HostPattern, change: ListenerCounts) {
+        let mut old = ListenerCounts::default();
+        let mut new = ListenerCounts::default();
+        self.listeners.update(name.clone(), |counts| {
+            old = counts.copied().unwrap_or_default();
+            new = ListenerCounts { exact: old.exact + change.exact, covered: old.covered + change.covered };
+            (new.covered > 0).then_some(new)
+        });
+
+        match (old.overlaps(), new.overlaps()) {
+            (false, true) => self.overlapping.0.insert(name, ()),
+            (true, false) => self.overlapping.0.update(name, |_| None),
+            (false, false) | (true, true) => {}
         }
     }
 }

@@ -18,20 +18,21 @@ use crate::base::aggregate::{Aggregate, AggregateOf};
 use crate::base::memo::{Barrier, Query};
 use crate::base::view::View;
 
-/// How a listener overlaps others of its port, if it does.
+/// How a listener overlaps others of its port. `None` if it does not, or does not terminate TLS.
 pub(crate) fn overlap(view: &View<'_>, owner: &ObjectKey, listener: &DeclaredListener) -> Option<Overlap> {
     listener.tls.as_ref()?;
-    let names = view.get(&TlsNamesOf { owner: owner.clone() });
-    let names = names.iter().find(|names| *names.listener == *listener.name.as_str())?;
+    let all_names = view.get(&TlsNamesOf { owner: owner.clone() });
+    let names = all_names.iter().find(|names| *names.listener == *listener.name.as_str())?;
     let group_key = view.get(&GroupOf { gateway: parent_of(view, owner)? }).key().cloned()?;
+
     let overlapping = view.get(&Overlaps { group_key, port: listener.port });
-    let by_hostname =
-        || overlapping.hostnames.overlaps_any(slice::from_ref(&names.hostname)).then_some(Overlap::Hostnames);
-    overlapping
-        .certificates
-        .overlaps_any(&names.certificates)
-        .then_some(Overlap::Certificates)
-        .or_else(by_hostname)
+    if overlapping.certificates.overlaps_any(&names.certificates) {
+        Some(Overlap::Certificates)
+    } else if overlapping.hostnames.overlaps_any(slice::from_ref(&names.hostname)) {
+        Some(Overlap::Hostnames)
+    } else {
+        None
+    }
 }
 
 /// The hostname and certificate names of an accepted listener that terminates TLS.
@@ -53,24 +54,32 @@ impl Query for TlsNamesOf {
     type Value = Vec<TlsNames>;
 
     fn compute(&self, view: &View<'_>) -> Vec<TlsNames> {
-        let owner = || self.owner.clone();
-        if view.get(&RankOf { owner: owner() }).is_none() {
+        let owner = &self.owner;
+        // Only a served Gateway or an attached ListenerSet has a rank.
+        if view.get(&RankOf { owner: owner.clone() }).is_none() {
             return Vec::new();
         }
-        let listeners = view.get(&DeclaredListeners { owner: owner() });
-        let decisions = view.get(&Decisions { owner: owner() });
+
+        let listeners = view.get(&DeclaredListeners { owner: owner.clone() });
+        let decisions = view.get(&Decisions { owner: owner.clone() });
         let mut names = Vec::with_capacity(listeners.len());
         for (index, (listener, decision)) in listeners.iter().zip(decisions.iter()).enumerate() {
-            if listener.tls.is_some() && decision.holds_port() {
-                let tls = view.get(&ListenerTls { owner: owner(), index });
-                let certificates = tls.server.iter().flat_map(|server| server.certificates.iter());
-                names.push(TlsNames {
-                    listener: listener.name.shared(),
-                    port: listener.port,
-                    hostname: listener.hostname.clone(),
-                    certificates: certificates.flat_map(|one| one.names().iter().cloned()).collect(),
-                });
+            if listener.tls.is_none() || !decision.holds_port() {
+                continue;
             }
+            let tls = view.get(&ListenerTls { owner: owner.clone(), index });
+            let certificates =
+                tls.server.as_ref().map(|server| server.certificates.as_slice()).unwrap_or_default();
+            names.push(TlsNames {
+                listener: listener.name.shared(),
+                port: listener.port,
+                hostname: listener.hostname.clone(),
+                certificates: certificates
+                    .iter()
+                    .flat_map(|certificate| certificate.names())
+                    .cloned()
+                    .collect(),
+            });
         }
         names
     }
@@ -113,13 +122,19 @@ impl Aggregate for AllNames {
         old: Option<&Vec<TlsNames>>,
         new: Option<&Vec<TlsNames>>,
     ) {
-        let removed = old.into_iter().flatten().map(|names| (names, -1));
-        let all = removed.chain(new.into_iter().flatten().map(|names| (names, 1)));
-        for port in all.clone().map(|(names, _)| names.port).collect::<BTreeSet<u16>>() {
-            let on_port = || all.clone().filter(|(names, _)| names.port == port);
+        // Each listener's names, with the change of their counts.
+        let removed = old.map(Vec::as_slice).unwrap_or_default().iter().map(|names| (names, -1));
+        let added = new.map(Vec::as_slice).unwrap_or_default().iter().map(|names| (names, 1));
+        let changes = removed.chain(added);
+
+        let ports: BTreeSet<u16> = changes.clone().map(|(names, _)| names.port).collect();
+        for port in ports {
+            let on_port = changes.clone().filter(|(names, _)| names.port == port);
             let ByNameKind { hostnames, certificates } = combined.entry(port).or_default();
-            hostnames.count(on_port().map(|(names, delta)| (slice::from_ref(&names.hostname), delta)));
-            certificates.count(on_port().map(|(names, delta)| (names.certificates.as_slice(), delta)));
+            hostnames.count(on_port.clone().map(|(names, delta)| (slice::from_ref(&names.hostname), delta)));
+            certificates.count(on_port.map(|(names, delta)| (names.certificates.as_slice(), delta)));
+
+            // Every listener has a hostname, so the port has no TLS listener left.
             if hostnames.is_empty() {
                 combined.remove(&port);
             }
@@ -145,12 +160,15 @@ impl Query for Overlaps {
     fn compute(&self, view: &View<'_>) -> ByNameKind<OverlappingNames> {
         let group = view.get(&GroupOf { gateway: self.group_key.clone() });
         // Barrier queries are refreshed even after their group has merged into another, which changes its key.
-        let is_current_key = group.key() == Some(&self.group_key);
-        let names = is_current_key.then(|| view.get(&AggregateOf(AllNames { gateways: group.gateways() })));
-        let on_port = names.and_then(|names| names.combined.get(&self.port).cloned()).unwrap_or_default();
+        if group.key() != Some(&self.group_key) {
+            return ByNameKind::default();
+        }
+
+        let names = view.get(&AggregateOf(AllNames { gateways: group.gateways() }));
+        let Some(on_port) = names.combined.get(&self.port) else { return ByNameKind::default() };
         ByNameKind {
-            hostnames: on_port.hostnames.overlapping,
-            certificates: on_port.certificates.overlapping,
+            hostnames: on_port.hostnames.overlapping.clone(),
+            certificates: on_port.certificates.overlapping.clone(),
         }
     }
 }

@@ -22,7 +22,7 @@ pub(super) struct ServedListenersOf {
     owner: ObjectKey,
 }
 
-/// The rank of a listener's object, and the listener's index in it.
+/// What orders the listeners of a port: the precedence of a listener's object, then the listener's index in that object.
 type Position = (Arc<Rank>, usize);
 
 type PositionedListeners = Vec<(Position, Arc<Listener>)>;
@@ -34,11 +34,20 @@ impl Query for ServedListenersOf {
         let rank = view.get(&RankOf { owner: self.owner.clone() });
         let Some(rank) = rank.as_ref() else { return PositionedListeners::new() };
         let declared = view.get(&DeclaredListeners { owner: self.owner.clone() });
-        let served = declared.iter().enumerate().filter_map(|(index, listener)| {
-            let (gateway, owner, name) = (rank.gateway.clone(), self.owner.clone(), listener.name.shared());
-            Some(((Arc::clone(rank), index), (*view.get(&ServedListener { gateway, owner, name })).clone()?))
-        });
-        served.collect()
+
+        let mut served = PositionedListeners::new();
+        for (index, listener) in declared.iter().enumerate() {
+            let query = ServedListener {
+                gateway: rank.gateway.clone(),
+                owner: self.owner.clone(),
+                name: listener.name.shared(),
+            };
+            if let Some(listener) = &*view.get(&query) {
+                let position = (Arc::clone(rank), index);
+                served.push((position, Arc::clone(listener)));
+            }
+        }
+        served
     }
 }
 
@@ -46,7 +55,7 @@ impl Query for ServedListenersOf {
 #[derive(Clone, Default)]
 pub(super) struct MergedPort {
     pub(super) port: Arc<Port>,
-    /// Sorted and parallel to `port.listeners`, so a search here gives the index there.
+    /// The positions, sorted and in the order of `port.listeners`. So a search here gives the index there.
     positions: SharedList<Position>,
 }
 
@@ -54,8 +63,10 @@ impl MergedPort {
     /// Inserts or replaces the listener at a position, or removes it if `None`.
     fn set(&mut self, position: &Position, listener: Option<&Arc<Listener>>) {
         let slot = self.positions.search(|other| other.cmp(position));
-        if slot.is_ok() != listener.is_some() {
-            self.positions.set(slot, listener.map(|_| Arc::new(position.clone())));
+        let is_insertion_or_removal = slot.is_ok() != listener.is_some();
+        if is_insertion_or_removal {
+            let entry = listener.is_some().then(|| Arc::new(position.clone()));
+            self.positions.set(slot, entry);
         }
         Arc::make_mut(&mut self.port).listeners.set(slot, listener.cloned());
     }
@@ -91,13 +102,16 @@ impl Aggregate for PortsOf {
         old: Option<&PositionedListeners>,
         new: Option<&PositionedListeners>,
     ) {
-        let (old, new) = (by_port_and_position(old), by_port_and_position(new));
-        let added_or_changed = new.keys().filter(|key| old.get(key) != new.get(key));
-        for key @ (port_key, position) in
-            added_or_changed.chain(old.keys().filter(|key| !new.contains_key(key)))
-        {
+        let old_listeners = by_port_and_position(old);
+        let new_listeners = by_port_and_position(new);
+        let added_or_changed =
+            new_listeners.keys().filter(|key| old_listeners.get(key) != new_listeners.get(key));
+        let removed = old_listeners.keys().filter(|key| !new_listeners.contains_key(key));
+
+        for key in added_or_changed.chain(removed) {
+            let (port_key, position) = key;
             let merged = combined.entry(*port_key).or_default();
-            merged.set(position, new.get(key).copied());
+            merged.set(position, new_listeners.get(key).copied());
             if merged.positions.is_empty() {
                 combined.remove(port_key);
             }
@@ -107,12 +121,14 @@ impl Aggregate for PortsOf {
 
 type ByPortAndPosition<'p> = BTreeMap<((u16, Transport), &'p Position), &'p Arc<Listener>>;
 
+/// Indexes an object's listeners by port, transport and position. An HTTP/3 listener is there for both transports.
 fn by_port_and_position(positioned: Option<&PositionedListeners>) -> ByPortAndPosition<'_> {
-    let mut by_port_and_position = ByPortAndPosition::new();
-    for (position, listener) in positioned.into_iter().flatten() {
+    let mut listeners = ByPortAndPosition::new();
+    let Some(positioned) = positioned else { return listeners };
+    for (position, listener) in positioned {
         for transport in listener.protocol.transports() {
-            by_port_and_position.insert(((listener.port, *transport), position), listener);
+            listeners.insert(((listener.port, *transport), position), listener);
         }
     }
-    by_port_and_position
+    listeners
 }

@@ -22,6 +22,7 @@ pub(crate) struct ListenerStates {
     pub(crate) owner: ObjectKey,
 }
 
+/// All that a listener's status is made from.
 #[derive(Clone, Debug, PartialEq)]
 pub(crate) struct ListenerState {
     pub(crate) decision: Decision,
@@ -30,26 +31,26 @@ pub(crate) struct ListenerState {
     pub(crate) port_holder: Option<ObjectKey>,
     pub(crate) tls: Arc<TlsOutcome>,
     pub(crate) filters: Arc<FilterOutcome>,
-    /// The policies that block its traffic, because they cannot be enforced.
+    /// The policies that block the listener's traffic, because they cannot be enforced.
     pub(crate) blocking_policies: Vec<PolicyBlock>,
-    /// Whether it is blocked because an older ListenerSet's policy governs its port.
+    /// Whether the listener is blocked because an older ListenerSet's policy governs its port.
     pub(crate) is_displaced: bool,
     pub(crate) programmed: Programmed,
 }
 
-/// Whether traffic is served.
+/// Whether a listener serves traffic, as its `Programmed` condition reports it.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) enum Programmed {
     Yes,
-    /// The engine has not confirmed it yet.
+    /// The engine has not confirmed the listener yet.
     AwaitingConfirmation,
-    /// No proxy is running that could serve it. Holds the status message that says why.
+    /// No proxy is running that could serve the listener. Holds the status message that says why.
     AwaitingProxy(Arc<str>),
-    /// Its first automatic certificate is being ordered. Holds the status message.
+    /// The listener's first automatic certificate is being ordered. Holds the status message.
     AwaitingCertificate(Arc<str>),
-    /// Its port cannot be bound; the engine tries again.
+    /// The listener's port cannot be bound, for this reason. The engine tries again.
     PortUnavailable(String),
-    /// The engine rejected its configuration.
+    /// The engine rejected the listener's configuration, for this reason.
     Rejected(String),
     /// The Gateway has no address that can be bound. This is not the listener's fault.
     NoAddress,
@@ -63,7 +64,7 @@ impl ListenerState {
         self.decision == Decision::Accepted && !matches!(self.programmed, Programmed::PortUnavailable(_))
     }
 
-    /// Whether all references of its certificates and filters resolve.
+    /// Whether all references of the listener's certificates and filters resolve.
     pub(crate) fn is_resolved(&self) -> bool {
         self.tls.unresolved.is_empty() && self.filters.unresolved.is_empty()
     }
@@ -83,15 +84,16 @@ impl ListenerState {
     }
 }
 
-/// Whether all of the listener's transports are bound.
+/// Whether the listener's port is bound on all of its transports, and otherwise why not.
 fn bind_state(view: &View<'_>, gateway: &ObjectKey, listener: &DeclaredListener) -> Programmed {
     let mut programmed = Programmed::Yes;
     for transport in listener.transports() {
-        let (gateway, port, transport) = (gateway.clone(), listener.port, *transport);
-        match &*view.get(&BindStateOf { gateway, port, transport }) {
+        let query = BindStateOf { gateway: gateway.clone(), port: listener.port, transport: *transport };
+        match &*view.get(&query) {
             BindState::Bound => {}
             BindState::Rejected(why) => return Programmed::Rejected(why.clone()),
             BindState::Unavailable(why) => return Programmed::PortUnavailable(why.clone()),
+            // Another transport may still have a worse state.
             BindState::AwaitingConfirmation => programmed = Programmed::AwaitingConfirmation,
             BindState::AwaitingProxy(pending_message) => {
                 return Programmed::AwaitingProxy(Arc::clone(pending_message));
@@ -102,12 +104,12 @@ fn bind_state(view: &View<'_>, gateway: &ObjectKey, listener: &DeclaredListener)
     programmed
 }
 
-/// Whether no proxy of its fleet has the listener yet. Its port may be bound all the same, for other listeners.
+/// Whether no proxy of the fleet has the listener yet. Its port may be bound all the same, for other listeners.
 fn is_unacknowledged(view: &View<'_>, owner: &ObjectKey, listener: &DeclaredListener) -> bool {
     view.fleet_pending_reason(&listener_key(owner, listener.name.as_str())).is_some()
 }
 
-/// The state of a listener that terminates TLS and has no certificate.
+/// The state of a listener that terminates TLS and has no certificate. It may be waiting for an automatic one.
 fn without_certificate(
     view: &View<'_>,
     gateway: &ObjectKey,
@@ -123,55 +125,87 @@ fn without_certificate(
     }
 }
 
+/// The older Gateway that has taken the port of a Gateway's listener. Always `None` for a ListenerSet, which must not
+/// learn of other Gateways.
 fn port_holder(view: &View<'_>, owner: &ObjectKey, decision: Decision) -> Option<ObjectKey> {
-    let (Kind::Gateway, Decision::Lost(Loss::PortTakenByOlderGateway(holder))) = (owner.kind, decision)
-    else {
+    if owner.kind != Kind::Gateway {
         return None;
-    };
-    view.get(&GroupOf { gateway: owner.clone() }).members.get(holder).map(|member| member.gateway.clone())
+    }
+    let Decision::Lost(Loss::PortTakenByOlderGateway(member_index)) = decision else { return None };
+    let group = view.get(&GroupOf { gateway: owner.clone() });
+    group.members.get(member_index).map(|member| member.gateway.clone())
+}
+
+/// What decides whether a listener that is accepted, on a Gateway that is accepted, serves traffic.
+struct AcceptedListener<'a> {
+    gateway: &'a ObjectKey,
+    owner: &'a ObjectKey,
+    listener: &'a DeclaredListener,
+    tls: &'a TlsOutcome,
+    blocking_policies: &'a [PolicyBlock],
+    is_displaced: bool,
+}
+
+impl AcceptedListener<'_> {
+    /// The first reason why the listener does not serve traffic, or else `Yes`.
+    fn programmed(&self, view: &View<'_>) -> Programmed {
+        if self.listener.tls.is_some() && self.tls.server.is_none() {
+            return without_certificate(view, self.gateway, self.listener, self.tls);
+        }
+        if self.blocking_policies.iter().any(PolicyBlock::fails_handshakes) {
+            return Programmed::No("a ClientTrafficPolicy cannot be enforced, so every handshake fails");
+        }
+        if self.is_displaced {
+            return Programmed::No(PORT_SETTINGS_OF_OLDER_SET.rule.summary);
+        }
+
+        match bind_state(view, self.gateway, self.listener) {
+            Programmed::Yes if is_unacknowledged(view, self.owner, self.listener) => {
+                Programmed::AwaitingConfirmation
+            }
+            programmed => programmed,
+        }
+    }
 }
 
 impl Query for ListenerStates {
     type Value = Vec<ListenerState>;
 
     fn compute(&self, view: &View<'_>) -> Vec<ListenerState> {
-        let decisions = view.get(&Decisions { owner: self.owner.clone() });
-        let listeners = view.get(&DeclaredListeners { owner: self.owner.clone() });
-        let gateway = parent_of(view, &self.owner);
-        let eligible = gateway.as_ref().filter(|gateway| is_eligible(view, gateway));
+        let owner = &self.owner;
+        let decisions = view.get(&Decisions { owner: owner.clone() });
+        let listeners = view.get(&DeclaredListeners { owner: owner.clone() });
+        let accepted_gateway = parent_of(view, owner).filter(|gateway| is_eligible(view, gateway));
+
         let mut states = Vec::with_capacity(listeners.len());
-        for (index, (listener, decision)) in listeners.iter().zip(decisions.iter()).enumerate() {
-            let tls = view.get(&ListenerTls { owner: self.owner.clone(), index });
-            let blocking_policies = listener_blocks(view, &self.owner, (index, listener));
-            let is_displaced = client_traffic::is_displaced(view, &self.owner, index);
-            let programmed = match (decision, eligible) {
+        for (index, (listener, &decision)) in listeners.iter().zip(decisions.iter()).enumerate() {
+            let tls = view.get(&ListenerTls { owner: owner.clone(), index });
+            let blocking_policies = listener_blocks(view, owner, index, listener);
+            let is_displaced = client_traffic::is_displaced(view, owner, index);
+
+            let programmed = match (decision, &accepted_gateway) {
+                (Decision::Accepted, Some(gateway)) => {
+                    let accepted = AcceptedListener {
+                        gateway,
+                        owner,
+                        listener,
+                        tls: &tls,
+                        blocking_policies: &blocking_policies,
+                        is_displaced,
+                    };
+                    accepted.programmed(view)
+                }
                 (Decision::Accepted, None) => Programmed::No("the Gateway is not accepted"),
-                (Decision::Accepted, Some(gateway)) if listener.tls.is_some() && tls.server.is_none() => {
-                    without_certificate(view, gateway, listener, &tls)
-                }
-                (Decision::Accepted, Some(_))
-                    if blocking_policies.iter().any(PolicyBlock::fails_handshakes) =>
-                {
-                    Programmed::No("a ClientTrafficPolicy cannot be enforced, so every handshake fails")
-                }
-                (Decision::Accepted, Some(_)) if is_displaced => {
-                    Programmed::No(PORT_SETTINGS_OF_OLDER_SET.rule.summary)
-                }
-                (Decision::Accepted, Some(gateway)) => match bind_state(view, gateway, listener) {
-                    Programmed::Yes if is_unacknowledged(view, &self.owner, listener) => {
-                        Programmed::AwaitingConfirmation
-                    }
-                    programmed => programmed,
-                },
                 (Decision::Lost(_) | Decision::Rejected | Decision::FailClosed, _) => {
                     Programmed::No("the listener is not accepted")
                 }
                 (Decision::Undecided, _) => Programmed::No("the ListenerSet is not accepted"),
             };
-            let filters = view.get(&FiltersOf { owner: self.owner.clone(), index });
-            let port_holder = port_holder(view, &self.owner, *decision);
+
+            let filters = view.get(&FiltersOf { owner: owner.clone(), index });
+            let port_holder = port_holder(view, owner, decision);
             states.push(ListenerState {
-                decision: *decision,
+                decision,
                 port_holder,
                 tls,
                 filters,

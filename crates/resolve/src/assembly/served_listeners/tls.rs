@@ -26,20 +26,22 @@ pub(crate) struct ListenerTls {
     pub(crate) index: usize,
 }
 
+/// A listener's TLS settings, and the problems that were found in them.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub(crate) struct TlsOutcome {
     /// References that do not resolve, the most severe first.
     pub(crate) unresolved: Vec<Finding>,
     /// Problems with certificates that do resolve.
     pub(crate) warnings: Vec<Finding>,
-    /// The server settings with the usable certificates. `None` if there is none.
+    /// The server settings with the usable certificates. `None` makes every handshake fail: there is no usable certificate,
+    /// or clients must be validated and no CA is usable.
     pub(crate) server: Option<Arc<TlsServer>>,
     /// The certificate of a pending TLS-ALPN-01 challenge.
     pub(crate) acme_challenge: Option<Arc<Certificate>>,
 }
 
 impl TlsOutcome {
-    /// The message of its warning or note with this cause.
+    /// The message of the warning or note with this cause, if there is one.
     pub(crate) fn message_of(&self, cause: &Cause) -> Option<&Arc<str>> {
         self.warnings.iter().find(|finding| finding.cause == cause).map(|finding| &finding.message)
     }
@@ -52,71 +54,109 @@ impl Query for ListenerTls {
         let listeners = view.get(&DeclaredListeners { owner: self.owner.clone() });
         let Some(listener) = listeners.get(self.index) else { return TlsOutcome::default() };
         let Some(tls) = &listener.tls else { return TlsOutcome::default() };
+        let mut outcome = TlsOutcome::default();
+
+        // A policy's options replace the listener's, and an IngressClass may raise the minimum version.
         let policy = client_policy(view, &self.owner, self.index);
-        let options = policy.as_ref().and_then(|policy| policy.tls_options.as_ref()).unwrap_or(&tls.options);
-        let mut options = options.clone();
+        let policy_options = policy.as_ref().and_then(|policy| policy.tls_options.as_ref());
+        let mut options = policy_options.unwrap_or(&tls.options).clone();
         if let Some(defaults) = gateway_defaults(view, &self.owner, self.index) {
             options.min_version = options.min_version.max(defaults.min_version);
         }
-        let path = listener.path.fields("tls.certificateRefs");
-        let referrer = Referrer::of(&self.owner);
-        let mut unresolved = Vec::new();
-        let (mut certificates, mut warnings) = (Vec::new(), Vec::new());
-        for (index, reference) in tls.certificates.iter().enumerate() {
-            match certificate(view, &referrer, reference) {
-                Ok(certificate) => {
-                    warnings.extend(excluded_key(&certificate, &options, path.index(index)));
-                    certificates.push(certificate);
-                }
-                Err((cause, message)) => unresolved.push(Finding::new(cause, path.index(index), message)),
-            }
-        }
-        if !view.engine().capabilities.selects_ed25519 {
-            warnings.extend(unusable_ed25519(&certificates, listener.protocol, &path));
-        }
-        if tls.certificates.is_empty() && tls.acme.is_none() {
-            unresolved.push(Finding::from_cause(&CERTIFICATE_MISSING, path));
-        }
+
+        let mut certificates = self.referenced_certificates(view, listener, &options, &mut outcome);
+
         let acme = acme::outcome(view, &self.owner, (self.index, listener));
         let has_certificate = !certificates.is_empty() || acme.certificate.is_some() || acme.is_skipped();
         if let Some(certificate) = acme.certificate {
-            warnings.extend(excluded_key(&certificate, &options, listener.path.fields("tls.options")));
+            outcome.warnings.extend(excluded_key(
+                &certificate,
+                &options,
+                listener.path.fields("tls.options"),
+            ));
             certificates.push(certificate);
         }
-        if let Some(finding) = acme.finding {
-            if finding.is_error() { &mut unresolved } else { &mut warnings }.push(finding);
+        match acme.finding {
+            Some(error) if error.is_error() => outcome.unresolved.push(error),
+            Some(warning) => outcome.warnings.push(warning),
+            None => {}
         }
-        let required_validation = required_validation(view, &self.owner, listener);
-        // The outer `None` disables the TLS server, and the inner one means that clients are not verified.
-        let clients = match required_validation
-            .as_ref()
-            .map(|required_validation| required_validation.validation.clone())
-        {
-            Some(None) => None, // no client could be verified, so every handshake fails
-            Some(Some(validation)) => Some(Some(validation)),
-            None => Some(policy.as_ref().and_then(|policy| policy.clients.clone())),
+        outcome.acme_challenge = acme.challenge;
+
+        // The Gateway's own validation of clients takes precedence over a policy's.
+        let clients = match required_validation(view, &self.owner, listener) {
+            Some(required) => {
+                for finding in required.unresolved {
+                    outcome.unresolved.push(redact_for(&self.owner, listener, finding));
+                }
+                // No client could be verified, so the listener gets no server, and every handshake fails.
+                let Some(validation) = required.validation else { return outcome };
+                Some(validation)
+            }
+            None => policy.as_ref().and_then(|policy| policy.clients.clone()),
         };
-        let unresolved_cas =
-            required_validation.into_iter().flat_map(|required_validation| required_validation.unresolved);
-        unresolved.extend(unresolved_cas.map(|finding| redact_for(&self.owner, listener, finding)));
-        let server = clients
-            .filter(|_| has_certificate)
-            .map(|clients| Arc::new(TlsServer { by_host: Arc::default(), certificates, options, clients }));
-        TlsOutcome { unresolved, warnings, server, acme_challenge: acme.challenge }
+
+        if has_certificate {
+            outcome.server =
+                Some(Arc::new(TlsServer { by_host: Arc::default(), certificates, options, clients }));
+        }
+        outcome
     }
 }
 
-fn excluded_key(certificate: &Certificate, options: &TlsOptions, path: FieldPath) -> Option<Finding> {
-    let (origin, key_type) = (certificate.origin(), certificate.key_type());
-    (!key_type.can_serve(options)).then(|| {
-        let message = format!(
-            "{} {}/{} has an {key_type} key, which the listener's TLS options exclude: handshakes with it fail",
-            origin.kind, origin.namespace, origin.name
-        );
-        Finding::new(&CERTIFICATE_KEY_EXCLUDED, path, message)
-    })
+impl ListenerTls {
+    /// Loads the usable certificates of the listener's `certificateRefs`, and adds their problems to `outcome`.
+    fn referenced_certificates(
+        &self,
+        view: &View<'_>,
+        listener: &DeclaredListener,
+        options: &TlsOptions,
+        outcome: &mut TlsOutcome,
+    ) -> Vec<Arc<Certificate>> {
+        let Some(tls) = &listener.tls else { return Vec::new() };
+        let path = listener.path.fields("tls.certificateRefs");
+        let referrer = Referrer::of(&self.owner);
+
+        let mut certificates = Vec::new();
+        for (index, reference) in tls.certificates.iter().enumerate() {
+            match certificate(view, &referrer, reference) {
+                Ok(certificate) => {
+                    outcome.warnings.extend(excluded_key(&certificate, options, path.index(index)));
+                    certificates.push(certificate);
+                }
+                Err((cause, message)) => {
+                    outcome.unresolved.push(Finding::new(cause, path.index(index), message));
+                }
+            }
+        }
+
+        if !view.engine().capabilities.selects_ed25519 {
+            outcome.warnings.extend(unusable_ed25519(&certificates, listener.protocol, &path));
+        }
+        if tls.certificates.is_empty() && tls.acme.is_none() {
+            outcome.unresolved.push(Finding::from_cause(&CERTIFICATE_MISSING, path));
+        }
+        certificates
+    }
 }
 
+/// A warning if no handshake can succeed with a certificate's key under these options.
+fn excluded_key(certificate: &Certificate, options: &TlsOptions, path: FieldPath) -> Option<Finding> {
+    let key_type = certificate.key_type();
+    if key_type.can_serve(options) {
+        return None;
+    }
+
+    let origin = certificate.origin();
+    let message = format!(
+        "{} {}/{} has an {key_type} key, which the listener's TLS options exclude: handshakes with it fail",
+        origin.kind, origin.namespace, origin.name
+    );
+    Some(Finding::new(&CERTIFICATE_KEY_EXCLUDED, path, message))
+}
+
+/// A warning for the first Ed25519 certificate that Envoy cannot use properly.
+///
 /// Envoy's QUIC stack does not support Ed25519. Over TCP, Envoy treats such a certificate as an RSA one, and may
 /// pick either regardless of what the client can verify.
 fn unusable_ed25519(
@@ -124,23 +164,29 @@ fn unusable_ed25519(
     protocol: Option<Protocol>,
     path: &FieldPath,
 ) -> Option<Finding> {
-    let with_key = |key_type| certificates.iter().filter(move |one| one.key_type() == key_type);
-    let shares_name = |one: &Certificate| {
-        with_key(KeyType::Rsa).any(|rsa| rsa.names().iter().any(|name| one.names().contains(name)))
-    };
-    with_key(KeyType::Ed25519).find_map(|certificate| {
-        let problem = match protocol {
-            Some(Protocol::Http3) => "cannot use over HTTP/3: QUIC handshakes with it fail",
-            _ if shares_name(certificate) => "may present to clients that need the RSA certificate",
-            _ => return None,
+    for certificate in certificates.iter().filter(|certificate| certificate.key_type() == KeyType::Ed25519) {
+        let problem = if protocol == Some(Protocol::Http3) {
+            "cannot use over HTTP/3: QUIC handshakes with it fail"
+        } else if shares_name_with_rsa(certificate, certificates) {
+            "may present to clients that need the RSA certificate"
+        } else {
+            continue;
         };
+
         let secret = certificate.origin();
         let message = format!(
             "Secret {}/{} has an Ed25519 key, which the engine {problem}",
             secret.namespace, secret.name
         );
-        Some(Finding::new(&ED25519_CERTIFICATE_UNUSABLE, path.clone(), message))
-    })
+        return Some(Finding::new(&ED25519_CERTIFICATE_UNUSABLE, path.clone(), message));
+    }
+    None
+}
+
+/// Whether an RSA certificate among `others` has one of the names of `certificate`.
+fn shares_name_with_rsa(certificate: &Certificate, others: &[Arc<Certificate>]) -> bool {
+    let rsa_certificates = others.iter().filter(|other| other.key_type() == KeyType::Rsa);
+    rsa_certificates.flat_map(|rsa| rsa.names()).any(|name| certificate.names().contains(name))
 }
 
 /// Removes the names of the Gateway's objects from a finding that is reported on a ListenerSet.

@@ -22,8 +22,9 @@ use crate::references::backends::{
 /// which controller wrote it.
 pub(crate) fn outcome(view: &View<'_>, key: &ObjectKey) -> Outcome {
     let Some(backend) = view.backend(key) else { return Outcome::default() };
-    let mut findings = Vec::new();
     let spec = FieldPath::of("spec");
+    let mut findings = Vec::new();
+
     if backend.spec.backend_type == BackendType::DynamicResolver {
         findings.push(Finding::from_cause(&DYNAMIC_RESOLVER_UNRESTRICTED, spec.field("type")));
     }
@@ -31,35 +32,41 @@ pub(crate) fn outcome(view: &View<'_>, key: &ObjectKey) -> Outcome {
     if let Some(error) = service_error(view, key, &backend) {
         findings.push(Finding::new(&BACKEND_NOT_FOUND, spec.field("kubernetesService"), error.message));
     }
-    if backend.spec.app_protocols.contains(&AppProtocol::Wss)
-        && backend.spec.app_protocols.iter().any(|protocol| *protocol != AppProtocol::Wss)
-        && view.get(&BackendTls { backend: key.clone(), port: None }).is_none()
-    {
+
+    let protocols = &backend.spec.app_protocols;
+    let has_wss_among_others = protocols.contains(&AppProtocol::Wss)
+        && protocols.iter().any(|protocol| *protocol != AppProtocol::Wss);
+    if has_wss_among_others && view.get(&BackendTls { backend: key.clone(), port: None }).is_none() {
         findings.push(Finding::from_cause(&BACKEND_WSS_NO_EFFECT, spec.field("appProtocols")));
     }
-    let inline_tls = view.get(&InlineTlsOf { backend: key.clone() });
-    findings.extend(inline_tls.iter().flat_map(|inline_tls| inline_tls.findings.iter().cloned()));
+    if let Some(inline_tls) = &*view.get(&InlineTlsOf { backend: key.clone() }) {
+        findings.extend(inline_tls.findings.iter().cloned());
+    }
+
     let status = is_backend_used(view, key).then(|| Status::Backend(status(view, &backend, &findings)));
     Outcome::new(key, status, &findings)
 }
 
 /// A Backend is accepted unless its TLS settings or its Service cannot be used, or all of its addresses are blocked.
 fn status(view: &View<'_>, backend: &Backend, findings: &[Finding]) -> BackendStatus {
-    let is_blocked = has_only_blocked_addresses(view, backend);
-    let is_fatal = |finding: &&Finding| {
-        [&BACKEND_TLS_INVALID, &BACKEND_NOT_FOUND].contains(&finding.cause)
-            || is_blocked && finding.cause == &BACKEND_ADDRESS_BLOCKED
-    };
+    let are_all_blocked = has_only_blocked_addresses(view, backend);
+    let fatal = findings.iter().filter(|finding| {
+        finding.cause == &BACKEND_TLS_INVALID
+            || finding.cause == &BACKEND_NOT_FOUND
+            || (are_all_blocked && finding.cause == &BACKEND_ADDRESS_BLOCKED)
+    });
+    let errors = messages(fatal);
+
     let mut conditions = Conditions::for_generation(backend.metadata.generation.unwrap_or(1));
-    match messages(findings.iter().filter(is_fatal)) {
-        errors if errors.is_empty() => {
-            conditions.set_true(condition::ACCEPTED, "Accepted", "the backend is accepted");
-        }
-        errors => conditions.set_false(condition::ACCEPTED, "Invalid", errors),
+    if errors.is_empty() {
+        conditions.set_true(condition::ACCEPTED, "Accepted", "the backend is accepted");
+    } else {
+        conditions.set_false(condition::ACCEPTED, "Invalid", errors);
     }
     BackendStatus { conditions: conditions.finish() }
 }
 
+/// A finding for each endpoint whose address is blocked, loopback or missing.
 fn endpoint_findings(view: &View<'_>, backend: &Backend, path: &FieldPath) -> Vec<Finding> {
     let mut findings = Vec::new();
     for (index, endpoint) in backend.spec.endpoints.iter().enumerate() {

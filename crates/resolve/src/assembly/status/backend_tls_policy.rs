@@ -19,13 +19,17 @@ pub(crate) fn outcome(view: &View<'_>, key: &ObjectKey) -> Outcome {
     let settings = view.get(&PolicyTlsOf { policy: key.clone() });
     let references = &policy.spec.target_refs;
     let mut findings = target_errors(view, key, references);
-    // It is accepted if it wins at least one target and can be enforced.
-    let errors = if findings.len() == references.len() { &findings } else { &settings.errors };
+
+    // The policy is accepted if it applies to at least one target and can be enforced.
+    let applies_to_no_target = findings.len() == references.len();
+    let errors = if applies_to_no_target { &findings } else { &settings.errors };
     let conditions = conditions(policy.metadata.generation.unwrap_or(1), errors, &settings);
+
     findings.extend(settings.errors.iter().chain(&settings.unresolved).chain(&settings.notes).cloned());
     Outcome::new(key, Some(Status::Policy(enforced_status(view, key, &conditions))), &findings)
 }
 
+/// The conditions `Accepted` and `ResolvedRefs`. Among the `errors`, a conflict decides the reason before any other.
 fn conditions(generation: i64, errors: &[Finding], settings: &PolicyTls) -> Vec<Condition> {
     let mut conditions = Conditions::for_generation(generation);
     let conflict = errors.iter().find(|finding| finding.cause == &POLICY_CONFLICTED);
@@ -33,6 +37,7 @@ fn conditions(generation: i64, errors: &[Finding], settings: &PolicyTls) -> Vec<
         Some(first) => conditions.set_false(condition::ACCEPTED, first.cause.reason, messages(errors)),
         None => conditions.set_true(condition::ACCEPTED, "Accepted", "the policy is accepted"),
     }
+
     let resolved = "all references are resolved";
     conditions.set_true_unless(condition::RESOLVED_REFS, "ResolvedRefs", resolved, &settings.unresolved);
     conditions.finish()
@@ -41,49 +46,63 @@ fn conditions(generation: i64, errors: &[Finding], settings: &PolicyTls) -> Vec<
 /// A finding for each target that the policy does not apply to.
 fn target_errors(view: &View<'_>, policy: &ObjectKey, references: &[PolicyTargetRef]) -> Vec<Finding> {
     let path = FieldPath::of("spec").field("targetRefs");
-    let errors = references.iter().enumerate().filter_map(|(index, reference)| {
-        let error = match Target::exact(policy, reference) {
-            Some(target) => check_target_exists(view, &target).or_else(|| conflict(view, policy, &target)),
-            None => Some((
-                &POLICY_TARGET_NOT_FOUND,
-                format!(
-                    "{} {} is not a Service, Backend, XBackend or InferencePool",
-                    reference.kind, reference.name
-                ),
-            )),
-        };
-        error.map(|(cause, message)| Finding::new(cause, path.index(index), message))
-    });
-    errors.collect()
+    let mut errors = Vec::new();
+    for (index, reference) in references.iter().enumerate() {
+        if let Err((cause, message)) = check_target(view, policy, reference) {
+            errors.push(Finding::new(cause, path.index(index), message));
+        }
+    }
+    errors
 }
 
+/// Why a policy does not apply to a target: the cause and the message.
 type TargetError = (&'static Cause, String);
 
-/// Checks that the target exists and, if it is a Service, has a matching TCP port.
-fn check_target_exists(view: &View<'_>, target: &Target) -> Option<TargetError> {
-    let backend = &target.object;
-    if view.object(backend).is_none() {
-        return Some((&POLICY_TARGET_NOT_FOUND, format!("{backend} does not exist")));
+/// Checks that a reference names a backend that can use TLS, and that no other policy takes precedence there.
+fn check_target(view: &View<'_>, policy: &ObjectKey, reference: &PolicyTargetRef) -> Result<(), TargetError> {
+    let Some(target) = Target::exact(policy, reference) else {
+        let message = format!(
+            "{} {} is not a Service, Backend, XBackend or InferencePool",
+            reference.kind, reference.name
+        );
+        return Err((&POLICY_TARGET_NOT_FOUND, message));
+    };
+    check_target_exists(view, &target)?;
+
+    match winner(view, policy.kind, target.clone()) {
+        Some(winner) if winner != *policy => {
+            Err((&POLICY_CONFLICTED, format!("{winner} takes precedence for {}", target.object)))
+        }
+        _ => Ok(()),
     }
-    if backend.kind != Kind::Service {
-        return None;
-    }
-    let service = view.service(backend)?;
-    let ports = service.spec.as_ref().and_then(|spec| spec.ports.as_deref()).unwrap_or_default();
-    let named =
-        |port: &&ServicePort| target.section.is_none() || port.name.as_deref() == target.section.as_deref();
-    let mut ports = ports.iter().filter(named).peekable();
-    if ports.peek().is_none() {
-        let port = target.section.as_deref().unwrap_or_default();
-        return Some((&POLICY_TARGET_NOT_FOUND, format!("{backend} has no port named {port:?}")));
-    }
-    let is_tcp = |port: &ServicePort| port.protocol.as_deref().is_none_or(|protocol| protocol == "TCP");
-    (!ports.any(is_tcp))
-        .then(|| (&POLICY_INVALID, format!("TLS cannot be used with {backend}: the port is not TCP")))
 }
 
-/// Checks that no other policy takes precedence on the target.
-fn conflict(view: &View<'_>, policy: &ObjectKey, target: &Target) -> Option<TargetError> {
-    let winner = winner(view, policy.kind, target.clone()).filter(|winner| winner != policy)?;
-    Some((&POLICY_CONFLICTED, format!("{winner} takes precedence for {}", target.object)))
+/// Checks that the target exists and, if it is a Service, has a matching TCP port.
+fn check_target_exists(view: &View<'_>, target: &Target) -> Result<(), TargetError> {
+    let backend = &target.object;
+    if view.object(backend).is_none() {
+        return Err((&POLICY_TARGET_NOT_FOUND, format!("{backend} does not exist")));
+    }
+    if backend.kind != Kind::Service {
+        return Ok(());
+    }
+    let Some(service) = view.service(backend) else { return Ok(()) };
+
+    // Without a section name, the policy targets all ports.
+    let port_name = target.section.as_deref();
+    let ports = service.spec.as_ref().and_then(|spec| spec.ports.as_deref()).unwrap_or_default();
+    let mut targeted_ports =
+        ports.iter().filter(|port| port_name.is_none() || port.name.as_deref() == port_name).peekable();
+    if targeted_ports.peek().is_none() {
+        let port = port_name.unwrap_or_default();
+        return Err((&POLICY_TARGET_NOT_FOUND, format!("{backend} has no port named {port:?}")));
+    }
+    if !targeted_ports.any(is_tcp) {
+        return Err((&POLICY_INVALID, format!("TLS cannot be used with {backend}: the port is not TCP")));
+    }
+    Ok(())
+}
+
+fn is_tcp(port: &ServicePort) -> bool {
+    port.protocol.as_deref().is_none_or(|protocol| protocol == "TCP")
 }

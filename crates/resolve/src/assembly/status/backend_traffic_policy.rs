@@ -21,28 +21,29 @@ use crate::references::policy_targets::Target;
 
 /// The status and diagnostics of a policy.
 pub(crate) fn outcome(view: &View<'_>, key: &ObjectKey) -> Outcome {
-    policy_outcome(view, key, &|PolicyUse { target, ancestor, merged_into }| {
-        let stack = PolicyStack::new(key, *merged_into);
-        let resolved = view.get(&SettingsOf { stack });
-        let mut findings = resolved.findings.clone();
-        if let (Ok(settings), Some(gateway)) = (&resolved.settings, parent_of(view, ancestor)) {
-            findings.extend(module_error(view, &settings.traffic, &gateway));
-        }
-        if target.is_backend() {
-            findings.extend(backend_target::findings(view, &target.object));
-        }
-        findings.extend(unused_fields(view, key, target));
-        if ancestor.kind == Kind::Service {
-            findings.extend(ignored(
-                view,
-                key,
-                &[NOT_IN_MESH],
-                "the mesh has neither active health checks nor global limits",
-            ));
-        }
-        findings.extend(skipped_checks::findings(view, key, target));
-        findings
-    })
+    policy_outcome(view, key, &|policy_use| findings(view, key, policy_use))
+}
+
+/// The findings of a policy for one of its targets, under one ancestor.
+fn findings(view: &View<'_>, key: &ObjectKey, policy_use: &PolicyUse<'_>) -> Vec<Finding> {
+    let PolicyUse { target, ancestor, merged_into } = *policy_use;
+    let resolved = view.get(&SettingsOf { stack: PolicyStack::new(key, merged_into) });
+    let mut findings = resolved.findings.clone();
+    if let (Ok(settings), Some(gateway)) = (&resolved.settings, parent_of(view, ancestor)) {
+        findings.extend(module_error(view, &settings.traffic, &gateway));
+    }
+
+    // The rest are warnings about settings that are valid, but have no effect on this target.
+    if target.is_backend() {
+        findings.extend(backend_target::findings(view, &target.object));
+    }
+    findings.extend(unused_fields(view, key, target));
+    if ancestor.kind == Kind::Service {
+        let reason = "the mesh has neither active health checks nor global limits";
+        findings.extend(ignored_fields(view, key, &[NOT_IN_MESH], reason));
+    }
+    findings.extend(skipped_checks::findings(view, key, target));
+    findings
 }
 
 /// The fields that need a known set of endpoints.
@@ -54,23 +55,41 @@ const NOT_IN_MESH: &[&str] = &["healthCheck.active", "rateLimit.global"];
 /// Warns about fields that cannot apply to a target. A policy on a Gateway or listener gets a warning only if none of its
 /// listeners can carry a route that uses the field.
 fn unused_fields(view: &View<'_>, policy: &ObjectKey, target: &Target) -> Vec<Finding> {
-    let resolver = (&[ENDPOINT_FIELDS][..], "a dynamic resolver has no endpoints of its own");
-    let unused = match RouteKind::from_kind(target.object.kind).map(RouteKind::protocol) {
-        Some(protocol) if protocol.is_http() => view
-            .get(&OnlyResolvesDynamically { route: target.object.clone() })
-            .then_some(resolver)
-            .or_else(|| unused_by(protocol)),
-        Some(protocol) => unused_by(protocol),
-        None if target.is_backend() => is_dynamic_resolver(view, &target.object).then_some(resolver),
-        None => l4_protocol(view, target).and_then(unused_by),
+    let route_protocol = RouteKind::from_kind(target.object.kind).map(RouteKind::protocol);
+    let resolves_dynamically = match route_protocol {
+        Some(protocol) => {
+            protocol.is_http() && *view.get(&OnlyResolvesDynamically { route: target.object.clone() })
+        }
+        None => target.is_backend() && is_dynamic_resolver(view, &target.object),
     };
-    unused.map_or_else(Vec::new, |(lists, reason)| ignored(view, policy, lists, reason))
+    if resolves_dynamically {
+        return ignored_fields(
+            view,
+            policy,
+            &[ENDPOINT_FIELDS],
+            "a dynamic resolver has no endpoints of its own",
+        );
+    }
+
+    let protocol = match route_protocol {
+        Some(protocol) => Some(protocol),
+        None if target.is_backend() => None,
+        None => l4_protocol(view, target),
+    };
+    let Some((field_lists, reason)) = protocol.and_then(unused_by) else { return Vec::new() };
+    ignored_fields(view, policy, field_lists, reason)
 }
 
-/// A warning for each of these fields that the policy sets.
-fn ignored(view: &View<'_>, policy: &ObjectKey, lists: &[&[&str]], reason: &str) -> Vec<Finding> {
-    let (settings, mut validator) = (settings(view, policy), Validator::new(view));
-    for field in lists.iter().copied().flatten() {
+/// A warning with this `reason` for each field in `field_lists` that the policy sets.
+fn ignored_fields(
+    view: &View<'_>,
+    policy: &ObjectKey,
+    field_lists: &[&[&str]],
+    reason: &str,
+) -> Vec<Finding> {
+    let settings = settings(view, policy);
+    let mut validator = Validator::new(view);
+    for field in field_lists.iter().copied().flatten() {
         for (path, _) in matching_values(&settings, &FieldPath::of("spec"), field) {
             validator.ignored(&path, reason);
         }

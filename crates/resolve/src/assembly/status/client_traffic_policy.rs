@@ -21,9 +21,10 @@ use applicability::ListenerClass;
 /// The status and diagnostics of a policy.
 pub(crate) fn outcome(view: &View<'_>, key: &ObjectKey) -> Outcome {
     policy_outcome(view, key, &|policy_use: &PolicyUse<'_>| {
-        let settings = view.get(&ClientSettingsOf { policy: key.clone() });
-        let mut findings: Vec<Finding> =
-            settings.iter().flat_map(|settings| settings.findings.clone()).collect();
+        let mut findings = match &*view.get(&ClientSettingsOf { policy: key.clone() }) {
+            Some(settings) => settings.findings.clone(),
+            None => Vec::new(),
+        };
         findings.extend(listener_findings(view, key, policy_use.target));
         findings
     })
@@ -31,36 +32,48 @@ pub(crate) fn outcome(view: &View<'_>, key: &ObjectKey) -> Outcome {
 
 /// The findings about a policy on those listeners of its target that it applies to.
 fn listener_findings(view: &View<'_>, policy: &ObjectKey, target: &Target) -> Vec<Finding> {
-    let (mut findings, mut classes) = (Vec::new(), BTreeSet::new());
+    let mut findings = Vec::new();
+    let mut classes = BTreeSet::new();
+
     for owner in listener_owners(view, target) {
         for (index, listener) in view.get(&DeclaredListeners { owner: owner.clone() }).iter().enumerate() {
             let policies =
                 listener_policies(view, Kind::ClientTrafficPolicy, &owner, &listener.name.shared());
-            if !target.covers(&listener.name)
-                || policies.first().is_none_or(|winner| winner.policy != *policy)
-            {
+            let takes_precedence = policies.first().is_some_and(|winner| winner.policy == *policy);
+            if !target.covers(&listener.name) || !takes_precedence {
                 continue;
             }
-            classes.extend(ListenerClass::of(listener));
+            classes.extend(ListenerClass::for_listener(listener));
             let Some(applied) = client_policy(view, &owner, index) else { continue };
-            // A ListenerSet that does not fit its Gateway's policy is blocked alone, and reports that itself.
-            let is_reported = |finding: &&Finding| owner == target.object || !finding.is_error();
-            findings.extend(applied.findings.iter().filter(is_reported).cloned());
+
+            // A ListenerSet that does not fit its Gateway's policy is blocked alone, and reports that error itself.
+            let reports_errors = owner == target.object;
+            findings.extend(
+                applied.findings.iter().filter(|finding| reports_errors || !finding.is_error()).cloned(),
+            );
             if applied.uses_default_host
                 && view.get(&OptionsWithDefaultHost { owner: owner.clone(), index }).is_none()
             {
                 findings.push(no_default_host(listener));
             }
-            findings.extend(applied.port_finding.iter().filter(is_reported).cloned());
+            if let Some(finding) = &applied.port_finding
+                && (reports_errors || !finding.is_error())
+            {
+                findings.push(finding.clone());
+            }
         }
     }
+
     findings.extend(applicability::findings(view, policy, &classes));
     findings
 }
 
-/// Envoy Gateway makes the policy invalid. Here it is a warning, since adding a route must not block a listener.
+/// The warning that `useDefaultHost` finds no host for a listener.
+///
+/// Envoy Gateway makes such a policy invalid. Here it is a warning, since adding a route must not block a listener.
 fn no_default_host(listener: &DeclaredListener) -> Finding {
-    let (path, name) = (FieldPath::of("spec").fields("http1.http10.useDefaultHost"), &listener.name);
+    let path = FieldPath::of("spec").fields("http1.http10.useDefaultHost");
+    let name = &listener.name;
     let message =
         format!("{path} has no effect: neither listener {name} nor its routes have exactly one hostname");
     Finding::new(&POLICY_FIELD_IGNORED, path, message)

@@ -43,21 +43,22 @@ pub(crate) enum ProgrammedState {
     Yes,
     /// The engine has not reported its addresses or bound ports yet.
     AwaitingConfirmation,
-    /// No proxy is running yet that could serve it.
+    /// No proxy is running yet that could serve the object. Holds the status message that says why.
     AwaitingProxy(Arc<str>),
+    /// The object is not programmed, for this cause and with this message.
     No(&'static Cause, Arc<str>),
 }
 
 impl ProgrammedState {
-    /// The state of an object with these listeners. `None` if none of them is served or waits for the engine.
-    pub(super) fn of_listeners(states: &[ListenerState]) -> Option<ProgrammedState> {
-        let pending_reason = states.iter().find_map(|state| match &state.programmed {
-            Programmed::AwaitingProxy(pending_message) => Some(Arc::clone(pending_message)),
-            _ => None,
-        });
-        if let Some(pending_message) = pending_reason {
-            Some(ProgrammedState::AwaitingProxy(pending_message))
-        } else if states.iter().any(|state| state.programmed == Programmed::Yes) {
+    /// The state of an object that has these listeners. `None` if none of them is served or waits for the engine.
+    pub(super) fn from_listeners(states: &[ListenerState]) -> Option<ProgrammedState> {
+        for state in states {
+            if let Programmed::AwaitingProxy(message) = &state.programmed {
+                return Some(ProgrammedState::AwaitingProxy(Arc::clone(message)));
+            }
+        }
+
+        if states.iter().any(|state| state.programmed == Programmed::Yes) {
             Some(ProgrammedState::Yes)
         } else if states.iter().any(|state| state.programmed == Programmed::AwaitingConfirmation) {
             Some(ProgrammedState::AwaitingConfirmation)
@@ -67,7 +68,8 @@ impl ProgrammedState {
     }
 }
 
-/// Query: the state of a managed Gateway whose addresses are pending, missing or unusable. Its ListenerSets share it.
+/// Query: the state of a managed Gateway whose addresses are pending, missing or unusable. `None` if its addresses are
+/// fine. The Gateway's ListenerSets share the result.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub(crate) struct AddressProblem {
     pub(crate) gateway: ObjectKey,
@@ -81,23 +83,28 @@ impl Query for AddressProblem {
     }
 }
 
-/// Whether a managed Gateway is programmed. Source: GEP-1713, "Gateway Conditions": only its own listeners count.
+/// Whether a managed Gateway is programmed. Only its own listeners count, not those of its ListenerSets.
+///
+/// Source: GEP-1713, "Gateway Conditions".
 fn programmed_state(view: &View<'_>, gateway: &ObjectKey) -> ProgrammedState {
     if let Some(state) = without_address(view, gateway) {
         return state;
     }
+
     let invalid = || ProgrammedState::No(&GATEWAY_INVALID, GATEWAY_INVALID.rule.summary.into());
     let states = view.get(&ListenerStates { owner: gateway.clone() });
     if !is_eligible(view, gateway) || !states.iter().any(ListenerState::is_accepted) {
         return invalid();
     }
+
     if let Some(state) = with_unusable_addresses(view, gateway) {
         return state;
     }
-    ProgrammedState::of_listeners(&states).unwrap_or_else(invalid)
+    ProgrammedState::from_listeners(&states).unwrap_or_else(invalid)
 }
 
-/// The state of a Gateway that has no reachable address, unless the cause is an unusable requested address.
+/// The state of a Gateway that has no reachable address. `None` if it has one, or if the cause is an address that it
+/// requests and cannot use, which is reported separately.
 fn without_address(view: &View<'_>, gateway: &ObjectKey) -> Option<ProgrammedState> {
     let plan = view.get(&Addresses { gateway: gateway.clone() });
     let has_unusable_request =
@@ -105,24 +112,26 @@ fn without_address(view: &View<'_>, gateway: &ObjectKey) -> Option<ProgrammedSta
     if !plan.reachable.is_empty() || (has_unusable_request && !plan.is_pending) {
         return None;
     }
-    let fleet = view.get(&FleetOf { gateway: gateway.clone() });
-    let load_balancer_error = fleet.as_ref().as_ref().and_then(|fleet| view.load_balancer_error(fleet));
-    if let Some(message) = load_balancer_error {
-        return Some(ProgrammedState::No(&ADDRESS_NOT_ASSIGNED, Arc::clone(message)));
-    }
-    // Whatever blocks the creation of its fleet also blocks its address.
-    let pending_reason = fleet.as_ref().as_ref().and_then(|fleet| view.fleet_pending_reason(fleet));
-    Some(match pending_reason {
-        Some(pending_message) => ProgrammedState::AwaitingProxy(Arc::clone(pending_message)),
-        None if plan.is_pending => ProgrammedState::AwaitingConfirmation,
-        None if plan.of_unbound_family.is_empty() => {
-            ProgrammedState::No(&ADDRESS_NOT_ASSIGNED, ADDRESS_NOT_ASSIGNED.rule.summary.into())
+
+    if let Some(fleet) = &*view.get(&FleetOf { gateway: gateway.clone() }) {
+        if let Some(message) = view.load_balancer_error(fleet) {
+            return Some(ProgrammedState::No(&ADDRESS_NOT_ASSIGNED, Arc::clone(message)));
         }
-        None => ProgrammedState::No(
-            &ADDRESS_NOT_ASSIGNED,
-            describe_addresses(UNBOUND_FAMILY_MESSAGE, &plan.of_unbound_family).into(),
-        ),
-    })
+        // Whatever blocks the creation of the fleet also blocks its address.
+        if let Some(message) = view.fleet_pending_reason(fleet) {
+            return Some(ProgrammedState::AwaitingProxy(Arc::clone(message)));
+        }
+    }
+    if plan.is_pending {
+        return Some(ProgrammedState::AwaitingConfirmation);
+    }
+
+    let message = if plan.of_unbound_family.is_empty() {
+        ADDRESS_NOT_ASSIGNED.rule.summary.into()
+    } else {
+        describe_addresses(UNBOUND_FAMILY_MESSAGE, &plan.of_unbound_family).into()
+    };
+    Some(ProgrammedState::No(&ADDRESS_NOT_ASSIGNED, message))
 }
 
 /// Describes the addresses in `AddressPlan::of_unbound_family`.
@@ -133,7 +142,7 @@ fn describe_addresses(description: &str, addresses: &[IpAddr]) -> String {
     format!("{description}: {}", list.join(", "))
 }
 
-/// The state of a Gateway that requests addresses which cannot be used.
+/// The state of a Gateway that requests addresses which cannot be used. `None` if it requests no such address.
 fn with_unusable_addresses(view: &View<'_>, gateway: &ObjectKey) -> Option<ProgrammedState> {
     let plan = view.get(&Addresses { gateway: gateway.clone() });
     let not_local: Vec<IpAddr> =
@@ -146,24 +155,33 @@ fn with_unusable_addresses(view: &View<'_>, gateway: &ObjectKey) -> Option<Progr
         ("addresses that no Service of the Gateway has", &missing),
         (UNBOUND_FAMILY_MESSAGE, &unserved),
     ];
-    let reasons = reasons.iter().filter(|(_, addresses)| !addresses.is_empty());
-    let messages: Vec<String> =
-        reasons.map(|(reason, addresses)| describe_addresses(reason, addresses)).collect();
-    (!messages.is_empty()).then(|| ProgrammedState::No(&ADDRESS_NOT_USABLE, messages.join("; ").into()))
+
+    let messages: Vec<String> = reasons
+        .iter()
+        .filter(|(_, addresses)| !addresses.is_empty())
+        .map(|(reason, addresses)| describe_addresses(reason, addresses))
+        .collect();
+    if messages.is_empty() {
+        return None;
+    }
+    Some(ProgrammedState::No(&ADDRESS_NOT_USABLE, messages.join("; ").into()))
 }
 
+/// Whether the engine has failed to bind one of the Gateway's listeners to `ip`, because this machine lacks that address.
 fn is_not_local(view: &View<'_>, gateway: &ObjectKey, ip: IpAddr) -> bool {
     let listeners = view.get(&DeclaredListeners { owner: gateway.clone() });
-    listeners.iter().any(|listener| {
-        listener.transports().iter().any(|transport| {
-            let address = BindAddress { ip, port: listener.port, transport: *transport };
-            let outcome = view.bind_outcome(None, address);
-            matches!(outcome, Some(BindOutcome::Failed { failure: BindFailure::NotLocal, .. }))
-        })
-    })
+    for listener in listeners.iter() {
+        for &transport in listener.transports() {
+            let outcome = view.bind_outcome(None, BindAddress { ip, port: listener.port, transport });
+            if matches!(outcome, Some(BindOutcome::Failed { failure: BindFailure::NotLocal, .. })) {
+                return true;
+            }
+        }
+    }
+    false
 }
 
-/// The status of a Gateway.
+/// The status and diagnostics of a Gateway. A Gateway of another controller gets no status, only a diagnostic.
 pub(crate) fn outcome(view: &View<'_>, key: &ObjectKey) -> Outcome {
     let Some(gateway) = view.gateway(key) else { return Outcome::default() };
     let info = view.get(&ManagedGateway { key: key.clone() });
@@ -175,12 +193,10 @@ pub(crate) fn outcome(view: &View<'_>, key: &ObjectKey) -> Outcome {
         let finding = Finding::new(&CLASS_MISSING, FieldPath::of("spec").field("gatewayClassName"), message);
         return Outcome::new(key, None, &[finding]);
     };
-    let mut builder = StatusBuilder {
-        view,
-        key,
-        conditions: Conditions::for_generation(gateway.metadata.generation.unwrap_or(1)),
-        findings: Vec::new(),
-    };
+
+    let generation = gateway.metadata.generation.unwrap_or(1);
+    let mut builder =
+        StatusBuilder { view, key, conditions: Conditions::for_generation(generation), findings: Vec::new() };
     builder.set_accepted(info);
     builder.set_programmed(info);
     builder.set_resolved_refs();
@@ -190,12 +206,13 @@ pub(crate) fn outcome(view: &View<'_>, key: &ObjectKey) -> Outcome {
     builder.set_engine_rejections();
     builder.set_fleet_errors();
     builder.add_notes(&gateway);
+
     let StatusBuilder { conditions, mut findings, .. } = builder;
     findings.extend(listener::findings(view, key));
     let status = GatewayStatus {
         addresses: addresses(view, key),
         conditions: conditions.finish(),
-        listeners: listener::statuses(view, key, gateway.metadata.generation.unwrap_or(1)),
+        listeners: listener::statuses(view, key, generation),
         attached_listener_sets: Some(
             view.get(&AggregateOf(AttachedSetCount { gateway: key.clone() })).combined,
         ),
@@ -209,13 +226,17 @@ pub(super) fn addresses(view: &View<'_>, gateway: &ObjectKey) -> Vec<GatewayStat
         return Vec::new();
     }
     let plan = view.get(&Addresses { gateway: gateway.clone() });
-    let is_served = |ip: IpAddr| {
+
+    // A published address leads to the bound addresses of its family, of which one must be usable.
+    let serves_family_of = |ip: IpAddr| {
         plan.bind.iter().any(|bound| bound.is_ipv4() == ip.is_ipv4() && !is_not_local(view, gateway, *bound))
     };
-    let shown = plan.reachable.iter().filter_map(|reachable| {
+
+    let mut addresses = Vec::new();
+    for reachable in &plan.reachable {
         let (address_type, value) = match &reachable.at {
-            AddressLocation::Local(ip) if is_not_local(view, gateway, *ip) => return None,
-            AddressLocation::Published(PublishedAddress::Ip(ip)) if !is_served(*ip) => return None,
+            AddressLocation::Local(ip) if is_not_local(view, gateway, *ip) => continue,
+            AddressLocation::Published(PublishedAddress::Ip(ip)) if !serves_family_of(*ip) => continue,
             AddressLocation::Local(ip) | AddressLocation::Published(PublishedAddress::Ip(ip)) => {
                 (AddressType::IpAddress, ip.to_string().into())
             }
@@ -224,11 +245,12 @@ pub(super) fn addresses(view: &View<'_>, gateway: &ObjectKey) -> Vec<GatewayStat
             }
         };
         let routability = plan.requests_routability.then(|| reachable.routability.into());
-        Some(GatewayStatusAddress { address_type, value, routability })
-    });
-    shown.collect()
+        addresses.push(GatewayStatusAddress { address_type, value, routability });
+    }
+    addresses
 }
 
+/// Collects the conditions and findings of one managed Gateway.
 struct StatusBuilder<'a> {
     view: &'a View<'a>,
     key: &'a ObjectKey,
@@ -236,63 +258,76 @@ struct StatusBuilder<'a> {
     findings: Vec<Finding>,
 }
 
+/// The names of a Gateway's own listeners, by the result of a test.
+#[derive(Default)]
+struct ListenerNames {
+    passing: Vec<String>,
+    failing: Vec<String>,
+}
+
 impl StatusBuilder<'_> {
+    /// Sets a condition to False, with the reason and message of a finding, and reports the finding.
     fn reject(&mut self, condition_type: &'static str, finding: Finding) {
         self.conditions.set_false(condition_type, finding.cause.reason, finding.message.clone());
         self.findings.push(finding);
     }
 
-    /// Reasons in order of precedence: InvalidParameters, UnsupportedAddress, ListenersNotValid.
+    /// Sets Accepted. Its reasons, in order of precedence, are InvalidParameters, UnsupportedAddress and ListenersNotValid.
     fn set_accepted(&mut self, info: &GatewayInfo) {
         let plan = self.view.get(&Addresses { gateway: self.key.clone() });
         if info.class.has_invalid_parameters {
-            self.findings.push(Finding::from_cause(
-                &GATEWAY_CLASS_INVALID,
-                FieldPath::of("spec").field("gatewayClassName"),
-            ));
+            let path = FieldPath::of("spec").field("gatewayClassName");
+            self.findings.push(Finding::from_cause(&GATEWAY_CLASS_INVALID, path));
             self.conditions.set_pending(condition::ACCEPTED, GATEWAY_CLASS_INVALID.rule.summary);
             return;
         }
+
+        // Both problems are reported as findings, although the condition can name only one.
         self.findings.extend(plan.unsupported.iter().cloned());
-        if let Some(parameters) = &info.parameters {
-            self.findings.push(parameters.clone());
-        }
-        if let Some(parameters) = info.parameters.as_ref().filter(|_| info.has_invalid_parameters()) {
-            self.conditions.set_false(
-                condition::ACCEPTED,
-                parameters.cause.reason,
-                parameters.message.clone(),
-            );
-            return;
+        if let Some(problem) = &info.parameters {
+            self.findings.push(problem.clone());
+            if info.has_invalid_parameters() {
+                self.conditions.set_false(condition::ACCEPTED, problem.cause.reason, problem.message.clone());
+                return;
+            }
         }
         if let Some(first) = plan.unsupported.first() {
             self.conditions.set_false(condition::ACCEPTED, first.cause.reason, messages(&plan.unsupported));
             return;
         }
-        let (passing, failing) = self.partition_listeners(ListenerState::is_accepted);
+
+        let ListenerNames { passing, failing } = self.partition_listeners(ListenerState::is_accepted);
         if failing.is_empty() {
             self.conditions.set_true(condition::ACCEPTED, "Accepted", "the Gateway is accepted");
             return;
         }
+
         let accepted = if passing.is_empty() { "none".to_owned() } else { passing.join(", ") };
         let message = format!("listeners not accepted: {}; accepted: {accepted}", failing.join(", "));
         let cause = &GATEWAY_LISTENERS_NOT_VALID;
         self.findings.push(Finding::new(cause, FieldPath::of("spec").field("listeners"), message.as_str()));
-        match passing.is_empty() {
-            true => self.conditions.set_false(condition::ACCEPTED, cause.reason, message),
-            false => self.conditions.set_true(condition::ACCEPTED, cause.reason, message),
+        // One accepted listener makes the Gateway accepted.
+        if passing.is_empty() {
+            self.conditions.set_false(condition::ACCEPTED, cause.reason, message);
+        } else {
+            self.conditions.set_true(condition::ACCEPTED, cause.reason, message);
         }
     }
 
-    /// The names of the Gateway's own listeners that pass a test, and of those that do not.
-    fn partition_listeners(&self, test: impl Fn(&ListenerState) -> bool) -> (Vec<String>, Vec<String>) {
+    /// Divides the Gateway's own listeners into those that pass a test, and those that do not.
+    fn partition_listeners(&self, test: impl Fn(&ListenerState) -> bool) -> ListenerNames {
         let declared = self.view.get(&DeclaredListeners { owner: self.key.clone() });
         let states = self.view.get(&ListenerStates { owner: self.key.clone() });
-        let (mut passing, mut failing) = (Vec::new(), Vec::new());
+
+        let mut names = ListenerNames::default();
         for (listener, state) in declared.iter().zip(states.iter()) {
-            if test(state) { &mut passing } else { &mut failing }.push(listener.name.to_string());
+            if test(state) {
+                names.passing.push(listener.name.to_string());
+            } else {
+                names.failing.push(listener.name.to_string());
+            }
         }
-        (passing, failing)
+        names
     }
 
     fn set_programmed(&mut self, info: &GatewayInfo) {
@@ -300,6 +335,7 @@ impl StatusBuilder<'_> {
             self.conditions.set_pending(condition::PROGRAMMED, GATEWAY_CLASS_INVALID.rule.summary);
             return;
         }
+
         match programmed_state(self.view, self.key) {
             ProgrammedState::Yes => {
                 self.conditions.set_true(condition::PROGRAMMED, "Programmed", "the Gateway is served");
@@ -318,37 +354,51 @@ impl StatusBuilder<'_> {
         }
     }
 
-    /// ResolvedRefs is always written and does not affect Accepted or Programmed.
+    /// Sets ResolvedRefs, which is always written and does not affect Accepted or Programmed.
     fn set_resolved_refs(&mut self) {
-        let host_list = self.view.get(&HostListOf { gateway: self.key.clone() });
-        let mut unresolved: Vec<Finding> =
-            host_list.iter().flat_map(|list| &list.findings).cloned().collect();
-        self.findings.extend(unresolved.extract_if(.., |finding| !finding.is_error()));
-        unresolved.extend(restrictions::findings(self.view, self.key));
-        let certificate = self.view.get(&ClientCertificate { gateway: self.key.clone() });
-        if let Some(Err(finding)) = certificate.as_ref() {
-            unresolved.push(finding.clone());
-        }
-        let declared = self.view.get(&DeclaredListeners { owner: self.key.clone() });
-        let (_, failing) = self.partition_listeners(ListenerState::is_resolved);
-        let invalid_kinds = declared.iter().filter(|listener| !listener.invalid_kinds.is_empty());
-        let mut names: Vec<String> = failing;
-        for listener in invalid_kinds.map(|listener| listener.name.to_string()) {
-            if !names.contains(&listener) {
-                names.push(listener);
+        let mut unresolved = Vec::new();
+        if let Some(host_list) = &*self.view.get(&HostListOf { gateway: self.key.clone() }) {
+            for finding in &host_list.findings {
+                if finding.is_error() {
+                    unresolved.push(finding.clone());
+                } else {
+                    self.findings.push(finding.clone());
+                }
             }
         }
-        if !names.is_empty() {
-            let message = format!("listeners with unresolved references: {}", names.join(", "));
+        unresolved.extend(restrictions::findings(self.view, self.key));
+        if let Some(Err(finding)) = &*self.view.get(&ClientCertificate { gateway: self.key.clone() }) {
+            unresolved.push(finding.clone());
+        }
+
+        let listeners = self.unresolved_listeners();
+        if !listeners.is_empty() {
+            let message = format!("listeners with unresolved references: {}", listeners.join(", "));
             let path = FieldPath::of("spec").field("listeners");
             unresolved.push(Finding::new(&GATEWAY_LISTENERS_NOT_RESOLVED, path, message));
         }
+
         let resolved = "all references are resolved";
         self.conditions.set_true_unless(condition::RESOLVED_REFS, "ResolvedRefs", resolved, &unresolved);
         self.findings.extend(unresolved);
     }
 
-    /// Written only if an address requests a routability and all addresses are known. Source: GEP-5093.
+    /// The names of the listeners with a reference that does not resolve, and then of those with an invalid route kind.
+    fn unresolved_listeners(&self) -> Vec<String> {
+        let declared = self.view.get(&DeclaredListeners { owner: self.key.clone() });
+        let mut names = self.partition_listeners(ListenerState::is_resolved).failing;
+        for listener in declared.iter().filter(|listener| !listener.invalid_kinds.is_empty()) {
+            let name = listener.name.to_string();
+            if !names.contains(&name) {
+                names.push(name);
+            }
+        }
+        names
+    }
+
+    /// Sets AddressesAssigned, but only if an address requests a routability and all addresses are known.
+    ///
+    /// Source: GEP-5093.
     fn set_addresses_assigned(&mut self) {
         let plan = self.view.get(&Addresses { gateway: self.key.clone() });
         if !plan.requests_routability || plan.is_pending {
@@ -356,8 +406,10 @@ impl StatusBuilder<'_> {
         }
         let Some(first) = plan.unassigned.first() else {
             let message = "all requested addresses are assigned";
-            return self.conditions.set_true(condition::ADDRESSES_ASSIGNED, "AddressesAssigned", message);
+            self.conditions.set_true(condition::ADDRESSES_ASSIGNED, "AddressesAssigned", message);
+            return;
         };
+
         self.findings.extend(plan.unassigned.iter().cloned());
         let cause =
             if plan.reachable.is_empty() { &ADDRESSES_NOT_ASSIGNED } else { &ADDRESSES_PARTLY_ASSIGNED };
@@ -367,7 +419,9 @@ impl StatusBuilder<'_> {
         self.conditions.set_false(condition::ADDRESSES_ASSIGNED, cause.reason, messages(&plan.unassigned));
     }
 
-    /// Written only while True. Source: `GatewayConditionInsecureFrontendValidationMode`.
+    /// Sets the condition that says that clients without a valid certificate are served. It is written only while True.
+    ///
+    /// Source: `GatewayConditionInsecureFrontendValidationMode`.
     fn set_insecure_frontend(&mut self, gateway: &Gateway) {
         let frontend = gateway.spec.tls.as_ref().and_then(|tls| tls.frontend.as_ref());
         if frontend.is_some_and(is_insecure) {
@@ -381,33 +435,37 @@ impl StatusBuilder<'_> {
         }
     }
 
-    /// Written only while True. Source: `PolicyStatus.ancestors` field documentation.
+    /// Sets the condition that says that a policy has no room in its status for this Gateway. It is written only while
+    /// True.
+    ///
+    /// Source: `PolicyStatus.ancestors` field documentation.
     fn set_policy_not_applied(&mut self) {
-        let policies = self.view.get(&UnappliedPolicies { gateway: self.key.clone() });
         let cause = &POLICY_ANCESTORS_FULL;
-        let to_finding = |policy: &ObjectKey| {
+        let mut findings = Vec::new();
+        for policy in self.view.get(&UnappliedPolicies { gateway: self.key.clone() }).iter() {
             let message =
                 format!("{policy} is not in effect for this Gateway, because its status.ancestors is full");
-            Finding::new(cause, FieldPath::of("spec"), message)
-        };
-        let findings: Vec<Finding> = policies.iter().map(to_finding).collect();
+            findings.push(Finding::new(cause, FieldPath::of("spec"), message));
+        }
         if !findings.is_empty() {
             self.conditions.set_true(condition::POLICY_NOT_APPLIED, cause.reason, messages(&findings));
         }
         self.findings.extend(findings);
     }
 
+    /// Reports the parts of the Gateway's configuration that the engine has rejected.
     fn set_engine_rejections(&mut self) {
         let engine_errors = engine_rejections::findings(self.view, self.key);
         engine_rejections::add_condition(&mut self.conditions, &engine_errors);
         self.findings.extend(engine_errors);
     }
 
-    /// Written only while the error lasts. A fleet or a load balancer that cannot be changed keeps serving as it was,
-    /// so these do not affect Programmed.
+    /// Sets a condition for each error of the Gateway's fleet, while the error lasts. A fleet or a load balancer that
+    /// cannot be changed keeps serving as it was, so these errors do not affect Programmed.
     fn set_fleet_errors(&mut self) {
         let fleet = self.view.get(&FleetOf { gateway: self.key.clone() });
         let Some(fleet) = fleet.as_ref() else { return };
+
         let errors = [
             (condition::LOAD_BALANCER_ERROR, &LOAD_BALANCER_FAILED, self.view.load_balancer_error(fleet)),
             (condition::FLEET_NOT_UPDATED, &FLEET_UPDATE_FAILED, self.view.fleet_update_error(fleet)),
@@ -425,6 +483,7 @@ impl StatusBuilder<'_> {
         }
     }
 
+    /// Reports that the Gateway is a default Gateway, and an invalid selector in `allowedListeners`.
     fn add_notes(&mut self, gateway: &Gateway) {
         let spec = FieldPath::of("spec");
         if is_default_gateway(self.view, self.key) {
@@ -435,9 +494,11 @@ impl StatusBuilder<'_> {
             );
             self.findings.push(Finding::from_cause(&DEFAULT_GATEWAY, spec.field("defaultScope")));
         }
-        let namespaces = gateway.spec.allowed_listeners.as_ref().map(|allowed| &allowed.namespaces);
-        let error = namespaces.and_then(|allowed| selector_error(&allowed.from, allowed.selector.as_ref()));
-        if let Some(error) = error {
+
+        if let Some(allowed) = &gateway.spec.allowed_listeners
+            && let Some(error) =
+                selector_error(&allowed.namespaces.from, allowed.namespaces.selector.as_ref())
+        {
             let path = spec.fields("allowedListeners.namespaces.selector");
             self.findings.push(Finding::new(&INVALID_NAMESPACE_SELECTOR, path, error));
         }

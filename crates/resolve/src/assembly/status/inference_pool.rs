@@ -14,12 +14,14 @@ use crate::references::backends::{BlockedMembers, PickerOf};
 pub(crate) fn outcome(view: &View<'_>, key: &ObjectKey) -> Outcome {
     let Some(pool) = view.inference_pool(key) else { return Outcome::default() };
     let mut findings = Vec::from_iter(view.get(&PickerOf { pool: key.clone() }).finding());
+
     let mut conditions = Conditions::for_generation(pool.metadata.generation.unwrap_or(1));
     let accepted = match pool.spec.endpoint_picker_ref {
         Some(_) => "the pool is accepted",
         None => "the pool is accepted; it has no endpoint picker, so the proxy balances its members",
     };
     conditions.set_true(condition::ACCEPTED, "Accepted", accepted);
+
     let unresolved = findings.iter().filter(|finding| finding.is_error());
     conditions.set_true_unless(
         condition::RESOLVED_REFS,
@@ -27,6 +29,7 @@ pub(crate) fn outcome(view: &View<'_>, key: &ObjectKey) -> Outcome {
         "all references are resolved",
         unresolved,
     );
+
     findings.extend_from_slice(&view.get(&BlockedMembers { pool: key.clone() }));
     Outcome::new(key, Some(Status::Route(pool_status(view, key, &conditions.finish()))), &findings)
 }

@@ -1,7 +1,7 @@
 //! The status and diagnostics of Ingresses and their classes.
 
 use portcullis_api::admission::rules::INGRESS_NOT_READ;
-use portcullis_api::gateway::{AddressType, GatewayStatusAddress};
+use portcullis_api::gateway::AddressType;
 use portcullis_api::ingress::{
     IngressAddress, IngressStatus, LoadBalancerStatus, NGINX_CONTROLLER, class_controller,
 };
@@ -21,29 +21,38 @@ use crate::base::outcome::{Outcome, Status};
 use crate::base::unwatched::Target;
 use crate::base::view::View;
 
+/// The status and diagnostics of an Ingress. `losses` are the matches in which other routes take precedence.
 pub(super) fn outcome(view: &View<'_>, key: &ObjectKey, losses: Option<&Losses>) -> Outcome {
     let Some(ingress) = view.ingress(key) else { return Outcome::default() };
     let from_files = view.engine().source == Source::Files;
     let Some(class) = ingress_class(view, &ingress) else {
+        // In a cluster, such an Ingress may belong to another controller.
         return if from_files { unserved(key, &ingress.class) } else { Outcome::default() };
     };
+
     let attached = view.get(&AttachedRouteOf { route: key.clone() });
     let mut findings = engine_rejections::findings(view, key);
-    findings.extend(attached.resolved_route.iter().flat_map(|resolved| resolved.findings.iter().cloned()));
-    let rules = || FieldPath::of("spec").field("rules");
-    findings
-        .extend(attached.attachments.iter().filter_map(|attachment| attachment.ownership_finding(rules())));
+    if let Some(resolved) = &*attached.resolved_route {
+        findings.extend(resolved.findings.iter().cloned());
+    }
+    for attachment in attached.attachments.iter() {
+        findings.extend(attachment.ownership_finding(FieldPath::of("spec").field("rules")));
+    }
     findings.extend(attached.restriction_findings(view, key));
     findings.extend(LostTraffic::new(view, key, losses).findings(Some(&ingress)));
+
     let addresses = view.get(&AddressesOf { gateway: class.gateway.clone() });
     // An empty list would have external-dns delete records while a restarted controller waits for the addresses.
-    let is_written = from_files || (class.publishes_status && !addresses.is_empty());
-    let status = (is_written && attached.served().is_some()).then(|| {
-        Status::Ingress(IngressStatus { load_balancer: LoadBalancerStatus { ingress: addresses.to_vec() } })
-    });
+    let may_write_status = from_files || (class.publishes_status && !addresses.is_empty());
+    let mut status = None;
+    if may_write_status && attached.served().is_some() {
+        let load_balancer = LoadBalancerStatus { ingress: addresses.to_vec() };
+        status = Some(Status::Ingress(IngressStatus { load_balancer }));
+    }
     Outcome::new(key, status, &findings)
 }
 
+/// The diagnostic of an Ingress whose class no Gateway serves.
 fn unserved(key: &ObjectKey, class: &str) -> Outcome {
     let message = match class {
         "" => "it has no class, and no Gateway serves a default IngressClass".to_owned(),
@@ -56,16 +65,19 @@ fn unserved(key: &ObjectKey, class: &str) -> Outcome {
     }
 }
 
+/// The diagnostics of an IngressClass, which has no status. A class that is meant for us, but that no Gateway serves,
+/// gets the reason.
 pub(super) fn class_outcome(view: &View<'_>, key: &ObjectKey) -> Outcome {
-    if let Some(class) = view.get(&ClassOf { key: key.clone() }).as_ref() {
-        return Outcome { status: None, diagnostics: class.diagnostics().collect() };
+    if let Some(served_class) = view.get(&ClassOf { key: key.clone() }).as_ref() {
+        return Outcome { status: None, diagnostics: served_class.diagnostics().collect() };
     }
     let Some(class) = view.ingress_class(key) else { return Outcome::default() };
+
     let path = FieldPath::of("spec").field("parameters");
     let gateway = claimed_gateway(view, &class);
-    let unwatched =
-        gateway.as_ref().and_then(|gateway| Target::from_key(gateway).unwatched_parent(view, &path));
-    if let Some(finding) = unwatched {
+    if let Some(gateway) = &gateway
+        && let Some(finding) = Target::from_key(gateway).unwatched_parent(view, &path)
+    {
         return Outcome::new(key, None, &[finding]);
     }
     let controller = class_controller(&class);
@@ -79,7 +91,7 @@ pub(super) fn class_outcome(view: &View<'_>, key: &ObjectKey) -> Outcome {
     Outcome::new(key, None, &[Finding::new(&INGRESS_CLASS_UNSERVED, path, message)])
 }
 
-/// Query: the addresses of a Gateway, which all of its Ingresses have.
+/// Query: the addresses of a Gateway, which all of its Ingresses have in their status.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 struct AddressesOf {
     gateway: ObjectKey,
@@ -89,10 +101,11 @@ impl Query for AddressesOf {
     type Value = Vec<IngressAddress>;
 
     fn compute(&self, view: &View<'_>) -> Vec<IngressAddress> {
-        let convert = |address: GatewayStatusAddress| match address.address_type {
+        let gateway_addresses = super::gateway::addresses(view, &self.gateway);
+        let addresses = gateway_addresses.into_iter().map(|address| match address.address_type {
             AddressType::Hostname => IngressAddress::Hostname(address.value),
             _ => IngressAddress::Ip(address.value),
-        };
-        super::gateway::addresses(view, &self.gateway).into_iter().map(convert).collect()
+        });
+        addresses.collect()
     }
 }

@@ -27,24 +27,27 @@ use crate::base::view::View;
 pub(crate) fn statuses(view: &View<'_>, owner: &ObjectKey, generation: i64) -> Vec<ListenerStatus> {
     let listeners = view.get(&DeclaredListeners { owner: owner.clone() });
     let states = view.get(&ListenerStates { owner: owner.clone() });
-    let pairs = listeners.iter().zip(states.iter());
-    let statuses = pairs.map(|(listener, state)| {
-        let routes = view.get(&RouteCount { owner: owner.clone(), name: listener.name.shared() });
-        ListenerStatus {
+
+    let mut statuses = Vec::with_capacity(listeners.len());
+    for (listener, state) in listeners.iter().zip(states.iter()) {
+        let route_count = view.get(&RouteCount { owner: owner.clone(), name: listener.name.shared() });
+        statuses.push(ListenerStatus {
             name: listener.name.clone(),
             supported_kinds: listener.kinds.iter().filter_map(|kind| route_kind(*kind)).collect(),
-            attached_routes: i32::try_from(*routes).unwrap_or(i32::MAX),
+            attached_routes: i32::try_from(*route_count).unwrap_or(i32::MAX),
             conditions: conditions(listener, state, overlap(view, owner, listener), generation),
-        }
-    });
-    statuses.collect()
+        });
+    }
+    statuses
 }
 
+/// A kind of route as `supportedKinds` lists it.
 fn route_kind(kind: Kind) -> Option<RouteGroupKind> {
     Some(RouteGroupKind { group: Group::new(kind.group()).ok()?, kind: KindName::new(kind.as_str()).ok()? })
 }
 
-/// Every listener has Accepted, Programmed and ResolvedRefs. Other conditions are written only while True.
+/// The conditions of a listener. Every listener has Accepted, Programmed and ResolvedRefs. The other conditions are
+/// written only while True.
 fn conditions(
     listener: &DeclaredListener,
     state: &ListenerState,
@@ -64,18 +67,38 @@ fn conditions(
             conditions.set_pending(condition::ACCEPTED, "the ListenerSet is not accepted");
         }
     }
-    match (&state.programmed, &acceptance) {
+    set_programmed(&mut conditions, state, &acceptance);
+
+    let unresolved = unresolved(listener, state);
+    let resolved = "all references are resolved";
+    conditions.set_true_unless(condition::RESOLVED_REFS, "ResolvedRefs", resolved, &unresolved);
+
+    if let Acceptance::Rejected(cause, message) = &acceptance
+        && is_conflict(cause)
+    {
+        conditions.set_true(condition::CONFLICTED, cause.reason, message.clone());
+    }
+    if let Some(note) = listener.notes.iter().find(|note| note.cause == &HOSTS_EXCLUDED) {
+        conditions.set_true(condition::HOSTS_EXCLUDED, note.cause.reason, Arc::clone(&note.message));
+    }
+    policy_attachment::report_blocks(&mut conditions, &state.blocking_policies);
+    if let Some(cause) = overlap.map(overlap_cause) {
+        conditions.set_true(condition::OVERLAPPING_TLS, cause.reason, cause.rule.summary);
+    }
+    conditions.finish()
+}
+
+/// Sets a listener's Programmed condition.
+fn set_programmed(conditions: &mut Conditions, state: &ListenerState, acceptance: &Acceptance) {
+    match (&state.programmed, acceptance) {
         (Programmed::Yes, _) => {
             conditions.set_true(condition::PROGRAMMED, "Programmed", served_message(state));
         }
         (Programmed::AwaitingConfirmation, _) => {
             conditions.set_pending(condition::PROGRAMMED, "the engine has not confirmed the listener yet");
         }
-        (
-            Programmed::AwaitingProxy(pending_message) | Programmed::AwaitingCertificate(pending_message),
-            _,
-        ) => {
-            conditions.set_false(condition::PROGRAMMED, "Pending", Arc::clone(pending_message));
+        (Programmed::AwaitingProxy(message) | Programmed::AwaitingCertificate(message), _) => {
+            conditions.set_false(condition::PROGRAMMED, "Pending", Arc::clone(message));
         }
         (_, Acceptance::Rejected(cause, message)) if shows_on_programmed(cause) => {
             conditions.set_false(condition::PROGRAMMED, cause.reason, message.clone());
@@ -92,22 +115,6 @@ fn conditions(
         }
         (Programmed::No(why), _) => conditions.set_false(condition::PROGRAMMED, "Invalid", *why),
     }
-    let unresolved = unresolved(listener, state);
-    let resolved = "all references are resolved";
-    conditions.set_true_unless(condition::RESOLVED_REFS, "ResolvedRefs", resolved, &unresolved);
-    if let Acceptance::Rejected(cause, message) = &acceptance
-        && is_conflict(cause)
-    {
-        conditions.set_true(condition::CONFLICTED, cause.reason, message.clone());
-    }
-    if let Some(note) = listener.notes.iter().find(|note| note.cause == &HOSTS_EXCLUDED) {
-        conditions.set_true(condition::HOSTS_EXCLUDED, note.cause.reason, Arc::clone(&note.message));
-    }
-    policy_attachment::report_blocks(&mut conditions, &state.blocking_policies);
-    if let Some(cause) = overlap.map(overlap_cause) {
-        conditions.set_true(condition::OVERLAPPING_TLS, cause.reason, cause.rule.summary);
-    }
-    conditions.finish()
 }
 
 /// The message of Programmed=True, which also reports a failed renewal.
@@ -118,7 +125,7 @@ fn served_message(state: &ListenerState) -> String {
     }
 }
 
-/// The content of the Accepted condition.
+/// The content of the Accepted condition: True or False with a message, or else Unknown.
 enum Acceptance {
     Accepted(String),
     Rejected(&'static Cause, String),
@@ -133,26 +140,29 @@ impl Acceptance {
             }
             (Decision::Accepted, _) => Acceptance::Accepted(accepted_message(listener)),
             (Decision::Lost(loss), _) => Acceptance::Rejected(loss_cause(loss), loss_message(loss, state)),
-            (Decision::Rejected, _) => match listener.errors.first() {
-                Some(first) => Acceptance::Rejected(first.cause, messages(&listener.errors)),
-                None => Acceptance::Undecided,
-            },
-            (Decision::FailClosed, _) => match listener.fail_closed.first() {
-                Some(first) => Acceptance::Rejected(first.cause, messages(&listener.fail_closed)),
-                None => Acceptance::Undecided,
-            },
+            (Decision::Rejected, _) => Acceptance::rejected_for(&listener.errors),
+            (Decision::FailClosed, _) => Acceptance::rejected_for(&listener.fail_closed),
             (Decision::Undecided, _) => Acceptance::Undecided,
+        }
+    }
+
+    /// A rejection with the cause of the first error, and the messages of all.
+    fn rejected_for(errors: &[Finding]) -> Acceptance {
+        match errors.first() {
+            Some(first) => Acceptance::Rejected(first.cause, messages(errors)),
+            None => Acceptance::Undecided,
         }
     }
 }
 
-/// The message also lists TLS option values that were ignored.
+/// The message of Accepted=True. If values of TLS options were ignored, it lists those.
 fn accepted_message(listener: &DeclaredListener) -> String {
-    let dropped: Vec<&Finding> =
+    let ignored: Vec<&Finding> =
         listener.notes.iter().filter(|note| note.cause == &TLS_OPTION_IGNORED).collect();
-    if dropped.is_empty() { "the listener is accepted".to_owned() } else { messages(dropped) }
+    if ignored.is_empty() { "the listener is accepted".to_owned() } else { messages(ignored) }
 }
 
+/// The cause that is reported for a listener which has lost its hostname or port to another.
 fn loss_cause(loss: Loss) -> &'static Cause {
     match loss {
         Loss::Conflict(Conflict::Hostname) => &LISTENER_HOSTNAME_CONFLICT,
@@ -161,6 +171,7 @@ fn loss_cause(loss: Loss) -> &'static Cause {
     }
 }
 
+/// The message for such a loss, which names the Gateway that holds the port if that may be disclosed.
 fn loss_message(loss: Loss, state: &ListenerState) -> String {
     let summary = loss_cause(loss).rule.summary;
     match &state.port_holder {
@@ -195,10 +206,13 @@ fn unresolved(listener: &DeclaredListener, state: &ListenerState) -> Vec<Finding
         "InvalidListenerFilterRef",
         "InvalidRouteKinds",
     ];
-    let rank = |finding: &Finding| ORDER.iter().position(|reason| *reason == finding.cause.reason);
+
     let mut findings = state.tls.unresolved.clone();
     findings.extend(state.filters.unresolved.iter().chain(&listener.invalid_kinds).cloned());
-    findings.sort_by_key(|finding| rank(finding).unwrap_or(ORDER.len()));
+    // The condition takes its reason from the first finding. Reasons that are not listed come last.
+    findings.sort_by_key(|finding| {
+        ORDER.iter().position(|reason| *reason == finding.cause.reason).unwrap_or(ORDER.len())
+    });
     findings
 }
 
@@ -206,6 +220,7 @@ fn unresolved(listener: &DeclaredListener, state: &ListenerState) -> Vec<Finding
 pub(crate) fn findings(view: &View<'_>, owner: &ObjectKey) -> Vec<Finding> {
     let listeners = view.get(&DeclaredListeners { owner: owner.clone() });
     let states = view.get(&ListenerStates { owner: owner.clone() });
+
     let mut findings = Vec::new();
     for (listener, state) in listeners.iter().zip(states.iter()) {
         if let Decision::Lost(loss) = state.decision {
@@ -217,13 +232,14 @@ pub(crate) fn findings(view: &View<'_>, owner: &ObjectKey) -> Vec<Finding> {
         if state.is_displaced {
             findings.push(Finding::from_cause(&PORT_SETTINGS_OF_OLDER_SET, listener.path.field("port")));
         }
+
         findings.extend(listener.errors.iter().chain(&listener.fail_closed).cloned());
         findings.extend(unresolved(listener, state));
         if let Some(overlap) = overlap(view, owner, listener) {
             findings.push(Finding::from_cause(overlap_cause(overlap), listener.path.clone()));
         }
-        findings
-            .extend(listener.notes.iter().chain(&state.tls.warnings).chain(&state.filters.notes).cloned());
+        let notes = listener.notes.iter().chain(&state.tls.warnings).chain(&state.filters.notes);
+        findings.extend(notes.cloned());
     }
     findings
 }

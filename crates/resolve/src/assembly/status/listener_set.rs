@@ -41,37 +41,38 @@ impl Query for CountsAsAttached {
     }
 }
 
-/// The status of a ListenerSet.
+/// The status and diagnostics of a ListenerSet. One whose parent is not ours gets no status, only a diagnostic.
 pub(crate) fn outcome(view: &View<'_>, key: &ObjectKey) -> Outcome {
     let Some(set) = view.listener_set(key) else { return Outcome::default() };
     let generation = set.metadata.generation.unwrap_or(1);
-    let parent = FieldPath::of("spec").field("parentRef");
     let mut findings = Vec::new();
-    let mut reject = |cause: &'static Cause| {
-        findings.push(Finding::from_cause(cause, parent.clone()));
-        let mut conditions = Conditions::for_generation(generation);
-        conditions.set_false(condition::ACCEPTED, cause.reason, cause.rule.summary);
-        conditions.set_false(condition::PROGRAMMED, cause.reason, cause.rule.summary);
-        conditions.finish()
-    };
+
     let conditions = match &*view.get(&SetAttachmentOf { set: key.clone() }) {
         SetAttachment::NoParent => {
             let reference = &set.spec.parent_ref;
             let namespace = namespace_or(reference.namespace.as_ref(), &key.namespace);
-            let target = Target {
+            let parent = Target {
                 kind: reference.kind.as_str(),
                 namespace: &namespace,
                 name: reference.name.as_str(),
             };
-            let finding = target
-                .unwatched_parent(view, &parent)
-                .unwrap_or_else(|| Finding::from_cause(&LISTENER_SET_PARENT_UNKNOWN, parent));
+            let path = FieldPath::of("spec").field("parentRef");
+            let finding = parent
+                .unwatched_parent(view, &path)
+                .unwrap_or_else(|| Finding::from_cause(&LISTENER_SET_PARENT_UNKNOWN, path));
             return Outcome::new(key, None, &[finding]);
         }
-        SetAttachment::NotAllowed(_) => reject(&LISTENER_SET_NOT_ALLOWED),
-        SetAttachment::ParentNotAccepted(_) => reject(&LISTENER_SET_PARENT_NOT_ACCEPTED),
-        SetAttachment::Attached(gateway) => attached(view, key, gateway, generation, &mut findings),
+        SetAttachment::NotAllowed(_) => {
+            rejected_conditions(&LISTENER_SET_NOT_ALLOWED, generation, &mut findings)
+        }
+        SetAttachment::ParentNotAccepted(_) => {
+            rejected_conditions(&LISTENER_SET_PARENT_NOT_ACCEPTED, generation, &mut findings)
+        }
+        SetAttachment::Attached(gateway) => {
+            attached_conditions(view, key, gateway, generation, &mut findings)
+        }
     };
+
     findings.extend(listener::findings(view, key));
     findings.extend(restrictions::findings(view, key));
     let listeners = listener::statuses(view, key, generation);
@@ -79,8 +80,24 @@ pub(crate) fn outcome(view: &View<'_>, key: &ObjectKey) -> Outcome {
     Outcome::new(key, Some(Status::ListenerSet(status)), &findings)
 }
 
-/// Source: GEP-1713: one valid listener makes the set accepted and programmed.
-fn attached(
+/// The conditions of a ListenerSet that its Gateway does not take, for this cause. Also adds the finding.
+fn rejected_conditions(
+    cause: &'static Cause,
+    generation: i64,
+    findings: &mut Vec<Finding>,
+) -> Vec<Condition> {
+    findings.push(Finding::from_cause(cause, FieldPath::of("spec").field("parentRef")));
+
+    let mut conditions = Conditions::for_generation(generation);
+    conditions.set_false(condition::ACCEPTED, cause.reason, cause.rule.summary);
+    conditions.set_false(condition::PROGRAMMED, cause.reason, cause.rule.summary);
+    conditions.finish()
+}
+
+/// The conditions of a ListenerSet that is attached to its Gateway. Also adds their findings.
+///
+/// One valid listener makes the set accepted and programmed (GEP-1713).
+fn attached_conditions(
     view: &View<'_>,
     set: &ObjectKey,
     gateway: &ObjectKey,
@@ -95,20 +112,23 @@ fn attached(
         .filter(|(_, state)| !state.is_valid())
         .map(|(listener, _)| listener.name.as_str())
         .collect();
-    let mut conditions = Conditions::for_generation(generation);
-    let path = FieldPath::of("spec").field("listeners");
+
+    let not_valid = &LISTENER_SET_LISTENERS_NOT_VALID;
     let message = format!("listeners that cannot be served: {}", invalid_names.join(", "));
     if !invalid_names.is_empty() {
-        findings.push(Finding::new(&LISTENER_SET_LISTENERS_NOT_VALID, path, message.as_str()));
+        findings.push(Finding::new(not_valid, FieldPath::of("spec").field("listeners"), message.as_str()));
     }
+
+    let mut conditions = Conditions::for_generation(generation);
     if invalid_names.len() == states.len() {
-        conditions.set_false(condition::ACCEPTED, LISTENER_SET_LISTENERS_NOT_VALID.reason, message.as_str());
-        conditions.set_false(condition::PROGRAMMED, LISTENER_SET_LISTENERS_NOT_VALID.reason, message);
+        conditions.set_false(condition::ACCEPTED, not_valid.reason, message.as_str());
+        conditions.set_false(condition::PROGRAMMED, not_valid.reason, message);
         return conditions.finish();
     }
-    match invalid_names.is_empty() {
-        true => conditions.set_true(condition::ACCEPTED, "Accepted", "the ListenerSet is accepted"),
-        false => conditions.set_true(condition::ACCEPTED, LISTENER_SET_LISTENERS_NOT_VALID.reason, message),
+    if invalid_names.is_empty() {
+        conditions.set_true(condition::ACCEPTED, "Accepted", "the ListenerSet is accepted");
+    } else {
+        conditions.set_true(condition::ACCEPTED, not_valid.reason, message);
     }
     match programmed_state(view, gateway, &states) {
         ProgrammedState::Yes => {
@@ -125,26 +145,29 @@ fn attached(
             conditions.set_false(condition::PROGRAMMED, cause.reason, message);
         }
     }
+
     let engine_errors = engine_rejections::findings(view, set);
     engine_rejections::add_condition(&mut conditions, &engine_errors);
     findings.extend(engine_errors);
     conditions.finish()
 }
 
-/// The state of a set with a valid listener. It depends on its Gateway's addresses, but not on its Gateway's listeners.
+/// The state of a ListenerSet that has a valid listener. It depends on the Gateway's addresses, but not on the Gateway's
+/// own listeners.
 ///
 /// Source: GEP-1713, "ListenerSet Conditions": Programmed "only reflects the listeners in that ListenerSet".
 fn programmed_state(view: &View<'_>, gateway: &ObjectKey, states: &[ListenerState]) -> ProgrammedState {
     let cause = &LISTENER_SET_PARENT_NOT_PROGRAMMED;
-    // The Gateway's own message may describe other namespaces.
+    // The Gateway's own message may describe other namespaces, so the ListenerSet gets a general one.
     let parent_not_programmed = || ProgrammedState::No(cause, cause.rule.summary.into());
+
     match &*view.get(&AddressProblem { gateway: gateway.clone() }) {
         Some(ProgrammedState::No(..)) => parent_not_programmed(),
         Some(pending) => pending.clone(),
         None if states.iter().any(|state| state.programmed == Programmed::NoAddress) => {
-            ProgrammedState::of_listeners(states).unwrap_or_else(parent_not_programmed)
+            ProgrammedState::from_listeners(states).unwrap_or_else(parent_not_programmed)
         }
-        None => ProgrammedState::of_listeners(states).unwrap_or(ProgrammedState::AwaitingConfirmation),
+        None => ProgrammedState::from_listeners(states).unwrap_or(ProgrammedState::AwaitingConfirmation),
     }
 }
 
@@ -171,6 +194,11 @@ impl Aggregate for AttachedSetCount {
     }
 
     fn replace(&self, combined: &mut i32, old: Option<&bool>, new: Option<&bool>) {
-        *combined += i32::from(new == Some(&true)) - i32::from(old == Some(&true));
+        if old == Some(&true) {
+            *combined -= 1;
+        }
+        if new == Some(&true) {
+            *combined += 1;
+        }
     }
 }

@@ -1,7 +1,8 @@
-//! The condition and the diagnostics of a route or an Ingress that loses traffic to another.
+//! The condition and the diagnostics of a route or an Ingress that loses traffic to another: both match some requests,
+//! and the other, the *taker*, has precedence.
 //!
-//! A tenant reads statuses and Events, so their messages name another namespace but none of its objects. Only hints do,
-//! which `check` and the dashboard show.
+//! A tenant reads statuses and Events, so their messages may name another namespace but none of its objects. Only hints
+//! name those, and only `check` and the dashboard show hints.
 
 use std::collections::BTreeSet;
 
@@ -23,71 +24,94 @@ const MAX_IN_CONDITION: usize = 3;
 /// The most diagnostics of one object.
 const MAX_FINDINGS: usize = 8;
 
-/// The losses of one route, those that call for action first.
+/// The losses of one route. Those that call for action come first.
 pub(super) struct LostTraffic<'l> {
     route: &'l ObjectKey,
     losses: Vec<Loss<'l>>,
 }
 
+/// An overlap in which the route loses, on one listener.
 struct Loss<'l> {
-    /// As it is declared.
+    /// The listener as an object declares it, and not its copy for a listed host.
     listener: ListenerId,
     overlap: &'l Overlap,
     cause: &'static Cause,
 }
 
 impl<'l> LostTraffic<'l> {
+    /// Finds the cause of each of a route's losses, and drops those that are not worth reporting.
     pub(super) fn new(view: &View<'_>, route: &'l ObjectKey, losses: Option<&'l Losses>) -> LostTraffic<'l> {
-        let mut judged = Vec::new();
-        for (listener, overlaps) in losses.into_iter().flatten() {
+        let Some(by_listener) = losses else { return LostTraffic { route, losses: Vec::new() } };
+
+        let mut losses = Vec::new();
+        for (listener, overlaps) in by_listener {
             for overlap in overlaps {
                 if let Some(cause) = cause(view, route, listener, overlap) {
-                    judged.push(Loss { listener: listener.declared(), overlap, cause });
+                    losses.push(Loss { listener: listener.declared(), overlap, cause });
                 }
             }
         }
-        judged.sort_by_key(|loss| (loss.cause == &REQUESTS_SHARED, !is_foreign(route, loss.overlap)));
-        LostTraffic { route, losses: judged }
+
+        // `false` sorts first: unintended losses precede intended ones, and those to another namespace precede the rest.
+        losses.sort_by_key(|loss| {
+            let is_intended = loss.cause == &REQUESTS_SHARED;
+            let is_within_namespace = !is_foreign(route, loss.overlap);
+            (is_intended, is_within_namespace)
+        });
+        LostTraffic { route, losses }
     }
 
-    /// Adds the condition, if the route loses traffic on the listeners of this parent.
+    /// Adds the condition `RouteRulesOverlap`, if the route loses traffic on the listeners of this parent.
     ///
     /// Source: Envoy Gateway, whose condition has this type and reason, and is absent unless it is True.
     pub(super) fn add_condition(&self, conditions: &mut Conditions, attachment: &Attachment) {
         let Ok(listeners) = &attachment.listeners else { return };
-        let is_of_parent = |loss: &&Loss<'_>| {
-            listeners.contains(&loss.listener.name) && loss.listener.owner == origin(attachment.parent.key())
-        };
-        let mut seen = BTreeSet::new();
-        let messages = self.losses.iter().filter(is_of_parent).map(|loss| self.message(loss.overlap));
-        let distinct = messages.filter(|message| seen.insert(message.clone()));
-        let mut named: Vec<String> = distinct.take(MAX_IN_CONDITION + 1).collect();
-        // The rest are not counted, so that they do not rewrite the status.
-        if let Some(rest) = named.get_mut(MAX_IN_CONDITION) {
-            "and more".clone_into(rest);
+
+        let mut messages: Vec<String> = Vec::new();
+        for loss in &self.losses {
+            if !listeners.contains(&loss.listener.name)
+                || loss.listener.owner != origin(attachment.parent.key())
+            {
+                continue;
+            }
+            let message = self.message(loss.overlap);
+            if messages.contains(&message) {
+                continue;
+            }
+            if messages.len() == MAX_IN_CONDITION {
+                // The rest are not counted, so that a change among them does not rewrite the status.
+                messages.push("and more".to_owned());
+                break;
+            }
+            messages.push(message);
         }
-        if !named.is_empty() {
-            conditions.set_true(condition::ROUTE_RULES_OVERLAP, REQUESTS_TAKEN.reason, named.join("; "));
+
+        if !messages.is_empty() {
+            conditions.set_true(condition::ROUTE_RULES_OVERLAP, REQUESTS_TAKEN.reason, messages.join("; "));
         }
     }
 
-    /// One finding for each field, host and namespace that takes its traffic.
-    ///
-    /// Within its namespace a route may repeat a match on only some of its listeners and hosts, as behind a redirect
-    /// to HTTPS. The condition says so, and lint warns if the match gets no request at all.
+    /// One finding for each field, host and namespace that takes the route's traffic. `ingress` is the object if the route
+    /// is an Ingress.
     pub(super) fn findings(&self, ingress: Option<&Ingress>) -> Vec<Finding> {
-        let mut seen = BTreeSet::new();
+        let mut reported = BTreeSet::new();
         let mut findings = Vec::new();
         for Loss { overlap, cause, .. } in &self.losses {
             if findings.len() == MAX_FINDINGS {
                 break;
             }
+
+            // Within its namespace, a route may repeat a match on only some of its listeners and hosts, as behind a
+            // redirect to HTTPS. Its condition says so, and lint warns if the match gets no request at all. An Ingress
+            // has no such condition.
             let is_foreign = is_foreign(self.route, overlap);
             if !is_foreign && ingress.is_none() {
                 continue;
             }
-            let field = field(overlap, ingress);
-            if seen.insert((field.clone(), &overlap.host, &overlap.taker.namespace)) {
+
+            let field = losing_field(overlap, ingress);
+            let is_new = reported.insert((field.clone(), &overlap.host, &overlap.taker.namespace));
+            if is_new {
                 let hint = is_foreign.then(|| format!("see {}; {}", overlap.taker, cause.rule.hint).into());
                 findings.push(Finding { hint, ..Finding::new(cause, field, self.message(overlap)) });
             }
@@ -95,10 +119,12 @@ impl<'l> LostTraffic<'l> {
         findings
     }
 
+    /// Describes a loss. The taker is named only if it is in the route's own namespace.
     fn message(&self, overlap: &Overlap) -> String {
         let Overlap { host, requests, taker, kind } = overlap;
         let own = &self.route.namespace;
         let other = &taker.namespace;
+        // An overlap without `requests` is one between L4 routes.
         match (requests, kind) {
             (None, _) if own == other => format!("{taker} takes the connections of {host}"),
             (None, _) => format!("namespace {other} takes the connections for {host} from namespace {own}"),
@@ -115,29 +141,35 @@ impl<'l> LostTraffic<'l> {
     }
 }
 
+/// Whether the route that takes the traffic is in another namespace.
 fn is_foreign(route: &ObjectKey, overlap: &Overlap) -> bool {
     overlap.taker.namespace != route.namespace
 }
 
-/// `None` if host ownership keeps the overlap from happening, or is all that makes it one.
+/// The cause under which a loss is reported. `None` if host ownership keeps the overlap from happening, or is all that
+/// makes it one.
 fn cause(
     view: &View<'_>,
     route: &ObjectKey,
     listener: &ListenerId,
     overlap: &Overlap,
 ) -> Option<&'static Cause> {
-    // The copy of a listener for one name is no reason to compare that name with a wildcard.
+    // On the copy of a listener for one listed name, that name only seems to compete with a wildcard.
     if overlap.kind == OverlapKind::Hostname && listener.listed_host().is_some() {
         return None;
     }
+
     let gateway =
         ObjectKey::new(Kind::Gateway, listener.gateway.namespace.clone(), listener.gateway.name.clone());
-    let owners = [&route.namespace, &overlap.taker.namespace]
-        .map(|namespace| host_access(view, &gateway, namespace, &overlap.host).owner);
-    if owners.contains(&Owner::Others) {
+    let loser_access = host_access(view, &gateway, &route.namespace, &overlap.host).owner;
+    let taker_access = host_access(view, &gateway, &overlap.taker.namespace, &overlap.host).owner;
+    if loser_access == Owner::Others || taker_access == Owner::Others {
         return None;
     }
-    let is_intended = owners.contains(&Owner::Namespace) || overlap.taker.namespace == gateway.namespace;
+
+    // The Gateway's owner has chosen to share the host if it is listed for these namespaces, or takes the traffic itself.
+    let is_listed = loser_access == Owner::Namespace || taker_access == Owner::Namespace;
+    let is_intended = is_listed || overlap.taker.namespace == gateway.namespace;
     Some(match overlap.kind {
         OverlapKind::Identical => &MATCH_SHADOWED,
         OverlapKind::Match | OverlapKind::Hostname if is_intended => &REQUESTS_SHARED,
@@ -145,7 +177,8 @@ fn cause(
     })
 }
 
-fn field(overlap: &Overlap, ingress: Option<&Ingress>) -> FieldPath {
+/// The field of the losing route that a finding points to: the match or the Ingress path, as far as it is known.
+fn losing_field(overlap: &Overlap, ingress: Option<&Ingress>) -> FieldPath {
     let spec = FieldPath::of("spec");
     match (&overlap.requests, ingress) {
         (None, _) => spec,
@@ -153,22 +186,25 @@ fn field(overlap: &Overlap, ingress: Option<&Ingress>) -> FieldPath {
             spec.field("rules").index(lost.rule_index).field("matches").index(lost.match_index)
         }
         (Some(lost), Some(ingress)) => {
-            let written =
+            let path_field =
                 lost.ranked_path.as_ref().and_then(|path| ingress_path_field(ingress, &overlap.host, path));
-            written.unwrap_or_else(|| spec.field("rules"))
+            path_field.unwrap_or_else(|| spec.field("rules"))
         }
     }
 }
 
-/// The field of the Ingress path that serves `host`, and that a rule's [`PathSource`](portcullis_model::PathSource) names.
+/// Finds the field of an Ingress that a rule of the model came from. `path` is the text in the rule's
+/// [`PathSource`](portcullis_model::PathSource). The most specific Ingress rule that covers `host` and has this path wins.
 #[must_use]
 pub fn ingress_path_field(ingress: &Ingress, host: &HostPattern, path: &str) -> Option<FieldPath> {
-    host.covering().find_map(|pattern| {
-        let name = if pattern == HostPattern::Any { String::new() } else { pattern.to_string() };
-        // The source of a prefix has a final slash.
-        let same = ingress
-            .paths_of(&name)
-            .find(|(_, one)| one.path.trim_end_matches('/') == path.trim_end_matches('/'));
-        same.map(|(indexes, _)| path_field(indexes))
-    })
+    // The source of a prefix has a final slash, which the Ingress may lack.
+    let wanted = path.trim_end_matches('/');
+    for pattern in host.covering() {
+        let written_host = if pattern == HostPattern::Any { String::new() } else { pattern.to_string() };
+        let mut paths = ingress.paths_of(&written_host);
+        if let Some((indexes, _)) = paths.find(|(_, entry)| entry.path.trim_end_matches('/') == wanted) {
+            return Some(path_field(indexes));
+        }
+    }
+    None
 }

@@ -1,8 +1,8 @@
 //! Why policies make the traffic of a route fail.
 //!
-//! Such a route is `ResolvedRefs=False`. Health checks, such as Argo CD's, read only that and `Accepted`, and the
-//! conformance suite requires `Accepted=True` of a route whose policy is invalid. The route gets no diagnostic for it,
-//! since the policy has one.
+//! Such a route is `ResolvedRefs=False`. That condition is used because health checks, such as Argo CD's, read only it
+//! and `Accepted`, and the conformance suite requires `Accepted=True` of a route whose policy is invalid. The route gets
+//! no diagnostic for it, since the policy has one.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -38,11 +38,15 @@ pub(super) fn messages(
     messages.extend(on_every_parent(resolved).map(str::to_owned));
 
     let parent = attachment.parent.key();
-    for failure in route.variants.iter().flat_map(|variants| &variants.policy_failures) {
-        if failure.parent == *parent && listeners.contains(&failure.listener) {
-            messages.insert(not_enforced(key, &failure.policy));
+    if let Some(variants) = &route.variants {
+        for failure in &variants.policy_failures {
+            if failure.parent == *parent && listeners.contains(&failure.listener) {
+                messages.insert(not_enforced(key, &failure.policy));
+            }
         }
     }
+
+    // A Service has no listeners of its own that a policy could block.
     if attachment.parent.is_service() {
         return messages;
     }
@@ -57,11 +61,12 @@ pub(super) fn messages(
     messages
 }
 
-/// The policies that block the route itself, and its backends whose TLS settings cannot be used.
+/// The messages that hold for every parent: those of the policies that block the route itself, and those of its backends
+/// whose TLS settings cannot be used.
 fn on_every_parent(route: &ResolvedRoute) -> impl Iterator<Item = &str> {
-    let blocks = route.blocked.iter().flat_map(|blocked| &blocked.policies);
+    let blocks = route.blocked.as_ref().map(|blocked| &*blocked.policies).unwrap_or_default();
     let backends = route.findings.iter().filter(|finding| finding.cause == &BACKEND_TLS_UNUSABLE);
-    blocks.map(|block| &*block.message).chain(backends.map(|finding| &*finding.message))
+    blocks.iter().map(|block| &*block.message).chain(backends.map(|finding| &*finding.message))
 }
 
 /// Whether a BackendTLSPolicy targets one of the route's backends.
@@ -71,7 +76,8 @@ fn has_backend_of(view: &View<'_>, route: &ObjectKey, policy: &ObjectKey) -> boo
     clusters.iter().filter_map(|cluster| cluster.tls.as_ref()).any(|tls| tls.origin == policy)
 }
 
-/// The route's owner may not be allowed to see the objects of other namespaces.
+/// The message that a policy cannot be enforced. A policy of another namespace is not named, because the route's owner
+/// may not be allowed to see it.
 fn not_enforced(route: &ObjectKey, policy: &ObjectKey) -> String {
     let name = if policy.namespace == route.namespace {
         policy.to_string()
@@ -91,7 +97,7 @@ struct ParentBlocks {
 struct Blocks {
     /// The names of the blocked listeners.
     listeners: Vec<Arc<str>>,
-    /// The BackendTLSPolicies that are not in effect for the Gateway, which blocks their backends.
+    /// The BackendTLSPolicies that are not in effect for the Gateway. Their backends are blocked.
     backend_policies: Arc<BTreeSet<ObjectKey>>,
 }
 

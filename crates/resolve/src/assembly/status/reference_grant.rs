@@ -11,13 +11,13 @@ use crate::base::view::View;
 /// only sign of them that the controller can see.
 pub(super) fn outcome(view: &View<'_>, key: &ObjectKey) -> Outcome {
     let Some(grant) = view.reference_grant(key) else { return Outcome::default() };
-    let is_granted = |kind: &Kind| {
-        grant.spec.to.iter().any(|to| Kind::of(to.group.as_str(), to.kind.as_str()) == Some(*kind))
-    };
     let mut findings = Vec::new();
     for (index, from) in grant.spec.from.iter().enumerate() {
         let Some(kind) = Kind::of(from.group.as_str(), from.kind.as_str()) else { continue };
-        let may_select = kind.is_envoy_gateway_policy() && kind.target_kinds().iter().any(is_granted);
+        let mut granted_kinds =
+            grant.spec.to.iter().filter_map(|to| Kind::of(to.group.as_str(), to.kind.as_str()));
+        let may_select = kind.is_envoy_gateway_policy()
+            && granted_kinds.any(|granted| kind.target_kinds().contains(&granted));
         if may_select && !view.is_watched(from.namespace.as_str()) {
             let path = FieldPath::of("spec").field("from").index(index);
             let message = format!(

@@ -1,5 +1,8 @@
 //! The status of objects that admission rejected. Nothing is served from them, and the traffic that they cover is
 //! blocked.
+//!
+//! Such an object exists only as the JSON that was written, so each function here reads just enough of it to tell
+//! whether we manage the object. If not, or if that cannot be read, the object gets no status.
 
 use portcullis_api::gateway::GatewayStatus;
 use portcullis_api::gateway_class::GatewayClassStatus;
@@ -24,17 +27,19 @@ use crate::references::envoy_proxy::Class;
 /// The status and diagnostics of a rejected object, if enough of it can be read to tell that we manage it.
 pub(crate) fn rejected_outcome(view: &View<'_>, key: &ObjectKey) -> Outcome {
     let Some(error) = view.admission_error(key) else { return Outcome::default() };
+
     // The file source reports these errors itself, with line numbers.
     let from_files = view.engine().source == Source::Files;
     let diagnostics = if from_files { &[][..] } else { &error.diagnostics };
     if key.kind.is_envoy_gateway_policy() {
         return Outcome { diagnostics: diagnostics.into(), ..envoy_gateway_policy_outcome(view, key) };
     }
+
     let status = match key.kind {
         kind if from_files && !kind.is_policy() => None,
-        Kind::GatewayClass => gateway_class(view, error),
-        Kind::Gateway => gateway(view, error),
-        Kind::ListenerSet => listener_set(view, key, error),
+        Kind::GatewayClass => gateway_class_status(view, error),
+        Kind::Gateway => gateway_status(view, error),
+        Kind::ListenerSet => listener_set_status(view, key, error),
         Kind::XBackend => {
             let conditions = rejection_conditions(error, &[(condition::ACCEPTED, "Invalid")]);
             Some(Status::Policy(policy_attachment::xbackend_status(view, key, &conditions)))
@@ -53,63 +58,75 @@ pub(crate) fn rejected_outcome(view: &View<'_>, key: &ObjectKey) -> Outcome {
             let status = envoy_proxy::rejected_status(view, key, &conditions);
             (!status.ancestors.is_empty()).then_some(Status::EnvoyProxy(status))
         }
-        kind if kind.is_route() => route(view, key, error),
+        kind if kind.is_route() => route_status(view, key, error),
         _ => None,
     };
     Outcome { status: status.map(std::sync::Arc::new), diagnostics: diagnostics.into() }
 }
 
-fn gateway_class(view: &View<'_>, error: &AdmissionError) -> Option<Status> {
+fn gateway_class_status(view: &View<'_>, error: &AdmissionError) -> Option<Status> {
     let controller = error.written.pointer("/spec/controllerName")?.as_str()?;
-    view.engine().owns(controller).then(|| {
-        Status::GatewayClass(GatewayClassStatus {
-            conditions: rejection_conditions(error, &[(condition::ACCEPTED, "Unsupported")]),
-            ..GatewayClassStatus::default()
-        })
-    })
+    if !view.engine().owns(controller) {
+        return None;
+    }
+    let conditions = rejection_conditions(error, &[(condition::ACCEPTED, "Unsupported")]);
+    Some(Status::GatewayClass(GatewayClassStatus { conditions, ..GatewayClassStatus::default() }))
 }
 
-fn gateway(view: &View<'_>, error: &AdmissionError) -> Option<Status> {
+fn gateway_status(view: &View<'_>, error: &AdmissionError) -> Option<Status> {
     let class = error.written.pointer("/spec/gatewayClassName")?.as_str()?;
-    view.get(&Class { name: class.into() }).as_ref().as_ref()?;
+    let is_managed = view.get(&Class { name: class.into() }).is_some();
+    if !is_managed {
+        return None;
+    }
     let conditions =
         rejection_conditions(error, &[(condition::ACCEPTED, "Invalid"), (condition::PROGRAMMED, "Invalid")]);
     Some(Status::Gateway(GatewayStatus { conditions, ..GatewayStatus::default() }))
 }
 
-fn listener_set(view: &View<'_>, key: &ObjectKey, error: &AdmissionError) -> Option<Status> {
+fn listener_set_status(view: &View<'_>, key: &ObjectKey, error: &AdmissionError) -> Option<Status> {
     let parent = serde_json::from_value(error.written.pointer("/spec/parentRef")?.clone()).ok()?;
     let gateway = RouteParent::from_reference(&parent, key)?;
-    view.get(&ManagedGateway { key: gateway.key().clone() }).as_ref().as_ref()?;
+    let is_managed = view.get(&ManagedGateway { key: gateway.key().clone() }).is_some();
+    if !is_managed {
+        return None;
+    }
     let conditions =
         rejection_conditions(error, &[(condition::ACCEPTED, "Invalid"), (condition::PROGRAMMED, "Invalid")]);
     Some(Status::ListenerSet(ListenerSetStatus { conditions, ..ListenerSetStatus::default() }))
 }
 
-/// A status entry for each readable parentRef whose parent we manage.
-fn route(view: &View<'_>, key: &ObjectKey, error: &AdmissionError) -> Option<Status> {
-    let written = error.written.pointer("/spec/parentRefs")?.as_array()?;
-    let references =
-        written.iter().filter_map(|parent| serde_json::from_value::<ParentRef>(parent.clone()).ok());
-    let parents = references.filter_map(|parent_ref| {
-        let controller_name = match RouteParent::from_reference(&parent_ref, key) {
-            Some(parent) => controller(view, parent)?,
-            None => service_attachment(view, 0, &parent_ref, key)?.controller,
-        };
+/// A route's status, with an entry for each readable parentRef whose parent we manage.
+fn route_status(view: &View<'_>, key: &ObjectKey, error: &AdmissionError) -> Option<Status> {
+    let mut parents = Vec::new();
+    for written in error.written.pointer("/spec/parentRefs")?.as_array()? {
+        let Ok(parent_ref) = serde_json::from_value::<ParentRef>(written.clone()) else { continue };
+        let Some(controller_name) = parent_controller(view, key, &parent_ref) else { continue };
         let conditions = rejection_conditions(error, &[(condition::ACCEPTED, "UnsupportedValue")]);
-        Some(RouteParentStatus { parent_ref, controller_name, conditions })
-    });
-    Some(Status::Route(RouteStatus { parents: parents.collect() }))
+        parents.push(RouteParentStatus { parent_ref, controller_name, conditions });
+    }
+    Some(Status::Route(RouteStatus { parents }))
 }
 
-fn controller(view: &View<'_>, parent: RouteParent) -> Option<ControllerName> {
-    view.get(&AttachPoints { parent }).as_ref().as_ref().map(|parent| parent.controller.clone())
+/// The controller name under which we manage a route's parent. `None` if we do not manage it.
+fn parent_controller(view: &View<'_>, route: &ObjectKey, reference: &ParentRef) -> Option<ControllerName> {
+    match RouteParent::from_reference(reference, route) {
+        Some(parent) => {
+            Option::as_ref(&view.get(&AttachPoints { parent })).map(|points| points.controller.clone())
+        }
+        // The parent may be a Service. The index of the reference does not matter here.
+        None => service_attachment(view, 0, reference, route).map(|attachment| attachment.controller),
+    }
 }
 
-fn rejection_conditions(error: &AdmissionError, types: &[(&'static str, &str)]) -> Vec<Condition> {
+/// A False condition for each type and reason, all with the message of the admission error.
+fn rejection_conditions(
+    error: &AdmissionError,
+    types_and_reasons: &[(&'static str, &str)],
+) -> Vec<Condition> {
     let generation = error.written.pointer("/metadata/generation").and_then(Value::as_i64);
     let mut conditions = Conditions::for_generation(generation.unwrap_or(1));
-    for (condition_type, reason) in types {
+    for (condition_type, reason) in types_and_reasons {
         conditions.set_false(condition_type, reason, admission_message(&error.diagnostics));
     }
     conditions.finish()

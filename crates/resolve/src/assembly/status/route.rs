@@ -30,31 +30,28 @@ use crate::base::outcome::{Outcome, Status};
 use crate::base::unwatched::Target;
 use crate::base::view::View;
 
-/// The status of a route of a supported kind, with an entry for each managed parent.
+/// The status and diagnostics of a route, with an entry for each managed parent. `losses` are the matches in which other
+/// routes take precedence.
 pub(crate) fn outcome(view: &View<'_>, key: &ObjectKey, losses: Option<&Losses>) -> Outcome {
     let Some(route) = CommonRouteSpec::read(view, key) else { return Outcome::default() };
     let attached_route = view.get(&AttachedRouteOf { route: key.clone() });
     let AttachedRoute { resolved_route, attachments, variants } = &*attached_route;
     let Some(resolved_route) = resolved_route.as_ref() else { return Outcome::default() };
     let generation = route.metadata.generation.unwrap_or(1);
-    let mut findings = Vec::new();
     let engine_errors = engine_rejections::findings(view, key);
-    let mesh_findings = variants.as_ref().map_or(&[][..], |variants| &variants.mesh_findings);
+    let mesh_findings = variants.as_ref().map(|variants| &*variants.mesh_findings).unwrap_or_default();
     let lost = LostTraffic::new(view, key, losses);
+
+    let mut findings = Vec::new();
     let mut parents = Vec::with_capacity(attachments.len());
-    let references = FieldPath::of("spec").field("parentRefs");
     for (index, reference) in route.all_parents(view, key).iter().enumerate() {
-        let is_written = index < route.parent_refs.len();
-        let path = if is_written {
-            references.index(index)
-        } else {
-            FieldPath::of("spec").field("useDefaultGateways")
-        };
+        let path = parent_path(&route, index);
         let Some(attachment) = attachments.iter().find(|attachment| attachment.index == index) else {
             findings.push(unknown_parent(view, key, reference, path));
             continue;
         };
         findings.extend(attachment_finding(attachment, &path));
+
         let mut parent = ParentState {
             attachment,
             lost: &lost,
@@ -64,51 +61,70 @@ pub(crate) fn outcome(view: &View<'_>, key: &ObjectKey, losses: Option<&Losses>)
             policy_failures: policy_failures::messages(view, key, &attached_route, attachment),
         };
         if attachment.parent.is_service() {
-            let own = ServiceParent { view, route: key, reference, attachment, path: &path }.findings();
-            parent
-                .mesh_errors
-                .extend(own.iter().chain(mesh_findings).filter(|finding| finding.is_error()).cloned());
-            findings.extend(own);
+            let service_findings =
+                ServiceParent { view, route: key, reference, attachment, path: &path }.findings();
+            let errors = service_findings.iter().chain(mesh_findings).filter(|finding| finding.is_error());
+            parent.mesh_errors.extend(errors.cloned());
+            findings.extend(service_findings);
         } else {
             parent.unserved = unserved_routes::resolve(view, attachment);
             findings.extend(parent.unserved.as_ref().and_then(|unserved| unserved.finding(path)));
         }
+
         parents.push(RouteParentStatus {
             parent_ref: reference.clone(),
             controller_name: attachment.controller.clone(),
             conditions: conditions(view, generation, &parent, resolved_route, &engine_errors),
         });
     }
+
+    // The findings that are not about one parent.
     findings.extend(notes(&route, attachments));
     findings.extend(service_parent::ignored_hostnames(key, &route, attachments));
     findings.extend(header_operators::findings(&resolved_route.route, attachments, view.engine()));
     findings.extend(engine_errors);
     findings.extend(resolved_route.findings.iter().chain(mesh_findings).cloned());
-    findings.extend(variants.iter().flat_map(|variants| &variants.picker_findings).cloned());
+    if let Some(variants) = variants {
+        findings.extend(variants.picker_findings.iter().cloned());
+    }
     let termination = attachments.iter().find_map(|parent| termination_error(view, parent, resolved_route));
     findings.extend(termination.cloned());
     findings.extend(attached_route.restriction_findings(view, key));
     findings.extend(lost.findings(None));
+
     Outcome::new(key, Some(Status::Route(RouteStatus { parents })), &findings)
 }
 
-/// Why a parent does not accept a route, or keeps it from some of its hosts.
-fn attachment_finding(attachment: &Attachment, path: &FieldPath) -> Option<Finding> {
-    let refusal =
-        || attachment.listeners.as_ref().err().map(|cause| Finding::from_cause(cause, path.clone()));
-    attachment.ownership_finding(path.clone()).or_else(refusal)
+/// The field that gives a route its parent with this index. The default Gateways follow the written parentRefs.
+fn parent_path(route: &CommonRouteSpec<'_>, index: usize) -> FieldPath {
+    let spec = FieldPath::of("spec");
+    if index < route.parent_refs.len() {
+        spec.field("parentRefs").index(index)
+    } else {
+        spec.field("useDefaultGateways")
+    }
 }
 
-/// What differs between the parents of a route.
+/// Why a parent keeps a route from some of its hosts, or else why it does not accept the route.
+fn attachment_finding(attachment: &Attachment, path: &FieldPath) -> Option<Finding> {
+    if let Some(finding) = attachment.ownership_finding(path.clone()) {
+        return Some(finding);
+    }
+    let cause = attachment.listeners.as_ref().err()?;
+    Some(Finding::from_cause(cause, path.clone()))
+}
+
+/// What a route's conditions for one parent are made from.
 struct ParentState<'a> {
     attachment: &'a Attachment,
     lost: &'a LostTraffic<'a>,
+    /// Which of the route's listeners on this parent are not served, if any.
     unserved: Option<UnservedRoute>,
-    /// Only for a Service.
+    /// What the mesh cannot serve. Empty unless the parent is a Service.
     mesh_errors: Vec<Finding>,
-    /// Why restrictions block its rules.
+    /// Why restrictions block the route's rules.
     violations: Vec<&'a Finding>,
-    /// Why policies make its traffic fail.
+    /// Why policies make the route's traffic fail.
     policy_failures: BTreeSet<String>,
 }
 
@@ -118,6 +134,7 @@ impl ParentState<'_> {
     }
 }
 
+/// The finding for a parentRef that names nothing that we manage, with the likeliest reason.
 fn unknown_parent(view: &View<'_>, route: &ObjectKey, reference: &ParentRef, path: FieldPath) -> Finding {
     let namespace = namespace_or(reference.namespace.as_ref(), &route.namespace);
     let target =
@@ -125,6 +142,7 @@ fn unknown_parent(view: &View<'_>, route: &ObjectKey, reference: &ParentRef, pat
     if let Some(finding) = target.unwatched_parent(view, &path) {
         return finding;
     }
+
     let (reason, hint) = match (reference.kind.as_str(), reference.group.as_str()) {
         ("Service", "") => (
             "is not served, because the mesh is off",
@@ -147,62 +165,69 @@ fn termination_error<'r>(
     attachment: &Attachment,
     route: &'r ResolvedRoute,
 ) -> Option<&'r Finding> {
-    let (error, attached) = (route.termination_error.as_deref()?, attachment.listeners.as_ref().ok()?);
+    let error = route.termination_error.as_deref()?;
+    let attached = attachment.listeners.as_ref().ok()?;
     let listeners = attachment.parent.listeners(view);
     let mut terminating = listeners.iter().filter(|listener| !listener.is_passthrough());
     terminating.any(|listener| attached.contains(&listener.name.shared())).then_some(error)
 }
 
+/// The conditions of a route for one parent.
 fn conditions(
     view: &View<'_>,
     generation: i64,
     parent: &ParentState<'_>,
-    resolved_route: &ResolvedRoute,
+    route: &ResolvedRoute,
     engine_errors: &[Finding],
 ) -> Vec<Condition> {
     let mut conditions = Conditions::for_generation(generation);
-    let ParentState { attachment, lost, unserved, .. } = parent;
-    let mesh_errors = |cause| parent.mesh_errors(cause);
-    let conflict =
-        mesh_errors(&MESH_ROUTE_CONFLICTED).next().map(|error| (error.cause, Arc::clone(&error.message)));
-    match (&attachment.listeners, resolved_route.rejection.as_deref().or(conflict.as_ref())) {
-        (Err(cause), _) => {
-            let message = attachment.excluded_hosts.as_deref().unwrap_or(cause.rule.summary);
-            conditions.set_false(condition::ACCEPTED, cause.reason, message);
+    set_accepted(&mut conditions, parent, route);
+    set_resolved_refs(view, &mut conditions, parent, route);
+
+    // These are never set for a parent that does not accept the route (`RouteConditionPartiallyInvalid`).
+    let attachment = parent.attachment;
+    if attachment.listeners.is_ok() {
+        if let Some(dropped) = &route.dropped {
+            conditions.set_true(condition::PARTIALLY_INVALID, "UnsupportedValue", dropped.clone());
         }
-        (Ok(_), Some((cause, message))) => {
-            conditions.set_false(condition::ACCEPTED, cause.reason, message.clone());
+        if let Some(excluded) = &attachment.excluded_hosts {
+            conditions.set_true(condition::HOSTS_EXCLUDED, HOSTS_EXCLUDED.reason, excluded.clone());
         }
-        (Ok(_), None) => match unserved {
-            Some(unserved) => {
-                conditions.set_true(condition::ACCEPTED, "Accepted", unserved.accepted_message());
-            }
-            None => conditions.set_true(condition::ACCEPTED, "Accepted", "the route is accepted"),
-        },
     }
-    set_resolved_refs(view, &mut conditions, parent, resolved_route);
-    // Never set for a parent that does not accept the route (`RouteConditionPartiallyInvalid`).
-    if let Some(dropped) = resolved_route.dropped.as_ref().filter(|_| attachment.listeners.is_ok()) {
-        conditions.set_true(condition::PARTIALLY_INVALID, "UnsupportedValue", dropped.clone());
-    }
-    if let Some(excluded) = attachment.excluded_hosts.clone().filter(|_| attachment.listeners.is_ok()) {
-        conditions.set_true(condition::HOSTS_EXCLUDED, HOSTS_EXCLUDED.reason, excluded);
-    }
-    if let Some(blocked) = resolved_route.blocked.as_ref().filter(|blocked| !blocked.policies.is_empty()) {
+
+    let refused_protections = parent.mesh_errors(&MESH_PROTECTION_REFUSED);
+    if let Some(blocked) = &route.blocked
+        && !blocked.policies.is_empty()
+    {
         policy_attachment::report_blocks(&mut conditions, &blocked.policies);
-    } else if mesh_errors(&MESH_PROTECTION_REFUSED).next().is_some() {
-        conditions.set_true(
-            condition::POLICY_NOT_APPLIED,
-            "NotEnforced",
-            messages(mesh_errors(&MESH_PROTECTION_REFUSED)),
-        );
+    } else if refused_protections.clone().next().is_some() {
+        conditions.set_true(condition::POLICY_NOT_APPLIED, "NotEnforced", messages(refused_protections));
     }
-    lost.add_condition(&mut conditions, attachment);
+
+    parent.lost.add_condition(&mut conditions, attachment);
     engine_rejections::add_condition(&mut conditions, engine_errors);
     conditions.finish()
 }
 
-/// The route's own references come before its policies.
+/// Sets Accepted. It is False for the first of these: the parent does not take the route, the route is invalid, or it
+/// loses a conflict in the mesh.
+fn set_accepted(conditions: &mut Conditions, parent: &ParentState<'_>, route: &ResolvedRoute) {
+    if let Err(cause) = &parent.attachment.listeners {
+        let message = parent.attachment.excluded_hosts.as_deref().unwrap_or(cause.rule.summary);
+        conditions.set_false(condition::ACCEPTED, cause.reason, message);
+    } else if let Some((cause, message)) = route.rejection.as_deref() {
+        conditions.set_false(condition::ACCEPTED, cause.reason, message.clone());
+    } else if let Some(conflict) = parent.mesh_errors(&MESH_ROUTE_CONFLICTED).next() {
+        conditions.set_false(condition::ACCEPTED, conflict.cause.reason, Arc::clone(&conflict.message));
+    } else if let Some(unserved) = &parent.unserved {
+        conditions.set_true(condition::ACCEPTED, "Accepted", unserved.accepted_message());
+    } else {
+        conditions.set_true(condition::ACCEPTED, "Accepted", "the route is accepted");
+    }
+}
+
+/// Sets ResolvedRefs, which also reports the policies that cannot be enforced. The route's own references come first, and
+/// the first of them gives the reason.
 fn set_resolved_refs(
     view: &View<'_>,
     conditions: &mut Conditions,
@@ -217,9 +242,10 @@ fn set_resolved_refs(
         .chain(parent.violations.iter().copied());
     let reason = unresolved.clone().next().map_or(policy_failures::REASON, |first| first.cause.reason);
 
-    let findings = messages(unresolved.chain(parent.mesh_errors(&MESH_PROTECTION_REFUSED)));
-    let all = std::iter::once(&findings).chain(&parent.policy_failures);
-    let problems: Vec<&str> = all.map(String::as_str).filter(|message| !message.is_empty()).collect();
+    let reference_messages = messages(unresolved.chain(parent.mesh_errors(&MESH_PROTECTION_REFUSED)));
+    let all_messages = std::iter::once(&reference_messages).chain(&parent.policy_failures);
+    let problems: Vec<&str> =
+        all_messages.map(String::as_str).filter(|message| !message.is_empty()).collect();
     if problems.is_empty() {
         conditions.set_true(condition::RESOLVED_REFS, "ResolvedRefs", "all references are resolved");
     } else {
@@ -227,6 +253,7 @@ fn set_resolved_refs(
     }
 }
 
+/// The findings for hostnames that are IP addresses, and for a route without any parent.
 fn notes(route: &CommonRouteSpec<'_>, attachments: &[Attachment]) -> Vec<Finding> {
     let spec = FieldPath::of("spec");
     let mut notes = Vec::new();

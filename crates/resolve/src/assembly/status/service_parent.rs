@@ -1,4 +1,4 @@
-//! What a route's status says about a Service parent.
+//! What a route's status says about a Service parent, in the service mesh.
 
 use std::sync::Arc;
 
@@ -23,7 +23,7 @@ pub(super) struct ServiceParent<'a> {
     pub(super) route: &'a ObjectKey,
     pub(super) reference: &'a ParentRef,
     pub(super) attachment: &'a Attachment,
-    /// That of the parentRef.
+    /// The field of the parentRef.
     pub(super) path: &'a FieldPath,
 }
 
@@ -37,44 +37,61 @@ impl ServiceParent<'_> {
             .collect()
     }
 
+    /// A finding if other routes win some of these listeners. It is an error if they win all.
     fn conflict(&self, listeners: &[Arc<str>]) -> Option<Finding> {
-        let loss = |name: &Arc<str>| {
-            let routes =
-                ListenerRoutes { owner: self.attachment.parent.key().clone(), name: Arc::clone(name) };
-            let winner = match Option::clone(&self.view.get(&WinnerOf(routes)))
-                .filter(|it| !it.includes(self.route))?
-            {
-                Winner::GrpcRoutes => "a GRPCRoute".to_owned(),
-                Winner::HttpRoutes => "an HTTPRoute".to_owned(),
-                Winner::L4Route(route) => route.to_string(),
-            };
-            Some(format!("{winner} takes port {}", port_of_listener(name)?))
-        };
-        let losses: Vec<String> = listeners.iter().filter_map(loss).collect();
+        let losses: Vec<String> =
+            listeners.iter().filter_map(|listener| self.describe_loss(listener)).collect();
+        if losses.is_empty() {
+            return None;
+        }
         let cause = if losses.len() == listeners.len() {
             &MESH_ROUTE_CONFLICTED
         } else {
             &MESH_ROUTE_PARTLY_CONFLICTED
         };
-        (!losses.is_empty()).then(|| Finding::new(cause, self.path.clone(), losses.join("; ")))
+        Some(Finding::new(cause, self.path.clone(), losses.join("; ")))
     }
 
+    /// Says what takes a listener's port from the route. `None` if the route is served there.
+    fn describe_loss(&self, listener: &Arc<str>) -> Option<String> {
+        let routes =
+            ListenerRoutes { owner: self.attachment.parent.key().clone(), name: Arc::clone(listener) };
+        let winner = Option::clone(&self.view.get(&WinnerOf(routes)))?;
+        if winner.includes(self.route) {
+            return None;
+        }
+
+        let winner_name = match winner {
+            Winner::GrpcRoutes => "a GRPCRoute".to_owned(),
+            Winner::HttpRoutes => "an HTTPRoute".to_owned(),
+            Winner::L4Route(route) => route.to_string(),
+        };
+        Some(format!("{winner_name} takes port {}", port_of_listener(listener)?))
+    }
+
+    /// A finding if no pod would use the route, because no namespace that it serves is enrolled in the mesh.
     fn no_client(&self) -> Option<Finding> {
+        // A route outside the Service's namespace serves only its own namespace. Any other serves all.
         let is_consumer = self.route.namespace != self.attachment.parent.key().namespace;
         let namespace = is_consumer.then(|| Arc::clone(&self.route.namespace));
-        let message = match &namespace {
-            _ if *self.view.get(&HasClients { namespace: namespace.clone() }) => return None,
+        if *self.view.get(&HasClients { namespace: namespace.clone() }) {
+            return None;
+        }
+
+        let message = match namespace {
             Some(name) => format!("its namespace {name} is not enrolled in the mesh"),
             None => "no namespace is enrolled in the mesh".to_owned(),
         };
         Some(Finding::new(&MESH_NO_CLIENT, self.path.clone(), message))
     }
 
+    /// A finding if an HTTP or gRPC route names no port, and so also takes one that does not seem to carry HTTP.
     fn port_that_is_not_http(&self) -> Option<Finding> {
         let names_port = self.reference.port.is_some() || self.reference.section_name.is_some();
         if names_port || !matches!(self.route.kind, Kind::HttpRoute | Kind::GrpcRoute) {
             return None;
         }
+
         let service = self.view.service(self.attachment.parent.key())?;
         let port = named_ports(&service, self.reference).find(|port| !is_declared_http(port))?.port;
         let message = format!("it also takes port {port}, which is not declared as HTTP");
@@ -82,17 +99,22 @@ impl ServiceParent<'_> {
     }
 }
 
-/// By its `appProtocol`, else by a name such as `http-metrics`, else by the usual numbers.
+/// Whether a Service's port seems to carry HTTP: by its `appProtocol`, or else by a name such as `http-metrics`, or else
+/// by its number.
 fn is_declared_http(port: &ServicePort) -> bool {
-    const NAMES: [&str; 6] = ["http", "http2", "h2c", "grpc", "ws", "web"];
-    let by_protocol = port.app_protocol.as_deref().and_then(|protocol| protocol.rsplit('/').next());
-    match by_protocol.or_else(|| port.name.as_deref()?.split('-').next()) {
-        Some(name) => NAMES.iter().any(|known| known.eq_ignore_ascii_case(name)),
+    const HTTP_PROTOCOLS: [&str; 6] = ["http", "http2", "h2c", "grpc", "ws", "web"];
+
+    // An `appProtocol` may have a prefix, as in `kubernetes.io/h2c`.
+    let from_app_protocol = port.app_protocol.as_deref().and_then(|protocol| protocol.rsplit('/').next());
+    let from_name = port.name.as_deref().and_then(|name| name.split('-').next());
+    match from_app_protocol.or(from_name) {
+        Some(protocol) => HTTP_PROTOCOLS.iter().any(|http| http.eq_ignore_ascii_case(protocol)),
         None => matches!(port.port, 80 | 8080),
     }
 }
 
-/// A warning if the route has hostnames and only Service parents. A TLSRoute cannot leave them out.
+/// A warning if the route has hostnames and only Service parents, which ignore them. A TLSRoute gets none, because it
+/// cannot leave out its hostnames.
 pub(super) fn ignored_hostnames(
     key: &ObjectKey,
     route: &CommonRouteSpec<'_>,
@@ -100,6 +122,8 @@ pub(super) fn ignored_hostnames(
 ) -> Option<Finding> {
     let has_only_services =
         !attachments.is_empty() && attachments.iter().all(|attachment| attachment.parent.is_service());
-    (has_only_services && key.kind != Kind::TlsRoute && route.written_hostnames().next().is_some())
-        .then(|| Finding::from_cause(&MESH_HOSTNAMES_IGNORED, FieldPath::of("spec").field("hostnames")))
+    if !has_only_services || key.kind == Kind::TlsRoute || route.written_hostnames().next().is_none() {
+        return None;
+    }
+    Some(Finding::from_cause(&MESH_HOSTNAMES_IGNORED, FieldPath::of("spec").field("hostnames")))
 }

@@ -35,21 +35,22 @@ impl Query for UnservedListeners {
     fn compute(&self, view: &View<'_>) -> Vec<UnservedListener> {
         let listeners = view.get(&DeclaredListeners { owner: self.owner.clone() });
         let states = view.get(&ListenerStates { owner: self.owner.clone() });
-        let unserved = listeners.iter().zip(states.iter()).filter_map(|(listener, state)| {
-            let (why, is_reported) = match state.programmed {
+
+        let mut unserved = Vec::new();
+        for (listener, state) in listeners.iter().zip(states.iter()) {
+            let why = match state.programmed {
                 Programmed::Yes
                 | Programmed::AwaitingConfirmation
                 | Programmed::AwaitingProxy(_)
-                | Programmed::AwaitingCertificate(_) => {
-                    return None;
-                }
-                Programmed::PortUnavailable(_) => ("the port cannot be bound", true),
-                Programmed::Rejected(_) => ("the proxy rejected the listener", true),
-                Programmed::NoAddress => ("the Gateway has no address that can be bound", true),
-                Programmed::No(why) => (why, false),
+                | Programmed::AwaitingCertificate(_) => continue,
+                Programmed::PortUnavailable(_) => "the port cannot be bound",
+                Programmed::Rejected(_) => "the proxy rejected the listener",
+                Programmed::NoAddress => "the Gateway has no address that can be bound",
+                Programmed::No(why) => why,
             };
-            Some(UnservedListener { listener: listener.name.shared(), why, is_reported })
-        });
-        unserved.collect()
+            let is_reported = !matches!(state.programmed, Programmed::No(_));
+            unserved.push(UnservedListener { listener: listener.name.shared(), why, is_reported });
+        }
+        unserved
     }
 }

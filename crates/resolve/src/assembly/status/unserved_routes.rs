@@ -22,32 +22,39 @@ pub(super) struct UnservedRoute {
     is_reported: bool,
 }
 
-/// `None` if the route is not attached, or if all listeners that it is attached to are served.
+/// Describes the listeners of one attachment that are not served. `None` if the route is not attached, or if all its
+/// listeners there are served.
 pub(super) fn resolve(view: &View<'_>, attachment: &Attachment) -> Option<UnservedRoute> {
     let attached = attachment.listeners.as_ref().ok()?;
-    let all = view.get(&UnservedListeners { owner: attachment.parent.key().clone() });
+    let all_unserved = view.get(&UnservedListeners { owner: attachment.parent.key().clone() });
     let unserved: Vec<&UnservedListener> =
-        all.iter().filter(|entry| attached.contains(&entry.listener)).collect();
+        all_unserved.iter().filter(|entry| attached.contains(&entry.listener)).collect();
     if unserved.is_empty() {
         return None;
     }
-    let (cause, extent) = match unserved.len() == attached.len() {
-        true => (&ROUTE_NOT_SERVED, "nothing serves"),
-        false => (&ROUTE_PARTLY_SERVED, "only some listeners serve"),
-    };
-    let named = unserved
+
+    let mut reasons: Vec<String> = unserved
         .iter()
         .take(MAX_NAMED_LISTENERS)
-        .map(|entry| format!("listener {}: {}", entry.listener, entry.why));
-    let remainder = (unserved.len() > MAX_NAMED_LISTENERS)
-        .then(|| format!("and {} more", unserved.len() - MAX_NAMED_LISTENERS));
-    let reasons = named.chain(remainder).collect::<Vec<_>>().join("; ");
+        .map(|entry| format!("listener {}: {}", entry.listener, entry.why))
+        .collect();
+    if unserved.len() > MAX_NAMED_LISTENERS {
+        reasons.push(format!("and {} more", unserved.len() - MAX_NAMED_LISTENERS));
+    }
+
+    let (cause, extent) = if unserved.len() == attached.len() {
+        (&ROUTE_NOT_SERVED, "nothing serves")
+    } else {
+        (&ROUTE_PARTLY_SERVED, "only some listeners serve")
+    };
     let parent = attachment.parent.key();
+    let reasons = reasons.join("; ");
     let message = format!(
         "{extent} the route through {} {}/{} ({reasons})",
         parent.kind, parent.namespace, parent.name
     );
-    Some(UnservedRoute { cause, message, is_reported: unserved.iter().all(|entry| entry.is_reported) })
+    let is_reported = unserved.iter().all(|entry| entry.is_reported);
+    Some(UnservedRoute { cause, message, is_reported })
 }
 
 impl UnservedRoute {
@@ -56,8 +63,11 @@ impl UnservedRoute {
         format!("the route is accepted, but {}", self.message)
     }
 
-    /// The finding at the route's `parentRef`.
+    /// The finding at the route's `parentRef`. `None` if the engine has already logged every cause.
     pub(super) fn finding(&self, path: FieldPath) -> Option<Finding> {
-        (!self.is_reported).then(|| Finding::new(self.cause, path, self.message.as_str()))
+        if self.is_reported {
+            return None;
+        }
+        Some(Finding::new(self.cause, path, self.message.as_str()))
     }
 }

@@ -18,27 +18,31 @@ pub(crate) fn outcome(view: &View<'_>, key: &ObjectKey) -> Outcome {
         return Outcome::default();
     };
     let tls = view.get(&XBackendTlsOf { backend: key.clone() });
-    let errors: Vec<&Finding> = resolved.error().into_iter().chain(&tls.errors).collect();
     let mut conditions = Conditions::for_generation(backend.metadata.generation.unwrap_or(1));
-    match errors.is_empty() {
-        true => conditions.set_true(condition::ACCEPTED, "Accepted", "the backend is accepted"),
-        false => conditions.set_false(condition::ACCEPTED, "Invalid", messages(errors.iter().copied())),
+
+    let errors: Vec<&Finding> = resolved.error().into_iter().chain(&tls.errors).collect();
+    if errors.is_empty() {
+        conditions.set_true(condition::ACCEPTED, "Accepted", "the backend is accepted");
+    } else {
+        conditions.set_false(condition::ACCEPTED, "Invalid", messages(errors.iter().copied()));
     }
+
     let all_resolved = "all references are resolved";
     let unresolved: Vec<Finding> =
         tls.unresolved.iter().cloned().chain(pending_service(view, key, resolved)).collect();
     conditions.set_true_unless(condition::RESOLVED_REFS, "ResolvedRefs", all_resolved, &unresolved);
+
     let findings: Vec<Finding> =
         errors.into_iter().chain(&unresolved).chain(&resolved.notes).cloned().collect();
     Outcome::new(key, Some(Status::Policy(xbackend_status(view, key, &conditions.finish()))), &findings)
 }
 
-/// Reports a Service that the controller should have created, which lasts only if the API server refuses it.
+/// A finding while the Service that the controller creates for an XBackend in use is missing. That lasts only if the API
+/// server refuses the Service.
 fn pending_service(view: &View<'_>, key: &ObjectKey, resolved: &ResolvedXBackend) -> Option<Finding> {
-    (resolved.is_pending() && view.engine().source != Source::Files && is_backend_used(view, key)).then(
-        || {
-            let path = FieldPath::of("spec").field("endpointSelector");
-            Finding::new(&XBACKEND_NO_SERVICE, path, "the controller has not created its Service yet")
-        },
-    )
+    if !resolved.is_pending() || view.engine().source == Source::Files || !is_backend_used(view, key) {
+        return None;
+    }
+    let path = FieldPath::of("spec").field("endpointSelector");
+    Some(Finding::new(&XBACKEND_NO_SERVICE, path, "the controller has not created its Service yet"))
 }

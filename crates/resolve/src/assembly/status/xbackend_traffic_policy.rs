@@ -19,19 +19,21 @@ use crate::references::policy_targets::{Target, winner};
 pub(crate) fn outcome(view: &View<'_>, key: &ObjectKey) -> Outcome {
     let Some(policy) = view.xbackend_traffic_policy(key) else { return Outcome::default() };
     let settings = view.get(&BackendPolicyOf { policy: key.clone() });
-    let (references, path) = (&policy.spec.target_refs, FieldPath::of("spec").field("targetRefs"));
-    let errors = references
-        .iter()
-        .enumerate()
-        .filter_map(|(index, one)| target_error(view, key, one, path.index(index)));
-    let mut findings: Vec<Finding> = errors.collect();
+
+    let references = &policy.spec.target_refs;
+    let path = FieldPath::of("spec").field("targetRefs");
+    let mut findings = Vec::new();
+    for (index, reference) in references.iter().enumerate() {
+        findings.extend(target_error(view, key, reference, path.index(index)));
+    }
+
     let mut conditions = Conditions::for_generation(policy.metadata.generation.unwrap_or(1));
-    match &settings.error {
-        Some(error) => conditions.set_false(condition::ACCEPTED, "Invalid", Arc::clone(&error.message)),
-        None => {
-            let errors = if findings.len() == references.len() { &findings[..] } else { &[] };
-            conditions.set_true_unless(condition::ACCEPTED, "Accepted", "the policy is accepted", errors);
-        }
+    if let Some(error) = &settings.error {
+        conditions.set_false(condition::ACCEPTED, "Invalid", Arc::clone(&error.message));
+    } else {
+        let applies_to_no_target = findings.len() == references.len();
+        let errors: &[Finding] = if applies_to_no_target { &findings } else { &[] };
+        conditions.set_true_unless(condition::ACCEPTED, "Accepted", "the policy is accepted", errors);
     }
     findings.extend(settings.error.iter().chain(&settings.notes).cloned());
     let written = serde_json::to_value(&policy.spec).unwrap_or_default();
@@ -39,7 +41,7 @@ pub(crate) fn outcome(view: &View<'_>, key: &ObjectKey) -> Outcome {
     Outcome::new(key, Some(Status::Policy(enforced_status(view, key, &conditions.finish()))), &findings)
 }
 
-/// Why the policy does not apply to a target.
+/// Why the policy does not apply to a target. `None` if it does apply.
 fn target_error(
     view: &View<'_>,
     policy: &ObjectKey,
@@ -50,10 +52,12 @@ fn target_error(
         let message = format!("{} {} is not a Service, Backend or XBackend", reference.kind, reference.name);
         return Some(Finding::new(&BACKEND_POLICY_NO_TARGET, path, message));
     };
+
     let backend = target.object.clone();
     if view.object(&backend).is_none() {
         return Some(Finding::new(&BACKEND_POLICY_NO_TARGET, path, format!("{backend} does not exist")));
     }
+
     let winner = winner(view, policy.kind, target).filter(|winner| winner != policy)?;
     Some(Finding::new(&BACKEND_POLICY_CONFLICTED, path, format!("{winner} takes precedence for {backend}")))
 }

@@ -11,6 +11,7 @@ use crate::references::telemetry_policy::resolve;
 /// The status and diagnostics of a policy.
 pub(crate) fn outcome(view: &View<'_>, key: &ObjectKey) -> Outcome {
     policy_outcome(view, key, &|policy_use: &PolicyUse<'_>| {
+        // The settings are resolved only for the findings that this reports.
         let mut validator = Validator::new(view);
         resolve(&mut validator, key, policy_use.ancestor);
         validator.finish()

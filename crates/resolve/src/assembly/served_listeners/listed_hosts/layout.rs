@@ -1,4 +1,7 @@
 //! Which declared listener of a port serves which listed name.
+//!
+//! A *declared* listener is one that an object defines, and a *listed name* is a hostname that is reserved for some
+//! namespaces. Each declared listener is split into *parts*: the listeners of the model that are copied from it.
 
 use std::collections::{BTreeMap, HashMap};
 
@@ -9,22 +12,25 @@ use crate::attachment::host_owners::{HostOwners, Owner};
 /// What each declared listener of a port is split into.
 #[derive(Debug, PartialEq, Eq)]
 pub(super) struct Layout {
-    /// Parallel to the declared listeners.
+    /// The parts of each declared listener, in the order of the port's listeners.
     pub(super) parts: Vec<Parts>,
 }
 
-/// The parts of a listener by hostname. One has its own, and serves the hosts that the others leave.
+/// The parts of a listener, by hostname. One part has the listener's own hostname, and serves the hosts that the others
+/// leave.
 pub(super) type Parts = BTreeMap<HostPattern, Part>;
 
 /// A listener of the model that is copied from a declared one.
 #[derive(Debug, PartialEq, Eq)]
 pub(super) struct Part {
-    /// Its index on the port.
+    /// The part's index among the port's listeners in the model.
     pub(super) index: usize,
-    /// Whether it serves nothing, because only other namespaces have a listener for its name.
+    /// Whether the part serves nothing, because only namespaces that do not own its name have a listener for it.
     pub(super) is_closed: bool,
-    /// The listed hosts whose handshakes go to a TLS listener. One hostname cannot have an HTTPS listener as well, so a
-    /// request for them on a connection for another host arrives here.
+    /// The listed hosts whose handshakes go to a TLS listener, and for which this part responds with 421.
+    ///
+    /// Such a host cannot have an HTTPS listener as well. So a request for it arrives here if it comes on a connection
+    /// that was opened for another host.
     pub(super) misdirected: Vec<HostPattern>,
 }
 
@@ -36,7 +42,8 @@ enum Selector {
 }
 
 impl Selector {
-    fn of(listener: &Listener) -> Option<Selector> {
+    /// How a listener is selected. `None` for TCP and UDP listeners, which have no hostname.
+    fn for_listener(listener: &Listener) -> Option<Selector> {
         match listener.protocol {
             ListenerProtocol::Http => Some(Selector::Host),
             ListenerProtocol::Tcp(_) | ListenerProtocol::Udp(_) => None,
@@ -45,29 +52,67 @@ impl Selector {
     }
 }
 
+/// The declared listeners of a port, each with its index, by how they are selected and by their hostname.
+type DeclaredListeners<'p> = HashMap<(Selector, HostPattern), (usize, &'p Listener)>;
+
+/// The declared listener that is copied for a listed name.
+struct Source {
+    index: usize,
+    /// Whether the listener's namespace may serve the name.
+    is_permitted: bool,
+}
+
+impl Source {
+    /// The most specific listener that covers `name` and whose namespace may serve it. If there is none, the most
+    /// specific one that covers it at all, so that its copy can keep the name closed.
+    fn find(
+        name: &HostPattern,
+        selector: Selector,
+        declared: &DeclaredListeners<'_>,
+        owners: &HostOwners,
+    ) -> Option<Source> {
+        let mut forbidden = None;
+        for broader in name.covering() {
+            let Some(&(index, listener)) = declared.get(&(selector, broader)) else { continue };
+            if owners.owner(name, &listener.id.owner.namespace) != Owner::Others {
+                return Some(Source { index, is_permitted: true });
+            }
+            if forbidden.is_none() {
+                forbidden = Some(Source { index, is_permitted: false });
+            }
+        }
+        forbidden
+    }
+}
+
 impl Layout {
+    /// Lays out a port. The declared listeners keep their indexes, and the parts for listed names follow them.
     pub(super) fn new(port: &Port, owners: &HostOwners) -> Layout {
-        let part = |index, is_closed| Part { index, is_closed, misdirected: Vec::new() };
-        let declared = || port.listeners.iter().enumerate();
-        let own_parts =
-            declared().map(|(index, listener)| [(listener.hostname.clone(), part(index, false))].into());
-        let mut layout = Layout { parts: own_parts.collect() };
-        let by_hostname: HashMap<_, _> = declared()
-            .filter_map(|(index, one)| Some(((Selector::of(one)?, one.hostname.clone()), (index, one))))
-            .collect();
+        let mut layout = Layout { parts: Vec::with_capacity(port.listeners.len()) };
+        let mut declared = DeclaredListeners::new();
+        for (index, listener) in port.listeners.iter().enumerate() {
+            let own_part = Part { index, is_closed: false, misdirected: Vec::new() };
+            layout.parts.push(Parts::from([(listener.hostname.clone(), own_part)]));
+            if let Some(selector) = Selector::for_listener(listener) {
+                declared.insert((selector, listener.hostname.clone()), (index, listener));
+            }
+        }
+
         let mut next_index = port.listeners.len();
         for name in owners.names() {
             for selector in [Selector::Host, Selector::ServerName] {
-                let covering = || name.covering().filter_map(|broader| by_hostname.get(&(selector, broader)));
-                let permitted =
-                    covering().find(|(_, one)| owners.owner(name, &one.id.owner.namespace) != Owner::Others);
-                let Some((source, _)) = permitted.or_else(|| covering().next()) else { continue };
-                if let Some(parts) = layout.parts.get_mut(*source).filter(|parts| !parts.contains_key(name)) {
-                    parts.insert(name.clone(), part(next_index, permitted.is_none()));
+                let Some(source) = Source::find(name, selector, &declared, owners) else { continue };
+                let Some(parts) = layout.parts.get_mut(source.index) else { continue };
+                // A listener whose own hostname is the name needs no copy.
+                if !parts.contains_key(name) {
+                    let part =
+                        Part { index: next_index, is_closed: !source.is_permitted, misdirected: Vec::new() };
+                    parts.insert(name.clone(), part);
                     next_index += 1;
                 }
             }
         }
+
         layout.mark_misdirected(port, owners);
         layout
     }
@@ -77,9 +122,10 @@ impl Layout {
         self.parts.iter().map(Parts::len).sum()
     }
 
+    /// Adds each listed name that a TLS listener serves to `misdirected` of the most specific HTTPS part that covers it.
     fn mark_misdirected(&mut self, port: &Port, owners: &HostOwners) {
-        let mut of_https: HashMap<&HostPattern, &mut Vec<HostPattern>> = HashMap::new();
-        let mut of_tls: Vec<&HostPattern> = Vec::new();
+        let mut https_parts: HashMap<&HostPattern, &mut Part> = HashMap::new();
+        let mut tls_hostnames: Vec<&HostPattern> = Vec::new();
         for (listener, parts) in port.listeners.iter().zip(&mut self.parts) {
             for (hostname, part) in parts {
                 match listener.protocol {
@@ -87,18 +133,23 @@ impl Layout {
                     ListenerProtocol::TlsTerminate(..) | ListenerProtocol::TlsPassthrough(_)
                         if !part.is_closed =>
                     {
-                        of_tls.push(hostname);
+                        tls_hostnames.push(hostname);
                     }
+                    // A closed part of a TLS listener becomes an HTTPS listener too.
                     _ => {
-                        of_https.insert(hostname, &mut part.misdirected);
+                        https_parts.insert(hostname, part);
                     }
                 }
             }
         }
-        for hostname in of_tls.into_iter().filter(|hostname| owners.namespaces(hostname).is_some()) {
-            let broader = hostname.covering().find(|broader| of_https.contains_key(broader));
-            if let Some(misdirected) = broader.and_then(|broader| of_https.get_mut(&broader)) {
-                misdirected.push(hostname.clone());
+
+        for hostname in tls_hostnames {
+            let is_listed = owners.namespaces(hostname).is_some();
+            if is_listed
+                && let Some(broader) = hostname.covering().find(|broader| https_parts.contains_key(broader))
+                && let Some(part) = https_parts.get_mut(&broader)
+            {
+                part.misdirected.push(hostname.clone());
             }
         }
     }

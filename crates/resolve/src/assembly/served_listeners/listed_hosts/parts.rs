@@ -1,4 +1,5 @@
-//! Distributes the routes and certificates of a declared listener among its parts.
+//! Distributes the routes and certificates of a declared listener among its *parts*: the copies of it that serve one
+//! listed name each, and the rest that keeps its own hostname. A part gets only what the name's namespaces provide.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -12,16 +13,42 @@ use portcullis_model::{
 
 use super::layout::{Part, Parts};
 use crate::assembly::attached_routes::ListenerRoutes;
-use crate::assembly::served_listeners::host_certificates::{CertificatesOf, by_host};
+use crate::assembly::served_listeners::host_certificates::{CertificatesOf, choose_host_settings};
 use crate::attachment::host_owners::{HostOwners, Owner};
 use crate::base::view::View;
 
-/// Selects the HTTPRoutes or the GRPCRoutes of a listener.
-type RouteList = fn(&mut Listener) -> &mut SharedList<Route>;
+/// One of a listener's two lists of routes.
+#[derive(Clone, Copy)]
+enum RouteList {
+    Http,
+    Grpc,
+}
+
+impl RouteList {
+    const BOTH: [RouteList; 2] = [RouteList::Http, RouteList::Grpc];
+
+    fn get(self, listener: &Listener) -> &SharedList<Route> {
+        match self {
+            RouteList::Http => &listener.routes,
+            RouteList::Grpc => &listener.grpc_routes,
+        }
+    }
+
+    /// Puts `entry` in the place of `route` in this list of a listener. `None` removes the route.
+    fn set(self, listener: &mut Listener, route: &Route, entry: Option<Arc<Route>>) {
+        let routes = match self {
+            RouteList::Http => &mut listener.routes,
+            RouteList::Grpc => &mut listener.grpc_routes,
+        };
+        let position = routes.search(|other| other.key().cmp(&route.key()));
+        routes.set(position, entry);
+    }
+}
 
 /// Things of a listener by the index of the part that gets them.
 type ByPart<T> = BTreeMap<usize, T>;
 
+/// Splits one declared listener into its parts.
 pub(super) struct Splitter<'a> {
     pub(super) owners: &'a HostOwners,
     /// The declared listener.
@@ -30,34 +57,32 @@ pub(super) struct Splitter<'a> {
 }
 
 impl Splitter<'_> {
-    /// The parts, each with its index on the port.
+    /// Builds the parts, each with its index on the port.
     pub(super) fn split(&self, view: &View<'_>) -> Vec<(usize, Arc<Listener>)> {
-        if self.is_whole() {
+        if self.stays_whole() {
             return self.parts.values().map(|part| (part.index, Arc::clone(self.source))).collect();
         }
+
         let mut l4_routes = self.l4_routes();
         let mut host_tls = self.host_tls(view);
         let mut listeners = ByPart::new();
         for (hostname, part) in self.parts {
-            let l4_routes = l4_routes.remove(&part.index).unwrap_or_default();
+            let part_l4_routes = l4_routes.remove(&part.index).unwrap_or_default();
             let by_host = host_tls.remove(&part.index).unwrap_or_default();
-            let mut listener = self.without_routes(hostname, part, l4_routes, by_host);
+            let mut listener = self.empty_part(hostname, part, part_l4_routes, by_host);
             if !part.misdirected.is_empty() {
-                listener.routes.insert(0, misdirected(&listener, part, PathMatch::Prefix("".into())));
-                listener
-                    .grpc_routes
-                    .insert(0, misdirected(&listener, part, PathMatch::Call(CallMatch::default())));
+                let http_route = misdirected_route(&listener, part, PathMatch::Prefix("".into()));
+                let grpc_route = misdirected_route(&listener, part, PathMatch::Call(CallMatch::default()));
+                listener.routes.insert(0, http_route);
+                listener.grpc_routes.insert(0, grpc_route);
             }
             listeners.insert(part.index, listener);
         }
-        let lists: [(_, RouteList); 2] = [
-            (&self.source.routes, |one| &mut one.routes),
-            (&self.source.grpc_routes, |one| &mut one.grpc_routes),
-        ];
-        for (routes, list) in lists {
-            for (index, route) in routes.iter().flat_map(|route| self.placed(route)) {
+
+        for list in RouteList::BOTH {
+            for (index, route) in list.get(self.source).iter().flat_map(|route| self.placements(route)) {
                 if let Some(listener) = listeners.get_mut(&index) {
-                    set(list(listener), &route, true);
+                    list.set(listener, &route, Some(Arc::clone(&route)));
                 }
             }
         }
@@ -66,64 +91,94 @@ impl Splitter<'_> {
 
     /// Brings the parts on a port up to date, given that only HTTPRoutes and GRPCRoutes have changed since `earlier`.
     pub(super) fn update_routes(&self, earlier: &Listener, port: &mut SharedList<Listener>) {
-        if self.is_whole() {
-            return self.parts.values().for_each(|part| port.replace(part.index, Arc::clone(self.source)));
+        if self.stays_whole() {
+            for part in self.parts.values() {
+                port.replace(part.index, Arc::clone(self.source));
+            }
+            return;
         }
-        let lists: [(_, RouteList); 2] = [
-            (self.source.routes.since(&earlier.routes), |one| &mut one.routes),
-            (self.source.grpc_routes.since(&earlier.grpc_routes), |one| &mut one.grpc_routes),
-        ];
-        let mut changed: ByPart<Listener> = ByPart::new();
-        for (difference, list) in lists {
-            for (routes, is_attached) in [(difference.gone, false), (difference.new, true)] {
-                for (index, route) in routes.iter().flat_map(|route| self.placed(route)) {
-                    let Some(current) = port.get(index) else { continue };
-                    let listener = changed.entry(index).or_insert_with(|| Listener::clone(current));
-                    set(list(listener), &route, is_attached);
+
+        // An edited route is both gone and new, so removals come first.
+        let mut edited: ByPart<Listener> = ByPart::new();
+        for list in RouteList::BOTH {
+            let difference = list.get(self.source).since(list.get(earlier));
+            for (index, route) in difference.gone.iter().flat_map(|route| self.placements(route)) {
+                if let Some(listener) = copy_for_editing(&mut edited, port, index) {
+                    list.set(listener, &route, None);
+                }
+            }
+            for (index, route) in difference.new.iter().flat_map(|route| self.placements(route)) {
+                if let Some(listener) = copy_for_editing(&mut edited, port, index) {
+                    list.set(listener, &route, Some(Arc::clone(&route)));
                 }
             }
         }
-        for (index, listener) in changed {
+
+        for (index, listener) in edited {
             port.replace(index, Arc::new(listener));
         }
     }
 
-    /// Whether attachment has left nothing to decide, because the listener has one host or none.
-    fn is_whole(&self) -> bool {
+    /// Whether the listener has one host or none. Attachment has then already decided which routes it serves.
+    fn stays_whole(&self) -> bool {
         matches!(self.source.hostname, HostPattern::Exact(_))
             || matches!(self.source.protocol, ListenerProtocol::Tcp(_) | ListenerProtocol::Udp(_))
     }
 
-    /// The indexes of the parts in which a namespace may serve some of the hosts of a hostname.
+    /// The indexes of the open parts in which a namespace may serve some of the hosts of a hostname.
     fn parts_for(&self, hostname: &HostPattern, namespace: &str) -> Vec<usize> {
         let Some(hosts) = hostname.meet(&self.source.hostname) else { return Vec::new() };
-        let is_permitted = |hosts: &&HostPattern| self.owners.owner(hosts, namespace) != Owner::Others;
-        let covering = Some(hosts)
-            .filter(is_permitted)
-            .and_then(|hosts| hosts.covering().find_map(|name| self.parts.get(&name)));
-        let narrower = self.owners.within(hosts).filter(is_permitted).filter_map(|name| self.parts.get(name));
-        covering.into_iter().chain(narrower).filter(|part| !part.is_closed).map(|part| part.index).collect()
+        let mut indexes = Vec::new();
+
+        // The most specific part that covers all of these hosts.
+        if self.may_serve(namespace, hosts)
+            && let Some(part) = hosts.covering().find_map(|name| self.parts.get(&name))
+            && !part.is_closed
+        {
+            indexes.push(part.index);
+        }
+
+        // A wildcard also has hosts in the parts of narrower listed names.
+        for name in self.owners.within(hosts) {
+            if self.may_serve(namespace, name)
+                && let Some(part) = self.parts.get(name)
+                && !part.is_closed
+            {
+                indexes.push(part.index);
+            }
+        }
+        indexes
     }
 
+    /// Whether these hosts are not reserved for other namespaces.
+    fn may_serve(&self, namespace: &str, hosts: &HostPattern) -> bool {
+        self.owners.owner(hosts, namespace) != Owner::Others
+    }
+
+    /// The `parts_for` any of a route's hostnames.
     fn parts_for_any(&self, hostnames: &[HostPattern], namespace: &str) -> BTreeSet<usize> {
         hostnames.iter().flat_map(|hostname| self.parts_for(hostname, namespace)).collect()
     }
 
-    /// A route for each part that gets it, without the hostnames of which it gets no host.
-    fn placed(&self, route: &Arc<Route>) -> Vec<(usize, Arc<Route>)> {
+    /// The index of each part that gets a route, with the route as that part gets it: without the hostnames of which its
+    /// namespace may serve no host.
+    fn placements(&self, route: &Arc<Route>) -> Vec<(usize, Arc<Route>)> {
         let namespace = &*route.origin.namespace;
-        let is_denied = |hostname: &HostPattern| {
-            self.owners.owner(hostname, namespace) == Owner::Others
-                && self.parts_for(hostname, namespace).is_empty()
-        };
-        let mut route = Arc::clone(route);
-        if route.hostnames.iter().any(is_denied) {
-            Arc::make_mut(&mut route).hostnames.retain(|hostname| !is_denied(hostname));
+        let mut permitted = Arc::clone(route);
+        if route.hostnames.iter().any(|hostname| self.is_denied(namespace, hostname)) {
+            Arc::make_mut(&mut permitted).hostnames.retain(|hostname| !self.is_denied(namespace, hostname));
         }
-        let indexes = self.parts_for_any(&route.hostnames, &route.origin.namespace);
-        indexes.into_iter().map(|index| (index, Arc::clone(&route))).collect()
+
+        let indexes = self.parts_for_any(&permitted.hostnames, namespace);
+        indexes.into_iter().map(|index| (index, Arc::clone(&permitted))).collect()
     }
 
+    /// Whether a hostname is reserved for other namespaces, and has no narrower listed name that this one may serve.
+    fn is_denied(&self, namespace: &str, hostname: &HostPattern) -> bool {
+        !self.may_serve(namespace, hostname) && self.parts_for(hostname, namespace).is_empty()
+    }
+
+    /// The L4 routes of each part.
     fn l4_routes(&self) -> ByPart<L4Routes> {
         let mut by_part = ByPart::<L4Routes>::new();
         for route in self.source.protocol.l4_routes() {
@@ -134,11 +189,15 @@ impl Splitter<'_> {
         by_part
     }
 
-    /// The TLS settings of Ingresses. They are chosen again for each part, from those of its namespaces.
+    /// The TLS settings of Ingresses for each part. They are chosen again, from only those that the part's namespaces offer.
     fn host_tls(&self, view: &View<'_>) -> ByPart<BTreeMap<HostPattern, HostTls>> {
         let Listener { id, hostname, protocol, .. } = &**self.source;
         // Ingresses attach only to the listeners of a Gateway.
-        let Some(server) = protocol.tls().filter(|_| id.owner == id.gateway) else { return ByPart::new() };
+        if id.owner != id.gateway {
+            return ByPart::new();
+        }
+        let Some(server) = protocol.tls() else { return ByPart::new() };
+
         let owner =
             ObjectKey::new(Kind::Gateway, Arc::clone(&id.owner.namespace), Arc::clone(&id.owner.name));
         let offered = view.get(&CertificatesOf(ListenerRoutes { owner, name: Arc::clone(&id.name) }));
@@ -148,33 +207,37 @@ impl Splitter<'_> {
                 offers.entry(index).or_default().push((host, tls));
             }
         }
+
         offers
             .into_iter()
-            .map(|(index, offers)| (index, by_host(server, hostname, offers.into_iter())))
+            .map(|(index, offers)| (index, choose_host_settings(server, hostname, offers.into_iter())))
             .collect()
     }
 
-    /// A part without its HTTPRoutes and GRPCRoutes.
-    fn without_routes(
+    /// Builds a part with its TLS settings and L4 routes, but without any HTTPRoute or GRPCRoute.
+    fn empty_part(
         &self,
         hostname: &HostPattern,
         part: &Part,
         l4_routes: L4Routes,
         by_host: BTreeMap<HostPattern, HostTls>,
     ) -> Listener {
-        let mut listener = super::without_routes(self.source);
+        let mut listener = super::without_http_routes(self.source);
         if *hostname != listener.hostname {
             listener.id = listener.id.for_listed_host(hostname);
             listener.hostname = hostname.clone();
         }
+
         if part.is_closed {
-            // Nothing of the other namespace may see its traffic: no certificate, and no authorization service.
+            // The listener belongs to a namespace that does not own the name, and nothing of it may see the traffic: no
+            // certificate, and no authorization service.
             listener.filters = ListenerFilters::default();
             if listener.protocol != ListenerProtocol::Http {
                 listener.protocol = ListenerProtocol::Https(None);
             }
             return listener;
         }
+
         let server = listener.protocol.tls().map(|server| server_for(server, hostname, by_host));
         listener.protocol = match listener.protocol {
             ListenerProtocol::Https(_) => ListenerProtocol::Https(server),
@@ -187,12 +250,20 @@ impl Splitter<'_> {
     }
 }
 
-fn set(routes: &mut SharedList<Route>, route: &Arc<Route>, is_attached: bool) {
-    let position = routes.search(|other| other.key().cmp(&route.key()));
-    routes.set(position, is_attached.then(|| Arc::clone(route)));
+/// The copy in `edited` of the port's listener at `index`, which is made on first use.
+fn copy_for_editing<'e>(
+    edited: &'e mut ByPart<Listener>,
+    port: &SharedList<Listener>,
+    index: usize,
+) -> Option<&'e mut Listener> {
+    let current = port.get(index)?;
+    Some(edited.entry(index).or_insert_with(|| Listener::clone(current)))
 }
 
-/// The TLS settings of a part. Engines expect those for all of a listener's hosts in `certificates` and under its hostname.
+/// The TLS settings of a part with this `hostname`, given the settings that Ingresses have for its hosts.
+///
+/// Settings that cover the whole part are moved to where engines expect them: the certificate to `certificates`, and the
+/// client validation to the entry for the part's own hostname.
 fn server_for(
     server: &Arc<TlsServer>,
     hostname: &HostPattern,
@@ -201,20 +272,29 @@ fn server_for(
     if server.by_host.is_empty() {
         return Arc::clone(server);
     }
-    let covering: Vec<HostTls> = hostname.covering().filter_map(|name| by_host.remove(&name)).collect();
+
+    // The settings that cover the whole part, the most specific first.
+    let mut covering: Vec<HostTls> = Vec::new();
+    for name in hostname.covering() {
+        covering.extend(by_host.remove(&name));
+    }
+
     if let Some(clients) = covering.first().and_then(|tls| tls.clients.clone()) {
         by_host.insert(hostname.clone(), HostTls { certificate: None, clients: Some(clients) });
     }
-    let certificate = covering.into_iter().find_map(|tls| tls.certificate);
-    let certificates = certificate.map_or_else(|| server.certificates.clone(), |own| vec![own]);
+    let certificates = match covering.into_iter().find_map(|tls| tls.certificate) {
+        Some(certificate) => vec![certificate],
+        None => server.certificates.clone(),
+    };
     Arc::new(TlsServer { certificates, by_host: Arc::new(by_host), ..TlsServer::clone(server) })
 }
 
 /// The route that responds with 421 for [`Part::misdirected`], so that no broader route gets those requests.
-fn misdirected(listener: &Listener, part: &Part, path: PathMatch) -> Arc<Route> {
+fn misdirected_route(listener: &Listener, part: &Part, path: PathMatch) -> Arc<Route> {
     let kind = if matches!(path, PathMatch::Call(_)) { "ListedGRPCHosts" } else { "ListedHosts" };
     let origin = Origin { kind: kind.into(), ..listener.id.gateway.clone() };
     let message = "the host is listed, and its connections go to a TLS listener".into();
+
     let rule = Rule {
         id: RuleId { route: origin.clone(), index: 0, name: None },
         matches: vec![Match {

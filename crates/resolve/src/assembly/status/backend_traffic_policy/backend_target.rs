@@ -8,23 +8,28 @@ use crate::base::finding::Finding;
 use crate::base::origin::origin;
 use crate::base::view::View;
 
-/// The warning for the policy on this backend, unless all rules that forward to it use the policy.
+/// A warning for the policy on this backend if no rule forwards to the backend, or if some rule overrides the policy.
 pub(super) fn findings(view: &View<'_>, backend: &ObjectKey) -> Option<Finding> {
     let backend_origin = origin(backend);
     let mut is_used = false;
-    let mut overriding = None;
+    // Of the overriding routes, the message names the first by key, so that it is stable.
+    let mut first_overriding = None;
+
     let kinds = &view.engine().capabilities.route_kinds;
     for route in kinds.iter().flat_map(|kind| view.referring(*kind, backend)) {
         let attached = view.get(&AttachedRouteOf { route: route.clone() });
-        let uses = attached.variants.iter().flat_map(|variants| &variants.backend_policies);
-        for policy_use in uses.filter(|policy_use| policy_use.backend == backend_origin) {
+        let Some(variants) = &attached.variants else { continue };
+        for policy_use in
+            variants.backend_policies.iter().filter(|policy_use| policy_use.backend == backend_origin)
+        {
             is_used = true;
-            if policy_use.is_overridden && overriding.as_ref().is_none_or(|first| route < *first) {
-                overriding = Some(route.clone());
+            if policy_use.is_overridden && first_overriding.as_ref().is_none_or(|first| route < *first) {
+                first_overriding = Some(route.clone());
             }
         }
     }
-    let message = match overriding {
+
+    let message = match first_overriding {
         Some(route) => format!("{route} has its own cluster settings for {backend}, which take precedence"),
         None if is_used => return None,
         None => format!("no rule forwards to {backend}; a filter's service takes backendSettings instead"),

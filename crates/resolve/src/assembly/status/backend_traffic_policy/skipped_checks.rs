@@ -17,7 +17,8 @@ use crate::base::view::View;
 use crate::references::backends::cannot_check_l4_names;
 use crate::references::policy_targets::Target;
 
-/// The warning for a policy whose active health check is left out for a route under this target. It names the first.
+/// The warning for a policy whose active health check is left out for a route under this target. It names the first
+/// such route.
 pub(super) fn findings(view: &View<'_>, policy: &ObjectKey, target: &Target) -> Vec<Finding> {
     let has_check = view.backend_traffic_policy(policy).is_some_and(|policy| {
         policy.spec.cluster.health_check.as_ref().is_some_and(|check| check.active.is_some())
@@ -25,21 +26,8 @@ pub(super) fn findings(view: &View<'_>, policy: &ObjectKey, target: &Target) -> 
     if !has_check || !cannot_check_l4_names(view) {
         return Vec::new();
     }
-    let route = if target.object.kind.is_route() {
-        let skipped = view.get(&SkippedChecksOf { route: target.object.clone() });
-        skipped.iter().any(|check| check.policy == *policy).then(|| target.object.clone())
-    } else if target.is_backend() {
-        let kinds = &view.engine().capabilities.route_kinds;
-        let mut routes = kinds.iter().flat_map(|kind| view.referring(*kind, &target.object));
-        routes.find(|route| {
-            view.get(&SkippedChecksOf { route: route.clone() }).iter().any(|it| it.policy == *policy)
-        })
-    } else {
-        let as_default = is_default_gateway(view, &target.object).then(any_default_gateway);
-        listener_owners(view, target).chain(as_default).find_map(|parent| {
-            view.get(&AggregateOf(AllSkippedChecks { parent })).combined.get(policy)?.first().cloned()
-        })
-    };
+
+    let route = first_route_without_check(view, policy, target);
     let mut validator = Validator::new(view);
     if let Some(route) = route {
         validator.ignored(
@@ -52,13 +40,38 @@ pub(super) fn findings(view: &View<'_>, policy: &ObjectKey, target: &Target) -> 
     validator.finish()
 }
 
+/// The first route under a target for which the policy's health check is left out.
+fn first_route_without_check(view: &View<'_>, policy: &ObjectKey, target: &Target) -> Option<ObjectKey> {
+    if target.object.kind.is_route() {
+        return is_check_skipped(view, policy, &target.object).then(|| target.object.clone());
+    }
+    if target.is_backend() {
+        let kinds = &view.engine().capabilities.route_kinds;
+        let mut routes = kinds.iter().flat_map(|kind| view.referring(*kind, &target.object));
+        return routes.find(|route| is_check_skipped(view, policy, route));
+    }
+
+    // The target is a Gateway or ListenerSet. The routes of a default Gateway may also be indexed under a shared key.
+    let default_gateway_key = is_default_gateway(view, &target.object).then(any_default_gateway);
+    listener_owners(view, target).chain(default_gateway_key).find_map(|parent| {
+        let routes_by_policy = view.get(&AggregateOf(AllSkippedChecks { parent }));
+        routes_by_policy.combined.get(policy)?.first().cloned()
+    })
+}
+
+fn is_check_skipped(view: &View<'_>, policy: &ObjectKey, route: &ObjectKey) -> bool {
+    view.get(&SkippedChecksOf { route: route.clone() }).iter().any(|check| check.policy == *policy)
+}
+
+/// A policy whose health check is left out for a route.
 #[derive(PartialEq)]
 struct SkippedCheck {
     policy: ObjectKey,
     route: ObjectKey,
 }
 
-/// Query: the checks that are left out for a route. It shields policies from all other changes of the route.
+/// Query: the checks that are left out for a route. Policies read this instead of the route, so that other changes of the
+/// route do not recompute their status.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 struct SkippedChecksOf {
     route: ObjectKey,
@@ -69,7 +82,8 @@ impl Query for SkippedChecksOf {
 
     fn compute(&self, view: &View<'_>) -> Vec<SkippedCheck> {
         let attached = view.get(&AttachedRouteOf { route: self.route.clone() });
-        let policies = attached.variants.iter().flat_map(|variants| &variants.skipped_checks);
+        let Some(variants) = &attached.variants else { return Vec::new() };
+        let policies = variants.skipped_checks.iter();
         policies.map(|policy| SkippedCheck { policy: policy.clone(), route: self.route.clone() }).collect()
     }
 }

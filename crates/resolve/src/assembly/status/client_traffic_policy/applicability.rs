@@ -1,11 +1,13 @@
-//! Reports the fields of a policy that its listeners cannot use, because of their protocols.
+//! Reports the fields of a ClientTrafficPolicy that its listeners cannot use, because of their protocols.
 //!
-//! A field that none of a target's listeners can use gets a warning. One that only some can use is not reported, since
-//! a policy on a whole Gateway is expected to cover several protocols, unless it looks as if it applied to more.
+//! A field that none of a target's listeners can use gets a warning: see `REQUIREMENTS`. A field that only some can use
+//! is normally not reported, since a policy on a whole Gateway is expected to cover several protocols. The exceptions are
+//! in `LIMITATIONS`: fields that look as if they applied to more than they do.
 
 use std::collections::BTreeSet;
 
 use portcullis_api::{FieldPath, ObjectKey};
+use serde_json::Value;
 
 use self::ListenerClass::{Http, Http3, Https, Passthrough, Tcp, TerminatedTls, Udp};
 use crate::attachment::listeners::DeclaredListener;
@@ -31,7 +33,8 @@ pub(super) enum ListenerClass {
 }
 
 impl ListenerClass {
-    pub(super) fn of(listener: &DeclaredListener) -> Option<ListenerClass> {
+    /// The class of a listener. `None` if its protocol is unknown.
+    pub(super) fn for_listener(listener: &DeclaredListener) -> Option<ListenerClass> {
         Some(match listener.protocol? {
             Protocol::Http => Http,
             Protocol::Https => Https,
@@ -53,6 +56,7 @@ enum Engines {
 }
 
 impl Engines {
+    /// Whether the engine that objects are being resolved for is among these.
     fn include_current(self, view: &View<'_>) -> bool {
         match self {
             Engines::Both => true,
@@ -62,7 +66,7 @@ impl Engines {
     }
 }
 
-/// Fields that have no effect unless there is one of these listeners.
+/// Fields that have no effect unless the policy covers a listener of one of these classes.
 struct Requirement {
     fields: &'static [&'static str],
     listeners: &'static [ListenerClass],
@@ -135,7 +139,7 @@ const REQUIREMENTS: &[Requirement] = &[
     },
 ];
 
-/// Fields whose effect is limited if there is one of these listeners.
+/// Fields whose effect is limited if the policy covers a listener of one of these classes.
 struct Limitation {
     fields: &'static [&'static str],
     listeners: &'static [ListenerClass],
@@ -213,38 +217,56 @@ pub(super) fn findings(
     if classes.is_empty() {
         return Vec::new();
     }
-    let (settings, root, mut validator) =
-        (settings(view, policy), FieldPath::of("spec"), Validator::new(view));
+    let settings = settings(view, policy);
+    let mut validator = Validator::new(view);
+
     if classes.iter().all(|class| *class == Udp) {
-        for (field, _) in settings.as_object().into_iter().flatten() {
-            validator.ignored(&root.field(field), "UDP listeners have no connections");
+        if let Some(fields) = settings.as_object() {
+            for name in fields.keys() {
+                validator.ignored(&FieldPath::of("spec").field(name), "UDP listeners have no connections");
+            }
         }
         return validator.finish();
     }
-    let has_any = |listeners: &[ListenerClass]| listeners.iter().any(|class| classes.contains(class));
-    let written = |fields: &[&str]| -> Vec<FieldPath> {
-        let values = fields.iter().flat_map(|field| matching_values(&settings, &root, field));
-        // `false` asks for nothing, and admission fills in a `maxAcceptPerSocketEvent` of 1.
-        let default_accepts = root.fields("connection.maxAcceptPerSocketEvent");
-        let values =
-            values.filter(|(path, value)| **value != false && (**value != 1 || *path != default_accepts));
-        values.map(|(path, _)| path).collect()
-    };
+    let covers_any = |listeners: &[ListenerClass]| listeners.iter().any(|class| classes.contains(class));
+
     let mut unused = Vec::new();
-    for entry in
-        REQUIREMENTS.iter().filter(|entry| entry.engines.include_current(view) && !has_any(entry.listeners))
-    {
-        for path in written(entry.fields) {
-            validator.ignored(&path, entry.reason);
+    for requirement in REQUIREMENTS {
+        if !requirement.engines.include_current(view) || covers_any(requirement.listeners) {
+            continue;
+        }
+        for path in written_fields(&settings, requirement.fields) {
+            validator.ignored(&path, requirement.reason);
             unused.push(path);
         }
     }
-    for entry in
-        LIMITATIONS.iter().filter(|entry| entry.engines.include_current(view) && has_any(entry.listeners))
-    {
-        for path in written(entry.fields).iter().filter(|path| !unused.contains(path)) {
-            validator.report(entry.cause, path, entry.message);
+
+    for limitation in LIMITATIONS {
+        if !limitation.engines.include_current(view) || !covers_any(limitation.listeners) {
+            continue;
+        }
+        // A field that has no effect at all needs no second warning.
+        for path in written_fields(&settings, limitation.fields).iter().filter(|path| !unused.contains(path))
+        {
+            validator.report(limitation.cause, path, limitation.message);
         }
     }
     validator.finish()
+}
+
+/// The paths of those `fields` with which the policy's author has asked for something.
+fn written_fields(settings: &Value, fields: &[&str]) -> Vec<FieldPath> {
+    let root = FieldPath::of("spec");
+    let max_accepts = root.fields("connection.maxAcceptPerSocketEvent");
+
+    let mut paths = Vec::new();
+    for (path, value) in fields.iter().flat_map(|field| matching_values(settings, &root, field)) {
+        let is_turned_off = *value == false;
+        // Admission fills in this default, so the author may never have written it.
+        let is_filled_in = *value == 1 && path == max_accepts;
+        if !is_turned_off && !is_filled_in {
+            paths.push(path);
+        }
+    }
+    paths
 }
