@@ -1,4 +1,5 @@
-//! What this process currently fails to do. Like its descriptors and its log, the list belongs to the whole process.
+//! The list of operations that this process currently fails to do. Like its descriptors and its log, the list belongs to
+//! the whole process.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::LazyLock;
@@ -18,11 +19,11 @@ static FAILURES: LazyLock<watch::Sender<FailuresById>> = LazyLock::new(watch::Se
 pub struct Failure {
     /// What failed.
     pub operation: Operation,
-    /// What it was done to, usually a path. Empty if the operation says it all.
+    /// What the operation was done to, usually a path. Empty if the operation needs no subject.
     pub subject: String,
     /// The error of the last attempt.
     pub cause: String,
-    /// Whether that error [`is_exhaustion`](crate::is_exhaustion).
+    /// Whether that error means that descriptors or memory have run out. See [`is_exhaustion`](crate::is_exhaustion).
     pub is_exhaustion: bool,
 }
 
@@ -48,7 +49,7 @@ impl FailureChanges {
     }
 }
 
-/// A place in the list, which is freed when this is dropped.
+/// A place in the list of failures. Dropping it removes its failure from the list.
 #[derive(Debug)]
 pub(crate) struct FailureEntry(u64);
 
@@ -58,6 +59,7 @@ impl FailureEntry {
         FailureEntry(NEXT_ID.fetch_add(1, Ordering::Relaxed))
     }
 
+    /// Stores the failure in this place. Subscribers are notified only if it differs from the previous one.
     pub(crate) fn set(&self, failure: Failure) {
         FAILURES.send_if_modified(|failures| {
             let is_new = failures.get(&self.0) != Some(&failure);

@@ -1,4 +1,5 @@
-//! Retries of a process's own I/O. A failed read, write or watch is tried again until it succeeds, and is a problem until then.
+//! Retries of a process's own I/O. A failed read, write or watch is tried again until it succeeds, and is reported as a
+//! problem until then.
 //!
 //! Whoever does the I/O owns a [`Retry`], which says when to try again, and logs the first failure and the recovery. The
 //! metrics, the dashboard and `/readyz` read the process's [`failures()`].

@@ -8,7 +8,7 @@ use crate::{Operation, Retry};
 pub struct LoadAttempt<T> {
     /// What could be read. It is used until the next attempt.
     pub value: T,
-    /// Why it is incomplete.
+    /// Why the value is incomplete. `None` if the attempt succeeded.
     pub error: Option<String>,
 }
 
@@ -23,21 +23,22 @@ struct Shared<T> {
 
 struct State<T> {
     value: T,
-    /// The failure, until a thread has taken it over.
-    unattended: Option<Retry>,
+    /// The retry state of a failed first attempt, until a retry thread takes it over.
+    unclaimed_retry: Option<Retry>,
 }
 
 impl<T: Clone + Send + 'static> RetriedLoad<T> {
     /// Makes the first attempt on the calling thread.
     pub fn start(operation: Operation, load: impl Fn() -> LoadAttempt<T> + Send + Sync + 'static) -> Self {
         let LoadAttempt { value, error } = load();
-        let unattended = error.map(|error| {
+        let unclaimed_retry = error.map(|error| {
             let mut retry = Retry::new(operation, "");
             retry.failed(error);
             retry
         });
-        let started =
-            Self(Arc::new(Shared { load: Box::new(load), state: Mutex::new(State { value, unattended }) }));
+
+        let state = Mutex::new(State { value, unclaimed_retry });
+        let started = Self(Arc::new(Shared { load: Box::new(load), state }));
         started.start_retries();
         started
     }
@@ -49,9 +50,10 @@ impl<T: Clone + Send + 'static> RetriedLoad<T> {
         self.0.state().value.clone()
     }
 
-    /// If the thread cannot be started either, the next use tries again.
+    /// Starts the retry thread, if the first attempt failed and no thread has taken over yet. If the thread cannot be
+    /// started, the next call of `get` tries again.
     fn start_retries(&self) {
-        if self.0.state().unattended.is_some() {
+        if self.0.state().unclaimed_retry.is_some() {
             let shared = Arc::downgrade(&self.0);
             let _ = std::thread::Builder::new()
                 .name("io-retry".into())
@@ -66,11 +68,13 @@ impl<T> Shared<T> {
     }
 }
 
-/// Also ends when the value is dropped, or another thread was faster.
+/// The body of the retry thread. It ends when an attempt succeeds or the value is dropped, and at once if another thread
+/// has already claimed the retries.
 fn retry_until_loaded<T>(shared: &Weak<Shared<T>>) {
-    let Some(mut retry) = shared.upgrade().and_then(|shared| shared.state().unattended.take()) else {
+    let Some(mut retry) = shared.upgrade().and_then(|shared| shared.state().unclaimed_retry.take()) else {
         return;
     };
+
     loop {
         retry.sleep();
         let Some(shared) = shared.upgrade() else { return };

@@ -24,12 +24,13 @@ const SOCKET_KEY: &str = "sock";
 struct CgroupVersion {
     /// The controller, as `/proc/self/cgroup` names it.
     controller: &'static str,
-    /// Below the root of the file system.
+    /// Where the hierarchy is mounted, relative to the root of the file system.
     mount_point: &'static str,
+    /// The files in a cgroup's directory that each hold a limit.
     limit_files: &'static [&'static str],
     /// The lines of `memory.stat` that the kernel cannot reclaim. The page cache is not among them.
     used_keys: &'static [&'static str],
-    /// The bytes in socket buffers, if `memory.stat` lacks them.
+    /// The file with the bytes in socket buffers, for a version whose `memory.stat` lacks them.
     socket_file: Option<&'static str>,
 }
 
@@ -50,7 +51,7 @@ const CGROUP_VERSIONS: [CgroupVersion; 2] = [
     },
 ];
 
-/// A limit, and the files that report the use. They stay open, because descriptors may run out.
+/// A memory limit, and the files that report the use against it. The files stay open, because descriptors may run out.
 pub struct MemoryMeter {
     limit: usize,
     file: File,
@@ -64,10 +65,12 @@ pub struct MemoryMeter {
 pub struct MemoryUse {
     /// All that counts against the limit.
     pub total: usize,
-    /// The part of it in socket buffers, if those can get the process killed. Only cgroups v2 hold them against the limit.
+    /// The part of `total` that is in socket buffers, if those can get the process killed. Only cgroups v2 count them
+    /// against the limit.
     pub socket_buffers: Option<usize>,
 }
 
+/// Which kind of file a meter reads.
 #[derive(Clone, Copy)]
 enum Format {
     /// A cgroup's `memory.stat`, and the lines to add up.
@@ -98,30 +101,37 @@ impl MemoryMeter {
         of_process_below(Path::new("/"), limit)
     }
 
-    /// In bytes.
+    /// The limit, in bytes.
     #[must_use]
     pub fn limit(&self) -> usize {
         self.limit
     }
 
-    /// The bytes in use. It needs no new descriptor.
+    /// The bytes in use. Reading them needs no new descriptor.
     ///
     /// Fails if the cgroup has been removed.
     pub fn read(&self) -> io::Result<usize> {
         Ok(self.measure()?.total)
     }
 
-    /// Like [`MemoryMeter::read`], with the socket buffers apart.
+    /// Measures the use as [`MemoryMeter::read`] does, and also reports the socket buffers separately.
     pub fn measure(&self) -> io::Result<MemoryUse> {
         let text = read_again(&self.file)?;
         let used = match self.format {
             Format::CgroupStat(keys) => sum_of(&text, keys),
             Format::ProcessStatus => size_of_line(&text, "RssAnon:").ok_or(io::ErrorKind::InvalidData)?,
         };
-        let sockets = self.socket_file.as_ref().map(read_again).transpose()?;
-        let total = used.saturating_add(sockets.and_then(|bytes| bytes.trim().parse().ok()).unwrap_or(0));
-        let limits_sockets = matches!(self.format, Format::CgroupStat(keys) if keys.contains(&SOCKET_KEY));
-        Ok(MemoryUse { total, socket_buffers: limits_sockets.then(|| sum_of(&text, &[SOCKET_KEY])) })
+
+        let mut socket_bytes = 0;
+        if let Some(socket_file) = &self.socket_file {
+            socket_bytes = read_again(socket_file)?.trim().parse().unwrap_or(0);
+        }
+
+        let socket_buffers = match self.format {
+            Format::CgroupStat(keys) if keys.contains(&SOCKET_KEY) => Some(sum_of(&text, &[SOCKET_KEY])),
+            _ => None,
+        };
+        Ok(MemoryUse { total: used.saturating_add(socket_bytes), socket_buffers })
     }
 }
 
@@ -134,9 +144,16 @@ fn read_again(file: &File) -> io::Result<String> {
 
 /// The sum of the values of these keys, in lines of `KEY VALUE`.
 fn sum_of(stat: &str, keys: &[&str]) -> usize {
-    let lines = stat.lines().filter_map(|line| line.split_once(' '));
-    let values = lines.filter(|(key, _)| keys.contains(key)).filter_map(|(_, value)| value.parse().ok());
-    values.fold(0, usize::saturating_add)
+    let mut sum: usize = 0;
+    for line in stat.lines() {
+        if let Some((key, value)) = line.split_once(' ')
+            && keys.contains(&key)
+            && let Ok(bytes) = value.parse()
+        {
+            sum = sum.saturating_add(bytes);
+        }
+    }
+    sum
 }
 
 /// The bytes in a line of `KEY NUMBER kB`.
@@ -145,6 +162,7 @@ fn size_of_line(text: &str, key: &str) -> Option<usize> {
     number.trim().parse::<usize>().ok()?.checked_mul(1024)
 }
 
+/// `MemoryMeter::lowest`, with `/proc` and `/sys` below `root`, so that tests can supply their own files.
 fn lowest_below(root: &Path) -> io::Result<MemoryMeter> {
     let process_limit = process_limit(root)?;
     match of_cgroup_below(root)? {
@@ -153,11 +171,13 @@ fn lowest_below(root: &Path) -> io::Result<MemoryMeter> {
     }
 }
 
+/// `MemoryMeter::of_process`, with `/proc` below `root`.
 fn of_process_below(root: &Path, limit: usize) -> io::Result<MemoryMeter> {
     let file = File::open(root.join("proc/self/status"))?;
     Ok(MemoryMeter { limit, file, format: Format::ProcessStatus, socket_file: None })
 }
 
+/// `MemoryMeter::of_cgroup`, with `/proc` and `/sys` below `root`.
 fn of_cgroup_below(root: &Path) -> io::Result<Option<MemoryMeter>> {
     let memberships = read_if_present(&root.join("proc/self/cgroup"))?;
     let mut lowest: Option<MemoryMeter> = None;
@@ -188,37 +208,52 @@ fn process_limit(root: &Path) -> io::Result<usize> {
     let size = |key| size_of_line(&status, key).unwrap_or(0);
     // Code, and what is reserved without access, can never hold data.
     let unwritable = size("VmSize:").saturating_sub(size("VmData:"));
-    let rlimit = |resource| getrlimit(resource).current.and_then(|bytes| usize::try_from(bytes).ok());
-    let address_space = rlimit(Resource::As).map(|bytes| bytes.saturating_sub(unwritable));
-    let writable = address_space.into_iter().chain(rlimit(Resource::Data));
-    let resident = writable.map(|bytes| bytes / 100 * RESIDENT_PERCENT);
-    Ok(resident.chain(machine).min().unwrap_or(usize::MAX))
+
+    let address_space = resource_limit(Resource::As).map(|bytes| bytes.saturating_sub(unwritable));
+    let data = resource_limit(Resource::Data);
+
+    let mut lowest = machine.unwrap_or(usize::MAX);
+    for writable in [address_space, data].into_iter().flatten() {
+        lowest = lowest.min(writable / 100 * RESIDENT_PERCENT);
+    }
+    Ok(lowest)
+}
+
+/// The process's soft limit on a resource, or `None` if it is unlimited.
+fn resource_limit(resource: Resource) -> Option<usize> {
+    usize::try_from(getrlimit(resource).current?).ok()
 }
 
 impl CgroupVersion {
-    /// The directories of the process's cgroup and of its ancestors. In a container, only the last ones exist.
+    /// The directories of the process's cgroup and of its ancestors. In a container, only those nearest the root exist.
+    /// `memberships` is the text of `/proc/self/cgroup`.
     fn directories(&self, root: &Path, memberships: &str) -> Vec<PathBuf> {
-        let path = memberships.lines().find_map(|line| {
-            let (_hierarchy, rest) = line.split_once(':')?;
-            let (controllers, path) = rest.split_once(":/")?;
-            controllers.split(',').any(|controller| controller == self.controller).then_some(path)
-        });
-        let ancestors = path.into_iter().flat_map(|path| Path::new(path).ancestors());
-        ancestors.map(|cgroup| root.join(self.mount_point).join(cgroup)).collect()
+        let Some(path) = memberships.lines().find_map(|line| self.cgroup_path(line)) else {
+            return Vec::new();
+        };
+        Path::new(path).ancestors().map(|cgroup| root.join(self.mount_point).join(cgroup)).collect()
     }
 
-    /// In bytes; `usize::MAX` if it has none.
+    /// The path in a line of `HIERARCHY:CONTROLLERS:/PATH`, if the line is for this version's controller.
+    fn cgroup_path<'a>(&self, line: &'a str) -> Option<&'a str> {
+        let (_hierarchy, rest) = line.split_once(':')?;
+        let (controllers, path) = rest.split_once(":/")?;
+        controllers.split(',').any(|controller| controller == self.controller).then_some(path)
+    }
+
+    /// The lowest limit that is set on the cgroup in `directory`, in bytes, or `usize::MAX` if it has none.
     fn limit_of(&self, directory: &Path) -> io::Result<usize> {
         let mut lowest = usize::MAX;
         for name in self.limit_files {
             let text = read_if_present(&directory.join(name))?;
-            lowest = lowest.min(text.trim().parse().unwrap_or(usize::MAX)); // "max"
+            let limit = text.trim().parse().unwrap_or(usize::MAX); // cgroups v2 write "max" for no limit
+            lowest = lowest.min(limit);
         }
         Ok(lowest)
     }
 }
 
-/// Empty if the file does not exist, or is hidden from the process.
+/// The text of a file. Empty if the file does not exist, or is hidden from the process.
 fn read_if_present(path: &Path) -> io::Result<String> {
     use io::ErrorKind::{NotFound, PermissionDenied};
     match std::fs::read_to_string(path) {

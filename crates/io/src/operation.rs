@@ -14,7 +14,7 @@ macro_rules! operations {
             /// Every operation.
             pub const ALL: &[Operation] = &[$(Operation::$name),+];
 
-            /// Its value of the label `operation` in metrics.
+            /// The operation's value of the label `operation` in metrics.
             #[must_use]
             pub fn label(self) -> &'static str {
                 match self {
@@ -22,7 +22,7 @@ macro_rules! operations {
                 }
             }
 
-            /// The words that follow "cannot".
+            /// The words that follow "cannot" in a message about the operation's failure.
             #[must_use]
             pub fn action(self) -> &'static str {
                 match self {
@@ -40,7 +40,7 @@ operations! {
     WatchManifests = "watch_manifests": "watch the manifests";
     /// Opening an access log or a health check log, also after rotation.
     OpenLog = "open_log": "open a log file";
-    /// Writing to such a log.
+    /// Writing to an access log or a health check log.
     WriteLog = "write_log": "write to a log file";
     /// Starting the thread that writes such a log.
     StartLogWriter = "start_log_writer": "start the writer of a log file";
@@ -54,7 +54,7 @@ operations! {
     LoadOidcKey = "load_oidc_key": "load the key for OIDC sessions";
     /// Reading an automatic certificate from the state directory.
     ReadAcmeCertificate = "read_acme_certificate": "read a stored certificate";
-    /// Writing it there.
+    /// Writing an automatic certificate to the state directory.
     StoreAcmeCertificate = "store_acme_certificate": "store a certificate";
     /// Reading the files for mTLS between controllers and proxies.
     LoadXdsCertificates = "load_xds_certificates": "load the xDS certificates";
@@ -62,7 +62,7 @@ operations! {
     ReadToken = "read_token": "read the token for the API server";
     /// Reading a remote proxy's last configuration.
     ReadSavedConfiguration = "read_saved_configuration": "read the saved configuration";
-    /// Writing it.
+    /// Saving a remote proxy's last configuration.
     SaveConfiguration = "save_configuration": "save the configuration";
     /// Creating the thread and the runtime of active health checks.
     StartHealthChecks = "start_health_checks": "start the health checker";
@@ -87,7 +87,8 @@ operations! {
 }
 
 impl Operation {
-    /// Whether diagnostics about files report its failures, path by path, so that they need no other log line or problem.
+    /// Whether the operation's failures are already reported by diagnostics, path by path. They then need no other log
+    /// line or problem.
     #[must_use]
     pub fn has_own_diagnostics(self) -> bool {
         matches!(self, Operation::ReadManifests | Operation::WatchManifests)

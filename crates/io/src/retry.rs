@@ -12,8 +12,8 @@ const FIRST_DELAY: Duration = Duration::from_millis(100);
 /// The longest delay. An attempt is local and cheap, and a protection may be waiting for it.
 const MAX_DELAY: Duration = Duration::from_secs(2);
 
-/// Records the attempts at one operation. While the last one has failed, it is among the [`failures()`](crate::failures()), until
-/// this is dropped.
+/// Records the attempts at one operation. After a failed attempt, the operation is listed in
+/// [`failures()`](crate::failures()) until an attempt succeeds or this is dropped.
 #[derive(Debug)]
 pub struct Retry {
     operation: Operation,
@@ -28,6 +28,7 @@ struct Outage {
     since: Instant,
     /// The delay after the next failure.
     delay: Duration,
+    /// When to try again.
     due: Instant,
 }
 
@@ -60,7 +61,8 @@ impl Retry {
         self.record_failure(cause.to_string(), false, Instant::now());
     }
 
-    /// Only the first failure is logged, even if the cause changes: it may name a temporary file.
+    /// Schedules the next attempt, and updates the list of failures. Only the first failure of an outage is logged, even
+    /// if the cause changes, because the cause may name a different temporary file each time.
     fn record_failure(&mut self, cause: String, is_exhaustion: bool, now: Instant) {
         if self.outage.is_none() && !self.operation.has_own_diagnostics() {
             tracing::warn!(
@@ -69,6 +71,7 @@ impl Retry {
                 self.operation.action()
             );
         }
+
         let outage = self.outage.get_or_insert_with(|| Outage {
             entry: FailureEntry::new(),
             since: now,
@@ -77,6 +80,7 @@ impl Retry {
         });
         outage.due = now + outage.delay;
         outage.delay = MAX_DELAY.min(outage.delay * 2);
+
         outage.entry.set(Failure {
             operation: self.operation,
             subject: self.subject.clone(),
@@ -130,8 +134,9 @@ impl Retry {
         }
     }
 
+    /// The subject as a log field, which is left out if it is empty.
     fn logged_subject(&self) -> Option<&str> {
-        Some(self.subject.as_str()).filter(|subject| !subject.is_empty())
+        if self.subject.is_empty() { None } else { Some(&self.subject) }
     }
 }
 

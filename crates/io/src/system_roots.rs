@@ -9,7 +9,8 @@ use rustls_native_certs::{Error, ErrorKind, load_native_certs};
 
 use crate::{LoadAttempt, Operation, RetriedLoad, is_absent};
 
-/// Once they have been read, changes need a restart. Until then there may be fewer or none, so do not keep the result.
+/// The operating system's trusted CAs. Once they have been read, changes need a restart. Until then there may be fewer
+/// or none, so do not keep the result.
 ///
 /// `SSL_CERT_FILE` and `SSL_CERT_DIR` override the system's locations.
 #[must_use]
@@ -19,25 +20,29 @@ pub fn system_roots() -> Arc<RootCertStore> {
     ROOTS.get()
 }
 
+/// Reads the CAs. The attempt fails if none is found, or if there is an error other than a stray file.
 fn load() -> LoadAttempt<Arc<RootCertStore>> {
-    let found = load_native_certs();
+    let loaded = load_native_certs();
     let mut roots = RootCertStore::empty();
-    let (added, ignored) = roots.add_parsable_certificates(found.certs);
+    let (added, ignored) = roots.add_parsable_certificates(loaded.certs);
+
     let error = if roots.is_empty() {
-        Some(found.errors.first().map_or_else(|| "there are none".to_owned(), ToString::to_string))
+        Some(loaded.errors.first().map_or_else(|| "there are none".to_owned(), ToString::to_string))
     } else {
-        found.errors.iter().find(|error| !is_stray_file(error)).map(ToString::to_string)
+        loaded.errors.iter().find(|error| !is_stray_file(error)).map(ToString::to_string)
     };
+
     if error.is_none() {
         tracing::info!(added, ignored, "loaded the system's CA certificates");
-        for error in &found.errors {
+        for error in &loaded.errors {
             tracing::warn!(%error, "skipping a file among the system's CA certificates");
         }
     }
     LoadAttempt { value: Arc::new(roots), error }
 }
 
-/// Directories of certificates often hold dangling links, private keys that only root can read, and other formats.
+/// Whether the error is about a file that is simply not a readable certificate. Directories of certificates often hold
+/// dangling links, private keys that only root can read, and other formats.
 fn is_stray_file(error: &Error) -> bool {
     match &error.kind {
         ErrorKind::Io { inner: error, .. } | ErrorKind::Pem(pem::Error::Io(error)) => {

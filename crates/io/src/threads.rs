@@ -10,14 +10,16 @@ use crate::Retry;
 
 /// The threads that could not be started.
 static PENDING: Mutex<Vec<PendingThread>> = Mutex::new(Vec::new());
+/// Notified when a thread is added to `PENDING`.
 static ADDED: Notify = Notify::const_new();
 
 type Body = Box<dyn FnOnce() + Send>;
 
 struct PendingThread {
+    /// Creates the thread's builder. Tests replace it to make the start fail.
     builder: fn() -> Builder,
     name: &'static str,
-    /// Shared, because a failed start drops what it was given.
+    /// What the thread runs. It is shared, because a failed start drops the closure that it was given.
     body: Arc<Mutex<Option<Body>>>,
     retry: Retry,
 }
@@ -28,7 +30,8 @@ pub fn start_thread(name: &'static str, retry: Retry, body: impl FnOnce() + Send
     PendingThread::new(name, retry, body).start();
 }
 
-/// Starts the threads that [`start_thread`] could not. Never completes. It is a task, since it cannot have a thread either.
+/// Starts the threads that [`start_thread`] could not. Never completes. It runs as a task, because a thread of its own
+/// might fail to start too.
 pub async fn retry_thread_starts() {
     loop {
         match start_due_threads() {
@@ -40,10 +43,13 @@ pub async fn retry_thread_starts() {
     }
 }
 
-/// Returns when the next one is due.
+/// Tries to start each pending thread whose retry is due. Returns when the next retry is due, if any thread is left.
 fn start_due_threads() -> Option<Instant> {
     let mut pending = lock(&PENDING);
-    pending.retain_mut(|thread| !(thread.retry.is_due() && thread.try_start()));
+    pending.retain_mut(|thread| {
+        let has_started = thread.retry.is_due() && thread.try_start();
+        !has_started
+    });
     pending.iter().filter_map(|thread| thread.retry.due()).min()
 }
 
@@ -52,6 +58,7 @@ impl PendingThread {
         PendingThread { builder: Builder::new, name, body: Arc::new(Mutex::new(Some(Box::new(body)))), retry }
     }
 
+    /// Starts the thread now, or else leaves it to `retry_thread_starts`.
     fn start(mut self) {
         if !self.try_start() {
             lock(&PENDING).push(self);
@@ -67,6 +74,7 @@ impl PendingThread {
                 body();
             }
         });
+
         self.retry.record(&started);
         started.is_ok()
     }

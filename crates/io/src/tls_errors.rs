@@ -68,10 +68,10 @@ fn certificate_problem(problem: &CertificateError) -> String {
     }
 }
 
-/// rustls has the names only in a form such as `DnsName("example.com")` or `IpAddress(192.0.2.1)`.
+/// The end of the message about a name mismatch, which lists the names that the certificate is valid for. rustls has
+/// them only in a form such as `DnsName("example.com")` or `IpAddress(192.0.2.1)`.
 fn valid_names(presented: &[String]) -> String {
-    let values = presented.iter().filter_map(|name| name.split_once('(')?.1.strip_suffix(')'));
-    let names: Vec<&str> = values.map(|value| value.trim_matches('"')).collect();
+    let names: Vec<&str> = presented.iter().filter_map(|name| bare_name(name)).collect();
     if names.is_empty() {
         return "and has no subject alternative name".to_owned();
     }
@@ -83,12 +83,18 @@ fn valid_names(presented: &[String]) -> String {
     }
 }
 
+/// The name within `DnsName("example.com")` or `IpAddress(192.0.2.1)`.
+fn bare_name(presented: &str) -> Option<&str> {
+    let (_kind, rest) = presented.split_once('(')?;
+    Some(rest.strip_suffix(')')?.trim_matches('"'))
+}
 fn date(time: UnixTime) -> String {
     let seconds = i64::try_from(time.as_secs()).unwrap_or(i64::MAX);
     Timestamp::from_second(seconds).unwrap_or(Timestamp::MAX).strftime("%F %T UTC").to_string()
 }
 
-/// `HandshakeFailure` as `handshake failure`. These enums have hundreds of rare variants, whose names say enough.
+/// Spells a variant's name as words, such as `HandshakeFailure` as `handshake failure`. The enums of rustls have
+/// hundreds of rare variants, whose names say enough.
 fn variant_in_words(variant: &impl Debug) -> String {
     let mut words = String::new();
     let mut follows_lower_case = false;
