@@ -16,7 +16,8 @@ impl SealingKey {
         Some(SealingKey(LessSafeKey::new(key)))
     }
 
-    /// Encrypts a value that is valid only under this name. `None` if the system has no random numbers.
+    /// Encrypts a value, which can then be opened only under this name. The result is the nonce, followed by the
+    /// ciphertext and its tag. `None` if the system has no random numbers.
     #[must_use]
     pub fn seal(&self, name: &str, mut plaintext: Vec<u8>) -> Option<Vec<u8>> {
         let mut nonce = [0; NONCE_LEN];
@@ -27,7 +28,7 @@ impl SealingKey {
         Some([&nonce[..], &plaintext].concat())
     }
 
-    /// `None` unless this key sealed the value under this name.
+    /// Decrypts a value. `None` unless this key sealed it under this name.
     #[must_use]
     pub fn open(&self, name: &str, value: &[u8]) -> Option<Vec<u8>> {
         let (nonce, sealed) = value.split_first_chunk::<NONCE_LEN>()?;

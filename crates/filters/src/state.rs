@@ -35,7 +35,7 @@ pub struct SharedState<K: StateKey> {
 }
 
 impl StateRegistry {
-    /// The state of a key. `create` is called if nothing holds any.
+    /// The state of a key. `create` is called if the key has no state that is still in use.
     pub fn get_or_insert<K: StateKey>(
         &self,
         key: K,
@@ -46,6 +46,7 @@ impl StateRegistry {
         if let Some(existing) = entries.get(&key).and_then(Weak::upgrade) {
             return existing;
         }
+
         let key = Arc::new(key);
         let shared =
             Arc::new(SharedState { key: Arc::clone(&key), state: create(), table: Arc::clone(&table) });
@@ -67,7 +68,7 @@ impl StateRegistry {
 }
 
 impl<K: StateKey> SharedState<K> {
-    /// What it belongs to.
+    /// The key that the state belongs to.
     pub fn key(&self) -> &K {
         &self.key
     }

@@ -15,7 +15,7 @@ use crate::request_values::cookies;
 
 /// The namespace of the dynamic metadata that holds what directives have set.
 const NAMESPACE: &str = "portcullis.variables";
-/// It is set when the target is first changed.
+/// The entry that keeps the target as the client sent it. It is set when the target is first changed.
 const ORIGINAL_TARGET: &str = "request_uri";
 const TOO_LARGE: Stop = Stop::Error { status: 431, reason: Reason::HeadTooLarge };
 
@@ -30,32 +30,39 @@ impl Variables {
         Variables { metadata: Some(host.metadata()), ..Variables::stateless(host.client_address().ip()) }
     }
 
-    /// For templates that [need no state](Self::need_state). It allocates nothing.
+    /// Variables for templates that [need no state](Self::need_state). This allocates nothing.
     pub(crate) fn stateless(client: IpAddr) -> Variables {
         Variables { client: client.to_canonical(), metadata: None }
     }
 
+    /// Whether a template reads anything that directives keep in the request's dynamic metadata.
     pub(crate) fn need_state(template: &Template) -> bool {
         use TemplatePart::{EscapedTarget, Target, Variable};
         template.0.iter().any(|part| matches!(part, Target | EscapedTarget | Variable(_)))
     }
 
+    /// Sets a variable. Fails the request if the value is too long, or if these variables are stateless.
     pub(crate) fn set(&self, name: &str, value: &[u8]) -> Result<(), Stop> {
-        let metadata =
-            self.metadata.as_ref().filter(|_| value.len() <= MAX_VARIABLE_BYTES).ok_or(TOO_LARGE)?;
+        if value.len() > MAX_VARIABLE_BYTES {
+            return Err(TOO_LARGE);
+        }
+        let metadata = self.metadata.as_ref().ok_or(TOO_LARGE)?;
         metadata.set(NAMESPACE, name, String::from_utf8_lossy(value).into());
         Ok(())
     }
 
-    /// Whether a text contains a match, which then sets `$1` to `$9`.
+    /// Whether a text contains a match of the pattern. A match sets `$1` to `$9`: to its groups, and then to nothing.
     pub(crate) fn capture(&self, pattern: &Substitution, text: &[u8]) -> Result<bool, Stop> {
         let Some(groups) = pattern.groups(text) else { return Ok(false) };
-        let mut values =
-            Substitution::GROUP_NAMES.into_iter().zip(groups.into_iter().chain(std::iter::repeat(&[][..])));
-        values.try_for_each(|(name, value)| self.set(name, value)).map(|()| true)
+        let values = groups.into_iter().chain(std::iter::repeat(&[][..]));
+        for (name, value) in Substitution::GROUP_NAMES.into_iter().zip(values) {
+            self.set(name, value)?;
+        }
+        Ok(true)
     }
 
-    /// A policy's script can write the metadata too, and the result must be fit for a header.
+    /// The value of a variable, without control characters. A policy's script can write the metadata too, and the
+    /// result must be fit for a header.
     fn get(&self, name: &str) -> Option<Vec<u8>> {
         let read =
             |value: &Value| Some(value.as_str()?.bytes().filter(|byte| !byte.is_ascii_control()).collect());
@@ -71,13 +78,15 @@ impl Variables {
         self.get(ORIGINAL_TARGET).is_some()
     }
 
+    /// The path and query as the client sent them.
     fn target(&self, request: &RequestHead) -> Vec<u8> {
         self.get(ORIGINAL_TARGET).unwrap_or_else(|| request.path_and_query().to_vec())
     }
 
     pub(crate) fn expand(&self, template: &Template, request: &RequestHead) -> Result<Vec<u8>, Stop> {
         let mut text = Vec::new();
-        self.append(&mut text, template, request).map(|()| text)
+        self.append(&mut text, template, request)?;
+        Ok(text)
     }
 
     /// Appends a template's text. The request fails if `out` grows beyond [`FormatString::MAX_EXPANSION_BYTES`].
@@ -100,9 +109,12 @@ impl Variables {
                 TemplatePart::ClientIp => append_ip(out, self.client),
                 TemplatePart::Path => out.extend(normalized_path(request.path())),
                 TemplatePart::Query => out.extend_from_slice(query()),
-                TemplatePart::QuerySeparator => out.extend((!query().is_empty()).then_some(b'?')),
-                TemplatePart::Parameter(name) => out.extend_from_slice(named(parameters(query()), name)),
-                TemplatePart::Cookie(name) => out.extend_from_slice(named(cookies(request), name)),
+                TemplatePart::QuerySeparator if query().is_empty() => {}
+                TemplatePart::QuerySeparator => out.push(b'?'),
+                TemplatePart::Parameter(name) => {
+                    out.extend_from_slice(first_value(parameters(query()), name));
+                }
+                TemplatePart::Cookie(name) => out.extend_from_slice(first_value(cookies(request), name)),
                 TemplatePart::Variable(name) => out.extend(self.get(name).unwrap_or_default()),
             }
             if out.len() > FormatString::MAX_EXPANSION_BYTES {
@@ -125,7 +137,9 @@ fn append_ip(out: &mut Vec<u8>, ip: IpAddr) {
 /// The longest text of an address.
 pub(crate) const MAX_IP_BYTES: usize = 45;
 
-/// Every request of an Ingress needs this, and `Display` takes five times as long for IPv4.
+/// Writes an address into `text`, and returns the part that it takes.
+///
+/// IPv4 is formatted by hand: every request of an Ingress needs this, and `Display` takes five times as long.
 pub(crate) fn ip_text(ip: IpAddr, text: &mut [u8; MAX_IP_BYTES]) -> &[u8] {
     let IpAddr::V4(ip) = ip else {
         let mut rest = &mut text[..];
@@ -133,19 +147,22 @@ pub(crate) fn ip_text(ip: IpAddr, text: &mut [u8; MAX_IP_BYTES]) -> &[u8] {
         let length = MAX_IP_BYTES - rest.len();
         return text.get(..length).unwrap_or_default();
     };
+
     let mut length = 0;
     for octet in ip.octets() {
+        // The three digits and a dot, as one little-endian word. Shifting it right drops the leading zeros.
         let digits =
             u32::from_le_bytes([b'0' + octet / 100, b'0' + octet / 10 % 10, b'0' + octet % 10, b'.']);
-        let zeros = usize::from(octet < 100) + usize::from(octet < 10);
+        let leading_zeros = usize::from(octet < 100) + usize::from(octet < 10);
         if let Some(room) = text.get_mut(length..length + 4) {
-            room.copy_from_slice(&(digits >> (8 * zeros)).to_le_bytes());
+            room.copy_from_slice(&(digits >> (8 * leading_zeros)).to_le_bytes());
         }
-        length += 4 - zeros;
+        length += 4 - leading_zeros;
     }
-    text.get(..length - 1).unwrap_or_default()
+    text.get(..length - 1).unwrap_or_default() // without the last dot
 }
 
+/// Appends all values of a header as one list.
 fn append_header(out: &mut Vec<u8>, request: &RequestHead, name: &str) {
     for (index, value) in request.fields.get_all(name.as_bytes()).enumerate() {
         if index > 0 {
@@ -155,14 +172,16 @@ fn append_header(out: &mut Vec<u8>, request: &RequestHead, name: &str) {
     }
 }
 
+/// The names and values of a query, still encoded. A part without `=` is skipped.
 fn parameters(query: &[u8]) -> impl Iterator<Item = (&[u8], &[u8])> {
     query.split(|byte| *byte == b'&').filter_map(|pair| {
         let mut parts = pair.splitn(2, |byte| *byte == b'=');
-        parts.next().zip(parts.next())
+        Some((parts.next()?, parts.next()?))
     })
 }
 
-fn named<'r>(mut pairs: impl Iterator<Item = (&'r [u8], &'r [u8])>, name: &str) -> &'r [u8] {
+/// The value of the first pair with this name, in any letter case. It is empty if there is none.
+fn first_value<'r>(mut pairs: impl Iterator<Item = (&'r [u8], &'r [u8])>, name: &str) -> &'r [u8] {
     pairs.find(|(other, _)| other.eq_ignore_ascii_case(name.as_bytes())).map_or(&[], |(_, value)| value)
 }
 
@@ -172,21 +191,30 @@ pub(crate) fn host(request: &RequestHead) -> &[u8] {
     host.strip_suffix(b".").unwrap_or(host)
 }
 
-/// See [`TemplatePart::Path`].
+/// A path without empty segments and dot segments, and with only the escapes that it needs. See [`TemplatePart::Path`].
 pub(crate) fn normalized_path(path: &[u8]) -> Vec<u8> {
     let decoded: Vec<u8> = percent_encoding::percent_decode(path).collect();
-    let (mut segments, mut is_folder) = (Vec::new(), true);
+
+    let mut segments = Vec::new();
+    let mut ends_with_slash = true;
     for segment in decoded.split(|byte| *byte == b'/') {
-        is_folder = matches!(segment, b"" | b"." | b"..");
+        ends_with_slash = matches!(segment, b"" | b"." | b"..");
         match segment {
-            b".." => drop(segments.pop()),
-            _ => segments.extend((!is_folder).then_some(segment)),
+            b"" | b"." => {}
+            b".." => {
+                segments.pop();
+            }
+            _ => segments.push(segment),
         }
     }
+
     let mut normalized = Vec::with_capacity(path.len());
-    for segment in segments.into_iter().chain(is_folder.then_some(&[][..])) {
+    for segment in segments {
         normalized.push(b'/');
         percent_encode(&mut normalized, segment, |byte| !byte.is_ascii_graphic() || b"%?#".contains(&byte));
+    }
+    if ends_with_slash {
+        normalized.push(b'/');
     }
     normalized
 }
