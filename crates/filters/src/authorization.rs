@@ -30,8 +30,8 @@ const METADATA_NAMESPACE: &str = "envoy.filters.http.rbac";
 pub(crate) struct AuthorizationFilter {
     config: Arc<AuthorizationRules>,
     geo_ip: GeoIp,
-    /// The namespace whose CPU share the evaluation counts against. `None` if no rule has an expression, since the other
-    /// conditions are cheap.
+    /// The namespace whose CPU share the evaluation counts against. `None` if no rule has an expression, since the
+    /// other conditions are cheap.
     metered_namespace: Option<Arc<str>>,
 }
 
@@ -150,7 +150,8 @@ fn matches_head(rule: &AuthorizationRule, request: &RequestHead) -> bool {
     })
 }
 
-/// Whether the JWT that a provider has verified has all scopes and claims of a principal. False if there is no such JWT.
+/// Whether the JWT that a provider has verified has all scopes and claims of a principal. False if there is no such
+/// JWT.
 fn matches_token(principal: &JwtPrincipal, denies: bool, host: &mut impl Host) -> bool {
     let matches_payload = |payload: &Value| {
         principal.scopes.iter().all(|scope| has_scope(payload, scope))

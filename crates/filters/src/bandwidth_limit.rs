@@ -1,7 +1,7 @@
 //! The bandwidth limit filter: holds back each part of a body until its direction's limit has room for it.
 //!
-//! All requests of a rule share one schedule per direction. A part of a body reserves the next free time in the schedule,
-//! and waits until then.
+//! All requests of a rule share one schedule per direction. A part of a body reserves the next free time in the
+//! schedule, and waits until then.
 
 use std::sync::{Arc, Mutex};
 use std::task::{Context, Poll, ready};

@@ -17,8 +17,8 @@ const TOO_LARGE: Stop = Stop::Error { status: 413, reason: Reason::BodyTooLarge 
 
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct BodyLimitFilter {
-    /// The bytes that may still pass. In the compiled filter this is the limit. A request whose length is unknown counts
-    /// down its own copy.
+    /// The bytes that may still pass. In the compiled filter this is the limit. A request whose length is unknown
+    /// counts down its own copy.
     remaining: u64,
 }
 

@@ -198,8 +198,8 @@ impl Chain {
         &self.router
     }
 
-    /// The fast path of [`on_request`](Chain::on_request). If no filter needs a host or state for this request, this does
-    /// the same and returns true. Otherwise it returns false and changes nothing.
+    /// The fast path of [`on_request`](Chain::on_request). If no filter needs a host or state for this request, this
+    /// does the same and returns true. Otherwise it returns false and changes nothing.
     pub fn try_on_request(&self, request: &mut RequestHead, client: IpAddr) -> bool {
         let Some((last, earlier)) = self.filters.split_last() else { return true };
         if self.skippable.is_some() {
@@ -292,8 +292,8 @@ impl Chain {
     }
 }
 
-/// Puts the filters that the listener implies among those of a rule, each before the first filter that comes later in the
-/// listener's filter order.
+/// Puts the filters that the listener implies among those of a rule, each before the first filter that comes later in
+/// the listener's filter order.
 fn insert_implied(
     compiled: &mut Vec<CompiledFilter>,
     configs: &mut Vec<Option<&Filter>>,

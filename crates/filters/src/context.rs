@@ -26,8 +26,8 @@ pub(crate) struct ChainKey {
     rule: Option<(Origin, RuleKey)>,
 }
 
-/// Identifies a rule within its route: by its name if it has one, so that it keeps its state when other rules are inserted
-/// before it.
+/// Identifies a rule within its route: by its name if it has one, so that it keeps its state when other rules are
+/// inserted before it.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 enum RuleKey {
     Name(Arc<str>),

@@ -99,7 +99,8 @@ impl HttpFilter for CorsFilter {
 }
 
 impl CorsFilter {
-    /// Adds the CORS headers that every response gets. `allowed_origin` is `None` unless the request's origin is allowed.
+    /// Adds the CORS headers that every response gets. `allowed_origin` is `None` unless the request's origin is
+    /// allowed.
     fn add_response_headers(&self, allowed_origin: Option<&[u8]>, edits: &mut HeaderEdits) {
         for name in [ALLOW_ORIGIN, ALLOW_CREDENTIALS, EXPOSE_HEADERS] {
             edits.remove(name); // the filter decides these, not the backend

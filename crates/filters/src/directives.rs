@@ -1,6 +1,7 @@
 //! Runs the directives of ingress-nginx's snippets: `if`, `set`, `rewrite`, `return`, and changes of the response.
 //!
-//! As in nginx, the `server` block runs first, and then the `location` block. A rewrite may have the request matched again.
+//! As in nginx, the `server` block runs first, and then the `location` block. A rewrite may have the request matched
+//! again.
 
 mod body_rewrite;
 mod evaluation;
@@ -60,7 +61,8 @@ impl HttpFilter for DirectivesFilter {
         let variables = Variables::new(host);
         self.geo_ip.set(&variables, host).await?;
 
-        // If the target has been rewritten already, the request has come here from another rule, after the server block.
+        // If the target has been rewritten already, the request has come here from another rule, after the server
+        // block.
         let server = if variables.is_target_changed() { &[][..] } else { &self.config.server };
         let mut evaluation = Evaluation::new(variables);
         run(&mut evaluation, server, host).await?;

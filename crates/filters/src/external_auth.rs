@@ -1,7 +1,7 @@
 //! External authorization: a request passes only if a service allows it.
 //!
-//! This serves both the Gateway API's ExternalAuth filter and a SecurityPolicy's `extAuth`. Only the latter has options,
-//! which among other things decide what happens when the check fails.
+//! This serves both the Gateway API's ExternalAuth filter and a SecurityPolicy's `extAuth`. Only the latter has
+//! options, which among other things decide what happens when the check fails.
 
 mod grpc;
 mod http;

@@ -30,8 +30,8 @@ pub(crate) trait HttpFilter: Sized {
     /// Does all the work that does not depend on the request.
     fn compile(config: &Self::Config, context: &mut CompileContext<'_>) -> Result<Self, CompileError>;
 
-    /// Whether the filter's response hook may return [`Stop::Redirect`], for which the chain keeps a copy of the request
-    /// head.
+    /// Whether the filter's response hook may return [`Stop::Redirect`], for which the chain keeps a copy of the
+    /// request head.
     fn redirects_internally(&self) -> bool {
         false
     }
@@ -43,22 +43,24 @@ pub(crate) trait HttpFilter: Sized {
         response_edits: &mut HeaderEdits,
     ) -> Result<Next<Self::State>, Stop>;
 
-    /// Whether [`on_request_head`](Self::on_request_head) would return [`Next::Continue`] and have no other effect, so that
-    /// the chain can skip it.
+    /// Whether [`on_request_head`](Self::on_request_head) would return [`Next::Continue`] and have no other effect, so
+    /// that the chain can skip it.
     ///
-    /// `false` is always correct: the hook then runs. A filter whose decisions are counted in metrics must return `false`.
+    /// `false` is always correct: the hook then runs. A filter whose decisions are counted in metrics must return
+    /// `false`.
     fn passes_unchanged(&self, _request: &RequestHead) -> bool {
         false
     }
 
     /// Does what the request hook would, if that needs no host and lets the request go on. Unlike
-    /// [`passes_unchanged`](Self::passes_unchanged), it may change the request. If it returns `false`, it has changed nothing.
+    /// [`passes_unchanged`](Self::passes_unchanged), it may change the request. If it returns `false`, it has changed
+    /// nothing.
     fn try_on_request_head(&self, request: &mut RequestHead, _client: IpAddr) -> bool {
         self.passes_unchanged(request)
     }
 
-    /// Called when this or an earlier filter ends the request. Returns a state whose response hooks are to see the local
-    /// reply, as all of Envoy's filters do. `is_own` says that this filter itself has ended the request.
+    /// Called when this or an earlier filter ends the request. Returns a state whose response hooks are to see the
+    /// local reply, as all of Envoy's filters do. `is_own` says that this filter itself has ended the request.
     fn on_local_reply(&self, _host: &mut impl Host, _is_own: bool) -> Option<Self::State> {
         None
     }
@@ -80,8 +82,8 @@ pub(crate) enum Next<S> {
     Continue,
     /// The request goes on to the next filter, and this state's hooks are called for the response.
     ContinueWith(S),
-    /// The request goes on to this filter's body hook, once the body has arrived. A body of more than this many bytes is
-    /// rejected with 413.
+    /// The request goes on to this filter's body hook, once the body has arrived. A body of more than this many bytes
+    /// is rejected with 413.
     BufferBody(usize),
 }
 
@@ -149,7 +151,8 @@ pub(crate) struct Response<'r> {
     pub(crate) body_filters: &'r mut BodyFilters,
 }
 
-/// Yields the response body. What a hook takes, it must put back with [`Response::set_body`] or send from a [`BodyFilter`].
+/// Yields the response body. What a hook takes, it must put back with [`Response::set_body`] or send from a
+/// [`BodyFilter`].
 impl BodySource for Response<'_> {
     fn poll_chunk(&mut self, cx: &mut Context<'_>) -> Poll<Result<BodyChunk, Stop>> {
         if !self.has_body() {

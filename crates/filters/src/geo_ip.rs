@@ -48,7 +48,8 @@ struct DatabaseFile {
     cached: Mutex<CachedDatabase>,
     /// The version of the file that was last read. It is locked while the file is being read.
     version: Mutex<Option<FileVersion>>,
-    /// Reports failures to read the file as a problem of the process. It schedules nothing: the next check is the retry.
+    /// Reports failures to read the file as a problem of the process. It schedules nothing: the next check is the
+    /// retry.
     reading: Mutex<Option<Retry>>,
 }
 
@@ -69,8 +70,8 @@ impl GeoIpDatabase {
         GeoIpDatabase(registry.get_or_insert(DatabasePath(Arc::clone(path)), DatabaseFile::default))
     }
 
-    /// The client's record in the current version of the database. This waits only if this request has to check the file,
-    /// or if the first check has not ended yet.
+    /// The client's record in the current version of the database. This waits only if this request has to check the
+    /// file, or if the first check has not ended yet.
     pub(crate) async fn record(&self, host: &mut impl Host) -> Result<ClientRecord, Stop> {
         if self.0.claim_check() {
             let file = Arc::clone(&self.0);
@@ -86,7 +87,8 @@ impl GeoIpDatabase {
 }
 
 impl ClientRecord {
-    /// Reads a field of the record. `None` if the client has no record, or that lacks the field. Fails if it is corrupt.
+    /// Reads a field of the record. `None` if the client has no record, or that lacks the field. Fails if it is
+    /// corrupt.
     pub(crate) fn read<'r, T: Deserialize<'r>>(
         &'r self,
         field: &[PathElement<'_>],

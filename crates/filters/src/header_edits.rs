@@ -82,8 +82,8 @@ impl HeaderEdits {
     }
 }
 
-/// Adds a value to a header's line, after a comma. That is equivalent to adding a line (RFC 9110 §5.3), but also works for
-/// recipients that read only one line. Set-Cookie is the exception: it cannot be joined.
+/// Adds a value to a header's line, after a comma. That is equivalent to adding a line (RFC 9110 §5.3), but also works
+/// for recipients that read only one line. Set-Cookie is the exception: it cannot be joined.
 fn join(fields: &mut Fields, name: &[u8], value: &[u8]) {
     if Known::from_name(name) == Some(Known::SetCookie) {
         return fields.push(name, value);

@@ -44,8 +44,8 @@ pub trait Host: BodySource {
         ConnectionIdentities::default()
     }
 
-    /// What the client presented to a hostname with mTLS of its own. `None` unless the handshake validated it with the CAs
-    /// of this Secret.
+    /// What the client presented to a hostname with mTLS of its own. `None` unless the handshake validated it with the
+    /// CAs of this Secret.
     fn client_certificate(&self, _secret: &Origin) -> Option<Rc<PresentedCertificate>> {
         None
     }

@@ -390,8 +390,8 @@ impl<'a, D: Downstream> Exchange<'a, D> {
         backend.ok_or(ProxyError::internal(Stage::Route))
     }
 
-    /// The request hooks that run just before forwarding, if the rule has any. While they run, the request is counted for
-    /// its route again.
+    /// The request hooks that run just before forwarding, if the rule has any. While they run, the request is counted
+    /// for its route again.
     #[inline]
     fn hooks_before_forwarding(&self, matched: &RouteMatch) -> Option<RequestHooks<'static>> {
         let hooks = RequestHooks::before_forwarding(self.ctx, matched, &self.scratch.request)?;

@@ -329,7 +329,8 @@ impl Outgoing {
             && self.uncopied.is_empty()
     }
 
-    /// Adds all bytes of `input` to the body, as [`Self::data`] does, but takes over its memory instead of copying them.
+    /// Adds all bytes of `input` to the body, as [`Self::data`] does, but takes over its memory instead of copying
+    /// them.
     pub(crate) fn take_data(&mut self, input: &mut InBuf) -> Result<(), ProxyError> {
         self.count(input.filled().len())?;
         self.forget_written();

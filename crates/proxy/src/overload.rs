@@ -1,8 +1,8 @@
 //! Keeps the process within its limits of memory and file descriptors, and any one route from using them up.
 //!
 //! Memory and descriptors are each a pool ([`pools`]). Before a request uses either, it takes *permits* from the pool
-//! for its route. Its [`admission`] holds them, and [`costs`] says how many it needs. The [`allocator`] has the rule that
-//! grants or refuses a permit. A permit is never revoked. Each worker keeps the permits of a route in one of its
+//! for its route. Its [`admission`] holds them, and [`costs`] says how many it needs. The [`allocator`] has the rule
+//! that grants or refuses a permit. A permit is never revoked. Each worker keeps the permits of a route in one of its
 //! [`accounts`]. Far from a limit, these share nothing with other workers.
 //!
 //! Connections without a request belong to no route. They are [`idle`], and each worker's [`manager`] evicts them when

@@ -61,8 +61,8 @@ impl View {
         self.locals.clear();
     }
 
-    /// Adds a frontend, which is a Service's ClusterIP and port, to a pod's configuration for a new connection. `None` if
-    /// the frontend has no listener for the pod, or this is not a pod's view.
+    /// Adds a frontend, which is a Service's ClusterIP and port, to a pod's configuration for a new connection. `None`
+    /// if the frontend has no listener for the pod, or this is not a pod's view.
     pub(crate) fn connect_frontend(&self, shared: &ProxyState, address: BindAddress) -> Option<Rc<Frontend>> {
         let current = self.current(shared);
         let mut tables = self.pod.as_ref()?.borrow_mut();

@@ -10,7 +10,8 @@ impl<T> ListenerTable<T> {
     /// The normalised path with which a request must be routed again. `None` if the request keeps its path.
     ///
     /// A path is replaced only if `matched` merges slashes, as the rule of an Ingress does, and its [`ingress_path`]
-    /// matches another rule or none. So `//admin` meets the rule for `/admin`, and `/fetch/https://a.test` stays as it is.
+    /// matches another rule or none. So `//admin` meets the rule for `/admin`, and `/fetch/https://a.test` stays as it
+    /// is.
     #[inline]
     #[must_use]
     pub fn normalized_path<H: HeaderSource + ?Sized>(

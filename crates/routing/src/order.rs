@@ -51,8 +51,8 @@ pub fn in_order<'r>(order: RouteOrder, routes: impl IntoIterator<Item = &'r Arc<
     ranked.into_iter().map(|(_, ordered)| ordered).collect()
 }
 
-/// The indexes of `matches`, a result of [`in_order`], in the order that holds between namespaces. The two orders differ
-/// only for catch-alls: rules that can match far more than their author named, such as `/(.*)`.
+/// The indexes of `matches`, a result of [`in_order`], in the order that holds between namespaces. The two orders
+/// differ only for catch-alls: rules that can match far more than their author named, such as `/(.*)`.
 ///
 /// In the returned order, the first match that accepts a request decides the request's namespace. The request then goes
 /// to the first match of that namespace in `matches` that accepts it.

@@ -16,8 +16,8 @@ use crate::{HeaderSource, Request};
 pub(crate) struct Patterns<T> {
     /// The first few matches, and those without a literal as long as an n-gram (4 bytes). They are scanned linearly.
     linear: Vec<Arc<PrefilteredMatch<T>>>,
-    /// The other matches, each under the n-gram of its literals that had the fewest patterns when it was inserted. Unlike
-    /// an automaton over all literals, this index can be updated incrementally.
+    /// The other matches, each under the n-gram of its literals that had the fewest patterns when it was inserted.
+    /// Unlike an automaton over all literals, this index can be updated incrementally.
     by_ngram: Buckets<Arc<PrefilteredMatch<T>>>,
 }
 

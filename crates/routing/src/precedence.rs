@@ -1,6 +1,7 @@
 //! Precedence: which of two matches gets a request that both accept.
 //!
-//! The rules of an Ingress are *ranked*: they carry a `PathRank`, which orders them by path alone, as ingress-nginx does.
+//! The rules of an Ingress are *ranked*: they carry a `PathRank`, which orders them by path alone, as ingress-nginx
+//! does.
 
 use std::cmp::Reverse;
 use std::sync::{Arc, LazyLock};

@@ -70,7 +70,8 @@ impl Prefilter {
         literals.into_iter().flat_map(|literal| ngrams(literal)).rev()
     }
 
-    /// Whether the pattern may match a path. `path_start` is the path's [`first_bytes`], computed once for all patterns.
+    /// Whether the pattern may match a path. `path_start` is the path's [`first_bytes`], computed once for all
+    /// patterns.
     pub(crate) fn may_match(&self, path_start: u64, path: &[u8]) -> bool {
         path_start & self.mask == self.head
             && path.starts_with(&self.prefix)

@@ -1,5 +1,5 @@
-//! How a reservation of memory is charged to the pool of the whole process, which the proxy keeps. A *permit* is the right
-//! of a route to use some of that pool.
+//! How a reservation of memory is charged to the pool of the whole process, which the proxy keeps. A *permit* is the
+//! right of a route to use some of that pool.
 
 use std::rc::Rc;
 
@@ -7,7 +7,8 @@ use std::rc::Rc;
 #[doc(hidden)]
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Priority {
-    /// The request is served even without the permit: an encoder, a large buffer, a mirror, the copy of a body for a retry.
+    /// The request is served even without the permit: an encoder, a large buffer, a mirror, the copy of a body for a
+    /// retry.
     Optional,
     /// The request gets 503 without the permit.
     Required,

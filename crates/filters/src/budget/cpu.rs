@@ -63,8 +63,8 @@ struct Queue {
     admitted: Cell<usize>,
     /// The position that the next request to queue gets.
     next_position: Cell<u64>,
-    /// The waiting requests by position. A request that is woken holds nothing, so one that is never polled again blocks
-    /// no other.
+    /// The waiting requests by position. A request that is woken holds nothing, so one that is never polled again
+    /// blocks no other.
     waiting: RefCell<BTreeMap<u64, Waker>>,
 }
 
@@ -134,8 +134,8 @@ impl CpuScheduler {
     }
 }
 
-/// Does work for a request hook in a namespace's turn, as [`CpuScheduler::run_limited`] does. Fails with 400 if the work
-/// exceeds the CPU limit.
+/// Does work for a request hook in a namespace's turn, as [`CpuScheduler::run_limited`] does. Fails with 400 if the
+/// work exceeds the CPU limit.
 pub(crate) async fn run_limited<T>(
     host: &mut impl Host,
     namespace: &str,

@@ -27,8 +27,8 @@ const ZSTD_WINDOW_BITS: u32 = 18;
 const BROTLI_MIN_WINDOW_BITS: u32 = 10;
 const BROTLI_WINDOW_GAP: u64 = 16;
 /// The size of Brotli's hash table. With a window of up to 16 bits, the library does not size the table by the quality
-/// from 5 on, and its default takes 32 MiB. This and the next value are the dimensions that it chooses for larger windows:
-/// 1 MiB at quality 5, and 2 MiB at 6.
+/// from 5 on, and its default takes 32 MiB. This and the next value are the dimensions that it chooses for larger
+/// windows: 1 MiB at quality 5, and 2 MiB at 6.
 const BROTLI_BUCKET_BITS: u32 = 14;
 const BROTLI_LAST_DISTANCES: i32 = 4;
 /// The least room for output that an encoder is called with, in bytes.
@@ -38,7 +38,8 @@ const MIN_MEMORY_BYTES: usize = 400 << 10;
 /// The memory of a Brotli or Zstandard encoder with the full window.
 const MAX_BROTLI_MEMORY_BYTES: usize = 1280 << 10;
 const MAX_ZSTD_MEMORY_BYTES: usize = 1792 << 10;
-/// What Brotli and Zstandard take beyond the minimum for each byte of a shorter body. Their tables grow in powers of two.
+/// What Brotli and Zstandard take beyond the minimum for each byte of a shorter body. Their tables grow in powers of
+/// two.
 const MEMORY_PER_BODY_BYTE: usize = 12;
 /// The most memory of an encoder with the highest settings that [`EncoderOptions`] allows.
 const MAX_TUNED_MEMORY_BYTES: usize = 6 << 20;
@@ -283,7 +284,8 @@ fn step_zstd(
     is_last: bool,
 ) -> io::Result<bool> {
     let directive = if is_last { ZSTD_EndDirective::ZSTD_e_end } else { ZSTD_EndDirective::ZSTD_e_flush };
-    // With room for the worst case, the library compresses a last chunk directly, without copying it to its own buffers.
+    // With room for the worst case, the library compresses a last chunk directly, without copying it to its own
+    // buffers.
     output.reserve(zstd::zstd_safe::compress_bound(input.len()));
 
     let mut source = InBuffer::around(input);

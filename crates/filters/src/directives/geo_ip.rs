@@ -28,8 +28,8 @@ impl GeoIpVariables {
         GeoIpVariables { variables, may_protect: config.may_protect() }
     }
 
-    /// Sets the variables from the client's records. A client whose address cannot be read may be anywhere, so it gets 403
-    /// where its location could keep it out.
+    /// Sets the variables from the client's records. A client whose address cannot be read may be anywhere, so it gets
+    /// 403 where its location could keep it out.
     pub(super) async fn set(&self, variables: &Variables, host: &mut impl Host) -> Result<(), Stop> {
         for (GeoIpVariable { name, field, .. }, database) in &self.variables {
             if host.is_client_unknown() {

@@ -58,8 +58,8 @@ impl<'r> ResponseEditor<'r> {
         Ok(String::from_utf8_lossy(&text).into_owned())
     }
 
-    /// The new value, if `value` matches `from`. A text replaces only the start that it matches, and a regular expression
-    /// replaces the whole value.
+    /// The new value, if `value` matches `from`. A text replaces only the start that it matches, and a regular
+    /// expression replaces the whole value.
     fn replace(&mut self, value: &str, from: &ValuePattern, to: &Template) -> Result<Option<String>, Stop> {
         let kept = match from {
             ValuePattern::Text(start) => value.strip_prefix(&self.expand(start)?),

@@ -339,8 +339,8 @@ impl ProcessorCall {
         self.has_failed_open
     }
 
-    /// Ends the call as [`Self::fail`] does, when the processor has not replied. If the proxy's overload is the cause, the
-    /// request fails even with `failOpen`: other requests must not be able to make this one skip the processor.
+    /// Ends the call as [`Self::fail`] does, when the processor has not replied. If the proxy's overload is the cause,
+    /// the request fails even with `failOpen`: other requests must not be able to make this one skip the processor.
     fn fail_without_reply(&mut self, reason: Reason) -> Result<(), Stop> {
         if self.stream.as_ref().is_some_and(|stream| stream.is_shed()) {
             self.abort(Reason::Overloaded);
@@ -440,8 +440,8 @@ impl ProcessorCall {
         Ok(())
     }
 
-    /// Handles a message of the processor: stores its metadata, and queues its reply for the direction that it is about.
-    /// `length` is its encoded size.
+    /// Handles a message of the processor: stores its metadata, and queues its reply for the direction that it is
+    /// about. `length` is its encoded size.
     fn on_message(&mut self, message: ProcessingResponse, length: usize) -> Result<(), Stop> {
         let written_metadata = message.dynamic_metadata.unwrap_or_default();
         if !self.metadata.write(&self.config.writable_namespaces, written_metadata) {

@@ -26,7 +26,8 @@ enum ExpectedReply {
 }
 
 impl ChunkProcessing {
-    /// Sends the chunk's data if `sends_data` is set and there is any, or else its trailers if the processor wants those.
+    /// Sends the chunk's data if `sends_data` is set and there is any, or else its trailers if the processor wants
+    /// those.
     pub(super) fn start(
         call: &mut ProcessorCall,
         direction: Direction,

@@ -28,7 +28,8 @@ enum Step {
     Start,
     /// Waiting for the reply to the headers.
     Headers,
-    /// Waiting for the reply to the headers while the body is sent too: a full-duplex processor may want all of it first.
+    /// Waiting for the reply to the headers while the body is sent too: a full-duplex processor may want all of it
+    /// first.
     DuplexHeaders(DuplexSender),
     /// Collecting the body. With `is_partial`, the part beyond the buffer may pass unprocessed.
     Buffering {

@@ -18,7 +18,8 @@ impl SendMode {
         self.body == Some(BodySendMode::FullDuplexStreamed)
     }
 
-    /// Applies a processor's override. For headers and trailers, `Default` keeps the setting. A body mode has no such value.
+    /// Applies a processor's override. For headers and trailers, `Default` keeps the setting. A body mode has no such
+    /// value.
     pub(super) fn change(&mut self, headers: HeaderSendMode, body: ProtoBodyMode, trailers: HeaderSendMode) {
         if headers != HeaderSendMode::Default {
             self.headers = headers == HeaderSendMode::Send;

@@ -202,8 +202,8 @@ fn mutations(ok: &OkHttpResponse) -> Option<Mutations> {
     })
 }
 
-/// The change that an option asks for. `None` if it is invalid, is for a protected header, or has an empty value that is
-/// not to be kept.
+/// The change that an option asks for. `None` if it is invalid, is for a protected header, or has an empty value that
+/// is not to be kept.
 fn change(option: &HeaderValueOption, default: HeaderAction) -> Option<HeaderChange> {
     let (name, value) = parse(option.header.as_ref()?)?;
     if value.as_bytes().is_empty() && !option.keep_empty_value {

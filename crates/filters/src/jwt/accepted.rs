@@ -59,8 +59,8 @@ impl AcceptedToken {
     }
 }
 
-/// The values of the claims that are copied to headers. Fails if one is not a valid header value, or all together are too
-/// large.
+/// The values of the claims that are copied to headers. Fails if one is not a valid header value, or all together are
+/// too large.
 fn header_values(
     claims: &Claims,
     claim_headers: &[ClaimHeader],

@@ -18,7 +18,8 @@ use crate::context::CompileContext;
 use crate::request_values::{cookie, query_parameter, strip_scheme};
 use crate::state::{SharedState, StateKey};
 
-/// The CPU steps that are charged for looking up a header, in a request with as many headers as the default limit allows.
+/// The CPU steps that are charged for looking up a header, in a request with as many headers as the default limit
+/// allows.
 const LOOKUP_STEPS: usize = 100;
 
 /// A provider, ready for use. Its methods take the configuration that it was compiled from.
@@ -115,8 +116,8 @@ impl CompiledProvider {
             check_issuer(config, token.issuer())?;
         }
 
-        // This charge always exceeds the quick limit, so that a token is not parsed once before the namespace's turn and
-        // again in it.
+        // This charge always exceeds the quick limit, so that a token is not parsed once before the namespace's turn
+        // and again in it.
         charge(CpuLimit::QUICK_STEPS + 2 * text.len())?;
         let token = Token::parse(text)?;
         check_claims(config, &token.claims, now)?;
@@ -152,8 +153,8 @@ impl ProviderKeys {
         }
     }
 
-    /// Verifies a token's signature, and returns the id of the key set that was used. A fetch may replace the key set at
-    /// any time, so that need not be the one that `id` has given.
+    /// Verifies a token's signature, and returns the id of the key set that was used. A fetch may replace the key set
+    /// at any time, so that need not be the one that `id` has given.
     fn verify(&self, token: &Token<'_>) -> Result<u64, TokenError> {
         let verify = |verifier: &Verifier| verifier.verify(token).map(|()| verifier.id);
         match self {

@@ -33,7 +33,8 @@ impl StateKey for FetchKey {
     type State = JwksFetch;
 }
 
-/// The key under which fetched keys are kept. It lacks the schedule, so that editing that during an outage keeps the keys.
+/// The key under which fetched keys are kept. It lacks the schedule, so that editing that during an outage keeps the
+/// keys.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub(super) struct JwksAddress {
     cluster: ClusterKey,

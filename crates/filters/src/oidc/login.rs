@@ -124,7 +124,8 @@ impl Login {
         let nonce = cx.open(&nonce_name, cookie(request, &nonce_name)?)?;
         let code_verifier = cx.open(&verifier_name, cookie(request, &verifier_name)?)?;
 
-        // All browsers have the same slots, so the names of the cookies do not tie them to this state. A random ID does.
+        // All browsers have the same slots, so the names of the cookies do not tie them to this state. A random ID
+        // does.
         let has_random_id = slot.len() == RANDOM_ID_DIGITS;
         if !has_random_id && !cx.verify([NONCE, &state, ""], nonce.as_bytes()) {
             return None;

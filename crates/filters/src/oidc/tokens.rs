@@ -197,8 +197,8 @@ impl Tokens {
 }
 
 impl NewRefreshToken {
-    /// A token lasts for `default_lifetime` seconds, unless it is a JWT with an expiry. `None` if it is unacceptable, or
-    /// if the system has no random numbers.
+    /// A token lasts for `default_lifetime` seconds, unless it is a JWT with an expiry. `None` if it is unacceptable,
+    /// or if the system has no random numbers.
     fn new(cx: &SessionContext<'_>, value: &str, default_lifetime: u64) -> Option<NewRefreshToken> {
         let expires = claims(value).and_then(|claims| seconds(&claims, "exp")).filter(|exp| *exp > 0);
         let lifetime = expires.map_or(default_lifetime, |exp| exp.saturating_sub(cx.now));

@@ -24,8 +24,8 @@ pub(super) fn rewrite_host(rewrite: &DynamicRewrite, head: &mut RequestHead) {
     }
 }
 
-/// Replaces the Host, unless the value is not a valid authority. With `append_forwarded_host`, also appends the old Host
-/// to `X-Forwarded-Host`, unless it is the last entry there already.
+/// Replaces the Host, unless the value is not a valid authority. With `append_forwarded_host`, also appends the old
+/// Host to `X-Forwarded-Host`, unless it is the last entry there already.
 pub fn replace_host(head: &mut RequestHead, host: &[u8], append_forwarded_host: bool) {
     let original = head.authority().unwrap_or_default().to_vec();
     if head.set_authority(host).is_err() || !append_forwarded_host || original.is_empty() {

@@ -30,7 +30,8 @@ impl<D: Downstream> Exchange<'_, D> {
             return Ok(ControlFlow::Break(()));
         }
 
-        // The picker may have used up the request's time. A model server would then start work that is cancelled at once.
+        // The picker may have used up the request's time. A model server would then start work that is cancelled at
+        // once.
         let timeout = matched.entry.compiled().policy.request_timeout;
         if timeout.is_some_and(|timeout| self.record.started.elapsed() >= timeout) {
             return Err(ProxyError::configuration(Reason::PickerTimeout).into());

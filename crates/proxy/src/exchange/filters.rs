@@ -24,7 +24,8 @@ pub(super) struct RequestFilters {
     metadata: Option<DynamicMetadata>,
     /// The filters that were skipped because they failed open. `None` unless a filter has done so, or still may.
     pub(super) skipped: Option<SkippedFilters>,
-    /// The request body as filters handle it. `None` unless a filter has taken a part of it, or changes it as it streams.
+    /// The request body as filters handle it. `None` unless a filter has taken a part of it, or changes it as it
+    /// streams.
     pub(super) request_body: Option<Box<FilteredRequestBody>>,
     /// The result of the backend's endpoint picker.
     pub(super) picked: Option<Box<PickedEndpoints>>,

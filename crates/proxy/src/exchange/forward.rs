@@ -334,8 +334,8 @@ impl Attempt<'_> {
         Ok(Some(ExchangeOutcome::Responded))
     }
 
-    /// Turns the exchange into a tunnel, which takes over the request's permits. `from_endpoint` holds what the endpoint
-    /// has already sent after its response head.
+    /// Turns the exchange into a tunnel, which takes over the request's permits. `from_endpoint` holds what the
+    /// endpoint has already sent after its response head.
     fn switched<D: Downstream>(
         &self,
         exchange: &mut Exchange<'_, D>,

@@ -53,8 +53,8 @@ impl Formatter for RequestFormatter<'_> {
     }
 }
 
-/// Applies the header modifiers and rewrites of a rule and its backend to a request, as [`RouterStep::on_request`] does.
-/// First expands the operators in the header values, if the rule asks for that.
+/// Applies the header modifiers and rewrites of a rule and its backend to a request, as [`RouterStep::on_request`]
+/// does. First expands the operators in the header values, if the rule asks for that.
 pub(super) fn modify_request(
     routers: [Option<&RouterStep>; 2],
     client: &Client,

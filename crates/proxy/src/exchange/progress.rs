@@ -121,8 +121,8 @@ impl<D: Downstream> Exchange<'_, D> {
         }
     }
 
-    /// Adds the request's details to its notes now, before its host or path is rewritten. A logged request needs no such
-    /// copy, because its record has the original.
+    /// Adds the request's details to its notes now, before its host or path is rewritten. A logged request needs no
+    /// such copy, because its record has the original.
     #[inline(never)]
     pub(super) fn keep_details(&self) {
         if self.record.summary.is_none() {

@@ -224,8 +224,8 @@ impl<'a, 'e, D: Downstream, E: Endpoint> Relay<'a, 'e, D, E> {
         }
     }
 
-    /// Takes the permit for the memory that both directions hold while they wait. `is_stalled` says that a receiver does
-    /// not keep up.
+    /// Takes the permit for the memory that both directions hold while they wait. `is_stalled` says that a receiver
+    /// does not keep up.
     #[inline(never)]
     fn hold_backlog(&mut self, is_stalled: bool) -> Result<(), ProxyError> {
         let Exchange { scratch, down, admission, filters, .. } = self.exchange;
@@ -280,8 +280,8 @@ impl<'a, 'e, D: Downstream, E: Endpoint> Relay<'a, 'e, D, E> {
         Poll::Ready(allows_large)
     }
 
-    /// Whether the next part of the response body, or its end, is available without reading from a socket that only this
-    /// request uses.
+    /// Whether the next part of the response body, or its end, is available without reading from a socket that only
+    /// this request uses.
     #[inline]
     fn has_response_data(&self) -> bool {
         let scratch = &*self.exchange.scratch;
@@ -310,8 +310,8 @@ impl<'a, 'e, D: Downstream, E: Endpoint> Relay<'a, 'e, D, E> {
         }
     }
 
-    /// Handles an error on the request's side. If a filter has ended the request and no response has started, that is no
-    /// failure: the filter's response replaces the endpoint's.
+    /// Handles an error on the request's side. If a filter has ended the request and no response has started, that is
+    /// no failure: the filter's response replaces the endpoint's.
     #[cold]
     fn on_request_error(&mut self, error: ProxyError) -> Result<(), ProxyError> {
         if !self.exchange.filters.is_stopped() || self.exchange.down.response_started() {
@@ -321,8 +321,8 @@ impl<'a, 'e, D: Downstream, E: Endpoint> Relay<'a, 'e, D, E> {
         Ok(())
     }
 
-    /// Sends the part of the request that has arrived. Returns what the request waits for next, which is `Response` if it
-    /// waits for neither side's socket.
+    /// Sends the part of the request that has arrived. Returns what the request waits for next, which is `Response` if
+    /// it waits for neither side's socket.
     fn poll_request(&mut self, cx: &mut Context<'_>) -> Result<WaitingFor, ProxyError> {
         // A small body that is already there is written together with the head.
         if self.exchange.scratch.outgoing.should_coalesce_body() {
@@ -550,8 +550,8 @@ impl<'a, 'e, D: Downstream, E: Endpoint> Relay<'a, 'e, D, E> {
             Poll::Ready(BodyProgress::Data(len)) => record.sent += len as u64,
             Poll::Ready(BodyProgress::End) => {
                 self.state = State::Flush;
-                // A small response is flushed together with those of other requests. That wait is only safe once the request
-                // is sent: an error in the rest of it must not overtake a complete response.
+                // A small response is flushed together with those of other requests. That wait is only safe once the
+                // request is sent: an error in the rest of it must not overtake a complete response.
                 if self.request_sent && down.has_small_write() && batching::requeue(cx) {
                     return Ok(Some(WaitingFor::Batch));
                 }
@@ -564,7 +564,8 @@ impl<'a, 'e, D: Downstream, E: Endpoint> Relay<'a, 'e, D, E> {
     /// How many bytes of the response body may be read without large buffers: one small buffer at a time.
     #[cold]
     fn poll_small_capacity(&mut self, cx: &mut Context<'_>) -> Poll<Result<usize, ProxyError>> {
-        // Flush each part before reading the next. The head is not flushed alone, so that it leaves with the first part.
+        // Flush each part before reading the next. The head is not flushed alone, so that it leaves with the first
+        // part.
         if self.exchange.record.sent > 0 {
             ready!(self.exchange.down.poll_flush(cx))?;
         }
@@ -642,8 +643,8 @@ impl<'a, 'e, D: Downstream, E: Endpoint> Relay<'a, 'e, D, E> {
         }))
     }
 
-    /// Updates the idle timeouts, and returns the deadlines that are running, each with the reason code for exceeding it.
-    /// They include the listener's deadline for receiving the request.
+    /// Updates the idle timeouts, and returns the deadlines that are running, each with the reason code for exceeding
+    /// it. They include the listener's deadline for receiving the request.
     #[inline]
     fn idle_deadlines(
         &mut self,

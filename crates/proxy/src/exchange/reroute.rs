@@ -18,8 +18,8 @@ use crate::telemetry::Record;
 const INVALID_CHANGE: ProxyError = ProxyError::configuration(Reason::RouteRecomputation);
 
 impl<D: Downstream> Exchange<'_, D> {
-    /// Runs the request hooks of the matched rule. If a filter reroutes the request, replaces `matched` and runs the new
-    /// rule's hooks. Breaks if a filter has replied.
+    /// Runs the request hooks of the matched rule. If a filter reroutes the request, replaces `matched` and runs the
+    /// new rule's hooks. Breaks if a filter has replied.
     pub(super) async fn run_rule_hooks(
         &mut self,
         matched: &mut RouteMatch,
@@ -47,8 +47,8 @@ impl<D: Downstream> Exchange<'_, D> {
 
 /// Routes the request again, after a filter has changed it. `None` if it still has the same match.
 ///
-/// The request may not move to another listener, whose filters and client settings it has not passed. A CONNECT request may not
-/// move at all, because its rule has already decided what the request is.
+/// The request may not move to another listener, whose filters and client settings it has not passed. A CONNECT request
+/// may not move at all, because its rule has already decided what the request is.
 pub(super) fn rematch(
     ctx: &ConnectionContext<'_>,
     head: &mut RequestHead,

@@ -29,8 +29,8 @@ use crate::timer::with_timeout;
 pub(super) struct HeadOptions<'a> {
     /// How the body is delimited. Filters may change it.
     pub(super) framing: Framing,
-    /// The header modifiers that still have to be applied: the rule's, then the backend's. `None` once the head has been
-    /// edited, so that a repeated poll does not apply them twice.
+    /// The header modifiers that still have to be applied: the rule's, then the backend's. `None` once the head has
+    /// been edited, so that a repeated poll does not apply them twice.
     pub(super) routers: Option<[Option<&'a RouterStep>; 2]>,
     /// The proxy generated the response.
     pub(super) is_local: bool,

@@ -187,8 +187,8 @@ fn invalid_authority(ctx: &ConnectionContext<'_>) -> Result<Authority<'static>, 
     Ok(Authority { host: Cow::Borrowed(""), port: None })
 }
 
-/// The error to report for a failed lookup. A CONNECT request is always reported as unsupported, whatever the reason why
-/// no rule accepts it.
+/// The error to report for a failed lookup. A CONNECT request is always reported as unsupported, whatever the reason
+/// why no rule accepts it.
 #[cold]
 fn lookup_error(head: &RequestHead, error: ProxyError) -> ProxyError {
     if head.form() == TargetForm::Authority { CONNECT_UNSUPPORTED } else { error }

@@ -106,8 +106,8 @@ impl<'r> StreamOptions<'r> {
         }
     }
 
-    /// Whether the backend of an Ingress expects the proxy to serve another path in place of this response, as nginx does
-    /// for `X-Accel-Redirect`.
+    /// Whether the backend of an Ingress expects the proxy to serve another path in place of this response, as nginx
+    /// does for `X-Accel-Redirect`.
     pub(super) fn is_accel_redirect(&self, response: &ResponseHead) -> bool {
         self.proxying.is_some()
             && response

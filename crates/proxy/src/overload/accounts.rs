@@ -1,8 +1,8 @@
 //! Accounts: the permits that one route holds on one worker. A permit is the right to use some memory or descriptors.
 //!
 //! Permits come from pools that all workers share. The pools are *contended* when they are close to their limit. Until
-//! then, a worker takes a [`Batch`] of permits at once, and its accounts take from that without a lock. Under contention
-//! the batch stays empty, so that every permit comes from the shared pools, whose rule may refuse it.
+//! then, a worker takes a [`Batch`] of permits at once, and its accounts take from that without a lock. Under
+//! contention the batch stays empty, so that every permit comes from the shared pools, whose rule may refuse it.
 
 use std::cell::{Cell, RefCell};
 use std::rc::Rc;
@@ -249,8 +249,8 @@ impl Account {
         ProxyError::OVERLOADED
     }
 
-    /// Makes an empty reservation take permits from this account as it grows with a body. A required body is buffered for
-    /// a filter, which may copy it, so it is charged several times.
+    /// Makes an empty reservation take permits from this account as it grows with a body. A required body is buffered
+    /// for a filter, which may copy it, so it is charged several times.
     pub(crate) fn charge_body(self: &Rc<Account>, reservation: &mut Reservation, priority: Priority) {
         let copies = if priority == Priority::Required { BODY_COPIES } else { 1 };
         reservation.charge_to(Some(Charge { account: Rc::<Account>::clone(self), priority, copies }));
@@ -286,7 +286,8 @@ impl MemoryAccount for Account {
     }
 
     fn affordable(&self, wanted: usize, priority: Priority) -> usize {
-        // Without contention `can_afford` accepts any amount. At least half of the pool is free then, so a quarter is safe.
+        // Without contention `can_afford` accepts any amount. At least half of the pool is free then, so a quarter is
+        // safe.
         let mut bytes = wanted.min(self.batch.memory_capacity.get() / 4);
         while bytes > 0 && !self.can_afford(bytes, priority) {
             bytes /= 2;

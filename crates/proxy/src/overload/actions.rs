@@ -22,8 +22,8 @@ pub(super) struct ActionCounts {
 }
 
 impl ActionCounts {
-    /// Counts an action against a route, or with `None` against a connection without a request. The first action against
-    /// each route is also logged.
+    /// Counts an action against a route, or with `None` against a connection without a request. The first action
+    /// against each route is also logged.
     #[cold]
     pub(super) fn record(&self, resource: Resource, action: OverloadAction, route: Option<&Origin>) {
         let counter = self.counts.get(resource as usize).and_then(|actions| actions.get(action as usize));

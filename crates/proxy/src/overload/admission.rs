@@ -234,8 +234,8 @@ impl Admission {
 
     /// Whether the next read of a body may use large buffers.
     ///
-    /// When the answer turns to no, the kernel's buffers for the transfer's own `sockets` are limited too, if they count
-    /// against the memory limit.
+    /// When the answer turns to no, the kernel's buffers for the transfer's own `sockets` are limited too, if they
+    /// count against the memory limit.
     #[inline]
     pub(crate) fn allows_large_buffers<'s>(
         &mut self,

@@ -1,8 +1,8 @@
 //! The rule by which routes share one pool. It is pure: no clock, no lock and no I/O.
 //!
-//! The *owners* of a pool are namespaces and their routes. An owner's *allowance* is the most that it may hold, and falls
-//! with the square of what is free. With a linear rule, each greedy owner would take the same fraction of what the
-//! previous one left, and a few would leave next to nothing.
+//! The *owners* of a pool are namespaces and their routes. An owner's *allowance* is the most that it may hold, and
+//! falls with the square of what is free. With a linear rule, each greedy owner would take the same fraction of what
+//! the previous one left, and a few would leave next to nothing.
 
 use std::sync::Arc;
 
@@ -83,8 +83,8 @@ impl Allocator {
         self.granted
     }
 
-    /// Sets a new capacity. No permit is revoked, so the pool shrinks only as fast as permits return. Meanwhile at least
-    /// `min_free` stays free, if that much was free before.
+    /// Sets a new capacity. No permit is revoked, so the pool shrinks only as fast as permits return. Meanwhile at
+    /// least `min_free` stays free, if that much was free before.
     pub(super) fn resize(&mut self, capacity: usize, min_free: usize) {
         let kept_free = min_free.max(self.granted / KEPT_FREE_DIVISOR);
         let needed = self.granted.saturating_add(kept_free);

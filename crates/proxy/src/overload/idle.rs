@@ -79,8 +79,8 @@ impl WaitingConnections {
 
     /// Up to `count` of the oldest connections that may be evicted at this level, in no order.
     ///
-    /// If most are unfinished connections of one address, as in a Slowloris attack, only those are candidates. They would
-    /// otherwise push out everybody's idle connections, which are older.
+    /// If most are unfinished connections of one address, as in a Slowloris attack, only those are candidates. They
+    /// would otherwise push out everybody's idle connections, which are older.
     fn oldest(mut self, count: usize, level: Level) -> Vec<WaitingClient> {
         let mut urgent_min_wait = URGENT_MIN_WAIT;
         if let Some(client) = self.dominant_slow_client() {

@@ -31,8 +31,8 @@ const STEPS_PER_MEMORY_CHECK: usize = 8;
 /// When memory is short, a search evicts one in this many of the connections without a request.
 const EVICTED_FOR_MEMORY: usize = 8;
 
-/// A walk over the open requests looks at this many of an account's slots at a time. It lets other tasks run after about
-/// as many requests.
+/// A walk over the open requests looks at this many of an account's slots at a time. It lets other tasks run after
+/// about as many requests.
 const VISITED_AT_ONCE: usize = 1024;
 
 /// The addresses of a route's namespace and name, which are cheaper to hash than their text. Its account keeps them

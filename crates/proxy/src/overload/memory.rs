@@ -1,5 +1,5 @@
-//! Measures the memory in use, as a backstop for the permits, which are only estimates. Memory that is in use and that no
-//! permit explains is subtracted from the pool of permits.
+//! Measures the memory in use, as a backstop for the permits, which are only estimates. Memory that is in use and that
+//! no permit explains is subtracted from the pool of permits.
 
 use std::time::{Duration, Instant};
 
@@ -89,8 +89,8 @@ impl MemoryMonitor {
     /// The memory that is in use without a permit: that of the configuration, idle connections, the allocator and the
     /// cgroup's other processes.
     ///
-    /// A permit that is not used yet would hide as much of this memory. So the result is at least the baseline, which is
-    /// measured while there are hardly any permits.
+    /// A permit that is not used yet would hide as much of this memory. So the result is at least the baseline, which
+    /// is measured while there are hardly any permits.
     fn bytes_without_permit(&mut self, used: usize, granted: usize, limit: usize) -> usize {
         let unexplained = used.saturating_sub(granted);
         if granted <= share(limit, MIN_MEMORY_POOL) {

@@ -1,8 +1,8 @@
 //! The progress of an open request. It is kept in the account of the request's route, and read only when metrics or the
 //! list of waiting requests are asked for.
 //!
-//! An ordinary request notes only its metrics series and one change of activity. Its *details*, such as method, host and
-//! path, stay in its task, which copies them when it is asked to.
+//! An ordinary request notes only its metrics series and one change of activity. Its *details*, such as method, host
+//! and path, stay in its task, which copies them when it is asked to.
 
 use std::net::SocketAddr;
 use std::task::{Context, Waker};
@@ -202,8 +202,8 @@ impl RequestProgress {
         self.details_state == DetailsState::Wanted
     }
 
-    /// Updates the request's details with its current endpoint. `details` is called only the first time, so later changes
-    /// of the head do not show.
+    /// Updates the request's details with its current endpoint. `details` is called only the first time, so later
+    /// changes of the head do not show.
     pub(crate) fn describe(&mut self, endpoint: Option<&str>, details: impl FnOnce() -> RequestDetails) {
         let details = self.details.get_or_insert_with(|| Box::new(details()));
         details.endpoint = endpoint.map(Into::into);

@@ -13,8 +13,8 @@ use crate::error::ProxyError;
 
 /// The permit of an HTTP/2 or HTTP/3 connection. It is held by the earliest of the routes that have a request on it.
 ///
-/// Any one request keeps the connection open. So a further route may join only if it could afford that permit too, and it
-/// takes the permit over when the earlier routes have left.
+/// Any one request keeps the connection open. So a further route may join only if it could afford that permit too, and
+/// it takes the permit over when the earlier routes have left.
 pub(crate) struct SharedConnection {
     cost: Amount,
     /// The routes that have a request on the connection, earliest first.

@@ -55,7 +55,8 @@ struct ClusterVariant {
 struct VariantState {
     /// The endpoints and their health.
     set: Arc<EndpointSet>,
-    /// The state of the policy's limits, such as its circuit breaker. Created for the first policy that is not the default.
+    /// The state of the policy's limits, such as its circuit breaker. Created for the first policy that is not the
+    /// default.
     counters: Option<Arc<ClusterState>>,
     /// The active health checks, which the clusters' targets keep alive.
     monitors: Weak<Monitors>,
@@ -213,8 +214,8 @@ impl Clusters {
 }
 
 impl ClusterEntry {
-    /// Whether the cluster is still in the model. One that has left it stays unchanged for its last requests, because new
-    /// endpoints may use another protocol.
+    /// Whether the cluster is still in the model. One that has left it stays unchanged for its last requests, because
+    /// new endpoints may use another protocol.
     fn is_in(&self, model: &Model) -> bool {
         self.definition.as_ref().is_some_and(|definition| model.clusters.contains_key(&definition.key))
     }
@@ -273,8 +274,8 @@ impl ClusterEntry {
         Some(targets)
     }
 
-    /// Builds the TLS client for a definition, unless its TLS settings are unchanged. `None` if TLS cannot be set up, which
-    /// is logged.
+    /// Builds the TLS client for a definition, unless its TLS settings are unchanged. `None` if TLS cannot be set up,
+    /// which is logged.
     fn update_tls(&mut self, definition: &portcullis_model::Cluster) -> Option<()> {
         let previous = self.tls.take();
         let Some(tls) = &definition.tls else { return Some(()) };

@@ -12,8 +12,8 @@ use crate::upstream::GatewayTls;
 #[derive(Clone, Default)]
 pub(crate) struct L4Port {
     listeners: ByListener<Arc<L4Listener>>,
-    /// The TCP or UDP listener, which takes all traffic. It is a list because there may briefly be two, and removing one
-    /// must not lose the other.
+    /// The TCP or UDP listener, which takes all traffic. It is a list because there may briefly be two, and removing
+    /// one must not lose the other.
     catch_all: Vec<Arc<L4Listener>>,
 }
 

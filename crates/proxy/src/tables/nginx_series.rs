@@ -30,7 +30,8 @@ impl NginxSeries {
         Some(NginxSeries(std::iter::once(None).chain(backends).map(series).collect()))
     }
 
-    /// The series of the backend with this index in [`Rule::backends`], or with `None` of requests that reach no backend.
+    /// The series of the backend with this index in [`Rule::backends`], or with `None` of requests that reach no
+    /// backend.
     pub(crate) fn for_backend(&self, backend: Option<u32>) -> Option<&SharedState<NginxPath>> {
         self.0.get(backend.map_or(0, |index| index as usize + 1)).map(Arc::as_ref)
     }

@@ -1,9 +1,9 @@
 //! The configuration of one client pod in mesh mode.
 //!
 //! Each pod has a [`Builder`] of its own, and so its own rules and clusters with all their state: endpoint health,
-//! circuit breakers, retry budgets, rate limits and round robin counters. A *frontend* is a Service's ClusterIP and port.
-//! The builder compiles only the frontends that the pod has connected to, each as a port with the one listener that
-//! serves the pod's namespace.
+//! circuit breakers, retry budgets, rate limits and round robin counters. A *frontend* is a Service's ClusterIP and
+//! port. The builder compiles only the frontends that the pod has connected to, each as a port with the one listener
+//! that serves the pod's namespace.
 
 use std::cell::OnceCell;
 use std::rc::Rc;

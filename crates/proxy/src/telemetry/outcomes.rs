@@ -1,5 +1,5 @@
-//! Counts the outcomes that belong to no HTTP route, such as failed handshakes and L4 sessions. Builds the outcome report,
-//! which has them and the other findings that a traffic report has no place for.
+//! Counts the outcomes that belong to no HTTP route, such as failed handshakes and L4 sessions. Builds the outcome
+//! report, which has them and the other findings that a traffic report has no place for.
 
 use std::cell::LazyCell;
 use std::collections::BTreeSet;

@@ -154,8 +154,8 @@ impl Record {
         self.count_totals(metrics, self.started.elapsed());
     }
 
-    /// Counts a request, and if it has matched a rule, also by Gateway, route and backend. `skipped` has the filters that
-    /// failed open.
+    /// Counts a request, and if it has matched a rule, also by Gateway, route and backend. `skipped` has the filters
+    /// that failed open.
     pub(crate) fn count_routed(
         &self,
         worker: &Worker,

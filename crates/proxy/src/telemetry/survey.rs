@@ -1,5 +1,5 @@
-//! A worker's side of a *survey*: the admin endpoint asks every worker to count its open requests, or to list those that
-//! are waiting. Requests thus need not update shared counters themselves.
+//! A worker's side of a *survey*: the admin endpoint asks every worker to count its open requests, or to list those
+//! that are waiting. Requests thus need not update shared counters themselves.
 
 use std::collections::BTreeMap;
 use std::rc::Rc;

@@ -107,7 +107,8 @@ fn shown_length(target: &str, rule: Option<&Rule>) -> usize {
     // At first this is the length without any of the query.
     let mut length = SecretParameters::All.loggable_length(target.as_bytes());
 
-    // A request without a rule, or one that is redirected, was meant for a rule or server whose parameters are not known.
+    // A request without a rule, or one that is redirected, was meant for a rule or server whose parameters are not
+    // known.
     if rule.is_none_or(|rule| matches!(rule.action, Action::Redirect(_))) {
         return length;
     }

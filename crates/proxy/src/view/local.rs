@@ -1,5 +1,5 @@
-//! References to parts of the configuration, with a reference count that belongs to one worker. Cloning an `Arc` for each
-//! request would make all workers write to one cache line.
+//! References to parts of the configuration, with a reference count that belongs to one worker. Cloning an `Arc` for
+//! each request would make all workers write to one cache line.
 
 use std::cell::RefCell;
 use std::ops::Deref;
@@ -53,7 +53,8 @@ impl<T> Default for LocalCache<T> {
 }
 
 impl<T> LocalCache<T> {
-    /// This worker's reference to a shared value. It is created, and replaces the slot's previous one, if it is not cached.
+    /// This worker's reference to a shared value. It is created, and replaces the slot's previous one, if it is not
+    /// cached.
     #[inline]
     pub(crate) fn get(&self, shared: &Arc<T>) -> Local<T> {
         let index = Arc::as_ptr(shared).addr() % SLOTS;

@@ -63,8 +63,8 @@ impl Contender {
         path == self.example || self.claim.matched().is_some_and(|matched| matched.path.matches(path))
     }
 
-    /// Whether this contender matches every request for `path` that both of the `others` match. That is so if it accepts
-    /// the path, and one of the others has each of its remaining conditions.
+    /// Whether this contender matches every request for `path` that both of the `others` match. That is so if it
+    /// accepts the path, and one of the others has each of its remaining conditions.
     pub(super) fn covers(&self, path: &str, others: [&Contender; 2]) -> bool {
         let Some(matched) = self.claim.matched() else { return false };
         if self.claim.is_call() && !others.iter().any(|other| other.claim.is_call()) {

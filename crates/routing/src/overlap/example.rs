@@ -42,8 +42,8 @@ impl Example {
         }
     }
 
-    /// The example of an exact path. Its stem ends in `/` and a NUL, so that it starts with the stem of the same path as
-    /// a prefix, and no other stem starts with it.
+    /// The example of an exact path. Its stem ends in `/` and a NUL, so that it starts with the stem of the same path
+    /// as a prefix, and no other stem starts with it.
     fn exact(path: String) -> Example {
         Example { stem: format!("{path}/\0").into_bytes(), path }
     }

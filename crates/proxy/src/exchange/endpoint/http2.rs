@@ -90,7 +90,8 @@ impl Http2 {
         error
     }
 
-    /// Moves a response head into `scratch.response`, and returns its body's framing. `ended` says that no body follows.
+    /// Moves a response head into `scratch.response`, and returns its body's framing. `ended` says that no body
+    /// follows.
     fn accept_head(
         &self,
         head: HeaderBlock,

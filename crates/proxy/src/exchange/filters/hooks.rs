@@ -75,8 +75,8 @@ impl<'a> RequestHooks<'a> {
 }
 
 impl<D: Downstream> Exchange<'_, D> {
-    /// The fast path for a rule's request hooks. Returns true if the rule has none, or they let the request pass without
-    /// waiting for anything. On false, the caller must run them in full.
+    /// The fast path for a rule's request hooks. Returns true if the rule has none, or they let the request pass
+    /// without waiting for anything. On false, the caller must run them in full.
     #[inline]
     pub(in crate::exchange) fn try_rule_hooks(&mut self, matched: &RouteMatch) -> bool {
         let Some(bound) = matched.entry.compiled().policy.filters.request_hooks() else { return true };
