@@ -1,8 +1,8 @@
 //! What remains of a call's steps, time and stack.
 //!
-//! A hook charges the instructions. LuaJIT calls no hook from compiled code, so the JIT compiler is never started. Nor
-//! does it from library functions, so `lua/library.lua` replaces those whose time the memory limit does not bound. The
-//! error for a limit cannot be caught: see `lua/sandbox.lua`.
+//! A hook charges the instructions. LuaJIT calls no hook from compiled code, so the JIT compiler is never started. It
+//! calls none from library functions either, so `lua/library.lua` replaces those whose time the memory limit does not
+//! bound. A script cannot catch the error for a limit: see `lua/sandbox.lua`.
 
 use std::time::{Duration, Instant};
 
@@ -16,8 +16,11 @@ use crate::{Limits, ScriptError, preemption};
 pub(crate) struct Budget {
     limits: Limits,
     steps_left: u64,
+    /// The time that was left at `started`.
     time_left: Duration,
+    /// The start of the current time slice.
     started: Instant,
+    /// The stack position when the clock was started. The use of stack is measured from there.
     stack_base: usize,
 }
 
@@ -50,6 +53,7 @@ impl Budget {
         let elapsed = self.started.elapsed();
         self.check(elapsed).map_err(mlua::Error::external)?;
         if elapsed >= TIME_SLICE {
+            // The time until the next slice is not the call's.
             self.time_left -= elapsed;
             preemption::interrupt(lua)?;
             self.started = Instant::now();

@@ -13,7 +13,7 @@ use crate::{Body, Interpreter, Phase, Reply, ScriptError, Stream};
 pub struct Call {
     interpreter: Rc<Interpreter>,
     task: Rc<RefCell<Task>>,
-    /// The phase, until the call has started.
+    /// The phase whose function is called. `None` once the call has started.
     unstarted: Option<Phase>,
 }
 
@@ -22,17 +22,20 @@ pub struct Call {
 pub enum Progress {
     /// The function has ended.
     Finished,
-    /// It waits for [`Call::set_body`].
+    /// The function waits for [`Call::set_body`].
     NeedsBody,
-    /// It has called `respond()`, which ends it.
+    /// The function has called `respond()`, which ends it.
     Responded(Reply),
 }
 
-/// A call or the top level. Once interrupted, it outlives its [`Call`], since it may have half changed the globals.
+/// The execution of a call, or of the script's top level. An interrupted task outlives its [`Call`] and still runs to
+/// its end, since it may have half changed the globals.
 pub(crate) struct Task {
-    /// mlua panics beyond some thousand `Thread` values, and that many calls may wait.
+    /// The task's Lua coroutine. It is kept in the registry, because mlua panics beyond some thousand `Thread` values,
+    /// and that many calls may be waiting.
     coroutine: RegistryKey,
     state: CallState,
+    /// Set when the task has ended, or waits for the body.
     pub(crate) outcome: Option<Result<Progress, ScriptError>>,
 }
 
@@ -63,17 +66,19 @@ impl Call {
         }
     }
 
-    /// Makes it what [`Interpreter::run_slice`] runs. Returns false if the interpreter is busy, or there is an outcome to take.
+    /// Makes this call what [`Interpreter::run_slice`] runs. Returns false and does nothing if the interpreter is busy,
+    /// or the call has an outcome to take.
     pub fn submit(&mut self) -> bool {
-        let can_run = !self.interpreter.is_busy() && self.task.borrow().outcome.is_none();
-        if can_run {
-            let entry_point = self.unstarted.take().and_then(|phase| self.interpreter.entry_point(phase));
-            self.interpreter.submit(Rc::clone(&self.task), entry_point.cloned());
+        if self.interpreter.is_busy() || self.task.borrow().outcome.is_some() {
+            return false;
         }
-        can_run
+
+        let entry_point = self.unstarted.take().and_then(|phase| self.interpreter.entry_point(phase));
+        self.interpreter.submit(Rc::clone(&self.task), entry_point.cloned());
+        true
     }
 
-    /// What [`resume`](Call::resume) would return, once a submitted call has ended or waits.
+    /// Takes what [`resume`](Call::resume) would return. `None` until a submitted call has ended or waits for the body.
     pub fn take_outcome(&mut self) -> Option<Result<Progress, ScriptError>> {
         self.task.borrow_mut().outcome.take()
     }
@@ -96,7 +101,7 @@ impl Call {
 }
 
 impl Task {
-    /// `run` is the last function of `lua/stream_handle.lua`.
+    /// Creates a task that has not started. `run` is the last function of `lua/stream_handle.lua`.
     pub(crate) fn new(lua: &Lua, run: &Function, state: CallState) -> mlua::Result<Rc<RefCell<Task>>> {
         let coroutine = lua.create_registry_value(lua.create_thread(run.clone())?)?;
         Ok(Rc::new(RefCell::new(Task { coroutine, state, outcome: None })))
@@ -104,7 +109,9 @@ impl Task {
 }
 
 impl SharedState {
-    /// Runs a task until it ends or waits. The task is not borrowed while it is interrupted.
+    /// Runs a task until it ends or waits for the body. `function` is what a new task starts with.
+    ///
+    /// The task's state is moved to `running` meanwhile, so the task is not borrowed while it is interrupted.
     pub(crate) fn resume(
         &self,
         lua: &Lua,
@@ -114,6 +121,7 @@ impl SharedState {
         if let Some(error) = self.exceeded_limit.get() {
             return Err(error.clone());
         }
+
         let coroutine: Thread = lua.registry_value(&task.borrow().coroutine)?;
         let has_handle = {
             let running = &mut *self.running.borrow_mut();
@@ -121,20 +129,25 @@ impl SharedState {
             running.budget = running.budget.start();
             running.message.is_some()
         };
+
         let outcome = coroutine.resume::<(Value, Value)>((function, has_handle));
+
         let state = &mut task.borrow_mut().state;
         std::mem::swap(state, &mut self.running.borrow_mut());
         state.budget = state.budget.pause();
-        match outcome? {
-            (Value::Nil, _) => Ok(match state.reply.take() {
-                Some(reply) => Progress::Responded(reply),
-                None if coroutine.is_resumable() => Progress::NeedsBody,
-                None => Progress::Finished,
-            }),
-            (failure, kind) => Err(script_error(failure, &kind)),
+
+        let (failure, kind) = outcome?;
+        if !failure.is_nil() {
+            return Err(script_error(failure, &kind));
         }
+        Ok(match state.reply.take() {
+            Some(reply) => Progress::Responded(reply),
+            None if coroutine.is_resumable() => Progress::NeedsBody,
+            None => Progress::Finished,
+        })
     }
 
+    /// Records an error if it is the first exceeded limit, which makes all later tasks fail. Returns the error.
     pub(crate) fn note_failure(&self, error: ScriptError) -> ScriptError {
         if error.is_limit() {
             self.exceeded_limit.get_or_init(|| error.clone());
@@ -143,7 +156,7 @@ impl SharedState {
     }
 }
 
-/// The error for the results of `run`.
+/// Converts the two results of the Lua function `run` for a task that failed: the error's value, and its kind.
 fn script_error(failure: Value, kind: &Value) -> ScriptError {
     let message = match failure {
         Value::Error(error) => return (*error).into(),

@@ -23,13 +23,15 @@ pub fn for_envoy(script: &LuaScript) -> String {
         }
         ScriptAccess::Unrestricted => String::new(),
     };
-    let (name, source) = (quoted(&script.name), quoted(&script.source));
+    let name = quoted(&script.name);
+    let source = quoted(&script.source);
     format!(
         "local SCRIPT = {{ name = {name}, source = {source}, {sandbox} }}\n\
          local function sandbox(...)\n{SANDBOX}end\n{WRAPPER}"
     )
 }
 
+/// A Lua table literal with these strings.
 fn list(items: &[Arc<str>]) -> String {
     format!("{{ {} }}", items.iter().map(|item| quoted(item)).collect::<Vec<_>>().join(", "))
 }

@@ -7,31 +7,31 @@ use crate::limits::MAX_MESSAGE_BYTES;
 /// Why a script failed. The text is meant for its author.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum ScriptError {
-    /// It is not Lua source code.
+    /// The script is not Lua source code.
     #[error("{0}")]
     Syntax(String),
-    /// It has nothing to call.
+    /// The script has no function to call.
     #[error("the script defines neither envoy_on_request nor envoy_on_response")]
     NoEntryPoint,
-    /// It raised an error, or gave a function an invalid argument.
+    /// The script raised an error, or gave a function an invalid argument.
     #[error("{0}")]
     Runtime(String),
-    /// It called a function that the sandbox does not have. The text names it.
+    /// The script called a function that the sandbox does not have. The text names the function.
     #[error("{0}")]
     Unavailable(String),
-    /// It called a function that the sandbox has only on Envoy. The text names it.
+    /// The script called a function that the sandbox has only on Envoy. The text names the function.
     #[error("{0}")]
     EnvoyOnly(String),
-    /// It exceeded [`Limits::steps`](crate::Limits::steps).
+    /// The script exceeded [`Limits::steps`](crate::Limits::steps).
     #[error("the script exceeded its limit of {0} steps")]
     Steps(u64),
-    /// It exceeded [`Limits::time`](crate::Limits::time).
+    /// The script exceeded [`Limits::time`](crate::Limits::time).
     #[error("the script exceeded its time limit of {0:?}")]
     Time(Duration),
-    /// It exceeded [`Limits::memory_bytes`](crate::Limits::memory_bytes).
+    /// The script exceeded [`Limits::memory_bytes`](crate::Limits::memory_bytes).
     #[error("the script exceeded its memory limit")]
     Memory,
-    /// It recursed too deeply through library functions.
+    /// The script recursed too deeply through library functions.
     #[error("the script exceeded its stack limit")]
     Stack,
 }

@@ -11,6 +11,7 @@ use crate::limits::{ENTRY_OVERHEAD_BYTES, MAX_WRITTEN_BYTES};
 pub struct HeaderMap {
     lines: Vec<(String, Vec<u8>)>,
     changed: Vec<String>,
+    /// The bytes that the script has added so far, including those that it has removed again.
     written_bytes: usize,
 }
 
@@ -30,6 +31,7 @@ impl HeaderMap {
         self.changed.iter().map(String::as_str)
     }
 
+    /// Appends a line for a script. Fails if the name or the value is invalid, or the script has written too much.
     pub(crate) fn add(&mut self, name: &[u8], value: &[u8]) -> Result<(), ScriptError> {
         self.written_bytes += name.len() + value.len() + ENTRY_OVERHEAD_BYTES;
         if self.written_bytes > MAX_WRITTEN_BYTES {
@@ -37,20 +39,23 @@ impl HeaderMap {
                 "the script set more than {MAX_WRITTEN_BYTES} bytes of headers"
             )));
         }
+
         let name = canonical_name(name);
         let invalid =
             |what| ScriptError::Runtime(format!("invalid header {what} {}", printable(name.as_bytes())));
         HeaderName::new(name.strip_prefix(':').unwrap_or(&name)).ok_or_else(|| invalid("name"))?;
         let value = HeaderValue::new(value).ok_or_else(|| invalid("value for"))?;
+
         self.mark_changed(&name);
         self.lines.push((name, value.as_bytes().to_vec()));
         Ok(())
     }
 
     pub(crate) fn remove(&mut self, name: &[u8]) {
-        let (name, count) = (canonical_name(name), self.lines.len());
+        let name = canonical_name(name);
+        let count_before = self.lines.len();
         self.lines.retain(|(other, _)| *other != name);
-        if self.lines.len() != count {
+        if self.lines.len() != count_before {
             self.mark_changed(&name);
         }
     }
@@ -69,7 +74,7 @@ impl<'h> FromIterator<(&'h [u8], &'h [u8])> for HeaderMap {
     }
 }
 
-/// As in Envoy, `host` is another name for `:authority`.
+/// A header's name in lower case. As in Envoy, `host` is another name for `:authority`.
 pub(crate) fn canonical_name(name: &[u8]) -> String {
     if name.eq_ignore_ascii_case(b"host") {
         return ":authority".to_owned();

@@ -19,9 +19,10 @@ use crate::{Body, HeaderMap, Limits, Phase, Reply, Stream};
 
 /// The state of one call. The interpreter holds it while the call runs.
 pub(crate) struct CallState {
-    /// `None` for the script's top level.
+    /// The request or response that the call is for. `None` for the script's top level.
     pub(crate) message: Option<(Phase, Stream)>,
     pub(crate) budget: Budget,
+    /// Set once the script has called `respond()`.
     pub(crate) reply: Option<Reply>,
     /// Whether the script has read anything that differs between requests.
     pub(crate) has_read_message: bool,
@@ -30,15 +31,20 @@ pub(crate) struct CallState {
 
 impl CallState {
     pub(crate) fn new(message: Option<(Phase, Stream)>, limits: Limits) -> CallState {
-        let (budget, metadata_writer) = (Budget::new(limits), JsonWriter::default());
-        CallState { message, budget, reply: None, has_read_message: false, metadata_writer }
+        CallState {
+            message,
+            budget: Budget::new(limits),
+            reply: None,
+            has_read_message: false,
+            metadata_writer: JsonWriter::default(),
+        }
     }
 
     fn stream(&mut self) -> mlua::Result<&mut Stream> {
         self.message.as_mut().map(|(_, stream)| stream).ok_or_else(out_of_scope)
     }
 
-    /// Notes that what follows depends on the message.
+    /// Notes that the script reads the message, and returns the state for that read.
     fn reading(&mut self) -> &mut CallState {
         self.has_read_message = true;
         self
@@ -48,7 +54,7 @@ impl CallState {
         self.stream()?.body.as_mut().ok_or_else(out_of_scope)
     }
 
-    /// `part` is `headers` or `trailers`.
+    /// The message's headers or trailers. `part` is `headers` or `trailers`.
     fn header_map(&mut self, part: &LuaString) -> mlua::Result<&mut HeaderMap> {
         if *part.as_bytes() == *b"headers" {
             return Ok(&mut self.stream()?.headers);
@@ -70,7 +76,8 @@ pub(crate) struct HostFunctions<'l> {
 }
 
 impl<'l> HostFunctions<'l> {
-    /// `log_name` is the script's name in the log. Without one, messages are discarded.
+    /// Returns the table of all functions. `log_name` is the script's name in the log. Without one, log messages are
+    /// discarded.
     pub(crate) fn create(
         lua: &'l Lua,
         state: &'l Rc<RefCell<CallState>>,
@@ -88,6 +95,7 @@ impl<'l> HostFunctions<'l> {
         Ok(functions.table)
     }
 
+    /// Adds a function to the table. It gets the state of the call that is running.
     fn add<A: FromLuaMulti, R: IntoLuaMulti>(
         &self,
         name: &str,
@@ -132,13 +140,13 @@ impl<'l> HostFunctions<'l> {
         self.add("body_length", |_, state, ()| Ok(state.body()?.data.len()))?;
         self.add("body_bytes", |lua, state, (index, length): (usize, usize)| {
             let bytes = state.body()?.data.get(index..index.saturating_add(length));
-            lua.create_string(
-                bytes.ok_or_else(|| mlua::Error::runtime("getBytes is out of the body's range"))?,
-            )
+            let bytes = bytes.ok_or_else(|| mlua::Error::runtime("getBytes is out of the body's range"))?;
+            lua.create_string(bytes)
         })?;
         self.add("set_body", |_, state, bytes: LuaString| {
             let body = state.body()?;
-            (body.data, body.is_replaced) = (body_from(&bytes)?, true);
+            body.data = body_from(&bytes)?;
+            body.is_replaced = true;
             Ok(body.data.len())
         })
     }
@@ -160,18 +168,17 @@ impl<'l> HostFunctions<'l> {
             Ok(info.is_tls.then_some(if info.is_mutual_tls { "mutual" } else { "server" }))
         })?;
         self.add("metadata", |lua, state, namespace: String| {
-            json::to_lua(
-                lua,
-                &state.reading().stream()?.info.metadata.namespace(&namespace).unwrap_or_default(),
-            )
+            let fields = state.reading().stream()?.info.metadata.namespace(&namespace);
+            json::to_lua(lua, &fields.unwrap_or_default())
         })?;
         self.add("all_metadata", |lua, state, ()| {
             json::to_lua(lua, &state.reading().stream()?.info.metadata.all())
         })?;
         self.add("set_metadata", |_, state, (namespace, key, value): (LuaString, LuaString, Value)| {
             let writer = &mut state.metadata_writer;
-            let (namespace, key, value) =
-                (writer.text(&namespace)?, writer.text(&key)?, writer.value(&value, 0)?);
+            let namespace = writer.text(&namespace)?;
+            let key = writer.text(&key)?;
+            let value = writer.value(&value, 0)?;
             state.stream()?.info.metadata.insert(&namespace, &key, value);
             Ok(())
         })
@@ -195,6 +202,7 @@ impl<'l> HostFunctions<'l> {
     }
 }
 
+/// A Lua list with these strings.
 fn strings<'s>(lua: &Lua, items: impl Iterator<Item = &'s [u8]>) -> mlua::Result<Table> {
     let table = lua.create_table()?;
     for item in items {
@@ -203,6 +211,7 @@ fn strings<'s>(lua: &Lua, items: impl Iterator<Item = &'s [u8]>) -> mlua::Result
     Ok(table)
 }
 
+/// Copies a body that a script has made. Fails if it is too long.
 fn body_from(bytes: &LuaString) -> mlua::Result<Bytes> {
     let bytes = bytes.as_bytes();
     if bytes.len() > MAX_BODY_BYTES {
@@ -222,11 +231,12 @@ fn log(script: &str, level: &str, text: &str) {
     }
 }
 
-/// `fields` has a string or a list of strings for each name.
+/// Records the reply of a script's `respond()`. `fields` has a string or a list of strings for each header name.
 fn respond(lua: &Lua, state: &mut CallState, (fields, body): (Table, Option<LuaString>)) -> mlua::Result<()> {
     if !matches!(state.message, Some((Phase::Request, _))) {
         return Err(mlua::Error::runtime("respond not currently supported in the response path"));
     }
+
     let mut headers = HeaderMap::default();
     fields.for_each(|name: LuaString, values: Value| {
         let mut add = |value: LuaString| {
@@ -237,13 +247,21 @@ fn respond(lua: &Lua, state: &mut CallState, (fields, body): (Table, Option<LuaS
             value => add(lua.unpack(value)?),
         }
     })?;
+
     let status =
-        headers.values(":status").next().and_then(|status| str::from_utf8(status).ok()?.parse().ok());
-    let status = status.filter(|status| (200..600).contains(status));
-    let status = status.ok_or_else(|| mlua::Error::runtime(":status must be between 200-599"))?;
-    let body = body.as_ref().map(body_from).transpose()?.unwrap_or_default();
+        reply_status(&headers).ok_or_else(|| mlua::Error::runtime(":status must be between 200-599"))?;
+    let body = match &body {
+        Some(body) => body_from(body)?,
+        None => Bytes::new(),
+    };
     state.reply = Some(Reply { status, headers, body });
     Ok(())
+}
+
+/// The first `:status` of a reply. `None` unless it is a number from 200 to 599.
+fn reply_status(headers: &HeaderMap) -> Option<u16> {
+    let text = str::from_utf8(headers.values(":status").next()?).ok()?;
+    text.parse().ok().filter(|status| (200..600).contains(status))
 }
 
 /// Like `string.find`, but returns `false` and the message for a malformed pattern. `syntax` is `plain`, `pattern`, or
@@ -253,32 +271,37 @@ fn find(
     state: &mut CallState,
     (subject, pattern, init, syntax): (LuaString, LuaString, i64, LuaString),
 ) -> mlua::Result<MultiValue> {
-    let (subject, pattern) = (subject.as_bytes(), pattern.as_bytes());
-    let distance = usize::try_from(init.unsigned_abs()).unwrap_or(usize::MAX);
-    let start = if init < 0 { subject.len().saturating_sub(distance) } else { distance.saturating_sub(1) };
-    let start = start.min(subject.len());
+    let subject = subject.as_bytes();
+    let pattern = pattern.as_bytes();
+    let start = start_offset(init, subject.len());
     let is_plain = match &*syntax.as_bytes() {
         b"detect" => !pattern::has_special_characters(&pattern),
         syntax => syntax == b"plain",
     };
+
     let available = state.budget.steps_left();
     let mut steps_left = available;
-    let found = if is_plain {
+    let outcome = if is_plain {
         Ok(pattern::find_plain(&subject, &pattern, start))
     } else {
-        let mut checked = Ok(());
-        let found = pattern::find_with_checks(&subject, &pattern, start, &mut steps_left, &mut || {
-            checked = state.budget.charge(lua, 0);
-            checked.is_ok()
+        // Charging no steps checks the time, and lets the match be interrupted. The steps are charged afterwards.
+        let mut last_check = Ok(());
+        let outcome = pattern::find_with_checks(&subject, &pattern, start, &mut steps_left, &mut || {
+            last_check = state.budget.charge(lua, 0);
+            last_check.is_ok()
         });
-        checked.map(|()| found)?
+        last_check?;
+        outcome
     };
     state.budget.charge(lua, available - steps_left)?;
-    let found = match found {
+
+    let found = match outcome {
         Ok(Some(found)) => found,
         Ok(None) | Err(PatternError::OutOfSteps) => return Value::Nil.into_lua_multi(lua),
         Err(PatternError::Malformed(message)) => return (false, message).into_lua_multi(lua),
     };
+
+    // Lua's positions count from 1, and its ranges include their end.
     let mut results = (found.range.start + 1, found.range.end).into_lua_multi(lua)?;
     for capture in found.captures {
         results.push_back(match capture {
@@ -287,4 +310,11 @@ fn find(
         });
     }
     Ok(results)
+}
+
+/// The offset for the `init` argument of `string.find`, which counts from 1, or from the end if it is negative.
+fn start_offset(init: i64, length: usize) -> usize {
+    let distance = usize::try_from(init.unsigned_abs()).unwrap_or(usize::MAX);
+    let start = if init < 0 { length.saturating_sub(distance) } else { distance.saturating_sub(1) };
+    start.min(length)
 }

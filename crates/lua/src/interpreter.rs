@@ -25,15 +25,16 @@ const RESERVED_REFERENCES: usize = 512;
 /// It runs in time slices of about a millisecond. No call starts while another is interrupted, so a script sees the
 /// same order of events as in Envoy.
 pub struct Interpreter {
-    /// First, because dropping it ends the interrupted call, which needs the rest.
+    /// This field is dropped first, because that ends the interrupted call, which needs the other fields.
     executor: RefCell<Executor>,
     lua: Lua,
     limits: Limits,
     shared: Rc<SharedState>,
     /// The last function of `lua/stream_handle.lua`.
     run: Function,
-    /// The script's top level and its globals, until that has ended.
+    /// The task of the script's top level, and the script's globals. `None` once the top level has ended.
     top_level: RefCell<Option<(Rc<RefCell<Task>>, Table)>>,
+    /// Set once the top level has succeeded.
     entry_points: OnceCell<EntryPoints>,
 }
 
@@ -46,7 +47,7 @@ struct EntryPoints {
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Purpose {
     Traffic,
-    /// Its log messages are discarded, and its steps are weighted by its memory.
+    /// The script's log messages are discarded, and its steps are weighted by its memory.
     Validation,
 }
 
@@ -60,7 +61,7 @@ impl Interpreter {
         Interpreter::load_for(Purpose::Traffic, script, limits)
     }
 
-    /// Like [`load`](Interpreter::load), but leaves it [busy](Interpreter::is_busy) with the top level.
+    /// Like [`load`](Interpreter::load), but leaves the interpreter [busy](Interpreter::is_busy) with the top level.
     ///
     /// # Errors
     /// When the script is invalid.
@@ -89,11 +90,13 @@ impl Interpreter {
         let libraries = StdLib::BIT | StdLib::MATH | StdLib::OS | StdLib::STRING | StdLib::TABLE;
         let lua = Lua::new_with(libraries, LuaOptions::default())?;
         let state = Rc::new(RefCell::new(CallState::new(None, Limits::DEFAULT)));
+
         let context = script.context.as_deref().and_then(|json| serde_json::from_str(json).ok());
         let context = context.unwrap_or_else(|| serde_json::Map::new().into());
         let log_name = (purpose == Purpose::Traffic).then(|| Arc::clone(&script.name));
         let host = HostFunctions::create(&lua, &state, log_name, context)?;
         let (globals, run) = create_sandbox(&lua, &host, &script.access)?;
+
         let executor = RefCell::new(Executor::new(lua.clone())?);
         enforce_limits(&lua, &state, limits, purpose)?;
         let source = compile(&lua, &script.source, globals.clone())?;
@@ -113,16 +116,22 @@ impl Interpreter {
         self.executor.borrow().is_busy()
     }
 
-    /// Runs what it is busy with for one time slice. A call's result goes to its [`Call`], if that still exists.
+    /// Runs the top level or the submitted call for one time slice. A call's result goes to its [`Call`], if that still
+    /// exists.
     ///
     /// # Errors
     /// When the top level fails, or defines nothing to call.
     pub fn run_slice(&self) -> Result<(), ScriptError> {
         self.executor.borrow_mut().run_slice();
-        let Some((task, globals)) = self.top_level.borrow_mut().take_if(|_| !self.is_busy()) else {
+        if self.is_busy() {
             return Ok(());
-        };
-        task.borrow_mut().outcome.take().transpose()?;
+        }
+
+        // If it is the top level that has ended, the script's functions are now defined.
+        let Some((task, globals)) = self.top_level.borrow_mut().take() else { return Ok(()) };
+        if let Some(Err(error)) = task.borrow_mut().outcome.take() {
+            return Err(error);
+        }
         let on_request: Option<Function> = globals.raw_get(Phase::Request.entry_point())?;
         let on_response: Option<Function> = globals.raw_get(Phase::Response.entry_point())?;
         if on_request.is_none() && on_response.is_none() {
@@ -138,20 +147,20 @@ impl Interpreter {
         self.entry_point(phase).is_some()
     }
 
-    /// Whether a call has exceeded a limit. It was then stopped at an arbitrary instruction, so all calls fail from then
-    /// on, and the script has to be loaded again.
+    /// Whether a call has exceeded a limit. That call was stopped at an arbitrary instruction, so all calls fail from
+    /// then on, and the script has to be loaded again.
     #[must_use]
     pub fn has_exceeded_limit(&self) -> bool {
         self.shared.exceeded_limit.get().is_some()
     }
 
-    /// The bytes that it has allocated, including garbage.
+    /// The bytes that the interpreter has allocated, including garbage.
     #[must_use]
     pub fn used_memory(&self) -> usize {
         self.lua.used_memory()
     }
 
-    /// Replaces the [`Limits::memory_bytes`] that it was loaded with, which must not be zero.
+    /// Replaces the [`Limits::memory_bytes`] that the script was loaded with. `bytes` must not be zero.
     ///
     /// # Errors
     /// When Lua was built without memory limits.
@@ -160,13 +169,15 @@ impl Interpreter {
         Ok(())
     }
 
-    /// Prepares a call of a function that it [`handles`](Interpreter::handles), which [`Call::resume`] runs.
+    /// Prepares a call of a function that the script [`handles`](Interpreter::handles). [`Call::resume`] runs it.
     ///
     /// # Errors
     /// When the script has no memory left.
     pub fn call(self: &Rc<Self>, phase: Phase, stream: Stream) -> Result<Call, ScriptError> {
-        let task = Task::new(&self.lua, &self.run, CallState::new(Some((phase, stream)), self.limits));
-        Ok(Call::new(Rc::clone(self), task.map_err(|error| self.shared.note_failure(error.into()))?, phase))
+        let state = CallState::new(Some((phase, stream)), self.limits);
+        let task =
+            Task::new(&self.lua, &self.run, state).map_err(|error| self.shared.note_failure(error.into()))?;
+        Ok(Call::new(Rc::clone(self), task, phase))
     }
 
     pub(crate) fn entry_point(&self, phase: Phase) -> Option<&Function> {
@@ -177,7 +188,7 @@ impl Interpreter {
         }
     }
 
-    /// Makes it busy with a task. `function` is what the task starts with, unless it has already started.
+    /// Makes the interpreter busy with a task. `function` is what the task starts with, unless it has already started.
     pub(crate) fn submit(&self, task: Rc<RefCell<Task>>, function: Option<Function>) {
         let shared = Rc::clone(&self.shared);
         self.executor.borrow_mut().submit(Box::new(move |lua| {
@@ -199,33 +210,38 @@ pub(crate) fn compile(lua: &Lua, source: &str, globals: Table) -> Result<Functio
 
 /// Returns the script's globals, and the function that runs a part of the script.
 fn create_sandbox(lua: &Lua, host: &Table, access: &ScriptAccess) -> mlua::Result<(Table, Function)> {
-    // These only decide which error a script gets: natively, the sandbox has no functions that access them.
+    // These lists only decide which error a script gets: in the native engine, the sandbox has no functions that access
+    // files or variables.
     let (paths, variables) = match access {
         ScriptAccess::Sandboxed { paths, variables } => (paths.as_slice(), variables.as_slice()),
         ScriptAccess::Unrestricted => Default::default(),
     };
     let list = |items: &[Arc<str>]| lua.create_sequence_from(items.iter().map(|item| &**item));
+
     lua.load(LIBRARY).set_name("=library").call::<()>(host)?;
     let sandbox = lua.load(SANDBOX).set_name("=sandbox").into_function()?;
     lua.load(STREAM_HANDLE).set_name("=stream_handle").call((host, sandbox, list(paths)?, list(variables)?))
 }
 
+/// Sets the memory limit, and the hook that charges instructions.
 fn enforce_limits(
     lua: &Lua,
     state: &Rc<RefCell<CallState>>,
     limits: Limits,
     purpose: Purpose,
 ) -> mlua::Result<()> {
-    // mlua panics if it cannot grow its stack of references, as at the memory limit. It never shrinks it.
+    // mlua panics if it cannot grow its stack of references, as at the memory limit. It never shrinks that stack, so
+    // holding many values once reserves the room.
     drop((0..RESERVED_REFERENCES).map(|_| lua.create_table()).collect::<mlua::Result<Vec<_>>>()?);
     lua.set_memory_limit(limits.memory_bytes)?;
+
     let state = Rc::clone(state);
     match purpose {
         Purpose::Traffic => set_traffic_hook(lua, state, HOOK_INTERVAL),
         Purpose::Validation => {
             lua.gc_collect()?;
             let sandbox_bytes = lua.used_memory();
-            // At every instruction, or a large value could come and go between two calls of the hook.
+            // The hook runs at every instruction, or a large value could come and go between two of its calls.
             lua.set_global_hook(HookTriggers::new().every_nth_instruction(1), move |lua, _| {
                 let weight = lua.used_memory().saturating_sub(sandbox_bytes) / VALIDATION_STEP_BYTES;
                 charge(lua, &state, 1 + weight as u64)
@@ -234,6 +250,8 @@ fn enforce_limits(
     }
 }
 
+/// Sets a hook that runs every `interval` instructions. Once the script is large, the hook replaces itself with a more
+/// frequent one.
 fn set_traffic_hook(lua: &Lua, state: Rc<RefCell<CallState>>, interval: u32) -> mlua::Result<()> {
     lua.set_global_hook(HookTriggers::new().every_nth_instruction(interval), move |lua, _| {
         if interval > LARGE_HOOK_INTERVAL && lua.used_memory() >= LARGE_SCRIPT_BYTES {

@@ -36,11 +36,13 @@ pub(crate) struct JsonWriter {
 }
 
 impl JsonWriter {
+    /// Converts a string. Fails if the call has written too much.
     pub(crate) fn text(&mut self, text: &LuaString) -> mlua::Result<String> {
         self.count(text.as_bytes().len())?;
         Ok(text.to_string_lossy())
     }
 
+    /// Converts a value that is inside `depth` tables. Fails if JSON cannot hold it, or the call has written too much.
     pub(crate) fn value(&mut self, value: &LuaValue, depth: usize) -> mlua::Result<Value> {
         self.count(ENTRY_OVERHEAD_BYTES)?;
         Ok(match value {

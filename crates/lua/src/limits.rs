@@ -7,8 +7,8 @@ use std::time::Duration;
 pub struct Limits {
     /// Steps for each call, and for the script's top level. A step is an instruction, or a byte that a pattern tries.
     pub steps: u64,
-    /// The time for the same, without the time that it is interrupted or waits for a body. It stops scripts whose instructions are
-    /// few but slow, such as comparisons of long strings.
+    /// The time for each call, and for the top level. It leaves out the time that the script is interrupted or waits
+    /// for a body. It stops scripts whose instructions are few but slow, such as comparisons of long strings.
     pub time: Duration,
     /// Bytes for each interpreter, including garbage and the calls that wait for a body.
     pub memory_bytes: usize,
@@ -33,8 +33,11 @@ pub(crate) const VALIDATION_STEP_BYTES: usize = 2 << 10;
 /// Instructions between two checks of the limits in a proxy.
 pub(crate) const HOOK_INTERVAL: u32 = 100;
 
-/// The same for a script that has had [`LARGE_SCRIPT_BYTES`] of memory. One of its instructions may take a millisecond.
+/// Replaces `HOOK_INTERVAL` for a script that has had [`LARGE_SCRIPT_BYTES`] of memory. One of its instructions may
+/// take a millisecond.
 pub(crate) const LARGE_HOOK_INTERVAL: u32 = 8;
+
+/// The memory from which a script counts as large, in bytes.
 pub(crate) const LARGE_SCRIPT_BYTES: usize = 1 << 20;
 
 /// The steps of a pattern between two checks.

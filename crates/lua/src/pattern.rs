@@ -7,14 +7,14 @@ use std::ops::{Range, RangeInclusive};
 
 use crate::limits::PATTERN_CHECK_STEPS;
 
-/// As in LuaJIT.
+/// This limit and the next are those of LuaJIT.
 const MAX_CAPTURES: usize = 32;
 const MAX_DEPTH: usize = 200;
 
 /// Why matching did not finish.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum PatternError {
-    /// With LuaJIT's message.
+    /// The pattern is malformed. The text is LuaJIT's message.
     Malformed(&'static str),
     /// No steps are left.
     OutOfSteps,
@@ -24,7 +24,7 @@ pub enum PatternError {
 pub struct Match {
     /// What the whole pattern matched.
     pub range: Range<usize>,
-    /// In the order of their opening parentheses.
+    /// The captures, in the order of their opening parentheses.
     pub captures: Vec<Capture>,
 }
 
@@ -32,7 +32,7 @@ pub struct Match {
 pub enum Capture {
     /// A part of the subject.
     Text(Range<usize>),
-    /// `()`.
+    /// The offset at which `()` matched.
     Position(usize),
 }
 
@@ -52,7 +52,7 @@ pub(crate) fn find_plain(subject: &[u8], text: &[u8], start: usize) -> Option<Ma
 /// The first match from `start` on. Takes a step for each byte that it tries.
 ///
 /// # Errors
-/// When it reaches a malformed part of the pattern, or has no steps left.
+/// When the search reaches a malformed part of the pattern, or has no steps left.
 pub fn find(
     subject: &[u8],
     pattern: &[u8],
@@ -70,8 +70,11 @@ pub(crate) fn find_with_checks(
     steps_left: &mut u64,
     check: &mut dyn FnMut() -> bool,
 ) -> Result<Option<Match>, PatternError> {
-    let (pattern, last_start) =
-        pattern.strip_prefix(b"^").map_or((pattern, subject.len()), |rest| (rest, start));
+    // An anchored pattern is tried only at `start`.
+    let (pattern, last_start) = match pattern.strip_prefix(b"^") {
+        Some(rest) => (rest, start),
+        None => (pattern, subject.len()),
+    };
     let mut matcher =
         Matcher { subject, captures: Vec::new(), open: Vec::new(), depth: 0, steps_left, check };
     for start in start..=last_start {
@@ -85,6 +88,8 @@ pub(crate) fn find_with_checks(
     Ok(None)
 }
 
+/// A backtracking matcher. Most of its methods take an offset `at` in the subject, and go on to match the `rest` of the
+/// pattern.
 struct Matcher<'m> {
     subject: &'m [u8],
     captures: Vec<Capture>,
@@ -96,10 +101,12 @@ struct Matcher<'m> {
 }
 
 impl Matcher<'_> {
+    /// Takes steps, and calls `check` if that passes a multiple of `PATTERN_CHECK_STEPS`. Fails if no steps are left,
+    /// or `check` says to give up.
     fn charge(&mut self, steps: usize) -> Result<(), PatternError> {
         let is_check_due = *self.steps_left % PATTERN_CHECK_STEPS < steps as u64;
         *self.steps_left = self.steps_left.saturating_sub(steps as u64);
-        if *self.steps_left == 0 || is_check_due && !(self.check)() {
+        if *self.steps_left == 0 || (is_check_due && !(self.check)()) {
             Err(PatternError::OutOfSteps)
         } else {
             Ok(())
@@ -118,6 +125,7 @@ impl Matcher<'_> {
         outcome
     }
 
+    /// Matches the items of a pattern in turn. An item that may have to backtrack matches the rest by recursion.
     fn sequence(&mut self, mut at: usize, mut pattern: &[u8]) -> Outcome {
         loop {
             let (end, rest) = match pattern {
@@ -139,7 +147,8 @@ impl Matcher<'_> {
                 },
             };
             let Some(end) = end else { return Ok(None) };
-            (at, pattern) = (end, rest);
+            at = end;
+            pattern = rest;
         }
     }
 
@@ -148,6 +157,7 @@ impl Matcher<'_> {
         Ok(self.subject.get(at).is_some_and(|byte| class_contains(class, *byte)))
     }
 
+    /// `*`, `+` and `?`: repeats a class as often as `counts` and the rest of the pattern allow.
     fn longest(&mut self, at: usize, class: &[u8], counts: RangeInclusive<usize>, rest: &[u8]) -> Outcome {
         let mut longest = 0;
         while longest < *counts.end() && self.is_in_class(at + longest, class)? {
@@ -161,8 +171,9 @@ impl Matcher<'_> {
         Ok(None)
     }
 
+    /// `-`: repeats a class as seldom as the rest of the pattern allows.
     fn shortest(&mut self, mut at: usize, class: &[u8], rest: &[u8]) -> Outcome {
-        self.charge(class.len() / 8)?; // for finding its end
+        self.charge(class.len() / 8)?; // for having searched for the end of the class
         loop {
             let end = self.descend(at, rest)?;
             if end.is_some() || !self.is_in_class(at, class)? {
@@ -173,7 +184,8 @@ impl Matcher<'_> {
     }
 
     fn open_capture(&mut self, capture: Capture, at: usize, rest: &[u8]) -> Outcome {
-        let (index, open) = (self.captures.len(), self.open.len());
+        let index = self.captures.len();
+        let open_before = self.open.len();
         if index == MAX_CAPTURES {
             return Err(PatternError::Malformed("too many captures"));
         }
@@ -181,10 +193,11 @@ impl Matcher<'_> {
             self.open.push(index);
         }
         self.captures.push(capture);
+
         let end = self.descend(at, rest)?;
         if end.is_none() {
             self.captures.truncate(index);
-            self.open.truncate(open);
+            self.open.truncate(open_before);
         }
         Ok(end)
     }
@@ -194,6 +207,7 @@ impl Matcher<'_> {
         if let Some(Capture::Text(range)) = self.captures.get_mut(index) {
             range.end = at;
         }
+
         let end = self.descend(at, rest)?;
         if end.is_none() {
             self.open.push(index);
@@ -201,7 +215,7 @@ impl Matcher<'_> {
         Ok(end)
     }
 
-    /// `%bxy`.
+    /// `%bxy`: matches from an `open` byte to the `close` byte that balances it.
     fn balanced(&mut self, at: usize, open: u8, close: u8) -> Outcome {
         if self.subject.get(at) != Some(&open) {
             return Ok(None);
@@ -209,7 +223,11 @@ impl Matcher<'_> {
         let mut depth = 1usize;
         for (index, byte) in (at + 1..).zip(self.subject.get(at + 1..).unwrap_or_default()) {
             self.charge(1)?;
-            depth = if *byte == close { depth - 1 } else { depth + usize::from(*byte == open) };
+            if *byte == close {
+                depth -= 1;
+            } else if *byte == open {
+                depth += 1;
+            }
             if depth == 0 {
                 return Ok(Some(index + 1));
             }
@@ -217,7 +235,8 @@ impl Matcher<'_> {
         Ok(None)
     }
 
-    /// `%f[set]`. Also returns the pattern after the set.
+    /// `%f[set]`: matches the empty text between a byte that is not in the set and one that is. Also returns the
+    /// pattern after the set.
     fn frontier<'p>(
         &mut self,
         at: usize,
@@ -230,13 +249,15 @@ impl Matcher<'_> {
         self.charge(set.len())?;
         // The subject begins and ends as if with a zero.
         let contains = |index| class_contains(set, self.subject.get(index).copied().unwrap_or(0));
-        Ok(((!contains(at.wrapping_sub(1)) && contains(at)).then_some(at), rest))
+        let is_frontier = !contains(at.wrapping_sub(1)) && contains(at);
+        Ok((is_frontier.then_some(at), rest))
     }
 
-    /// `%1` to `%9`.
+    /// `%1` to `%9`: matches the text of an earlier capture again. That capture must be closed.
     fn back_reference(&mut self, at: usize, digit: u8) -> Outcome {
         let index = usize::from(digit).wrapping_sub(usize::from(b'1'));
-        let text = match self.captures.get(index).filter(|_| !self.open.contains(&index)) {
+        let closed_capture = if self.open.contains(&index) { None } else { self.captures.get(index) };
+        let text = match closed_capture {
             Some(Capture::Text(range)) => self.subject.get(range.clone()).unwrap_or_default(),
             Some(Capture::Position(_)) => return Ok(None),
             None => return Err(PatternError::Malformed("invalid capture index")),
@@ -259,7 +280,7 @@ fn split_class(pattern: &[u8]) -> Result<(&[u8], &[u8]), PatternError> {
     Ok(pattern.split_at_checked(length).unwrap_or((pattern, &[])))
 }
 
-/// The first member of a set may be `]`.
+/// The length of the `[set]` that a pattern starts with, or `None` if it is not closed. Its first member may be `]`.
 fn set_length(pattern: &[u8]) -> Option<usize> {
     let mut index = if pattern.starts_with(b"[^") { 2 } else { 1 };
     loop {

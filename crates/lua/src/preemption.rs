@@ -17,14 +17,18 @@ type Job = Box<dyn FnOnce(&Lua)>;
 
 /// Runs one job at a time, in time slices.
 pub(crate) struct Executor {
+    /// Is resumed with a command, and yields the command for its next time slice.
     coroutine: Coroutine<Command, Option<Command>, mlua::Result<()>>,
     /// What the next time slice does. `None` without a job.
     next: Option<Command>,
 }
 
 enum Command {
+    /// Starts a job.
     Start(Job),
+    /// Resumes the interrupted job.
     Continue,
+    /// Makes the interrupted job fail, or ends the coroutine if there is none.
     Stop,
 }
 
@@ -33,6 +37,8 @@ impl Executor {
         let stack = DefaultStack::new(STACK_SIZE_BYTES);
         let stack = stack.map_err(|error| mlua::Error::MemoryError(error.to_string()))?;
         let mut coroutine = Coroutine::with_stack(stack, move |yielder, _| run_jobs(&lua, yielder));
+
+        // Runs the setup, up to the wait for the first job.
         if let CoroutineResult::Return(result) = coroutine.resume(Command::Continue) {
             result?;
         }
@@ -68,11 +74,15 @@ impl Drop for Executor {
 /// Ends the running job's time slice, and returns in its next one. Fails if the executor is dropped instead.
 /// Outside a job it does nothing.
 pub(crate) fn interrupt(lua: &Lua) -> mlua::Result<()> {
-    lua.named_registry_value::<Option<Function>>(INTERRUPT)?.map_or(Ok(()), |interrupt| interrupt.call(()))
+    match lua.named_registry_value::<Option<Function>>(INTERRUPT)? {
+        Some(interrupt) => interrupt.call(()),
+        None => Ok(()),
+    }
 }
 
+/// The body of the executor's coroutine: runs jobs until it is told to stop.
 fn run_jobs(lua: &Lua, yielder: &Yielder<Command, Option<Command>>) -> mlua::Result<()> {
-    // `None` while it is suspended: it must not be used from another stack.
+    // The cell is empty while the coroutine is suspended, because the yielder must not be used from another stack.
     let yielder = Cell::new(Some(yielder));
     let suspend = |next| {
         let taken = yielder.take()?;

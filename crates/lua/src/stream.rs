@@ -31,22 +31,22 @@ impl Phase {
 
 /// A request or a response, with its surroundings.
 pub struct Stream {
-    /// Its headers.
+    /// The message's headers.
     pub headers: HeaderMap,
-    /// Its body, once all of it has been received.
+    /// The message's body, once all of it has been received.
     pub body: Option<Body>,
-    /// The facts of its request and connection.
+    /// The facts of the request and its connection.
     pub info: Rc<StreamInfo>,
 }
 
 /// A whole body.
 #[derive(Debug, Default)]
 pub struct Body {
-    /// Its bytes, possibly none.
+    /// The body's bytes, possibly none.
     pub data: Bytes,
-    /// Whether the script has replaced them.
+    /// Whether the script has replaced the bytes.
     pub is_replaced: bool,
-    /// The trailers that follow it.
+    /// The trailers that follow the body.
     pub trailers: Option<HeaderMap>,
 }
 
@@ -85,10 +85,10 @@ pub trait Metadata {
 /// The arguments of `respond()`.
 #[derive(Debug, PartialEq, Eq)]
 pub struct Reply {
-    /// From 200 to 599.
+    /// The status, from 200 to 599.
     pub status: u16,
-    /// Its headers, including `:status`.
+    /// The headers, including `:status`.
     pub headers: HeaderMap,
-    /// Its body.
+    /// The body, which may be empty.
     pub body: Bytes,
 }

@@ -14,9 +14,9 @@ use crate::{Body, Interpreter, Metadata, Phase, Progress, ScriptError, Stream, S
 /// How much of a script was checked.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Coverage {
-    /// All that was to be checked.
+    /// All checks ran to their end.
     Complete,
-    /// It used up the steps of validation. That is no error, since a proxy allows far more.
+    /// The script used up the steps of validation. That is not an error, since a proxy allows far more.
     Partial,
 }
 
@@ -27,12 +27,10 @@ pub enum Coverage {
 pub fn check_syntax(source: &str) -> Result<(), ScriptError> {
     let lua = Lua::new_with(StdLib::NONE, LuaOptions::default())?;
     compile(&lua, source, lua.create_table()?)?;
-    let is_mentioned = |phase: Phase| source.contains(phase.entry_point());
-    [Phase::Request, Phase::Response]
-        .into_iter()
-        .any(is_mentioned)
-        .then_some(())
-        .ok_or(ScriptError::NoEntryPoint)
+
+    let mentions_entry_point =
+        [Phase::Request, Phase::Response].into_iter().any(|phase| source.contains(phase.entry_point()));
+    if mentions_entry_point { Ok(()) } else { Err(ScriptError::NoEntryPoint) }
 }
 
 /// Runs a script in the sandbox with a sample request and response. Its log messages are discarded.
@@ -49,12 +47,14 @@ pub fn validate(script: &LuaScript, is_for_envoy: bool) -> Result<Coverage, Scri
     }
 }
 
+/// Runs the script's top level, and then each of its functions with a sample.
 fn run_samples(script: &LuaScript, is_for_envoy: bool) -> Result<(), ScriptError> {
     let is_allowed = |error: &ScriptError| is_for_envoy && matches!(error, ScriptError::EnvoyOnly(_));
     let interpreter = match Interpreter::load_for(Purpose::Validation, script, VALIDATION_LIMITS) {
         Err(error) if is_allowed(&error) => return check_syntax(&script.source),
         loaded => loaded?,
     };
+
     for phase in [Phase::Request, Phase::Response].into_iter().filter(|phase| interpreter.handles(*phase)) {
         let mut call = interpreter.call(phase, sample(phase))?;
         let mut outcome = call.resume();
@@ -62,6 +62,7 @@ fn run_samples(script: &LuaScript, is_for_envoy: bool) -> Result<(), ScriptError
             call.set_body(Body { data: "{}".into(), ..Body::default() });
             outcome = call.resume();
         }
+
         match outcome {
             Err(ScriptError::Runtime(_)) if call.has_read_message() => {}
             Err(error) if !is_allowed(&error) => return Err(error),
@@ -71,6 +72,7 @@ fn run_samples(script: &LuaScript, is_for_envoy: bool) -> Result<(), ScriptError
     Ok(())
 }
 
+/// The request or response that a script is tried with.
 pub(crate) fn sample(phase: Phase) -> Stream {
     let headers: &[(&str, &str)] = match phase {
         Phase::Request => {
