@@ -111,7 +111,7 @@ impl Attribute {
         }
     }
 
-    /// Whether the native proxy supplies it in this phase.
+    /// Whether the native proxy supplies this attribute in a phase.
     pub(crate) fn is_available(&self, phase: Phase) -> bool {
         match self {
             Attribute::RequestHeader(_)

@@ -23,7 +23,8 @@ const MAX_NESTING: u16 = 12;
 /// The stack to parse on. At [`MAX_NESTING`], an unoptimized parser needs up to 4 MiB, more than a thread has by
 /// default.
 const PARSER_STACK_BYTES: usize = 16 << 20;
-/// The largest compiled pattern. Those of an authorization rule, of which a policy may have any number, share this.
+/// The memory of a compiled pattern, in bytes. All patterns of an authorization rule share this amount, because a
+/// policy may have any number of rules.
 const MAX_PATTERN_BYTES: usize = 1 << 20;
 
 /// The operators and functions that the library evaluates.
@@ -61,7 +62,7 @@ pub(crate) const FUNCTIONS: &[&str] = &[
 pub(crate) enum Phase {
     /// Before the request is forwarded.
     Request,
-    /// When it is logged.
+    /// When the request or connection is logged.
     Log,
 }
 
@@ -73,11 +74,13 @@ pub(crate) fn parse<T: Send>(
     if source.len() > MAX_BYTES {
         return Err(ConditionError::TooLong);
     }
-    thread::scope(|scope| {
+
+    let outcome = thread::scope(|scope| {
         let builder = thread::Builder::new().name("cel-parser".to_owned()).stack_size(PARSER_STACK_BYTES);
-        builder.spawn_scoped(scope, || parse_on_this_thread(source).and_then(then)).ok()?.join().ok()
-    })
-    .unwrap_or(Err(ConditionError::ParserFailed))
+        let parser = builder.spawn_scoped(scope, || parse_on_this_thread(source).and_then(then)).ok()?;
+        parser.join().ok()
+    });
+    outcome.unwrap_or(Err(ConditionError::ParserFailed))
 }
 
 fn parse_on_this_thread(source: &str) -> Result<IdedExpr, ConditionError> {
@@ -88,18 +91,23 @@ fn parse_on_this_thread(source: &str) -> Result<IdedExpr, ConditionError> {
     })
 }
 
+/// Turns a parsed expression into a condition that the native proxy can evaluate in this phase.
 pub(crate) fn compile(mut expression: IdedExpr, phase: Phase) -> Result<Condition, ConditionError> {
-    let sharing = if phase == Phase::Request { patterns(&expression, 0).len().max(1) } else { 1 };
-    let mut compiler = Compiler { phase, pattern_bytes: MAX_PATTERN_BYTES / sharing, variables: Vec::new() };
+    let pattern_count = if phase == Phase::Request { patterns(&expression, 0).len().max(1) } else { 1 };
+    let mut compiler =
+        Compiler { phase, pattern_bytes: MAX_PATTERN_BYTES / pattern_count, variables: Vec::new() };
     compiler.rewrite(&mut expression, 0)?;
     Ok(Condition { expression, variables: compiler.variables })
 }
 
-/// The patterns that [`Compiler::rewrite`] can reach and compile.
+/// The patterns that [`Compiler::rewrite`] can reach and compile. `depth` is that of `node`.
 pub(crate) fn patterns(node: &IdedExpr, depth: usize) -> Vec<&str> {
+    if depth > MAX_DEPTH {
+        return Vec::new();
+    }
+
     let below = |child| patterns(child, depth + 1);
     match &node.expr {
-        _ if depth > MAX_DEPTH => Vec::new(),
         Expr::Call(call) if call.func_name == "matches" => {
             call.args.last().and_then(literal).into_iter().collect()
         }
@@ -128,6 +136,8 @@ impl Compiler {
             return Ok(());
         }
         expand_has(node);
+
+        // Only the request's metadata has maps to select from.
         let has_maps = self.phase == Phase::Request;
         let mut rewrite = |child: &mut IdedExpr| self.rewrite(child, depth + 1);
         match &mut node.expr {
@@ -142,11 +152,13 @@ impl Compiler {
         }
     }
 
-    /// What replaces a use of an attribute, or a duration. `None` for other nodes.
+    /// The node that replaces this one: a variable for a use of an attribute, or a number for a duration. `None` for
+    /// other nodes.
     fn replacement(&mut self, node: &IdedExpr) -> Result<Option<Expr>, ConditionError> {
         if let Some(attribute) = attribute(node, self.phase)? {
             return Ok(Some(self.variable(attribute, Usage::Value)));
         }
+
         let Expr::Call(CallExpr { func_name, target, args }) = &node.expr else { return Ok(None) };
         let (attribute, usage) = match (func_name.as_str(), target.as_deref(), args.as_slice()) {
             ("duration", None, [text]) => return literal(text).map(nanoseconds).transpose(),
@@ -180,34 +192,37 @@ fn expand_has(node: &mut IdedExpr) {
     }
 }
 
-/// The attribute that a node names. `None` if it is neither a name nor a lookup in a map of attributes, or if it selects
-/// from a namespace of the metadata.
+/// The attribute that a node names. `None` if the node is neither a name nor a lookup in a map of attributes, or if it
+/// selects from a namespace of the metadata. Fails for any other name that is not an attribute of this phase.
 fn attribute(node: &IdedExpr, phase: Phase) -> Result<Option<Attribute>, ConditionError> {
     if let Expr::Call(call) = &node.expr
         && let (operators::INDEX, [map, key]) = (call.func_name.as_str(), call.args.as_slice())
     {
         return Ok(entry(map, key, phase));
     }
+
     let Some(name) = qualified_name(node) else { return Ok(None) };
     let as_entry = || name.rsplit_once('.').and_then(|(map, field)| Attribute::entry(map, field));
     let is_below_metadata = name.strip_prefix(METADATA).is_some_and(|rest| rest.starts_with('.'));
     match Attribute::named(&name).or_else(as_entry) {
-        Some(found) if found.is_available(phase) => Ok(Some(found)),
+        Some(attribute) if attribute.is_available(phase) => Ok(Some(attribute)),
         None if is_below_metadata && phase == Phase::Request => Ok(None),
-        None if name != METADATA
-            && Attribute::entry(&name, "").is_some_and(|any| any.is_available(phase)) =>
-        {
-            Err(ConditionError::HeaderMap(name))
-        }
+        None if is_header_map(&name, phase) => Err(ConditionError::HeaderMap(name)),
         _ => Err(ConditionError::Attribute(name)),
     }
 }
 
-fn entry(map: &IdedExpr, key: &IdedExpr, phase: Phase) -> Option<Attribute> {
-    Attribute::entry(&qualified_name(map)?, literal(key)?).filter(|found| found.is_available(phase))
+/// Whether a name is that of a whole map of headers, which is available in this phase.
+fn is_header_map(name: &str, phase: Phase) -> bool {
+    name != METADATA && Attribute::entry(name, "").is_some_and(|header| header.is_available(phase))
 }
 
-/// A name such as `request.path`.
+/// The attribute `map[key]`. `None` unless the key is a literal, and the attribute is available in this phase.
+fn entry(map: &IdedExpr, key: &IdedExpr, phase: Phase) -> Option<Attribute> {
+    Attribute::entry(&qualified_name(map)?, literal(key)?).filter(|attribute| attribute.is_available(phase))
+}
+
+/// The dotted name that a node is, such as `request.path`. `None` for any other node.
 fn qualified_name(mut node: &IdedExpr) -> Option<String> {
     let mut segments = Vec::new();
     while let Expr::Select(select) = &node.expr {
@@ -220,6 +235,7 @@ fn qualified_name(mut node: &IdedExpr) -> Option<String> {
     Some(segments.join("."))
 }
 
+/// The text of a string literal.
 fn literal(node: &IdedExpr) -> Option<&str> {
     match &node.expr {
         Expr::Literal(LiteralValue::String(text)) => Some(text.inner()),
@@ -227,10 +243,11 @@ fn literal(node: &IdedExpr) -> Option<&str> {
     }
 }
 
-/// Durations are evaluated as nanoseconds, because the library's own type links a time zone database.
+/// The integer literal for a duration. Durations are evaluated as nanoseconds, because the library's own type links a
+/// time zone database.
 fn nanoseconds(text: &str) -> Result<Expr, ConditionError> {
-    let duration = text.parse::<SignedDuration>().ok();
-    let nanoseconds = duration.and_then(|duration| i64::try_from(duration.as_nanos()).ok());
-    let nanoseconds = nanoseconds.ok_or_else(|| ConditionError::Duration(text.to_owned()))?;
+    let invalid = || ConditionError::Duration(text.to_owned());
+    let duration: SignedDuration = text.parse().map_err(|_| invalid())?;
+    let nanoseconds = i64::try_from(duration.as_nanos()).map_err(|_| invalid())?;
     Ok(Expr::Literal(LiteralValue::Int(nanoseconds.into())))
 }

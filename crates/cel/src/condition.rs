@@ -17,28 +17,28 @@ pub(crate) static ENVIRONMENT: LazyLock<Arc<Env>> = LazyLock::new(|| Arc::new(En
 /// Why an expression cannot be used.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum ConditionError {
-    /// It exceeds the size limit.
+    /// The expression exceeds the size limit.
     #[error("the expression is longer than {MAX_BYTES} bytes")]
     TooLong,
-    /// Its operators or calls exceed the depth limit.
+    /// The expression's operators or calls exceed the depth limit.
     #[error("the expression is more than {MAX_DEPTH} operations deep")]
     TooDeep,
-    /// It is not CEL, or its brackets are nested too deeply. Holds the parser's first message.
+    /// The expression is not CEL, or its brackets are nested too deeply. Holds the parser's first message.
     #[error("the expression cannot be parsed: {0}")]
     Syntax(String),
     /// The parser's thread could not be started, or did not finish.
     #[error("the parser could not be run")]
     ParserFailed,
-    /// It names an attribute that is not an [`Attribute`].
+    /// The expression names an attribute that is not an [`Attribute`].
     #[error("the attribute {0} is not supported")]
     Attribute(String),
-    /// It calls an unknown function, or a known one in an unsupported form.
+    /// The expression calls an unknown function, or a known one in an unsupported form.
     #[error("this use of {0}() is not supported")]
     Function(String),
-    /// It uses a header map other than to look up a literal name.
+    /// The expression uses a header map other than to look up a literal name.
     #[error("{0} can only be used with a literal header name")]
     HeaderMap(String),
-    /// It constructs or selects from a map or message.
+    /// The expression constructs or selects from a map or message.
     #[error("maps and messages are not supported")]
     Aggregate,
     /// A pattern is invalid or too large.
@@ -85,18 +85,18 @@ impl Condition {
         compiler::parse(source, |tree| compiler::compile(tree, Phase::Log))
     }
 
-    /// The attributes that it reads, possibly with repetitions.
+    /// The attributes that the condition reads, possibly with repetitions.
     pub fn attributes(&self) -> impl Iterator<Item = &Attribute> {
         self.variables.iter().map(|variable| &variable.attribute)
     }
 
-    /// Whether it is true. As in Envoy, it is not if its evaluation fails, as when it needs an attribute without a
-    /// value.
+    /// Whether the condition is true. As in Envoy, it is not if its evaluation fails, as when it needs an attribute
+    /// without a value.
     pub fn holds(&self, value_of: impl Fn(&Attribute) -> Option<AttributeValue>) -> bool {
         self.evaluate(value_of) == Some(true)
     }
 
-    /// Its value. `None` if its evaluation fails or does not give a boolean.
+    /// The condition's value. `None` if its evaluation fails or does not give a boolean.
     pub fn evaluate(&self, value_of: impl FnMut(&Attribute) -> Option<AttributeValue>) -> Option<bool> {
         self.evaluate_within(|_, _| true, value_of)
     }
@@ -121,6 +121,8 @@ impl Condition {
 }
 
 impl Usage {
+    /// The value of a variable, given that of its attribute. `None` leaves the variable undefined, so that reading it
+    /// is an error.
     fn apply(&self, value: Option<AttributeValue>, may_search: fn(&NFA, &[u8]) -> bool) -> Option<Value> {
         match (self, value) {
             (Usage::Presence, value) => Some(Value::Bool(value.is_some())),
@@ -138,7 +140,7 @@ impl Usage {
     }
 }
 
-/// As in a protobuf `Struct`, every number is a double.
+/// Converts JSON to a CEL value. As in a protobuf `Struct`, every number is a double.
 fn from_json(json: Json) -> Value {
     match json {
         Json::Null => Value::Null,

@@ -9,18 +9,19 @@ const CACHE_BYTES: usize = 64 << 10;
 #[derive(Debug)]
 pub(crate) struct Pattern {
     regex: Regex,
-    /// Gives the cost of a search.
+    /// The same pattern as an automaton, from which callers estimate the cost of a search.
     nfa: NFA,
 }
 
 impl Pattern {
-    /// `None` if it is invalid, or compiles to more than `max_bytes`.
+    /// `None` if the pattern is invalid, or compiles to more than `max_bytes`.
     pub(crate) fn new(text: &str, max_bytes: usize) -> Option<Pattern> {
         let regex = RegexBuilder::new(text).size_limit(max_bytes).dfa_size_limit(CACHE_BYTES).build().ok()?;
         Some(Pattern { regex, nfa: NFA::new(text).ok()? })
     }
 
     /// Whether the text contains a match. A search cannot be interrupted, so it starts only if `may_search` allows it.
+    /// Otherwise the result is `None`.
     pub(crate) fn search(&self, text: &str, may_search: fn(&NFA, &[u8]) -> bool) -> Option<bool> {
         may_search(&self.nfa, text.as_bytes()).then(|| self.regex.is_match(text))
     }

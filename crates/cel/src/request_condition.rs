@@ -28,7 +28,8 @@ impl RequestCondition {
         })
     }
 
-    /// The regular expressions that [`new`](Self::new) would compile. None if the expression does not parse.
+    /// The regular expressions that [`new`](Self::new) would compile. The list is empty if the expression does not
+    /// parse.
     #[must_use]
     pub fn patterns(source: &str) -> Vec<String> {
         compiler::parse(source, |tree| {
@@ -57,13 +58,13 @@ impl RequestCondition {
         self.compiled.as_ref()
     }
 
-    /// Whether its value may depend on the request's path.
+    /// Whether the condition's value may depend on the request's path.
     #[must_use]
     pub fn reads_path(&self) -> bool {
         self.syntax.reads_path()
     }
 
-    /// Whether its value may depend on the client's address or port.
+    /// Whether the condition's value may depend on the client's address or port.
     #[must_use]
     pub fn reads_source(&self) -> bool {
         self.syntax.reads_variable("source")

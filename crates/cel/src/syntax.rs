@@ -68,11 +68,11 @@ impl SyntaxNode {
                 field: select.field.clone(),
                 test_only: select.test,
             }),
-            Expr::Call(CallExpr { func_name, target, args }) => call(
-                func_name,
-                target.as_deref().map(child).transpose()?,
-                args.iter().map(child).collect::<Result<_, _>>()?,
-            ),
+            Expr::Call(CallExpr { func_name, target, args }) => {
+                let target = target.as_deref().map(child).transpose()?;
+                let arguments = args.iter().map(child).collect::<Result<_, _>>()?;
+                call(func_name, target, arguments)
+            }
             _ => Err(ConditionError::Aggregate),
         }
     }
@@ -83,24 +83,32 @@ impl SyntaxNode {
         SyntaxNode::Call { function: operators::LOGICAL_NOT.to_owned(), target: None, arguments: vec![self] }
     }
 
-    /// Whether its value may depend on the request's path.
+    /// Whether the node's value may depend on the request's path.
     pub(crate) fn reads_path(&self) -> bool {
-        match (self, self.member()) {
-            (_, Some((operand, key))) if operand.is_request() => {
-                matches!(key, "path" | "url_path" | "headers")
+        if let Some((operand, key)) = self.member() {
+            if operand.is_request() {
+                // The map of all headers includes `:path`.
+                return matches!(key, "path" | "url_path" | "headers");
             }
-            (_, Some((operand, key))) if operand.is_request_headers() => key.eq_ignore_ascii_case(":path"),
-            (SyntaxNode::Select { operand, .. }, _) => operand.reads_path(),
-            (SyntaxNode::List(items), _) => items.iter().any(SyntaxNode::reads_path),
-            (SyntaxNode::Call { function, target, arguments }, _) => match arguments.as_slice() {
+            if operand.is_request_headers() {
+                return key.eq_ignore_ascii_case(":path");
+            }
+        }
+
+        match self {
+            SyntaxNode::Select { operand, .. } => operand.reads_path(),
+            SyntaxNode::List(items) => items.iter().any(SyntaxNode::reads_path),
+            SyntaxNode::Call { function, target, arguments } => match arguments.as_slice() {
+                // Testing for a header reads none of the headers' values.
                 [name, map] if function == operators::IN && map.is_request_headers() => name.reads_path(),
                 _ => target.as_deref().into_iter().chain(arguments).any(SyntaxNode::reads_path),
             },
+            // The whole `request` includes the path.
             _ => self.is_request(),
         }
     }
 
-    /// Whether it has this top-level name.
+    /// Whether the node or any below it is the top-level name `variable`, such as `source`.
     pub(crate) fn reads_variable(&self, variable: &str) -> bool {
         let reads = |node: &SyntaxNode| node.reads_variable(variable);
         match self {
@@ -135,6 +143,7 @@ impl SyntaxNode {
     }
 }
 
+/// The node for a call. Fails for a function that Envoy does not have.
 fn call(
     function: &str,
     target: Option<SyntaxNode>,
