@@ -16,8 +16,8 @@ use crate::{Request, Response, response};
 /// Who is admitted besides loopback peers with a local Host. The default is nobody.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct AdminAccess {
-    /// Further peers. If there are any, forwarded requests are accepted, and so is every IP address as the Host, since an
-    /// address cannot be rebound.
+    /// The networks of further peers. If there are any, forwarded requests are accepted. So is every IP address as the
+    /// Host, since an address cannot be rebound.
     pub networks: Vec<IpNet>,
     /// Further names for the Host header, without a port.
     pub hosts: Vec<String>,
@@ -52,7 +52,7 @@ impl AdminAccess {
     /// Checks a request's peer, its Host, and whether it has `X-Forwarded-For`.
     ///
     /// # Errors
-    /// If it is neither local nor allowed.
+    /// If the request is neither local nor allowed.
     pub fn check(&self, request: &Request) -> Result<(), AccessDenied> {
         let peer = request.remote.ip().to_canonical();
         if !peer.is_loopback() && !self.networks.iter().any(|network| network.contains(&peer)) {
@@ -78,8 +78,8 @@ impl AdminAccess {
     }
 }
 
-/// Refuses what a browser sends on behalf of another origin. That page could not read the response, but it could
-/// occupy what the request starts. Other clients send neither of the headers.
+/// Refuses what a browser sends on behalf of a page of another origin. That page could not read the response, but it
+/// could tie up what the request starts. Clients other than browsers send neither `Sec-Fetch-Site` nor `Origin`.
 ///
 /// Source: Fetch Metadata Request Headers, `Sec-Fetch-Site`; RFC 6454 §7 for browsers without it.
 ///
@@ -89,15 +89,17 @@ pub fn check_same_origin(request: &Request) -> Result<(), AccessDenied> {
     let head = &request.head;
     let is_same = match (head.headers.get("sec-fetch-site"), head.headers.get(ORIGIN)) {
         (Some(site), _) => site == "same-origin" || site == "none",
-        (None, Some(origin)) => {
-            let origin = origin.to_str().ok().and_then(|origin| origin.split_once("://"));
-            origin.zip(authority(head)).is_some_and(|((_, origin), own)| own == *origin)
-        }
+        (None, Some(origin)) => origin.to_str().is_ok_and(|origin| is_own_origin(origin, head)),
         (None, None) => true,
     };
     if is_same { Ok(()) } else { Err(AccessDenied::CrossOrigin) }
 }
 
+/// Whether an `Origin` has the request's authority. Its scheme is not compared.
+fn is_own_origin(origin: &str, head: &Parts) -> bool {
+    let Some((_, origin_authority)) = origin.split_once("://") else { return false };
+    authority(head).is_some_and(|requested| requested == *origin_authority)
+}
 /// The target's authority, or else the Host header (RFC 9112 §3.2.2). `None` if it is malformed or has a user name.
 fn authority(head: &Parts) -> Option<Authority> {
     let from_header = || Authority::try_from(head.headers.get(HOST)?.as_bytes()).ok();

@@ -22,7 +22,8 @@ use crate::{Config, StreamingHandler};
 const PREFACE: &[u8] = b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n";
 /// How long to wait for the rest of a partial preface.
 const PREFACE_WAIT: Duration = Duration::from_millis(100);
-/// The default of the `h2` crate. hyper's is 16 KiB, less than a gateway may forward to the echo backend.
+/// The largest HTTP/2 header list. It is the default of the `h2` crate. hyper's is 16 KiB, which is less than a gateway
+/// may forward to the echo backend.
 const HTTP2_MAX_HEADER_LIST_BYTES: u32 = 16 << 20;
 /// How often to check whether the client of a stream has left, while it has sent bytes that nobody reads.
 const CLOSE_POLL: Duration = Duration::from_secs(1);
@@ -38,6 +39,7 @@ pub(crate) struct Connection<H> {
     pub(crate) is_streaming: watch::Sender<bool>,
 }
 
+/// Serves a connection until it ends, times out, or loses the client of a streaming response.
 pub(crate) async fn serve(
     stream: TcpStream,
     remote: SocketAddr,
@@ -45,14 +47,15 @@ pub(crate) async fn serve(
     handler: Arc<impl StreamingHandler>,
 ) -> io::Result<()> {
     stream.set_nodelay(true)?;
-    let (stream, (is_streaming, streaming)) = (Arc::new(stream), watch::channel(false));
+    let stream = Arc::new(stream);
+    let (is_streaming, streaming) = watch::channel(false);
     let connection = Arc::new(Connection { remote, config, handler, is_streaming });
     let served = async {
         let is_http2 = config.http2 && timeout(config.idle_timeout, starts_with_preface(&stream)).await??;
         let io = IdleTimeout::new(Arc::clone(&stream), config.idle_timeout, streaming.clone());
-        let served =
+        let result =
             if is_http2 { serve_http2(io, connection).await } else { serve_http1(io, connection).await };
-        served.map_err(io::Error::other)
+        result.map_err(io::Error::other)
     };
     tokio::select! {
         biased;
@@ -61,8 +64,8 @@ pub(crate) async fn serve(
     }
 }
 
-/// Completes when the connection has reached its maximum duration or, once it streams, when the client has left.
-/// hyper would notice that only at the next write, which may never come.
+/// Fails when the connection has reached its maximum duration. Once a response streams, completes instead when the
+/// client has left. hyper would notice that only at the next write, which may never come.
 async fn supervise(
     stream: &TcpStream,
     max_duration: Option<Duration>,
@@ -75,8 +78,11 @@ async fn supervise(
         Some(limit) => timeout(limit, starts_streaming).await?,
         None => starts_streaming.await,
     }
+
     SockRef::from(stream)
         .set_tcp_keepalive(&TcpKeepalive::new().with_time(KEEPALIVE).with_interval(KEEPALIVE))?;
+
+    // A peek waits for a byte or the end. If unread bytes hide the end, the socket's readiness is polled for it.
     while stream.peek(&mut [0]).await? > 0 && !stream.ready(Interest::READABLE).await?.is_read_closed() {
         sleep(CLOSE_POLL).await;
     }
@@ -119,7 +125,9 @@ async fn serve_http2(
         .await
 }
 
-/// Peeks at the first bytes. hyper-util can detect the version too, but then cannot limit the size of an HTTP/1 head exactly.
+/// Whether the client's first bytes are the HTTP/2 preface. They are only peeked at.
+///
+/// hyper-util can detect the version too, but then cannot limit the size of an HTTP/1 head exactly.
 async fn starts_with_preface(stream: &TcpStream) -> io::Result<bool> {
     let mut first = [0; PREFACE.len()];
     let mut seen = 0;

@@ -27,7 +27,7 @@ impl IdleTimeout {
         Self { stream, timeout, deadline: Box::pin(sleep(timeout)), exempt }
     }
 
-    /// Tries `operation` whenever `poll_ready` says that it may succeed.
+    /// Tries `operation` whenever `poll_ready` says that it may succeed. Fails if the timeout passes first.
     fn poll_io(
         &mut self,
         cx: &mut Context<'_>,
@@ -35,12 +35,15 @@ impl IdleTimeout {
         mut operation: impl FnMut(&TcpStream) -> io::Result<usize>,
     ) -> Poll<io::Result<usize>> {
         while poll_ready(&self.stream, cx)?.is_ready() {
-            let result = operation(&self.stream);
-            if !result.as_ref().is_err_and(|error| error.kind() == io::ErrorKind::WouldBlock) {
-                self.deadline.as_mut().reset(Instant::now() + self.timeout);
-                return Poll::Ready(result);
+            match operation(&self.stream) {
+                Err(error) if error.kind() == io::ErrorKind::WouldBlock => {}
+                result => {
+                    self.deadline.as_mut().reset(Instant::now() + self.timeout);
+                    return Poll::Ready(result);
+                }
             }
         }
+
         if *self.exempt.borrow() {
             return Poll::Pending;
         }

@@ -3,8 +3,8 @@
 //! It is not part of the data plane: a [`Handler`] gets a whole request and returns a whole response, and a
 //! [`StreamingHandler`] may return a stream.
 //!
-//! Start with [`serve`] and [`Config`]. `connection` picks the HTTP version, `message` converts requests and responses, `idle`
-//! is the idle timeout, and [`AdminAccess`] decides who may see the admin endpoint's private pages.
+//! Start with [`serve`] and [`Config`]. `connection` picks the HTTP version, `message` converts requests and responses,
+//! `idle` is the idle timeout, and [`AdminAccess`] decides who may see the admin endpoint's private pages.
 #![forbid(unsafe_code)]
 
 mod access;
@@ -64,7 +64,8 @@ pub struct Config {
 }
 
 impl Config {
-    /// For an admin endpoint: one HTTP/1 request per connection, within 10 seconds, with a head of at most 8 KiB and 64 fields.
+    /// The settings for an admin endpoint: one HTTP/1 request per connection, within 10 seconds, with a head of at most
+    /// 8 KiB and 64 fields.
     #[must_use]
     pub const fn admin(accept_backoff: Duration) -> Config {
         const TIMEOUT: Duration = Duration::from_secs(10);
@@ -90,10 +91,12 @@ pub async fn serve(
     handler: impl StreamingHandler,
     shutdown: impl Future,
 ) {
-    let (handler, mut shutdown) = (Arc::new(handler), pin!(shutdown));
+    let handler = Arc::new(handler);
+    let mut shutdown = pin!(shutdown);
     let mut connections = JoinSet::new();
     let mut is_failing = false;
     loop {
+        // Frees the tasks of the connections that have ended.
         while connections.try_join_next().is_some() {}
         let accepted = tokio::select! {
             biased;
@@ -111,7 +114,9 @@ pub async fn serve(
                 });
             }
             Err(error) => {
-                if !std::mem::replace(&mut is_failing, true) {
+                // Only the first of consecutive failures is logged.
+                if !is_failing {
+                    is_failing = true;
                     let local = listener.local_addr().ok().map(tracing::field::display);
                     tracing::warn!(%error, local, "cannot accept a connection; retrying");
                 }

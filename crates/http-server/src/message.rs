@@ -40,13 +40,14 @@ pub type StreamingResponse = http::Response<Body>;
 
 /// The body of a [`StreamingResponse`].
 pub enum Body {
-    /// All of it, sent with `Content-Length`.
+    /// The whole body, sent with `Content-Length`.
     Whole(Vec<u8>),
-    /// Chunks that are sent as they come, and polled only as fast as the client reads. It is the last response of an
-    /// HTTP/1 connection, and is dropped as soon as the client closes either direction.
+    /// Chunks that are sent as they come, and polled only as fast as the client reads. This is the last response of an
+    /// HTTP/1 connection. The stream is dropped as soon as the client closes either direction.
     Stream(BoxStream<'static, Vec<u8>>),
 }
 
+/// A response as hyper takes it.
 type WireResponse = http::Response<UnsyncBoxBody<Bytes, Infallible>>;
 
 /// Builds a response. An invalid `status` becomes 500.
@@ -68,6 +69,7 @@ pub(crate) async fn exchange(
     if !has_valid_host_count(&head) {
         return Ok(finish(bad_request("expected exactly one Host header"), is_head));
     }
+
     let mut request = Request { head, body: Vec::new(), body_bytes: 0, trailers: HeaderMap::new(), remote };
     if let Some(limit) = config.buffered_body_bytes
         && let Err(error) = read_body(body, limit, &mut request).await
@@ -77,6 +79,7 @@ pub(crate) async fn exchange(
             _ => Ok(finish(bad_request(&error.to_string()), is_head)),
         };
     }
+
     let is_http1 = request.head.version != Version::HTTP_2;
     let (mut head, body) = connection.handler.respond(request).await.into_parts();
     Ok(match body {
@@ -93,7 +96,8 @@ pub(crate) async fn exchange(
     })
 }
 
-/// RFC 9112 §3.2, which hyper leaves to the application.
+/// Whether a request has one Host header, or none in a version other than HTTP/1.1. RFC 9112 §3.2 requires this check,
+/// which hyper leaves to the application.
 fn has_valid_host_count(head: &Parts) -> bool {
     match head.headers.get_all(HOST).iter().count() {
         0 => head.version != Version::HTTP_11,
@@ -107,12 +111,14 @@ fn bad_request(cause: &str) -> Response {
     response
 }
 
+/// Reads a whole body and its trailers into `request`, but keeps only the first `limit` bytes.
 async fn read_body(mut body: Incoming, limit: usize, request: &mut Request) -> hyper::Result<()> {
     while let Some(frame) = body.frame().await {
         match frame?.into_data() {
             Ok(data) => {
                 request.body_bytes += data.len() as u64;
-                request.body.extend_from_slice(data.get(..limit - request.body.len()).unwrap_or(&data));
+                let room = limit - request.body.len();
+                request.body.extend_from_slice(data.get(..room).unwrap_or(&data));
             }
             Err(frame) => request.trailers = frame.into_trailers().unwrap_or_default(),
         }
@@ -127,6 +133,10 @@ fn finish(mut response: Response, is_head: bool) -> WireResponse {
         let length = response.body().len();
         response.headers_mut().insert(CONTENT_LENGTH, length.into());
     }
-    response
-        .map(|body| if has_content && !is_head { Full::from(body) } else { Full::default() }.boxed_unsync())
+
+    let sends_body = has_content && !is_head;
+    response.map(|body| {
+        let body = if sends_body { Full::from(body) } else { Full::default() };
+        body.boxed_unsync()
+    })
 }
