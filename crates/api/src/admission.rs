@@ -44,7 +44,7 @@ pub const MAX_DIAGNOSTICS_PER_RULE: usize = 100;
 pub struct AdmissionResult {
     /// The object with defaults applied, or `None` if it was rejected or its kind is not supported.
     pub object: Option<Object>,
-    /// Its key, if that can be determined.
+    /// The object's key, if that can be determined.
     pub key: Option<ObjectKey>,
     /// The diagnostics, in field order where possible.
     pub diagnostics: Vec<Diagnostic>,
@@ -78,6 +78,7 @@ fn admit_with(status: Status, value: Value) -> AdmissionResult {
             return AdmissionResult { object: None, key: None, diagnostics };
         }
     };
+
     let kind = identity.kind;
     let mut fields = match value {
         Value::Object(fields) => fields,
@@ -86,16 +87,21 @@ fn admit_with(status: Status, value: Value) -> AdmissionResult {
     if status == Status::Dropped {
         fields.remove("status");
     }
+
     let mut ctx = ValidationContext::default();
     metadata::normalise(kind, &mut fields, &mut ctx);
     let key = key_of(kind, &fields);
+    // Without a key, diagnostics name the object by whichever identifying fields it has.
     let document = key.is_none().then(|| Box::new(identify::document(&fields)));
-    (ctx.kind, ctx.role) = (Some(kind), Role::of(kind, &fields));
-    let object = match served(kind, identity.version) {
+    ctx.kind = Some(kind);
+    ctx.role = Role::of(kind, &fields);
+
+    let decoded = match served(kind, identity.version) {
         Some(served) => admit_crd(kind, served, status, fields, &mut ctx),
         None => core_kinds::admit(kind, fields, &mut ctx),
     };
-    let object = object.filter(|_| !ctx.has_error());
+    let object = if ctx.has_error() { None } else { decoded };
+
     // An Ingress is admitted even without a name.
     let key = key.or_else(|| object.as_ref().map(Object::key));
     let mut diagnostics = ctx.diagnostics.into_vec();
@@ -106,6 +112,7 @@ fn admit_with(status: Status, value: Value) -> AdmissionResult {
     AdmissionResult { object, key, diagnostics }
 }
 
+/// Admits an object whose kind has a CRD. `None` if it is rejected.
 fn admit_crd(
     kind: Kind,
     served: &ServedVersion,
@@ -118,9 +125,13 @@ fn admit_crd(
     prune::prune(schema, &mut value, ctx);
     prune::prune_nulls(schema, &mut value);
     defaults::set(schema, &mut value);
-    if let (Status::Dropped, Some(fields)) = (status, value.as_object_mut()) {
+
+    if status == Status::Dropped
+        && let Some(fields) = value.as_object_mut()
+    {
         fields.remove("status"); // defaulting added a "Pending" status
     }
+
     metadata::validate(kind, &value, ctx);
     structure::validate(schema, &value, ctx);
     if !ctx.block_cel {
@@ -129,6 +140,7 @@ fn admit_crd(
     if ctx.has_error() {
         return None;
     }
+
     earlier_releases::convert(kind, &mut value, ctx);
     match (served.read)(value) {
         Ok(object) => Some(object),
@@ -139,6 +151,7 @@ fn admit_crd(
     }
 }
 
+/// The key of an object. `None` if it has no name.
 fn key_of(kind: Kind, fields: &Map<String, Value>) -> Option<ObjectKey> {
     let metadata = fields.get("metadata")?;
     let text = |name| metadata.get(name).and_then(Value::as_str);
@@ -222,6 +235,7 @@ impl Default for ValidationContext {
 }
 
 impl ValidationContext {
+    /// Adds a diagnostic about the value being validated.
     fn report(&mut self, rule: &'static crate::diagnostic::Rule, message: impl Into<String>) {
         self.push(Diagnostic::new(rule, self.path.clone(), message));
     }
@@ -231,6 +245,7 @@ impl ValidationContext {
         self.diagnostics.push(diagnostic);
     }
 
+    /// Runs `visit` with the path extended by one step.
     fn within<T>(&mut self, step: Step, visit: impl FnOnce(&mut Self) -> T) -> T {
         self.path.push(step);
         let result = visit(self);

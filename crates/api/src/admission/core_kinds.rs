@@ -33,6 +33,7 @@ use crate::{
 /// The label that holds every Namespace's own name.
 const NAMESPACE_NAME_LABEL: &str = "kubernetes.io/metadata.name";
 
+/// Admits an object of a built-in kind. `None` if it cannot be decoded. Other errors are only reported to `ctx`.
 pub(super) fn admit(
     kind: Kind,
     mut fields: Map<String, Value>,
@@ -41,17 +42,20 @@ pub(super) fn admit(
     if kind == Kind::Ingress {
         return Some(ingresses::read(&Value::Object(fields)).into());
     }
+
     fields.insert("apiVersion".to_owned(), Value::from(kind.api_version()));
     match kind {
         Kind::Secret => secrets::normalise(&mut fields, ctx),
         Kind::ConfigMap => config_maps::normalise(&mut fields),
         _ => {}
     }
+
     let value = Value::Object(fields);
     metadata::validate(kind, &value, ctx);
     if ctx.has_error() {
         return None; // decoding would repeat the errors, less clearly
     }
+
     let object = match kind {
         Kind::Service => {
             let mut service: Service = decode::read(&value, ctx)?;
@@ -100,6 +104,7 @@ fn remove_line_breaks(base64: &mut String) {
     base64.retain(|c| c != '\n' && c != '\r');
 }
 
+/// Reports that the field at a path is required.
 fn missing(path: FieldPath, ctx: &mut ValidationContext) {
     let name = match path.steps().last() {
         Some(Step::Field(name) | Step::Key(name)) => name.clone(),
@@ -108,6 +113,7 @@ fn missing(path: FieldPath, ctx: &mut ValidationContext) {
     ctx.push(Diagnostic::new(&REQUIRED, path, format!("{name} is required")));
 }
 
+/// Reports an invalid value at a path.
 fn reject(path: FieldPath, message: impl Into<String>, ctx: &mut ValidationContext) {
     ctx.push(Diagnostic::new(&CORE_OBJECT, path, message));
 }

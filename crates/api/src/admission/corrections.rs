@@ -10,18 +10,21 @@ use crate::{
 /// A suggested fix, if a common mistake explains why the value does not match.
 pub(super) fn correction(limits: &TextLimits, value: &str) -> Option<String> {
     let pattern = limits.pattern?;
-    let mut candidates = general_fixes(value).into_iter().chain(pattern_specific_fix(pattern, value));
-    let fitting = candidates.find_map(|(change, candidate)| {
-        let candidate =
-            candidate.filter(|candidate| !candidate.is_empty() && limits.check(candidate).is_ok())?;
-        Some(format!("{change}: {candidate}"))
-    });
-    fitting.or_else(|| wrong_field_hint(pattern, value))
+    for (change, fixed) in general_fixes(value).into_iter().chain(pattern_specific_fix(pattern, value)) {
+        if let Some(fixed) = fixed
+            && !fixed.is_empty()
+            && limits.check(&fixed).is_ok()
+        {
+            return Some(format!("{change}: {fixed}"));
+        }
+    }
+    wrong_field_hint(pattern, value)
 }
 
 /// The description of a fix, and the fixed value if it applies.
 type Candidate = (&'static str, Option<String>);
 
+/// The fixes that are tried for any pattern, in order.
 fn general_fixes(value: &str) -> [Candidate; 5] {
     let lower = value.to_lowercase();
     let is_port = |port: &str| !port.is_empty() && port.bytes().all(|byte| byte.is_ascii_digit());

@@ -21,13 +21,17 @@ pub(super) fn set(schema: &Schema, value: &mut Value) {
             }
         }
         (Shape::Map { values: schema, .. }, Value::Object(entries)) => {
-            entries.values_mut().for_each(|value| set(schema, value));
+            for value in entries.values_mut() {
+                set(schema, value);
+            }
         }
         (Shape::List(list), Value::Array(items)) => {
             // Stop once no more diagnostics would be shown: a list that long is rejected anyway, and a default can
             // be hundreds of times the size of `{}`.
             let reported = list.max_items.map_or(usize::MAX, |max| max + MAX_DIAGNOSTICS_PER_RULE);
-            items.iter_mut().take(reported).for_each(|item| set(&list.items, item));
+            for item in items.iter_mut().take(reported) {
+                set(&list.items, item);
+            }
         }
         _ => {}
     }

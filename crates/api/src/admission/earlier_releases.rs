@@ -31,27 +31,40 @@ fn convert_within(parent: &mut Value, path: impl Fn() -> FieldPath, ctx: &mut Va
     }
 }
 
-/// Returns the dropped fields, each with the reason.
+/// Replaces `sessionName` and `cookieConfig` with `cookie` or `header`. Returns the dropped fields, each with the
+/// reason.
 fn convert_session(session: &mut Map<String, Value>) -> Vec<(&'static str, &'static str)> {
     let mut dropped = Vec::new();
     if session.remove("idleTimeout").is_some() {
         dropped.push(("idleTimeout", "it was removed in Gateway API v1.6"));
     }
-    let (name, config) = (session.remove("sessionName"), session.remove("cookieConfig"));
+
+    let session_name = session.remove("sessionName");
+    let config = session.remove("cookieConfig");
     if session.contains_key("cookie") || session.contains_key("header") {
         let why = "cookie and header replace it since Gateway API v1.7";
-        dropped.extend(name.map(|_| ("sessionName", why)));
-        dropped.extend(config.map(|_| ("cookieConfig", why)));
+        if session_name.is_some() {
+            dropped.push(("sessionName", why));
+        }
+        if config.is_some() {
+            dropped.push(("cookieConfig", why));
+        }
         return dropped;
     }
-    let (is_named, name) = (name.is_some(), name.and_then(|name| HeaderName::new(name.as_str()?).ok()));
-    if is_named && name.is_none() {
+
+    let valid_name = session_name.as_ref().and_then(|name| HeaderName::new(name.as_str()?).ok());
+    if session_name.is_some() && valid_name.is_none() {
         dropped.push(("sessionName", "it is not a valid name for a cookie or header"));
     }
-    let name = name.as_ref().map(HeaderName::as_str);
+    let name = valid_name.as_ref().map(HeaderName::as_str);
+
     if session.get("type").is_some_and(|session_type| session_type == "Header") {
-        dropped.extend(config.map(|_| ("cookieConfig", "the type is Header")));
-        session.extend(name.map(|name| ("header".to_owned(), json!({"name": name}))));
+        if config.is_some() {
+            dropped.push(("cookieConfig", "the type is Header"));
+        }
+        if let Some(name) = name {
+            session.insert("header".to_owned(), json!({"name": name}));
+        }
     } else {
         let lifetime = config.as_ref().and_then(|config| config.get("lifetimeType")?.as_str());
         let cookie = json!({"name": name, "path": "/", "lifetimeType": lifetime.unwrap_or("Session")});

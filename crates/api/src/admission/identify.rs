@@ -26,10 +26,12 @@ pub(super) struct Identity {
     pub(super) version: &'static str,
 }
 
+/// The kind and version of an object. Fails with the diagnostic for a kind or version that is not read.
 pub(super) fn identify(value: &Value) -> Result<Identity, Box<Diagnostic>> {
     if is_meant_as_ingress(value) {
         return Ok(Identity { kind: Kind::Ingress, version: "v1" });
     }
+
     let missing = |field: &str| {
         let message = format!("{field} is missing");
         Box::new(Diagnostic::new(&NO_KIND, FieldPath::of(field), message))
@@ -37,26 +39,31 @@ pub(super) fn identify(value: &Value) -> Result<Identity, Box<Diagnostic>> {
     let api_version = text(value, "apiVersion").ok_or_else(|| missing("apiVersion"))?;
     let kind_name = text(value, "kind").ok_or_else(|| missing("kind"))?;
     let (group, version) = api_version.split_once('/').unwrap_or(("", api_version));
+
     if group == NETWORKING && matches!(kind_name, "Ingress" | "IngressClass") && version != "v1" {
         let message = format!("{kind_name} is not read as {api_version}");
         let diagnostic = Diagnostic::new(&INGRESS_NOT_READ, FieldPath::of("apiVersion"), message);
         return Err(Box::new(diagnostic.with_hint(format!("write it as {NETWORKING}/v1"))));
     }
-    let kind = Kind::of(group, kind_name).ok_or_else(|| {
-        Box::new(unsupported::with_targets(*not_read(api_version, group, kind_name), value))
-    })?;
+
+    let Some(kind) = Kind::of(group, kind_name) else {
+        return Err(Box::new(unsupported::with_targets(*not_read(api_version, group, kind_name), value)));
+    };
     let served = match kind.former().filter(|former| former.group == group) {
-        Some(former) => kind.versions().first().filter(|_| version == former.version),
+        // The one version of a kind's former group is read as its first current version.
+        Some(former) if version == former.version => kind.versions().first(),
+        Some(_) => None,
         None => kind.versions().iter().find(|served| **served == version),
     };
-    served
-        .map(|version| Identity { kind, version })
-        .ok_or_else(|| Box::new(not_served(kind, api_version, version)))
+    match served {
+        Some(version) => Ok(Identity { kind, version }),
+        None => Err(Box::new(not_served(kind, api_version, version))),
+    }
 }
 
-/// Also with a removed version or a typo, since its paths must then fail instead of falling through to broader ones.
+/// Whether an object is an Ingress, even with a removed version or a typo. Its paths must then fail, instead of falling
+/// through to broader ones.
 fn is_meant_as_ingress(value: &Value) -> bool {
-    let is_near = |distance, text, name| nearest_within(distance, text, std::iter::once(name)).is_some();
     let group = text(value, "apiVersion").and_then(|text| text.split('/').next()).unwrap_or_default();
     let is_intended = match text(value, "kind") {
         Some(kind) => is_near(1, kind, "Ingress") && (!group.contains('.') || is_near(2, group, NETWORKING)),
@@ -65,6 +72,16 @@ fn is_meant_as_ingress(value: &Value) -> bool {
     is_intended && value.get("spec").is_some()
 }
 
+/// Whether a text is within an edit distance of a name.
+fn is_near(distance: usize, text: &str, name: &'static str) -> bool {
+    nearest_within(distance, text, std::iter::once(name)).is_some()
+}
+
+/// The group that an `apiVersion` is meant to name. One with a dot and no version, such as `gateway.networking.k8s.io`,
+/// would otherwise read as a version of the core group.
+fn intended_group<'a>(api_version: &'a str, group: &'a str) -> &'a str {
+    if group.is_empty() && api_version.contains('.') { api_version } else { group }
+}
 fn text<'a>(value: &'a Value, field: &str) -> Option<&'a str> {
     value.get(field).and_then(Value::as_str).filter(|text| !text.is_empty())
 }
@@ -102,22 +119,23 @@ fn not_read(api_version: &str, group: &str, kind: &str) -> Box<Diagnostic> {
     if let Some(diagnostic) = misspelt.or_else(|| no_such_kind(api_version, group, kind)) {
         return Box::new(diagnostic);
     }
-    let of_group = match group {
+
+    let group_text = match group {
         "" => "the core group".to_owned(),
         group => format!("group {group}"),
     };
-    let found =
-        |rule| Diagnostic::new(rule, FieldPath::of("kind"), format!("{kind} of {of_group} is not read"));
+    let diagnostic =
+        |rule| Diagnostic::new(rule, FieldPath::of("kind"), format!("{kind} of {group_text} is not read"));
     Box::new(if let Some(name) = nearest(kind, names_in(group)) {
-        found(&KIND_WITHOUT_EFFECT).with_hint(format!("did you mean {name}?"))
+        diagnostic(&KIND_WITHOUT_EFFECT).with_hint(format!("did you mean {name}?"))
     } else if EXTENSION_GROUPS.contains(&group) {
-        found(&KIND_WITHOUT_EFFECT)
+        diagnostic(&KIND_WITHOUT_EFFECT)
     } else if let Some(known) = Kind::ALL.iter().find(|known| known.as_str() == kind)
         && is_kubernetes_group(group)
     {
-        found(&KIND_WITHOUT_EFFECT).with_hint(format!("use apiVersion: {}", known.api_version()))
+        diagnostic(&KIND_WITHOUT_EFFECT).with_hint(format!("use apiVersion: {}", known.api_version()))
     } else {
-        found(&KIND_NOT_READ)
+        diagnostic(&KIND_NOT_READ)
     })
 }
 
@@ -133,13 +151,12 @@ fn is_kubernetes_group(group: &str) -> bool {
 /// The error for a Gateway API kind that does not exist: an unknown kind in its group, or a known kind in a wrong
 /// or missing group.
 fn no_such_kind(api_version: &str, group: &str, kind: &str) -> Option<Diagnostic> {
-    let known = names_in(GATEWAY_API).any(|name| name == kind);
-    // `apiVersion: gateway.networking.k8s.io` reads as a version of the core group.
-    let group = if group.is_empty() && api_version.contains('.') { api_version } else { group };
-    let is_typo = group != GATEWAY_API
-        && nearest_within(MAX_GROUP_TYPO_DISTANCE, group, std::iter::once(GATEWAY_API)).is_some();
+    let is_gateway_api_kind = names_in(GATEWAY_API).any(|name| name == kind);
+    let group = intended_group(api_version, group);
+    let is_typo = group != GATEWAY_API && is_near(MAX_GROUP_TYPO_DISTANCE, group, GATEWAY_API);
     let intended = nearest(kind, names_in(GATEWAY_API));
-    let (field, hint) = if known && (is_typo || is_kubernetes_group(group)) {
+
+    let (field, hint) = if is_gateway_api_kind && (is_typo || is_kubernetes_group(group)) {
         ("apiVersion", Some(format!("did you mean apiVersion: {GATEWAY_API}/v1?")))
     } else if group == GATEWAY_API {
         ("kind", intended.map(|name| format!("did you mean {name}?")))
@@ -151,6 +168,7 @@ fn no_such_kind(api_version: &str, group: &str, kind: &str) -> Option<Diagnostic
     } else {
         return None;
     };
+
     let message = format!("there is no kind {kind} in {api_version}");
     let diagnostic = Diagnostic::new(&NO_SUCH_KIND, FieldPath::of(field), message);
     Some(match hint {
@@ -164,11 +182,14 @@ fn no_such_kind(api_version: &str, group: &str, kind: &str) -> Option<Diagnostic
 fn misspelt_policy(api_version: &str, group: &str, kind: &str) -> Option<Diagnostic> {
     let name = nearest(kind, names_in(ENVOY_GATEWAY))?;
     let intended = Kind::of(ENVOY_GATEWAY, name).filter(|intended| intended.can_protect())?;
-    let group = if group.is_empty() && api_version.contains('.') { api_version } else { group };
-    let is_typo = nearest_within(MAX_GROUP_TYPO_DISTANCE, group, std::iter::once(ENVOY_GATEWAY)).is_some();
-    let is_intended = is_typo || name == kind && (group.is_empty() || group == GATEWAY_API);
+    let group = intended_group(api_version, group);
+    let is_near_group = is_near(MAX_GROUP_TYPO_DISTANCE, group, ENVOY_GATEWAY);
+    let has_only_wrong_group = name == kind && (group.is_empty() || group == GATEWAY_API);
+    if !is_near_group && !has_only_wrong_group {
+        return None;
+    }
     let field = if name == kind { "apiVersion" } else { "kind" };
     let message = format!("there is no kind {kind} in {api_version}");
     let hint = format!("did you mean {name} of {}?", intended.api_version());
-    is_intended.then(|| Diagnostic::new(&NO_SUCH_KIND, FieldPath::of(field), message).with_hint(hint))
+    Some(Diagnostic::new(&NO_SUCH_KIND, FieldPath::of(field), message).with_hint(hint))
 }

@@ -27,17 +27,25 @@ pub(super) fn normalise(kind: Kind, fields: &mut Map<String, Value>, ctx: &mut V
         *metadata = Value::Object(Map::new());
     }
     let Some(metadata) = metadata.as_object_mut() else { return };
+
     for field in ["labels", "annotations"] {
-        let map = metadata.get_mut(field).and_then(Value::as_object_mut);
-        for value in map.into_iter().flat_map(Map::values_mut).filter(|value| value.is_null()) {
+        let Some(Value::Object(entries)) = metadata.get_mut(field) else { continue };
+        for value in entries.values_mut().filter(|value| value.is_null()) {
             *value = Value::from("");
         }
     }
-    let given = metadata.get("namespace");
-    let is_absent = given.is_none_or(|value| value.is_null() || value.as_str() == Some(""));
-    if kind.is_namespaced() && is_absent {
-        metadata.insert("namespace".to_owned(), Value::from("default"));
-    } else if !kind.is_namespaced() && metadata.remove("namespace").is_some() && !is_absent {
+
+    let has_namespace =
+        metadata.get("namespace").is_some_and(|value| !value.is_null() && value.as_str() != Some(""));
+    if kind.is_namespaced() {
+        if !has_namespace {
+            metadata.insert("namespace".to_owned(), Value::from("default"));
+        }
+        return;
+    }
+
+    metadata.remove("namespace");
+    if has_namespace {
         let path = FieldPath::of("metadata").field("namespace");
         let message = format!("{kind} is cluster-scoped");
         ctx.push(Diagnostic::new(&CLUSTER_WIDE, path, message));
@@ -53,10 +61,13 @@ pub(super) fn validate(kind: Kind, object: &Value, ctx: &mut ValidationContext) 
             return ctx.report(&WRONG_TYPE, message);
         };
         if let Err(error) = k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta::read(value.clone()) {
-            let path = FieldPath::of("metadata");
-            let path = error.path.steps().iter().cloned().fold(path, |path, step| path.then(step));
+            let mut path = FieldPath::of("metadata");
+            for step in error.path.steps() {
+                path = path.then(step.clone());
+            }
             return ctx.push(Diagnostic::new(&WRONG_TYPE, path, error.message));
         }
+
         validate_name(kind, metadata, ctx);
         if let Some(namespace) = text(metadata, "namespace") {
             validate_dns("namespace", namespace, NameFormat::Label, ctx);
@@ -104,7 +115,7 @@ fn validate_name(kind: Kind, metadata: &Map<String, Value>, ctx: &mut Validation
 }
 
 fn validate_dns(field: &'static str, name: &str, form: NameFormat, ctx: &mut ValidationContext) {
-    let (is_good, message) = match form {
+    let (is_valid, message) = match form {
         NameFormat::Label => (
             name.len() <= 63 && DNS_LABEL.matches(name),
             "must be at most 63 lower case letters, digits and -, with a letter or digit at both ends",
@@ -119,7 +130,7 @@ fn validate_dns(field: &'static str, name: &str, form: NameFormat, ctx: &mut Val
             "must not be . or .., and not contain / or %",
         ),
     };
-    if !is_good {
+    if !is_valid {
         ctx.within(Step::Field(field.into()), |ctx| {
             ctx.report(&METADATA, format!("{name:?} {message}"));
         });

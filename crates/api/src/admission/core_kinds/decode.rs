@@ -24,10 +24,10 @@ pub(super) fn read<T: DeserializeOwned>(value: &Value, ctx: &mut ValidationConte
             // On failure, the path is left pointing at the offending value.
             let path = std::mem::replace(&mut ctx.path, FieldPath::ROOT);
             let error = error.to_string();
-            let found = value_at(value, &path).unwrap_or(&Value::Null);
+            let offending = value_at(value, &path).unwrap_or(&Value::Null);
             let hint = expected_type(&error)
-                .and_then(|expected_type| structure::spelling_hint(expected_type, found));
-            let diagnostic = Diagnostic::new(&WRONG_TYPE, path, type_error_message(&error, found));
+                .and_then(|expected_type| structure::spelling_hint(expected_type, offending));
+            let diagnostic = Diagnostic::new(&WRONG_TYPE, path, type_error_message(&error, offending));
             ctx.push(match hint {
                 Some(hint) => diagnostic.with_hint(hint),
                 None => diagnostic,
@@ -44,6 +44,7 @@ fn value_at<'a>(value: &'a Value, path: &FieldPath) -> Option<&'a Value> {
     })
 }
 
+/// Deserializes a JSON value, and keeps the context's path at the part that is being read.
 struct TrackingDeserializer<'de, 'f> {
     value: &'de Value,
     ctx: &'f mut ValidationContext,
@@ -126,6 +127,8 @@ impl<'de> MapAccess<'de> for Entries<'de, '_> {
 
     fn next_value_seed<V: DeserializeSeed<'de>>(&mut self, seed: V) -> Result<V::Value, Error> {
         let (key, value) = self.next.take().unwrap_or(("", &Value::Null));
+
+        // A failure skips the `pop`, so that the path tells where it happened.
         self.ctx.path.push((self.step)(key.into()));
         let read = seed.deserialize(TrackingDeserializer { value, ctx: self.ctx })?;
         self.ctx.path.pop();

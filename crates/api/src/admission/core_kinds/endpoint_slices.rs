@@ -25,6 +25,7 @@ pub(super) fn validate(slice: &mut EndpointSlice, ctx: &mut ValidationContext) {
             reject(FieldPath::of("addressType"), message, ctx);
         }
     }
+
     let path = FieldPath::of("endpoints");
     let endpoints = slice.endpoints.as_deref().unwrap_or_default();
     if endpoints.len() > MAX_ENDPOINTS {
@@ -38,10 +39,11 @@ pub(super) fn validate(slice: &mut EndpointSlice, ctx: &mut ValidationContext) {
         if endpoint.addresses.len() > MAX_ADDRESSES {
             reject(path.clone(), format!("must have at most {MAX_ADDRESSES} entries"), ctx);
         }
-        for (index, address) in endpoint.addresses.iter().enumerate() {
-            validate_address(&slice.address_type, address, path.index(index), ctx);
+        for (address_index, address) in endpoint.addresses.iter().enumerate() {
+            validate_address(&slice.address_type, address, path.index(address_index), ctx);
         }
     }
+
     for (index, port) in slice.ports.iter_mut().flatten().enumerate() {
         port.protocol.get_or_insert_with(|| "TCP".to_owned());
         if port.port.is_some_and(|port| !(1..=65_535).contains(&port)) {

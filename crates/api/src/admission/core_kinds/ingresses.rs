@@ -17,6 +17,7 @@ use crate::{FieldPath, Kind};
 
 const CLASS_ANNOTATION: &str = "kubernetes.io/ingress.class";
 
+/// Reads as much of an Ingress as possible. It is never rejected: its errors are listed in `problems`.
 pub(super) fn read(object: &Value) -> Ingress {
     let mut ctx = ValidationContext::default();
     for (name, expected) in [("apiVersion", Kind::Ingress.api_version().as_str()), ("kind", "Ingress")] {
@@ -26,34 +27,36 @@ pub(super) fn read(object: &Value) -> Ingress {
     }
     metadata::validate(Kind::Ingress, object, &mut ctx);
     let decoded = if ctx.has_error() { None } else { decode::read::<v1::Ingress>(object, &mut ctx) };
-    let (written, spec) = (field(object, "metadata"), field(object, "spec"));
+
+    let written_metadata = field(object, "metadata");
+    let spec = field(object, "spec");
+    // The second and third places are common mistakes.
     let class = text(spec, "ingressClassName")
         .or_else(|| text(spec, "ingressClass"))
         .or_else(|| text(object, "ingressClassName"))
-        .or_else(|| text(field(written, "annotations"), CLASS_ANNOTATION));
+        .or_else(|| text(field(written_metadata, "annotations"), CLASS_ANNOTATION));
     let default_backend = Some(field(spec, "defaultBackend")).filter(|value| !value.is_null());
+    let rules =
+        items(spec, "rules").iter().enumerate().map(|(index, entry)| rule(index, entry, &mut ctx)).collect();
+
     Ingress {
-        metadata: decoded.map_or_else(|| partial_metadata(written), |decoded| decoded.metadata),
+        metadata: decoded.map_or_else(|| partial_metadata(written_metadata), |decoded| decoded.metadata),
         class: class.map(crate::intern::intern).unwrap_or_default(),
         default_backend: default_backend.map(backend),
-        rules: items(spec, "rules")
-            .iter()
-            .enumerate()
-            .map(|(index, one)| rule(index, one, &mut ctx))
-            .collect(),
+        rules,
         tls: items(spec, "tls").iter().map(tls).collect(),
         problems: ctx.diagnostics.into_vec(),
     }
 }
 
-/// What serving needs of metadata that is invalid. An API server may have accepted it, and its protections must stay.
+/// The parts of invalid metadata that serving needs. An API server may have accepted the Ingress, and the protections
+/// in its annotations must stay.
 fn partial_metadata(metadata: &Value) -> ObjectMeta {
-    let name = |name| text(metadata, name).map(str::to_owned);
-    let annotations = field(metadata, "annotations").as_object().into_iter().flatten();
-    let annotations = annotations.filter_map(|(key, value)| Some((key.clone(), value.as_str()?.to_owned())));
+    let entries = field(metadata, "annotations").as_object().into_iter().flatten();
+    let annotations = entries.filter_map(|(key, value)| Some((key.clone(), value.as_str()?.to_owned())));
     ObjectMeta {
-        name: name("name"),
-        namespace: name("namespace"),
+        name: text(metadata, "name").map(str::to_owned),
+        namespace: text(metadata, "namespace").map(str::to_owned),
         annotations: Some(annotations.collect()),
         creation_timestamp: serde_json::from_value(field(metadata, "creationTimestamp").clone()).ok(),
         ..ObjectMeta::default()
@@ -66,17 +69,18 @@ fn rule(index: usize, rule: &Value, ctx: &mut ValidationContext) -> IngressRule 
         let at = FieldPath::of("spec").field("rules").index(index).field("host");
         reject(at, format!("{host:?} is not a DNS name in lower case"), ctx);
     }
-    // `paths` may be indented as far as `http`.
+
+    // `paths` may be indented as far as `http` by mistake.
     let entries = items(field(rule, "http"), "paths").iter().chain(items(rule, "paths"));
-    let (mut paths, mut alternatives) = (Vec::new(), Vec::new());
-    for (number, entry) in entries.enumerate() {
-        let path = path((index, number), entry, ctx);
-        // Without a type, it keeps the requests of each that it may have meant.
+    let mut paths = Vec::new();
+    let mut alternatives = Vec::new();
+    for (path_index, entry) in entries.enumerate() {
+        let path = path((index, path_index), entry, ctx);
+        // A path without a valid type keeps the requests of each type that it may have meant.
         if path_type(entry).is_none() {
-            alternatives.extend(
-                [PathType::Exact, PathType::Prefix]
-                    .map(|path_type| IngressPath { path_type, ..path.clone() }),
-            );
+            for path_type in [PathType::Exact, PathType::Prefix] {
+                alternatives.push(IngressPath { path_type, ..path.clone() });
+            }
         }
         paths.push(path);
     }
@@ -92,13 +96,16 @@ fn path_type(entry: &Value) -> Option<PathType> {
     }
 }
 
+/// Reads an entry of `paths`. `indexes` are that of its rule, and its own.
 fn path(indexes: (usize, usize), entry: &Value, ctx: &mut ValidationContext) -> IngressPath {
     let path_type = path_type(entry).unwrap_or_else(|| {
         reject(path_field(indexes).field("pathType"), "must be Exact, Prefix or ImplementationSpecific", ctx);
         PathType::ImplementationSpecific
     });
+
     let written = text(entry, "path").unwrap_or_default();
-    if !(written.starts_with('/') || written.is_empty() && path_type == PathType::ImplementationSpecific) {
+    let is_validly_omitted = written.is_empty() && path_type == PathType::ImplementationSpecific;
+    if !written.starts_with('/') && !is_validly_omitted {
         reject(path_field(indexes).field("path"), "must start with /", ctx);
     }
     let path = format!("/{}", written.strip_prefix('/').unwrap_or(written)).into();
@@ -110,9 +117,10 @@ fn backend(backend: &Value) -> IngressBackend {
     let port = field(service, "port");
     let number = || Some(BackendPort::Number(field(port, "number").as_u64()?.try_into().ok()?));
     let port = text(port, "name").map(|name| BackendPort::Name(name.into())).or_else(number);
-    text(service, "name")
-        .zip(port)
-        .map_or(IngressBackend::Other, |(name, port)| IngressBackend::Service(name.into(), port))
+    match (text(service, "name"), port) {
+        (Some(name), Some(port)) => IngressBackend::Service(name.into(), port),
+        _ => IngressBackend::Other,
+    }
 }
 
 fn tls(entry: &Value) -> IngressTls {
@@ -123,13 +131,18 @@ fn tls(entry: &Value) -> IngressTls {
     }
 }
 
-/// A field, also if its name is misspelt or its object has a stray dash. Null if there is none.
+/// A field of an object, also if its name is misspelt by one character, or a stray dash has made the object the first
+/// item of a list. Null if there is no such field.
 fn field<'a>(object: &'a Value, name: &str) -> &'a Value {
     let object = object.get(0).unwrap_or(object);
-    let misspelt = || object.get(nearest_within(1, name, object.as_object()?.keys().map(String::as_str))?);
+    let misspelt = || {
+        let keys = object.as_object()?.keys().map(String::as_str);
+        object.get(nearest_within(1, name, keys)?)
+    };
     object.get(name).or_else(misspelt).unwrap_or(&Value::Null)
 }
 
+/// A field that is a string and not empty.
 fn text<'a>(object: &'a Value, name: &str) -> Option<&'a str> {
     field(object, name).as_str().filter(|text| !text.is_empty())
 }

@@ -49,15 +49,17 @@ fn validate_entry(is_base64: bool, value: &mut Value, path: FieldPath, ctx: &mut
     }
 }
 
-/// A Secret of type kubernetes.io/tls must have a certificate and a key, though they may be empty.
+/// Checks the names of the keys. A Secret of type kubernetes.io/tls must also have a certificate and a key, though they
+/// may be empty.
 pub(super) fn validate(secret: &Secret, ctx: &mut ValidationContext) {
     for key in secret.data.keys() {
-        let is_valid = key.chars().all(|c| c.is_ascii_alphanumeric() || "-_.".contains(c));
-        if !is_valid || key.is_empty() || key.len() > 253 || matches!(&**key, "." | "..") {
+        let has_valid_characters = key.chars().all(|c| c.is_ascii_alphanumeric() || "-_.".contains(c));
+        if !has_valid_characters || key.is_empty() || key.len() > 253 || matches!(&**key, "." | "..") {
             let message = "keys must be at most 253 letters, digits, -, _ and .";
             reject(FieldPath::of("data").key(key), message, ctx);
         }
     }
+
     if &*secret.secret_type == "kubernetes.io/tls" {
         for key in ["tls.crt", "tls.key"] {
             if secret.get(key).is_none() {

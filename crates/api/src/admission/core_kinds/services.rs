@@ -18,11 +18,13 @@ pub(super) fn validate(service: &mut Service, ctx: &mut ValidationContext) {
             format!("must be ClusterIP, NodePort, LoadBalancer or ExternalName, not {service_type:?}");
         reject(path.field("type"), message, ctx);
     }
+
     let needs_ports = service_type != "ExternalName" && spec.cluster_ip.as_deref() != Some("None");
     let ports = spec.ports.get_or_insert_default();
     if ports.is_empty() && needs_ports {
         missing(path.field("ports"), ctx);
     }
+
     for port in ports.iter_mut() {
         port.protocol.get_or_insert_with(|| "TCP".to_owned());
         port.target_port.get_or_insert(IntOrString::Int(port.port));
@@ -44,6 +46,7 @@ fn validate_ports(ports: &[ServicePort], path: &FieldPath, ctx: &mut ValidationC
                 reject(path.field("protocol"), message, ctx);
             }
         }
+
         match port.name.as_deref().unwrap_or_default() {
             "" if ports.len() > 1 => missing(path.field("name"), ctx),
             "" => {}
@@ -53,6 +56,7 @@ fn validate_ports(ports: &[ServicePort], path: &FieldPath, ctx: &mut ValidationC
             }
             _ => {}
         }
+
         let earlier = ports.iter().take(index);
         for other in earlier {
             let has_name = port.name.as_deref().is_some_and(|name| !name.is_empty());

@@ -13,6 +13,7 @@ pub(super) fn validate(metadata: &Map<String, Value>, ctx: &mut ValidationContex
     if metadata.get("generation").and_then(integer).is_some_and(|generation| generation < 0) {
         report("generation", "must not be negative", ctx);
     }
+
     for finalizer in list(metadata, "finalizers").filter_map(Value::as_str) {
         if !is_qualified_name(finalizer) {
             let message = format!(
@@ -21,10 +22,12 @@ pub(super) fn validate(metadata: &Map<String, Value>, ctx: &mut ValidationContex
             report("finalizers", &message, ctx);
         }
     }
-    let has = |finalizer: &str| list(metadata, "finalizers").any(|found| found == finalizer);
+
+    let has = |finalizer: &str| list(metadata, "finalizers").any(|listed| listed == finalizer);
     if has("orphan") && has("foregroundDeletion") {
         report("finalizers", "orphan and foregroundDeletion are mutually exclusive", ctx);
     }
+
     ctx.within(Step::Field("ownerReferences".into()), |ctx| {
         for (index, owner) in list(metadata, "ownerReferences").enumerate() {
             ctx.within(Step::Index(index), |ctx| validate_owner(owner, ctx));
