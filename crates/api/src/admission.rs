@@ -94,7 +94,7 @@ fn admit_with(status: Status, value: Value) -> AdmissionResult {
     // Without a key, diagnostics name the object by whichever identifying fields it has.
     let document = key.is_none().then(|| Box::new(identify::document(&fields)));
     ctx.kind = Some(kind);
-    ctx.role = Role::of(kind, &fields);
+    ctx.role = Role::for_object(kind, &fields);
 
     let decoded = match served(kind, identity.version) {
         Some(served) => admit_crd(kind, served, status, fields, &mut ctx),

@@ -30,15 +30,15 @@ object! {
     /// The spec of a Backend.
     #[derive(Eq)]
     pub struct BackendSpec {
-        /// Where its endpoints come from.
+        /// Where the Backend's endpoints come from.
         pub backend_type as "type": BackendType = json!("Endpoints"),
         /// The endpoints.
         pub endpoints: Vec<BackendEndpoint> [.items(1, 256).rules(&[&backends::FQDN_UNMIXED])],
-        /// The Service whose endpoints it has.
+        /// The Service whose endpoints the Backend has.
         pub kubernetes_service as "kubernetesService": Option<KubernetesServiceRef>,
         /// The protocols that the endpoints support besides HTTP/1.1.
         pub app_protocols as "appProtocols": Vec<AppProtocol>,
-        /// Whether it is used only when the rule's other backends are unhealthy.
+        /// Whether the Backend is used only when the rule's other backends are unhealthy.
         pub fallback: Option<bool>,
         /// Upstream TLS settings.
         pub tls: Option<BackendTls> [.security_block()],
@@ -64,7 +64,7 @@ object! {
     pub struct KubernetesServiceRef {
         /// The name of the Service.
         pub name: ObjectName,
-        /// Its port.
+        /// The port of the Service.
         pub port: PortNumber,
     }
 }
@@ -205,7 +205,7 @@ object! {
     /// The status of a Backend.
     #[derive(Eq, Default)]
     pub struct BackendStatus {
-        /// Its conditions.
+        /// The Backend's conditions.
         pub conditions: Vec<Condition> [.max_items(MAX_CONDITIONS).unique_by(&["type"])],
     }
 }

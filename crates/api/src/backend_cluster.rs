@@ -37,9 +37,9 @@ object! {
         pub namespace: Option<Namespace>,
         /// The port of the backend.
         pub port: Option<PortNumber>,
-        /// Its weight.
+        /// The weight of the backend.
         pub weight: u32 [.range(0, 1_000_000)] = json!(1),
-        /// Whether it is used only when others are unhealthy.
+        /// Whether the backend is used only when others are unhealthy.
         pub fallback: Option<bool>,
     }
     reference namespaced;

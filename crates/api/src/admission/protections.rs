@@ -35,22 +35,21 @@ pub(super) enum Role {
     Other,
     /// A policy that protects its targets: every unknown field of its spec is an error.
     ProtectingPolicy,
-    /// A route with a protecting filter, or an HTTPRouteFilter. If a typo changes what it matches, requests go to a broader route instead.
+    /// A route with a protecting filter, or an HTTPRouteFilter. If a typo changes what the route matches, requests go
+    /// to a broader route instead.
     ProtectedRoute,
 }
 
 impl Role {
-    pub(super) fn of(kind: Kind, object: &Map<String, Value>) -> Self {
+    pub(super) fn for_object(kind: Kind, object: &Map<String, Value>) -> Self {
+        // A ClientTrafficPolicy counts only if it restricts which clients may connect.
         if kind.can_protect() && (kind != Kind::ClientTrafficPolicy || restricts_tls_clients(object)) {
-            Self::ProtectingPolicy
-        } else if kind == Kind::HttpRouteFilter
-            || kind.is_route()
-                && object.get("spec").is_some_and(|spec| contains_field(spec, &SECURITY_FILTERS))
-        {
-            Self::ProtectedRoute
-        } else {
-            Self::Other
+            return Self::ProtectingPolicy;
         }
+
+        let has_security_filter =
+            kind.is_route() && object.get("spec").is_some_and(|spec| contains_field(spec, &SECURITY_FILTERS));
+        if kind == Kind::HttpRouteFilter || has_security_filter { Self::ProtectedRoute } else { Self::Other }
     }
 }
 
@@ -62,13 +61,13 @@ fn restricts_tls_clients(object: &Map<String, Value>) -> bool {
 
 /// An unknown field.
 pub(super) struct UnknownField<'a> {
-    /// The path of the object that has it.
+    /// The path of the object that has the field.
     pub(super) parent: &'a FieldPath,
     pub(super) name: &'a str,
     /// The closest known field of that object.
     pub(super) intended: Option<&'a str>,
-    /// The field of `spec` that it is, at the wrong indentation: see [`misplaced_spec_field`].
-    pub(super) of_spec: Option<&'a str>,
+    /// The field of `spec` that this one is meant to be, at the wrong indentation: see [`misplaced_spec_field`].
+    pub(super) spec_field: Option<&'a str>,
     pub(super) value: &'a Value,
 }
 
@@ -81,20 +80,33 @@ impl UnknownField<'_> {
         if !is_in_spec && !is_beside_spec(self.parent) {
             return false;
         }
-        let is_inside = role == Role::ProtectingPolicy && (is_in_spec || self.of_spec.is_some())
-            || steps.iter().any(|step| is_field(step, &SECURITY_BLOCKS));
-        let is_misspelling = match self.intended {
+
+        let is_in_protecting_policy =
+            role == Role::ProtectingPolicy && (is_in_spec || self.spec_field.is_some());
+        let is_in_security_block = steps.iter().any(|step| is_field(step, &SECURITY_BLOCKS));
+        let changes_scope = role == Role::ProtectedRoute && self.is_typo_in_route_scope();
+        let contains_protection =
+            contains_field(self.value, &SECURITY_FIELDS) || self.security_annotation().is_some();
+        is_in_protecting_policy
+            || is_in_security_block
+            || self.is_misspelt_protection()
+            || changes_scope
+            || contains_protection
+    }
+
+    /// Whether the field is meant to be a security setting. If its object has no similar field, any such setting
+    /// counts.
+    fn is_misspelt_protection(&self) -> bool {
+        match self.intended {
             Some(intended) => SECURITY_FIELDS.contains(&intended),
             None => nearest_within(1, self.name, SECURITY_FIELDS.iter().copied()).is_some(),
-        };
-        let is_scope = |intended| {
-            ROUTE_SCOPE.contains(&intended) || steps.iter().any(|step| is_field(step, &ROUTE_SCOPE))
-        };
-        let changes_scope =
-            role == Role::ProtectedRoute && self.of_spec.or(self.intended).is_some_and(is_scope);
-        let contains_one =
-            contains_field(self.value, &SECURITY_FIELDS) || self.security_annotation().is_some();
-        is_inside || is_misspelling || changes_scope || contains_one
+        }
+    }
+
+    /// Whether the field is meant to be a route's parents, hostnames or matches, or a field inside them.
+    fn is_typo_in_route_scope(&self) -> bool {
+        let Some(intended) = self.spec_field.or(self.intended) else { return false };
+        ROUTE_SCOPE.contains(&intended) || self.parent.steps().iter().any(|step| is_field(step, &ROUTE_SCOPE))
     }
 
     /// The annotation that restricts what is served, if the field is or contains one.
@@ -104,35 +116,40 @@ impl UnknownField<'_> {
             .find(|name| *name == self.name || contains_field(self.value, &[name]))
     }
 
-    /// How to correct it, if that is apparent. `kind` is that of its object.
+    /// How to correct the field, if that is apparent. `kind` is the kind of the resource that has it.
     pub(super) fn hint(&self, kind: Option<Kind>) -> Option<String> {
         if let Some(name) = self.security_annotation() {
             return Some(format!("{name} belongs under metadata.annotations"));
         }
+        if let Some(name) = self.spec_field {
+            return Some(format!("{name} belongs under spec: move it there, indented"));
+        }
+
         let belongs_in = |policy| {
             kind != Some(policy)
                 && SECURITY_FIELDS.contains(&self.name)
                 && spec_field_names(policy).any(|name| name == self.name)
         };
-        match (self.of_spec, self.intended) {
-            (Some(name), _) => Some(format!("{name} belongs under spec: move it there, indented")),
-            _ if belongs_in(Kind::SecurityPolicy) => {
-                Some(format!("{} belongs in a SecurityPolicy", self.name))
-            }
-            _ if belongs_in(Kind::EnvoyExtensionPolicy) => {
-                Some(format!("{} belongs in an EnvoyExtensionPolicy", self.name))
-            }
-            (None, intended) => intended.map(|intended| format!("did you mean {intended}?")),
+        if belongs_in(Kind::SecurityPolicy) {
+            Some(format!("{} belongs in a SecurityPolicy", self.name))
+        } else if belongs_in(Kind::EnvoyExtensionPolicy) {
+            Some(format!("{} belongs in an EnvoyExtensionPolicy", self.name))
+        } else {
+            self.intended.map(|intended| format!("did you mean {intended}?"))
         }
     }
 }
 
 /// The field of `spec` that an unknown field of the object itself, or of its `metadata`, was meant to be.
 pub(super) fn misplaced_spec_field(kind: Kind, parent: &FieldPath, name: &str) -> Option<&'static str> {
-    is_beside_spec(parent).then(|| nearest_within(1, name, spec_field_names(kind))).flatten()
+    if !is_beside_spec(parent) {
+        return None;
+    }
+    nearest_within(1, name, spec_field_names(kind))
 }
 
-/// Whether a field of `spec` ends up here if it is not indented, or is appended to the wrong block.
+/// Whether `parent` is the object itself or its `metadata`. A field of `spec` ends up there if it is not indented, or
+/// is appended to the wrong block.
 fn is_beside_spec(parent: &FieldPath) -> bool {
     match parent.steps() {
         [] => true,
@@ -145,6 +162,7 @@ fn is_field(step: &Step, names: &[&str]) -> bool {
     matches!(step, Step::Field(name) if names.contains(&&**name))
 }
 
+/// Whether a value has a field with one of these names, at any depth.
 fn contains_field(value: &Value, names: &[&str]) -> bool {
     match value {
         Value::Object(fields) => {

@@ -77,8 +77,10 @@ fn remove_unknown(
     for name in unknown {
         let value = values.remove(&name).unwrap_or_default();
         let intended = nearest(&name, names.iter().copied());
-        let of_spec = ctx.kind.and_then(|kind| misplaced_spec_field(kind, &ctx.path, &name));
-        let field = UnknownField { parent: &ctx.path, name: &name, intended, of_spec, value: &value };
+        let spec_field = ctx.kind.and_then(|kind| misplaced_spec_field(kind, &ctx.path, &name));
+        let field = UnknownField { parent: &ctx.path, name: &name, intended, spec_field, value: &value };
+
+        // A setting of a security block that is indented too little ends up beside that block.
         let is_outdented =
             |block: &Field| values.contains_key(block.name) && block.is_security_block_with(&name);
         let is_error = field.could_hide_protection(ctx.role) || fields.iter().any(is_outdented);
@@ -94,7 +96,7 @@ pub(super) fn report_unknown<'a>(
     ctx: &mut ValidationContext,
 ) {
     let intended = nearest(name, known);
-    let field = UnknownField { parent: &ctx.path, name, intended, of_spec: None, value };
+    let field = UnknownField { parent: &ctx.path, name, intended, spec_field: None, value };
     ctx.push(diagnostic(&field, false, ctx.kind));
 }
 
@@ -124,10 +126,14 @@ pub(super) fn prune_nulls(schema: &Schema, value: &mut Value) {
         }
         (Shape::Map { values: schema, .. }, Value::Object(entries)) => {
             entries.retain(|_, value| !value.is_null());
-            entries.values_mut().for_each(|value| prune_nulls(schema, value));
+            for value in entries.values_mut() {
+                prune_nulls(schema, value);
+            }
         }
         (Shape::List(list), Value::Array(items)) => {
-            items.iter_mut().for_each(|item| prune_nulls(&list.items, item));
+            for item in items {
+                prune_nulls(&list.items, item);
+            }
         }
         _ => {}
     }

@@ -35,7 +35,11 @@ pub const fn is_salvaged(kind: Kind) -> bool {
 /// It has no backends, certificates or settings. Returns `None` for other kinds, or if not even that much is
 /// readable.
 pub fn salvage(key: &ObjectKey, written: &Value) -> Option<Object> {
-    let served = schema_of(key.kind).filter(|_| is_salvaged(key.kind))?;
+    if !is_salvaged(key.kind) {
+        return None;
+    }
+
+    let served = schema_of(key.kind)?;
     let object = repaired(key.kind, served, written);
     let spec = object.get("spec")?;
     let spec = match key.kind {
@@ -51,7 +55,11 @@ pub fn salvage(key: &ObjectKey, written: &Value) -> Option<Object> {
 
 /// The targets that a rejected policy names, each with its section.
 pub fn salvage_targets(key: &ObjectKey, written: &Value) -> Vec<(ObjectKey, Option<Arc<str>>)> {
-    let Some(served) = schema_of(key.kind).filter(|_| key.kind.is_policy()) else { return Vec::new() };
+    if !key.kind.is_policy() {
+        return Vec::new();
+    }
+
+    let Some(served) = schema_of(key.kind) else { return Vec::new() };
     let object = repaired(key.kind, served, written);
     let references = object.get("spec").map(|spec| references(key.kind, spec)).unwrap_or_default();
     let target = |reference: PolicyTargetRef| {
@@ -75,6 +83,7 @@ fn schema_of(kind: Kind) -> Option<&'static ServedVersion> {
     served(kind, kind.versions().first()?)
 }
 
+/// A copy of a rejected object with its clear mistakes repaired, and with defaults.
 fn repaired(kind: Kind, served: &ServedVersion, written: &Value) -> Value {
     let mut object = written.clone();
     repair::move_into_spec(kind, &mut object);
@@ -84,7 +93,7 @@ fn repaired(kind: Kind, served: &ServedVersion, written: &Value) -> Value {
     object
 }
 
-/// The key, plus the metadata that precedence and selectors use.
+/// The metadata of a salvaged object: its key, plus the fields that precedence and selectors use.
 fn metadata(key: &ObjectKey, object: &Value) -> ObjectMeta {
     let mut metadata = ObjectMeta {
         name: Some(key.name.to_string()),
@@ -112,6 +121,7 @@ fn readable_items<T: SchemaType>(object: &Value, name: &str) -> Vec<Value> {
     items(object, name).filter(|item| T::read((*item).clone()).is_ok()).cloned().collect()
 }
 
+/// An object with only these fields.
 fn pick_fields(object: &Value, names: &[&str]) -> Value {
     let fields = names.iter().filter_map(|name| Some(((*name).to_owned(), object.get(name)?.clone())));
     Value::Object(fields.collect())
@@ -137,7 +147,8 @@ fn listener_set(spec: &Value) -> Value {
     json!({"parentRef": spec.get("parentRef"), "listeners": listeners})
 }
 
-/// One listener of such a spec, if it decodes.
+/// A listener with only the port, protocol and hostname of a written one, which accepts no routes. `None` if that does
+/// not decode.
 fn listener(name: &str, written: &Value) -> Option<Value> {
     let mut listener = pick_fields(written, &["hostname", "port", "protocol"]);
     let fields = listener.as_object_mut()?;
@@ -146,9 +157,11 @@ fn listener(name: &str, written: &Value) -> Option<Value> {
     Listener::read(listener.clone()).is_ok().then_some(listener)
 }
 
+/// A policy spec that keeps only the targets.
 fn policy(kind: Kind, spec: &Value) -> Value {
     let references: Vec<Value> = references(kind, spec).iter().filter_map(SchemaType::write).collect();
-    let selectors: Vec<Value> = items(spec, "targetSelectors").flat_map(|one| selectors(kind, one)).collect();
+    let selectors: Vec<Value> =
+        items(spec, "targetSelectors").flat_map(|selector| selectors(kind, selector)).collect();
     json!({"targetRefs": references, "targetSelectors": selectors})
 }
 
@@ -164,17 +177,19 @@ fn kinds(policy: Kind, target: &Value) -> Vec<Kind> {
 /// The targets in `targetRef` and `targetRefs`. An unreadable section name is dropped, so that the whole target is
 /// covered.
 fn references(policy: Kind, spec: &Value) -> Vec<PolicyTargetRef> {
-    let single = spec
-        .get("targetRef")
-        .map(|single| single.as_array().map_or(std::slice::from_ref(single), Vec::as_slice));
+    let in_target_ref = match spec.get("targetRef") {
+        Some(Value::Array(items)) => items.as_slice(), // a stray dash
+        Some(single) => std::slice::from_ref(single),
+        None => &[],
+    };
+
     let mut references = Vec::new();
-    for written in single.into_iter().flatten().chain(items(spec, "targetRefs")) {
+    for written in in_target_ref.iter().chain(items(spec, "targetRefs")) {
         for kind in kinds(policy, written) {
-            let name = written.get("name");
-            let whole =
-                PolicyTargetRef::read(json!({"group": kind.group(), "kind": kind.as_str(), "name": name}));
-            let section_name = field(written, "sectionName");
-            references.extend(whole.ok().map(|whole| PolicyTargetRef { section_name, ..whole }));
+            let whole = json!({"group": kind.group(), "kind": kind.as_str(), "name": written.get("name")});
+            if let Ok(whole) = PolicyTargetRef::read(whole) {
+                references.push(PolicyTargetRef { section_name: field(written, "sectionName"), ..whole });
+            }
         }
     }
     references
@@ -185,12 +200,13 @@ fn references(policy: Kind, spec: &Value) -> Vec<PolicyTargetRef> {
 fn selectors(policy: Kind, written: &Value) -> Vec<Value> {
     let mut requirements = Map::new();
     for name in ["matchLabels", "matchExpressions"] {
-        if let Some(value) =
-            written.get(name).filter(|_| LabelSelector::read(pick_fields(written, &[name])).is_ok())
+        if let Some(value) = written.get(name)
+            && LabelSelector::read(pick_fields(written, &[name])).is_ok()
         {
             requirements.insert(name.to_owned(), value.clone());
         }
     }
+
     let selector = |kind: Kind| {
         let mut selector = requirements.clone();
         selector.insert("group".to_owned(), kind.group().into());

@@ -48,6 +48,7 @@ pub(super) fn validate(schema: &Schema, value: &Value, ctx: &mut ValidationConte
         (Shape::Boolean, _) => report_wrong_type("true or false", value, ctx),
         (Shape::IntOrText(_), _) => report_wrong_type("an integer or a string", value, ctx),
     }
+
     if let Some(fields) = value.as_object() {
         at_most(schema.max_properties, fields.len(), ctx);
         if fields.len() < schema.min_properties {
@@ -97,11 +98,11 @@ pub(super) fn spelling_hint(expected_type: &str, value: &Value) -> Option<String
     }
 }
 
-fn at_most(max: Option<usize>, found: usize, ctx: &mut ValidationContext) {
+fn at_most(max: Option<usize>, count: usize, ctx: &mut ValidationContext) {
     if let Some(max) = max
-        && found > max
+        && count > max
     {
-        ctx.report(&TOO_MANY, format!("must have at most {max} entries, not {found}"));
+        ctx.report(&TOO_MANY, format!("must have at most {max} entries, not {count}"));
     }
 }
 
@@ -114,6 +115,7 @@ fn validate_list(list: &List, items: &[Value], ctx: &mut ValidationContext) {
         };
         ctx.report(&TOO_FEW, message);
     }
+
     let identities: Vec<Option<String>> = match list.unique {
         Unique::Nothing => return,
         Unique::Values => items.iter().map(|item| Some(item.to_string())).collect(),
@@ -152,22 +154,23 @@ fn validate_text(text: &Text, value: &str, ctx: &mut ValidationContext) {
     match text.limits.check(value) {
         Ok(()) => {}
         Err(InvalidText::TooShort { min: 1 }) => ctx.report(&TOO_SHORT, "must not be empty"),
-        Err(broken @ InvalidText::TooShort { .. }) => ctx.report(&TOO_SHORT, broken.to_string()),
-        Err(broken @ InvalidText::TooLong { .. }) => ctx.report(&TOO_LONG, broken.to_string()),
-        // It may be a credential, so it is not quoted.
-        Err(broken @ InvalidText::Pattern { pattern })
+        Err(error @ InvalidText::TooShort { .. }) => ctx.report(&TOO_SHORT, error.to_string()),
+        Err(error @ InvalidText::TooLong { .. }) => ctx.report(&TOO_LONG, error.to_string()),
+        // A header value may be a credential, so it is not quoted.
+        Err(error @ InvalidText::Pattern { pattern })
             if [HEADER_VALUE.source, FIELD_VALUE.source].contains(&pattern) =>
         {
-            ctx.report(&PATTERN, broken.to_string());
+            ctx.report(&PATTERN, error.to_string());
         }
-        Err(broken @ InvalidText::Pattern { .. }) => {
-            let diagnostic = Diagnostic::new(&PATTERN, ctx.path.clone(), format!("{value:?} {broken}"));
+        Err(error @ InvalidText::Pattern { .. }) => {
+            let diagnostic = Diagnostic::new(&PATTERN, ctx.path.clone(), format!("{value:?} {error}"));
             ctx.push(match correction(&text.limits, value) {
                 Some(hint) => diagnostic.with_hint(hint),
                 None => diagnostic,
             });
         }
     }
+
     if let Some(values) = &text.values
         && !values.contains(&value)
     {
@@ -178,6 +181,7 @@ fn validate_text(text: &Text, value: &str, ctx: &mut ValidationContext) {
             None => diagnostic,
         });
     }
+
     match text.format {
         Some(TextFormat::DateTime) if !is_time(value) => {
             ctx.report(&WRONG_TYPE, "must be a time such as 2026-01-02T03:04:05Z");
@@ -216,9 +220,11 @@ fn validate_integer(limits: &Integer, number: i64, ctx: &mut ValidationContext) 
         }
         return;
     }
+
     let (lowest, highest) =
         if limits.int32 { (i64::from(i32::MIN), i64::from(i32::MAX)) } else { (i64::MIN, i64::MAX) };
-    let (min, max) = (limits.min.unwrap_or(lowest), limits.max.unwrap_or(highest));
+    let min = limits.min.unwrap_or(lowest);
+    let max = limits.max.unwrap_or(highest);
     if number < min {
         ctx.report(&OUT_OF_RANGE, format!("must be at least {min}, not {number}"));
     }
@@ -247,16 +253,20 @@ fn validate_address(value: &Value, ctx: &mut ValidationContext) {
 /// Whether the API server accepts a string as an IP address. It tolerates leading zeros in an IPv4 address, even
 /// one embedded in an IPv6 address.
 fn is_ip_address(text: &str) -> bool {
-    let (head, tail) = text.split_at(text.rfind(':').map_or(0, |colon| colon + 1));
-    let numbers = tail.split('.').map(|number| match number.trim_start_matches('0') {
+    let (ipv6_part, ipv4_part) = text.split_at(text.rfind(':').map_or(0, |colon| colon + 1));
+    if !ipv4_part.contains('.') {
+        return text.parse::<IpAddr>().is_ok();
+    }
+
+    let numbers: Vec<&str> = ipv4_part.split('.').map(without_leading_zeros).collect();
+    format!("{ipv6_part}{}", numbers.join(".")).parse::<IpAddr>().is_ok()
+}
+
+fn without_leading_zeros(number: &str) -> &str {
+    match number.trim_start_matches('0') {
         "" if !number.is_empty() => "0",
-        number => number,
-    });
-    let text = match tail.contains('.') {
-        true => format!("{head}{}", numbers.collect::<Vec<_>>().join(".")),
-        false => text.to_owned(),
-    };
-    text.parse::<IpAddr>().is_ok()
+        trimmed => trimmed,
+    }
 }
 
 /// Whether the API server accepts a string as a CIDR. It tolerates leading zeros in the prefix length too.

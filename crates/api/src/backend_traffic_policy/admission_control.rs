@@ -41,7 +41,7 @@ object! {
     /// The HTTP responses that count as successes.
     #[derive(Eq)]
     pub struct HttpSuccessCriteria {
-        /// Their statuses.
+        /// The statuses of successful responses.
         pub status_codes as "statusCodes": Vec<u16> [.range(100, 599).without_format()],
     }
 }
@@ -50,7 +50,7 @@ object! {
     /// The gRPC responses that count as successes.
     #[derive(Eq)]
     pub struct GrpcSuccessCriteria {
-        /// Their statuses.
+        /// The statuses of successful calls.
         pub status_codes as "statusCodes": Vec<GrpcStatusName>,
     }
 }
@@ -98,6 +98,7 @@ open_enum! {
 impl GrpcStatusName {
     /// The status code, or `None` for an unknown name.
     pub fn code(&self) -> Option<u8> {
-        (0..).zip(Self::NAMES).find(|(_, name)| **name == self.as_str()).map(|(code, _)| code)
+        let index = Self::NAMES.iter().position(|name| *name == self.as_str())?;
+        u8::try_from(index).ok()
     }
 }

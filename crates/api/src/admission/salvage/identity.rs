@@ -4,7 +4,7 @@
 
 use std::hash::{DefaultHasher, Hash, Hasher};
 
-use serde_json::Value;
+use serde_json::{Map, Value};
 
 use super::{is_salvaged, repaired, schema_of};
 use crate::{
@@ -20,14 +20,21 @@ use crate::{
 pub fn substitute_key(written: &Value) -> Option<ObjectKey> {
     let identity = identify(written).ok();
     let kind = identity.map(|identity| identity.kind).or_else(|| intended_kind(written))?;
-    let object = repaired(kind, schema_of(kind).filter(|_| is_salvaged(kind))?, written);
+    if !is_salvaged(kind) {
+        return None;
+    }
+
+    let object = repaired(kind, schema_of(kind)?, written);
     let text = |pointer| object.pointer(pointer).and_then(Value::as_str).filter(|text| !text.is_empty());
     let namespace = text("/metadata/namespace").unwrap_or("default");
     let name = text("/metadata/name").filter(|name| SectionName::new(*name).is_ok());
     let is_as_written = written.get("metadata") == object.get("metadata");
-    if identity.is_some() && is_as_written && name.is_some() && Namespace::new(namespace).is_ok() {
+    let has_valid_key =
+        identity.is_some() && is_as_written && name.is_some() && Namespace::new(namespace).is_ok();
+    if has_valid_key {
         return None;
     }
+
     let namespace = Namespace::new(namespace.trim().to_lowercase()).ok()?;
     let mut hasher = DefaultHasher::new();
     written.hash(&mut hasher);
@@ -39,29 +46,26 @@ pub fn substitute_key(written: &Value) -> Option<ObjectKey> {
 /// group whose schema has the most fields in common with its spec.
 fn intended_kind(written: &Value) -> Option<Kind> {
     let text = |name| written.get(name).and_then(Value::as_str);
-    let mut kinds = Kind::ALL.iter().copied();
     if let Some(name) = text("kind") {
         let singular = name.strip_suffix("ies").map(|stem| format!("{stem}y"));
-        let name = nearest_within(
-            2,
-            singular.as_deref().unwrap_or(name),
-            Kind::ALL.iter().map(|kind| kind.as_str()),
-        )?;
-        return kinds.find(|kind| kind.as_str() == name);
+        let kind_names = Kind::ALL.iter().map(|kind| kind.as_str());
+        let nearest = nearest_within(2, singular.as_deref().unwrap_or(name), kind_names)?;
+        return Kind::ALL.iter().copied().find(|kind| kind.as_str() == nearest);
     }
+
     let spec = written.get("spec")?.as_object()?;
-    let known_field_count = |kind: &Kind| {
-        let Shape::Object(root) = &schema_of(*kind)?.schema.shape else { return None };
-        let Shape::Object(fields) = &root.iter().find(|field| field.name == "spec")?.schema.shape else {
-            return None;
-        };
-        Some(fields.iter().filter(|field| spec.contains_key(field.name)).count())
-    };
     let in_group = |kind: &Kind| text("apiVersion").is_none_or(|version| version.starts_with(kind.group()));
     // The last maximum wins, so reverse the list to prefer HTTPRoute over GRPCRoute.
-    kinds
-        .rev()
-        .filter(in_group)
-        .max_by_key(known_field_count)
-        .filter(|kind| known_field_count(kind) > Some(0))
+    let best =
+        Kind::ALL.iter().copied().rev().filter(in_group).max_by_key(|kind| known_field_count(*kind, spec))?;
+    known_field_count(best, spec).is_some_and(|count| count > 0).then_some(best)
+}
+
+/// How many fields of `spec` the schema of a kind has. `None` if the kind has no schema with a spec.
+fn known_field_count(kind: Kind, spec: &Map<String, Value>) -> Option<usize> {
+    let Shape::Object(root) = &schema_of(kind)?.schema.shape else { return None };
+    let Shape::Object(fields) = &root.iter().find(|field| field.name == "spec")?.schema.shape else {
+        return None;
+    };
+    Some(fields.iter().filter(|field| spec.contains_key(field.name)).count())
 }

@@ -12,14 +12,16 @@ use crate::{
     spelling::nearest,
 };
 
-/// Moves the fields of `spec` that are beside it, or in `metadata`, into it.
+/// Moves fields that belong in `spec` there, from the top level or from `metadata`. Those that `spec` has already stay.
 pub(super) fn move_into_spec(kind: Kind, object: &mut Value) {
     for name in spec_field_names(kind) {
         let mut take = |parent| object.pointer_mut(parent)?.as_object_mut()?.remove(name);
         let Some(value) = take("").or_else(|| take("/metadata")) else { continue };
         let Some(fields) = object.as_object_mut() else { return };
         match fields.entry("spec").or_insert(Value::Null) {
-            Value::Object(spec) => drop(spec.entry(name).or_insert(value)),
+            Value::Object(spec) => {
+                spec.entry(name).or_insert(value);
+            }
             spec @ Value::Null => *spec = json!({name: value}),
             _ => {}
         }
@@ -31,16 +33,23 @@ pub(super) fn repair(schema: &Schema, value: &mut Value) {
     match (&schema.shape, &mut *value) {
         (_, Value::Null) => {}
         (Shape::Object(fields), Value::Object(values)) => repair_fields(fields, values),
+        // A stray dash has made the object a list.
         (Shape::Object(_) | Shape::Metadata, Value::Array(items)) if items.len() == 1 => {
             *value = items.pop().unwrap_or_default();
             repair(schema, value);
         }
         (Shape::Map { values: schema, .. }, Value::Object(entries)) => {
-            entries.values_mut().for_each(|value| repair(schema, value));
+            for value in entries.values_mut() {
+                repair(schema, value);
+            }
         }
         (Shape::List(list), Value::Array(items)) => {
-            items.iter_mut().for_each(|item| repair(&list.items, item));
+            for item in items {
+                repair(&list.items, item);
+            }
         }
+
+        // The dash before a list's only item is missing.
         (Shape::List(list), single) => {
             repair(&list.items, single);
             *value = Value::Array(vec![single.take()]);
@@ -60,6 +69,7 @@ pub(super) fn repair(schema: &Schema, value: &mut Value) {
     }
 }
 
+/// Renames each unknown field to the closest field that is absent, and then repairs the values.
 fn repair_fields(fields: &[Field], values: &mut Map<String, Value>) {
     let is_known = |name: &str| fields.iter().any(|field| field.name == name);
     let unknown: Vec<String> = values.keys().filter(|name| !is_known(name)).cloned().collect();
@@ -71,6 +81,7 @@ fn repair_fields(fields: &[Field], values: &mut Map<String, Value>) {
             values.insert(intended.to_owned(), value);
         }
     }
+
     for field in fields {
         if let Some(value) = values.get_mut(field.name) {
             repair(&field.schema, value);

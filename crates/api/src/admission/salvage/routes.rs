@@ -26,14 +26,19 @@ pub(super) fn spec(kind: Kind, written: &Value) -> Value {
     let no_hostname_is_readable = hostnames.is_empty() && items(written, "hostnames").next().is_some();
     let parents =
         if no_hostname_is_readable { Vec::new() } else { readable_items::<ParentRef>(written, "parentRefs") };
+
     let rules: Vec<Value> = match kind {
         Kind::HttpRoute => items(written, "rules").map(|written| rule(written, http_match)).collect(),
         Kind::GrpcRoute => items(written, "rules").map(|written| rule(written, grpc_match)).collect(),
         _ => Vec::new(),
     };
+
     let mut spec = json!({"parentRefs": parents, "hostnames": hostnames, "rules": rules});
     let uses_defaults = written.get("useDefaultGateways").is_some_and(|scope| scope == "All");
-    if let Some(fields) = spec.as_object_mut().filter(|_| uses_defaults && !no_hostname_is_readable) {
+    if uses_defaults
+        && !no_hostname_is_readable
+        && let Some(fields) = spec.as_object_mut()
+    {
         fields.insert("useDefaultGateways".to_owned(), json!("All"));
     }
     spec
@@ -48,17 +53,17 @@ fn rule(written: &Value, read_match: fn(&Value) -> Value) -> Value {
     json!({"name": name, "matches": matches, "filters": filters})
 }
 
+/// Whether a filter has a type that cannot be a protection.
+fn is_plain_filter(filter: &Value) -> bool {
+    filter.get("type").and_then(Value::as_str).is_some_and(|name| !HttpFilterType::from(name).may_protect())
+}
+
+/// Whether a value has, at any depth, the settings of a security filter or a filter whose type may be one.
 fn mentions_protection(value: &Value) -> bool {
-    let is_plain = |filter: &Value| {
-        filter
-            .get("type")
-            .and_then(Value::as_str)
-            .is_some_and(|name| !HttpFilterType::from(name).may_protect())
-    };
     match value {
         Value::Object(fields) => {
             SECURITY_FILTERS.iter().any(|name| fields.contains_key(*name))
-                || !items(value, "filters").all(is_plain)
+                || !items(value, "filters").all(is_plain_filter)
                 || fields.values().any(mentions_protection)
         }
         Value::Array(list) => list.iter().any(mentions_protection),
@@ -68,16 +73,20 @@ fn mentions_protection(value: &Value) -> bool {
 
 /// The readable conditions of a match, plus `unreadable_condition` if any were dropped.
 fn http_match(written: &Value) -> Value {
-    let path = written.get("path").or(written.is_string().then_some(written));
-    let (path, is_path_complete) = path.map_or_else(|| (prefix("/"), false), http_path);
+    // A match may have been written as just its path.
+    let written_path = if written.is_string() { Some(written) } else { written.get("path") };
+    let (path, is_path_complete) = written_path.map_or_else(|| (prefix("/"), false), http_path);
     let mut headers = readable_items::<HttpHeaderMatch>(written, "headers");
     let query = readable_items::<HttpQueryParamMatch>(written, "queryParams");
     let method = field::<HttpMethod>(written, "method");
+
     let is_complete = is_path_complete
         && headers.len() == items(written, "headers").count()
         && query.len() == items(written, "queryParams").count()
         && method.is_some() == written.get("method").is_some();
-    headers.extend((!is_complete).then(unreadable_condition));
+    if !is_complete {
+        headers.push(unreadable_condition());
+    }
     json!({"path": path, "headers": headers, "queryParams": query, "method": method})
 }
 
@@ -93,38 +102,46 @@ fn http_path(written: &Value) -> (Value, bool) {
             return (whole, true);
         }
     }
-    // The match is invalid: keep the leading segments of its path that still form a valid prefix.
-    let end = rooted.find(['?', '#', '%', ' ']).unwrap_or(rooted.len());
+    (longest_valid_prefix(&rooted), false)
+}
+
+/// A prefix match with those leading segments of an invalid path that are still valid.
+fn longest_valid_prefix(invalid_path: &str) -> Value {
+    let before_invalid_character = invalid_path.split(['?', '#', '%', ' ']).next().unwrap_or_default();
+    let segments = before_invalid_character.split('/').filter(|segment| !segment.is_empty());
+
     let mut valid = prefix("/");
     let mut path = String::new();
-    for segment in rooted
-        .get(..end)
-        .unwrap_or_default()
-        .split('/')
-        .filter(|segment| !segment.is_empty())
-        .take(MAX_SEGMENTS)
-    {
+    for segment in segments.take(MAX_SEGMENTS) {
         path = format!("{path}/{segment}");
         if !is_valid::<HttpPathMatch>(&prefix(&path)) {
             break;
         }
         valid = prefix(&path);
     }
-    (valid, false)
+    valid
 }
 
 fn prefix(path: &str) -> Value {
     json!({"type": "PathPrefix", "value": path})
 }
 
+/// The readable conditions of a gRPC match, plus `unreadable_condition` if any were dropped. An invalid method match is
+/// widened to its service, if that is valid.
 fn grpc_match(written: &Value) -> Value {
     let mut headers = readable_items::<GrpcHeaderMatch>(written, "headers");
     let whole = written.get("method");
     let service = whole.map(|method| pick_fields(method, &["type", "service"]));
-    let method = [whole, service.as_ref()].into_iter().flatten().find(|one| is_valid::<GrpcMethodMatch>(one));
+    let method = [whole, service.as_ref()]
+        .into_iter()
+        .flatten()
+        .find(|candidate| is_valid::<GrpcMethodMatch>(candidate));
+
     let is_complete =
         written.is_object() && method == whole && headers.len() == items(written, "headers").count();
-    headers.extend((!is_complete).then(unreadable_condition));
+    if !is_complete {
+        headers.push(unreadable_condition());
+    }
     json!({"method": method, "headers": headers})
 }
 
@@ -134,8 +151,10 @@ fn unreadable_condition() -> Value {
     json!({"type": "Unreadable", "name": "unreadable", "value": "unreadable"})
 }
 
+/// Whether admission would accept a value of this type, including its CEL rules.
 fn is_valid<T: SchemaType>(value: &Value) -> bool {
-    let (schema, mut ctx) = (T::schema(), ValidationContext::default());
+    let schema = T::schema();
+    let mut ctx = ValidationContext::default();
     structure::validate(&schema, value, &mut ctx);
     if !ctx.block_cel {
         validate_cel(&schema, value, &mut ctx);
