@@ -170,6 +170,7 @@ pub(crate) static HTTP_FILTERS: &[&CelRule] = &[
 /// The rules of a list of filters of a GRPCRoute.
 pub(crate) static GRPC_FILTERS: &[&CelRule] = &[&REQUEST_HEADERS_ONCE, &RESPONSE_HEADERS_ONCE];
 
+/// How many filters of a list have this type.
 fn count(filters: Node<'_>, filter_type: &str) -> usize {
     filters.items().filter(|filter| filter.text_of("type") == filter_type).count()
 }
@@ -240,15 +241,17 @@ fn replaces_prefix(rule: Node<'_>, field: &str) -> bool {
     replacing.count() == 1
 }
 
+/// Whether exactly one backend of a rule has a filter that replaces the prefix.
 fn backend_replaces_prefix(rule: Node<'_>, field: &str) -> bool {
     let backends = rule.items_of("backendRefs");
     backends.filter(|backend| replaces_prefix(*backend, field)).count() == 1
 }
 
+/// Whether a rule has exactly one match, and that is of type PathPrefix.
 fn matches_one_prefix(rule: Node<'_>) -> bool {
     let mut matches = rule.items_of("matches");
-    let first = matches.next().and_then(|first| first.get("path"));
-    first.is_some_and(|path| path.text_of("type") == "PathPrefix") && matches.next().is_none()
+    let (Some(only), None) = (matches.next(), matches.next()) else { return false };
+    only.get("path").is_some_and(|path| path.text_of("type") == "PathPrefix")
 }
 
 /// Either a percentage or a fraction.

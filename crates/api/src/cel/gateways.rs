@@ -29,8 +29,10 @@ pub(crate) static FRONTEND_PORTS: Rule = Rule {
     hint: "merge the entries of the port into one",
 };
 
+/// Whether the addresses of one type that have a value all differ.
 fn unique_values(addresses: Node<'_>, address_type: &str) -> bool {
-    let with_value = addresses.items().filter(|a| a.text_of("type") == address_type && a.has("value"));
+    let with_value =
+        addresses.items().filter(|address| address.text_of("type") == address_type && address.has("value"));
     all_distinct(&with_value, |one, other| one.text_of("value") == other.text_of("value"))
 }
 
@@ -79,19 +81,20 @@ pub(crate) static ROUTABILITY: CelRule = CelRule {
     rule: &ADDRESS,
     message: "routability must be empty, Cluster, or a path under a domain other than k8s.io",
     expression_hash: "591bc5c2",
-    holds: |routability| match routability.text() {
-        "" | "Cluster" => true,
-        text => text.split_once('/').is_some_and(|(domain, path)| {
-            // The CRD's `^.*/.+$` looks at one line: `.` matches no line break.
-            !path.is_empty()
-                && !text.contains('\n')
-                && domain.len() <= 253
-                && DNS_SUBDOMAIN.matches(domain)
-                && domain != "k8s.io"
-                && !domain.ends_with(".k8s.io")
-        }),
+    holds: |routability| {
+        matches!(routability.text(), "" | "Cluster") || is_custom_routability(routability.text())
     },
 };
+
+/// Whether a text is a path under a domain that is not Kubernetes' own.
+fn is_custom_routability(text: &str) -> bool {
+    let Some((domain, path)) = text.split_once('/') else { return false };
+    // The CRD's `^.*/.+$` looks at one line: `.` matches no line break.
+    let has_path = !path.is_empty() && !text.contains('\n');
+    let is_valid_domain = domain.len() <= 253 && DNS_SUBDOMAIN.matches(domain);
+    let is_kubernetes_domain = domain == "k8s.io" || domain.ends_with(".k8s.io");
+    has_path && is_valid_domain && !is_kubernetes_domain
+}
 
 static KEY_FORM: CelRule = CelRule {
     rule: &INFRASTRUCTURE_KEYS,

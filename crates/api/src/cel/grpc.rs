@@ -19,9 +19,12 @@ static SERVICE_OR_METHOD: CelRule = CelRule {
     rule: &METHOD_MATCH,
     message: "service or method must be given",
     expression_hash: "6cb81017",
-    holds: |m| !m.has("type") || m.has("service") || m.has("method"),
+    holds: |method_match| {
+        !method_match.has("type") || method_match.has("service") || method_match.has("method")
+    },
 };
 
+/// Whether a field of an exact method match is absent or fits the pattern. True for other types of match.
 fn is_valid(method_match: Node<'_>, field: &str, pattern: &Pattern) -> bool {
     let is_exact = matches!(method_match.text_of("type"), "" | "Exact");
     let value = method_match.get(field);
@@ -32,14 +35,14 @@ static VALID_SERVICE: CelRule = CelRule {
     rule: &METHOD_MATCH,
     message: "service must be names of letters, digits and _, separated by dots",
     expression_hash: "fb8615af",
-    holds: |m| is_valid(m, "service", &GRPC_SERVICE),
+    holds: |method_match| is_valid(method_match, "service", &GRPC_SERVICE),
 };
 
 static VALID_METHOD: CelRule = CelRule {
     rule: &METHOD_MATCH,
     message: "method must be a name of letters, digits and _",
     expression_hash: "7797fc31",
-    holds: |m| is_valid(m, "method", &GRPC_METHOD),
+    holds: |method_match| is_valid(method_match, "method", &GRPC_METHOD),
 };
 
 /// The rules of a method match.

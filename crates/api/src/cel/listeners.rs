@@ -42,7 +42,9 @@ static WITHOUT_TLS: CelRule = CelRule {
     message: "listeners of protocol HTTP, TCP and UDP must not have tls",
     expression_hash: "78a77239",
     holds: |listeners| {
-        !listeners.items().any(|l| matches!(protocol(l), "HTTP" | "TCP" | "UDP") && l.has("tls"))
+        !listeners
+            .items()
+            .any(|listener| matches!(protocol(listener), "HTTP" | "TCP" | "UDP") && listener.has("tls"))
     },
 };
 
@@ -51,8 +53,10 @@ static HTTPS_TERMINATES: CelRule = CelRule {
     message: "listeners of protocol HTTPS must have tls mode Terminate",
     expression_hash: "aec2bd59",
     holds: |listeners| {
-        let mut https = listeners.items().filter(|l| protocol(*l) == "HTTPS");
-        https.all(|l| l.get("tls").is_none_or(|tls| matches!(tls.text_of("mode"), "" | "Terminate")))
+        let mut https = listeners.items().filter(|listener| protocol(*listener) == "HTTPS");
+        https.all(|listener| {
+            listener.get("tls").is_none_or(|tls| matches!(tls.text_of("mode"), "" | "Terminate"))
+        })
     },
 };
 
@@ -61,8 +65,8 @@ static TLS_HAS_MODE: CelRule = CelRule {
     message: "listeners of protocol TLS must have a tls mode",
     expression_hash: "79a48446",
     holds: |listeners| {
-        let mut tls = listeners.items().filter(|l| protocol(*l) == "TLS");
-        tls.all(|l| l.get("tls").is_some_and(|tls| !tls.text_of("mode").is_empty()))
+        let mut tls_listeners = listeners.items().filter(|listener| protocol(*listener) == "TLS");
+        tls_listeners.all(|listener| listener.get("tls").is_some_and(|tls| !tls.text_of("mode").is_empty()))
     },
 };
 
@@ -71,8 +75,9 @@ static WITHOUT_HOSTNAME: CelRule = CelRule {
     message: "listeners of protocol TCP and UDP must not have a hostname",
     expression_hash: "08d23c40",
     holds: |listeners| {
-        let mut bare = listeners.items().filter(|l| matches!(protocol(*l), "TCP" | "UDP"));
-        bare.all(|l| l.text_of("hostname").is_empty())
+        let mut tcp_and_udp =
+            listeners.items().filter(|listener| matches!(protocol(*listener), "TCP" | "UDP"));
+        tcp_and_udp.all(|listener| listener.text_of("hostname").is_empty())
     },
 };
 

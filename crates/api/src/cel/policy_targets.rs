@@ -48,7 +48,7 @@ macro_rules! target_ref_group {
     };
 }
 
-/// The same for `targetRefs`.
+/// Defines the rule about the groups in `targetRefs`. Its expression differs between the CRDs too.
 macro_rules! target_refs_group {
     ($name:ident $hash:literal) => {
         pub(super) static $name: CelRule = CelRule {

@@ -41,6 +41,7 @@ fn same_section(one: Node<'_>, other: Node<'_>) -> bool {
     one.text_of("sectionName") == other.text_of("sectionName")
 }
 
+/// The port of a parent reference, or 0 if it has none.
 fn port(parent: Node<'_>) -> i64 {
     parent.integer_of("port").unwrap_or(0)
 }
@@ -53,6 +54,9 @@ fn both_or_neither_has_section(one: Node<'_>, other: Node<'_>) -> bool {
     one.text_of("sectionName").is_empty() == other.text_of("sectionName").is_empty()
 }
 
+fn both_or_neither_has_port(one: Node<'_>, other: Node<'_>) -> bool {
+    (port(one) == 0) == (port(other) == 0)
+}
 static PARENTS_SPECIFIED: CelRule = CelRule {
     rule: &PARENT_REFS,
     message: "either all or none of the references to the same parent must have a sectionName, \
@@ -61,7 +65,7 @@ static PARENTS_SPECIFIED: CelRule = CelRule {
     holds: |parents| {
         all_pairs(parents, |one, other| {
             !same_object(one, other)
-                || both_or_neither_has_section(one, other) && (port(one) == 0) == (port(other) == 0)
+                || (both_or_neither_has_section(one, other) && both_or_neither_has_port(one, other))
         })
     },
 };
@@ -86,7 +90,8 @@ pub(crate) static SERVICE_HAS_PORT: CelRule = CelRule {
     message: "a reference to a Service needs a port",
     expression_hash: "089ed26a",
     holds: |backend| {
-        !(backend.text_of("group").is_empty() && backend.text_of("kind") == "Service") || backend.has("port")
+        let is_service = backend.text_of("group").is_empty() && backend.text_of("kind") == "Service";
+        !is_service || backend.has("port")
     },
 };
 

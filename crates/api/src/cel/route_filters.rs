@@ -63,7 +63,7 @@ pub(crate) static DESCRIPTOR_FROM_CONFIG_MAP: CelRule = CelRule {
     message: "valueRef must be a ConfigMap of the core group",
     expression_hash: "ed373bab",
     holds: |descriptor| {
-        let reference = descriptor.get("valueRef");
-        reference.is_some_and(|it| it.text_of("group").is_empty() && it.text_of("kind") == "ConfigMap")
+        let Some(reference) = descriptor.get("valueRef") else { return false };
+        reference.text_of("group").is_empty() && reference.text_of("kind") == "ConfigMap"
     },
 };

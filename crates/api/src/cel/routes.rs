@@ -80,7 +80,7 @@ pub(crate) static ATTEMPT_WITHIN_REQUEST: CelRule = CelRule {
     holds: |timeouts| {
         let duration = |name| timeouts.text_of(name).parse::<Duration>().map(Duration::get);
         match (duration("request"), duration("backendRequest")) {
-            (Ok(time::Duration::ZERO), _) => true,
+            (Ok(time::Duration::ZERO), _) => true, // zero disables the request's timeout
             (Ok(request), Ok(attempt)) => attempt <= request,
             _ => true, // absent, or invalid and reported at its own field
         }

@@ -68,14 +68,15 @@ static CLAIMS_NEED_JWT: CelRule = CelRule {
     rule: &REQUIRED_TOGETHER,
     message: "principal.jwt in an authorization rule needs jwt, or mergeType to inherit it",
     expression_hash: "33c03722",
-    holds: |spec| {
-        let rules =
-            spec.get("authorization").into_iter().flat_map(|authorization| authorization.items_of("rules"));
-        spec.has("jwt")
-            || spec.has("mergeType")
-            || !rules.filter_map(|rule| rule.get("principal")).any(|principal| principal.has("jwt"))
-    },
+    holds: |spec| spec.has("jwt") || spec.has("mergeType") || !has_jwt_principal(spec),
 };
+
+/// Whether any authorization rule of a spec has `principal.jwt`.
+fn has_jwt_principal(spec: Node<'_>) -> bool {
+    let Some(authorization) = spec.get("authorization") else { return false };
+    let mut principals = authorization.items_of("rules").filter_map(|rule| rule.get("principal"));
+    principals.any(|principal| principal.has("jwt"))
+}
 
 /// The rules of the whole spec.
 pub(crate) static SECURITY_POLICY: &[&CelRule] = &[
@@ -225,20 +226,28 @@ const COOKIES: [(&str, &str); 7] = [
     ("refreshToken", "RefreshToken"),
 ];
 
-/// The names that are written, and those that follow from a written suffix, differ.
+/// All cookie names differ: those that are written, and those that follow from a written suffix.
 pub(crate) static DISTINCT_COOKIE_NAMES: CelRule = CelRule {
     rule: &MUTUALLY_EXCLUSIVE,
     message: "two cookies have the same name",
     expression_hash: "afb5f0b9",
-    holds: |names| {
-        let name = |(field, base): (&str, &str)| match names.get(field) {
-            Some(written) => Some(written.text().to_owned()),
-            None => Some(format!("{base}-{}", names.get("suffix")?.text())),
-        };
-        let mut seen = BTreeSet::new();
-        COOKIES.into_iter().filter_map(name).all(|name| seen.insert(name))
-    },
+    holds: has_distinct_cookie_names,
 };
+
+fn has_distinct_cookie_names(names: Node<'_>) -> bool {
+    let mut seen = BTreeSet::new();
+    for (field, base) in COOKIES {
+        let name = match (names.get(field), names.get("suffix")) {
+            (Some(written), _) => written.text().to_owned(),
+            (None, Some(suffix)) => format!("{base}-{}", suffix.text()),
+            (None, None) => continue,
+        };
+        if !seen.insert(name) {
+            return false;
+        }
+    }
+    true
+}
 
 at_least_one!(URI_OR_DISABLED "5c753069", "uri", "disabled");
 

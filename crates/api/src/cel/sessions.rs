@@ -5,6 +5,7 @@
 use super::{
     CelRule,
     filters::{FIELD_OF_OTHER_TYPE, FIELD_OF_TYPE_MISSING, field_of_type},
+    node::Node,
 };
 
 // Each line defines two rules, with their expression hashes: the field needs the type, and the type needs the
@@ -16,12 +17,13 @@ static PERMANENT_COOKIE_NEEDS_TIMEOUT: CelRule = CelRule {
     rule: &FIELD_OF_TYPE_MISSING,
     message: "a cookie of lifetimeType Permanent needs absoluteTimeout",
     expression_hash: "b58d2686",
-    holds: |session| {
-        let cookie = session.get("cookie");
-        cookie.is_none_or(|cookie| cookie.text_of("lifetimeType") != "Permanent")
-            || session.has("absoluteTimeout")
-    },
+    holds: |session| !is_permanent(session, "cookie") || session.has("absoluteTimeout"),
 };
+
+/// Whether the cookie settings in this field have the lifetime type Permanent.
+fn is_permanent(session: Node<'_>, field: &str) -> bool {
+    session.get(field).is_some_and(|cookie| cookie.text_of("lifetimeType") == "Permanent")
+}
 
 /// The rules of session persistence.
 pub(crate) static SESSION_PERSISTENCE: &[&CelRule] =
@@ -32,12 +34,12 @@ static PERMANENT_COOKIE_CONFIG_NEEDS_TIMEOUT: CelRule = CelRule {
     message: "a cookieConfig of lifetimeType Permanent needs absoluteTimeout",
     expression_hash: "7a1ec120",
     holds: |session| {
-        let cookie = session.get("cookieConfig").filter(|_| !session.has("cookie"));
-        cookie.is_none_or(|cookie| cookie.text_of("lifetimeType") != "Permanent")
-            || session.has("absoluteTimeout")
+        // `cookie` replaces `cookieConfig`, which then has no effect.
+        session.has("cookie") || !is_permanent(session, "cookieConfig") || session.has("absoluteTimeout")
     },
 };
 
-/// The rules that hold in v1.4 to v1.7 alike. Before v1.7 there was neither `cookie` nor `header`, so neither is required.
+/// The rules that hold in v1.4 to v1.7 alike. Before v1.7 there was neither `cookie` nor `header`, so neither is
+/// required.
 pub(crate) static SESSION_PERSISTENCE_OF_ANY_RELEASE: &[&CelRule] =
     &[&PERMANENT_COOKIE_NEEDS_TIMEOUT, &PERMANENT_COOKIE_CONFIG_NEEDS_TIMEOUT, &COOKIE_TYPE, &HEADER_TYPE];

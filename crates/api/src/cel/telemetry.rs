@@ -88,6 +88,7 @@ static SOME_BACKEND: CelRule = CelRule {
     holds: |als| als.size_of("backendRefs") > 0,
 };
 
+/// Whether this field of each of a sink's `backendRefs` has an allowed value.
 fn all_backends(sink: Node<'_>, field: &str, allowed: [&str; 2]) -> bool {
     sink.items_of("backendRefs").all(|backend| allowed.contains(&backend.text_of(field)))
 }
