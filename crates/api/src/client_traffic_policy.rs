@@ -138,11 +138,11 @@ object! {
 open_enum! {
     /// What happens to a path with `%2F` or `%5C`.
     pub enum EscapedSlashesAction {
-        /// It is forwarded as it is.
+        /// The path is forwarded as it is.
         KeepUnchanged = "KeepUnchanged",
         /// The request gets 400.
         RejectRequest = "RejectRequest",
-        /// It is unescaped before matching.
+        /// The path is unescaped before matching.
         UnescapeAndForward = "UnescapeAndForward",
         /// The client is redirected to the unescaped path.
         UnescapeAndRedirect = "UnescapeAndRedirect",
@@ -152,9 +152,9 @@ open_enum! {
 open_enum! {
     /// The `:scheme` that backends see.
     pub enum SchemeMode {
-        /// The client's.
+        /// The scheme that the client used.
         Preserve = "Preserve",
-        /// That of the connection to the backend.
+        /// The scheme of the connection to the backend.
         MatchBackend = "MatchBackend",
     }
 }

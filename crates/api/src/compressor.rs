@@ -86,7 +86,7 @@ object! {
 open_enum! {
     /// Zstandard's strategies, from the fastest to the strongest.
     pub enum ZstdStrategy {
-        /// That of the level.
+        /// The strategy of the compression level.
         Default = "Default",
         /// One hash table.
         Fast = "Fast",
@@ -98,13 +98,13 @@ open_enum! {
         Lazy = "Lazy",
         /// Looks two positions ahead.
         Lazy2 = "Lazy2",
-        /// The same with a binary tree.
+        /// Looks two positions ahead, with a binary tree.
         BtLazy2 = "BTLazy2",
         /// Optimal parsing.
         BtOpt = "BTOpt",
         /// Optimal parsing with exact costs.
         BtUltra = "BTUltra",
-        /// The same in two passes.
+        /// Optimal parsing with exact costs, in two passes.
         BtUltra2 = "BTUltra2",
     }
 }

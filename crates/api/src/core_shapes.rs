@@ -44,7 +44,7 @@ impl<T: DeserializeOwned> EmbeddedValue<T> {
     /// Decodes the value.
     ///
     /// # Errors
-    /// If it does not fit the type, which admission has ruled out.
+    /// If the value does not fit the type, which admission has ruled out.
     pub fn typed(&self) -> Result<T, serde_json::Error> {
         T::deserialize(&self.written)
     }
@@ -186,10 +186,12 @@ fn list(items: Schema) -> Schema {
     list_of(items, Unique::Nothing)
 }
 
+/// A list whose values are unique.
 fn set(items: Schema) -> Schema {
     list_of(items, Unique::Values)
 }
 
+/// A list of objects that are unique by these keys.
 fn list_by(keys: &'static [&'static str], items: Schema) -> Schema {
     list_of(items, Unique::By(keys))
 }

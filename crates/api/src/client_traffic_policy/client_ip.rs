@@ -50,9 +50,9 @@ object! {
     /// A header that holds the client's address.
     #[derive(Eq)]
     pub struct CustomIpHeader {
-        /// Its name.
+        /// The name of the header.
         pub name: IpHeaderName,
-        /// Whether a request without a valid address in it gets 403.
+        /// Whether a request without a valid address in the header gets 403.
         pub fail_closed as "failClosed": Option<bool>,
     }
 }

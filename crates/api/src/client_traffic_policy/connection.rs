@@ -29,7 +29,7 @@ object! {
         pub close_delay as "closeDelay": Option<Duration>,
         /// The maximum lifetime of a connection.
         pub max_connection_duration as "maxConnectionDuration": Option<Duration>,
-        /// The most that is added at random to that lifetime, in percent.
+        /// The most that is added at random to `maxConnectionDuration`, in percent.
         pub max_connection_duration_jitter as "maxConnectionDurationJitter": Option<u32> [.range(0, 100)],
         /// The number of requests after which a connection is closed.
         pub max_requests_per_connection as "maxRequestsPerConnection": Option<i32>,

@@ -44,11 +44,11 @@ object! {
 open_enum! {
     /// What happens to a header whose name has an underscore.
     pub enum UnderscoresAction {
-        /// It is forwarded.
+        /// The header is forwarded.
         Allow = "Allow",
         /// The request gets 400.
         RejectRequest = "RejectRequest",
-        /// It is removed.
+        /// The header is removed.
         DropHeader = "DropHeader",
     }
 }
@@ -56,13 +56,13 @@ open_enum! {
 open_enum! {
     /// How `X-Request-ID` is set.
     pub enum RequestIdAction {
-        /// The client's is kept, and one is generated if there is none.
+        /// The client's ID is kept, and one is generated if there is none.
         PreserveOrGenerate = "PreserveOrGenerate",
-        /// The client's is kept, and none is generated.
+        /// The client's ID is kept, and none is generated.
         Preserve = "Preserve",
-        /// One is always generated.
+        /// An ID is always generated.
         Generate = "Generate",
-        /// None is kept or generated.
+        /// No ID is kept or generated.
         Disable = "Disable",
     }
 }
@@ -112,11 +112,11 @@ object! {
     /// A header to add or replace.
     #[derive(Eq)]
     pub struct HeaderWrite {
-        /// Its name and value.
+        /// The header's name and value.
         pub header: SinkHeader,
         /// What happens if the message has such a header.
         pub action: HeaderWriteAction = json!("Add"),
-        /// Whether it is written even if its command operators expand to nothing.
+        /// Whether the header is written even if its command operators expand to nothing.
         pub keep_empty_value as "keepEmptyValue": Option<bool>,
     }
 }
@@ -124,13 +124,13 @@ object! {
 open_enum! {
     /// How a header is written.
     pub enum HeaderWriteAction {
-        /// It is appended.
+        /// The header is appended.
         Add = "Add",
-        /// It replaces those of the same name.
+        /// The header replaces those of the same name.
         Set = "Set",
-        /// It is added unless one of the same name exists.
+        /// The header is added unless one of the same name exists.
         AddIfAbsent = "AddIfAbsent",
-        /// It replaces those of the same name, and is not added if there are none.
+        /// The header replaces those of the same name, and is not added if there are none.
         SetIfExists = "SetIfExists",
     }
 }
@@ -150,15 +150,15 @@ object! {
 open_enum! {
     /// How the XFCC header is forwarded.
     pub enum XfccMode {
-        /// It is removed.
+        /// The header is removed.
         Sanitize = "Sanitize",
-        /// It is forwarded on mTLS connections.
+        /// The header is forwarded on mTLS connections.
         ForwardOnly = "ForwardOnly",
         /// The client certificate is appended on mTLS connections.
         AppendForward = "AppendForward",
-        /// It is replaced by the client certificate on mTLS connections.
+        /// The header is replaced by the client certificate on mTLS connections.
         SanitizeSet = "SanitizeSet",
-        /// It is forwarded on all connections.
+        /// The header is forwarded on all connections.
         AlwaysForwardOnly = "AlwaysForwardOnly",
     }
 }

@@ -97,9 +97,9 @@ object! {
     /// A condition on a subject alternative name of type `otherName`.
     #[derive(Eq)]
     pub struct OtherNameMatch {
-        /// The object identifier of its type.
+        /// The object identifier of the name's type.
         pub oid: Arc<str>,
-        /// How it is compared.
+        /// How the name is compared.
         pub match_type as "type": Option<StringMatchType> = json!("Exact"),
         /// The string, prefix, suffix or regular expression.
         pub value: Arc<str> [.lengths(1, 1024)],
@@ -111,7 +111,7 @@ object! {
     /// Certificate revocation lists.
     #[derive(Eq)]
     pub struct RevocationLists {
-        /// The ConfigMaps or Secrets that hold them, under `ca.crl`.
+        /// The ConfigMaps or Secrets that hold the lists, under `ca.crl`.
         pub refs: Vec<SecretObjectRef> [.items(1, 8)] = RequiredField,
         /// Whether only the client's own certificate is checked, not its chain.
         pub only_verify_leaf_certificate as "onlyVerifyLeafCertificate": Option<bool>,

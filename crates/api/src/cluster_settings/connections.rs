@@ -48,7 +48,7 @@ object! {
     /// Upstream HTTP/3 settings.
     #[derive(Eq)]
     pub struct BackendHttp3Settings {
-        /// When it is used; `Auto` if absent.
+        /// When HTTP/3 is used; `Auto` if absent.
         pub mode: Option<BackendHttp3Mode>,
     }
 }
@@ -56,7 +56,7 @@ object! {
 open_enum! {
     /// When a backend is reached over HTTP/3.
     pub enum BackendHttp3Mode {
-        /// Once it has advertised that with `Alt-Svc`.
+        /// Once the backend has advertised HTTP/3 with `Alt-Svc`.
         Auto = "Auto",
         /// Always, without falling back to TCP.
         Always = "Always",

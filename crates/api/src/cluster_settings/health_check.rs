@@ -45,7 +45,7 @@ object! {
         pub initial_jitter as "initialJitter": Option<Duration>,
         /// The number of consecutive failures after which an endpoint is unhealthy.
         pub unhealthy_threshold as "unhealthyThreshold": Option<u32> [.min(1)] = json!(3),
-        /// The number of consecutive successes after which it is healthy again.
+        /// The number of consecutive successes after which an endpoint is healthy again.
         pub healthy_threshold as "healthyThreshold": Option<u32> [.min(1)] = json!(1),
         /// Whether each probe has a connection of its own.
         pub disable_connection_reuse as "disableConnectionReuse": Option<bool>,
@@ -97,7 +97,7 @@ object! {
 open_enum! {
     /// The HTTP version of a probe.
     pub enum ProbeProtocol {
-        /// That of requests to the backend.
+        /// The version of other requests to the backend.
         Auto = "Auto",
         /// HTTP/1.1.
         Http1 = "HTTP1",
@@ -194,7 +194,7 @@ object! {
     pub struct HealthCheckLog {
         /// The events to log.
         pub matches: Vec<HealthEvent> [.max_items(4).unique_items().rules(&[&rules::FAILURE_AND_SUCCESS])],
-        /// Where they are written.
+        /// Where the events are written.
         pub sinks: Vec<HealthCheckLogSink> [.max_items(1)],
     }
 }
@@ -237,7 +237,7 @@ object! {
     /// The file that holds a health-check log.
     #[derive(Eq)]
     pub struct HealthCheckLogFile {
-        /// Its path.
+        /// The path of the file.
         pub path: Arc<str> [.min_length(1)],
     }
 }

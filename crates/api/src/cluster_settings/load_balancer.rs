@@ -132,7 +132,7 @@ object! {
     /// A header or query parameter to hash.
     #[derive(Eq)]
     pub struct HashedField {
-        /// Its name.
+        /// The name of the header or parameter.
         pub name: Arc<str>,
     }
 }
@@ -141,11 +141,11 @@ object! {
     /// A cookie to hash, which is generated if the request lacks it.
     #[derive(Eq)]
     pub struct HashCookie {
-        /// Its name.
+        /// The name of the cookie.
         pub name: Arc<str>,
-        /// Its attributes.
+        /// The attributes of a generated cookie.
         pub attributes: BTreeMap<Arc<str>, Arc<str>>,
-        /// Its lifetime.
+        /// The lifetime of a generated cookie.
         pub ttl: Option<Duration>,
     }
 }
@@ -160,7 +160,7 @@ object! {
     pub struct BalancingModule {
         /// The module.
         pub name: ModuleName,
-        /// The policy in it.
+        /// The load balancing policy in the module.
         pub policy_name as "lbPolicyName": Arc<str> [.lengths(1, 253)],
         /// The module's configuration.
         pub config: Option<Value>,
@@ -215,7 +215,7 @@ object! {
         pub fail_traffic_on_panic as "failTrafficOnPanic": Option<bool>,
         /// The minimum total number of endpoints.
         pub min_endpoints_threshold as "minEndpointsThreshold": Option<i64>,
-        /// The percentage of requests that it applies to.
+        /// The percentage of requests that the preference applies to.
         pub percentage_enabled as "percentageEnabled": Option<u32> [.range(0, 100)],
     }
 }
@@ -235,7 +235,7 @@ object! {
     pub struct WeightedZone {
         /// The zone.
         pub zone: Arc<str>,
-        /// Its weight.
+        /// The weight of the zone.
         pub weight: i32,
     }
 }

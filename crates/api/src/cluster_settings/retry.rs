@@ -26,9 +26,9 @@ object! {
     /// The settings of each attempt.
     #[derive(Eq)]
     pub struct PerRetry {
-        /// Its timeout.
+        /// The timeout of an attempt.
         pub timeout: Option<Duration>,
-        /// The backoff before it.
+        /// The backoff before a retry.
         pub back_off as "backOff": Option<BackOff>,
     }
 }
