@@ -37,7 +37,7 @@ object! {
         pub body_type as "type": ResponseBodyType = json!("Inline"),
         /// The body itself.
         pub inline: Option<Arc<str>>,
-        /// The ConfigMap that holds it, under [`BODY_KEY`].
+        /// The ConfigMap that holds the body, under [`BODY_KEY`].
         pub value_ref as "valueRef": Option<LocalObjectRef>,
     }
     rules rules::RESPONSE_BODY

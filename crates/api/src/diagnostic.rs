@@ -46,11 +46,11 @@ impl fmt::Display for Severity {
 pub struct Rule {
     /// The stable code, such as `PC0203`.
     pub code: &'static str,
-    /// Its severity.
+    /// The severity of the rule's diagnostics.
     pub severity: Severity,
     /// A short, generic description of the problem.
     pub summary: &'static str,
-    /// What to do about it.
+    /// What to do about the problem.
     pub hint: &'static str,
 }
 
@@ -86,7 +86,7 @@ pub struct Document {
     pub namespace: Option<String>,
     /// `metadata.name`.
     pub name: Option<String>,
-    /// Its targets, limited to kinds that we serve.
+    /// The document's targets, limited to kinds that are served.
     pub targets: Vec<Target>,
 }
 
@@ -106,19 +106,19 @@ impl fmt::Display for Document {
 /// One problem or note.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Diagnostic {
-    /// The rule that it is an instance of.
+    /// The rule that the diagnostic is an instance of.
     pub rule: &'static Rule,
-    /// The object that it is about, if that could be identified.
+    /// The object that the diagnostic is about, if that could be identified.
     pub object: Option<ObjectKey>,
     /// The document's identifying fields, if no object could be identified.
     pub document: Option<Box<Document>>,
-    /// The field it is about; [`FieldPath::ROOT`] for the object itself.
+    /// The field that the diagnostic is about; [`FieldPath::ROOT`] for the object itself.
     pub path: FieldPath,
     /// The details, in one line.
     pub message: String,
     /// A hint that is more specific than the rule's.
     pub hint: Option<String>,
-    /// Its position in a file, filled in by the file reader.
+    /// The position in a file, filled in by the file reader.
     pub position: Option<Position>,
     /// For the summary entry of a [`CappedDiagnostics`] list, the number of diagnostics that it stands for.
     /// Otherwise 0.
@@ -164,7 +164,7 @@ impl Diagnostic {
         self.rule.severity
     }
 
-    /// Whether it is an error.
+    /// Whether the diagnostic is an error.
     pub fn is_error(&self) -> bool {
         self.rule.severity == Severity::Error
     }

@@ -31,7 +31,7 @@ impl Duration {
         self.0
     }
 
-    /// Whether it is zero, which disables a timeout.
+    /// Whether the duration is zero, which disables a timeout.
     pub const fn is_zero(self) -> bool {
         self.0.is_zero()
     }
@@ -44,17 +44,18 @@ impl FromStr for Duration {
         if !DURATION.matches(text) {
             return Err(InvalidDuration);
         }
-        let mut total = 0_u64;
+
+        let mut total_millis = 0_u64;
         let mut rest = text;
-        while let Some(end) = rest.find(|c: char| !c.is_ascii_digit()) {
-            let (number, tail) = rest.split_at(end);
-            let unit_end = tail.find(|c: char| c.is_ascii_digit()).unwrap_or(tail.len());
-            let (unit, tail) = tail.split_at(unit_end);
-            let number: u64 = number.parse().map_err(|_| InvalidDuration)?;
-            total += number * milliseconds(unit).ok_or(InvalidDuration)?;
-            rest = tail;
+        while let Some(number_end) = rest.find(|c: char| !c.is_ascii_digit()) {
+            let (digits, after_number) = rest.split_at(number_end);
+            let unit_end = after_number.find(|c: char| c.is_ascii_digit()).unwrap_or(after_number.len());
+            let (unit, after_unit) = after_number.split_at(unit_end);
+            let number: u64 = digits.parse().map_err(|_| InvalidDuration)?;
+            total_millis += number * milliseconds(unit).ok_or(InvalidDuration)?;
+            rest = after_unit;
         }
-        Ok(Self(time::Duration::from_millis(total)))
+        Ok(Self(time::Duration::from_millis(total_millis)))
     }
 }
 

@@ -102,7 +102,7 @@ open_enum! {
 open_enum! {
     /// How two objects are merged.
     pub enum MergeType {
-        /// The more specific one replaces the other.
+        /// The more specific object replaces the other.
         Replace = "Replace",
         /// By Kubernetes' strategic merge: lists that have keys are merged by them.
         StrategicMerge = "StrategicMerge",
@@ -116,7 +116,7 @@ open_enum! {
     pub enum RoutingType limits TextLimits::NONE; {
         /// To the Service's cluster IP.
         Service = "Service",
-        /// To its endpoints.
+        /// To the Service's endpoints.
         Endpoint = "Endpoint",
     }
 }
@@ -125,7 +125,7 @@ object! {
     /// Which backends routes share.
     #[derive(Eq)]
     pub struct MergeBackends {
-        /// Those with these labels; all if absent.
+        /// Routes share the backends with these labels; all if absent.
         pub selector: Option<LabelSelector>,
     }
 }
@@ -134,7 +134,7 @@ object! {
     /// The status of an EnvoyProxy.
     #[derive(Eq, Default)]
     pub struct EnvoyProxyStatus {
-        /// One entry for each GatewayClass and Gateway that uses it.
+        /// One entry for each GatewayClass and Gateway that uses the EnvoyProxy.
         pub ancestors: Vec<EnvoyProxyAncestor>,
     }
 }
@@ -145,7 +145,7 @@ object! {
     pub struct EnvoyProxyAncestor {
         /// The GatewayClass or Gateway.
         pub ancestor_ref as "ancestorRef": ParentRef,
-        /// Its conditions.
+        /// The EnvoyProxy's conditions for this ancestor.
         pub conditions: Vec<Condition> [.unique_by(&["type"])],
     }
 }

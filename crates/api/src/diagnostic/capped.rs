@@ -29,17 +29,18 @@ impl CappedDiagnostics {
         Self { max_per_rule, kept: Vec::new(), rules: Vec::new() }
     }
 
-    /// Keeps or counts a diagnostic. A summary adds the number that it stands for.
+    /// Keeps a diagnostic, or counts it in its rule's summary. If it is itself the summary of another list, it counts
+    /// for as many as it stands for.
     pub fn push(&mut self, diagnostic: Diagnostic) {
         let rule = diagnostic.rule;
-        let index = self.rules.iter().position(|count| count.rule.code == rule.code).unwrap_or_else(|| {
-            self.rules.push(Count { rule, shown: 0, summary: None });
-            self.rules.len() - 1
-        });
-        let Some(count) = self.rules.get_mut(index) else { return };
+        let count = match self.rules.iter_mut().find(|count| count.rule.code == rule.code) {
+            Some(count) => count,
+            None => self.rules.push_mut(Count { rule, shown: 0, summary: None }),
+        };
         if count.shown < self.max_per_rule {
             count.shown += 1;
-            return self.kept.push(diagnostic);
+            self.kept.push(diagnostic);
+            return;
         }
         let omitted = diagnostic.omitted.max(1);
         if let Some(summary) = count.summary.and_then(|index| self.kept.get_mut(index)) {
@@ -70,7 +71,9 @@ impl CappedDiagnostics {
 
 impl Extend<Diagnostic> for CappedDiagnostics {
     fn extend<I: IntoIterator<Item = Diagnostic>>(&mut self, diagnostics: I) {
-        diagnostics.into_iter().for_each(|diagnostic| self.push(diagnostic));
+        for diagnostic in diagnostics {
+            self.push(diagnostic);
+        }
     }
 }
 

@@ -25,11 +25,11 @@ object! {
 open_enum! {
     /// How an override is applied to the default bootstrap.
     pub enum BootstrapType {
-        /// `value` is merged into it, by protobuf merge rules.
+        /// `value` is merged into the default bootstrap, by protobuf merge rules.
         Merge = "Merge",
-        /// `value` replaces it.
+        /// `value` replaces the default bootstrap.
         Replace = "Replace",
-        /// `jsonPatches` change it.
+        /// `jsonPatches` change the default bootstrap.
         JsonPatch = "JSONPatch",
     }
 }
@@ -55,15 +55,15 @@ open_enum! {
     pub enum JsonPatchOperation {
         /// Adds or replaces a member, or inserts an item.
         Add = "add",
-        /// Removes.
+        /// Removes the value.
         Remove = "remove",
         /// Replaces what is there.
         Replace = "replace",
-        /// Moves.
+        /// Moves the value at `from` here.
         Move = "move",
-        /// Copies.
+        /// Copies the value at `from` here.
         Copy = "copy",
-        /// Checks.
+        /// Fails the patch unless the value equals `value`.
         Test = "test",
     }
 }

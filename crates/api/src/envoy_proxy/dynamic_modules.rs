@@ -16,13 +16,13 @@ object! {
     /// A shared library that Envoy loads when a policy names it.
     #[derive(Eq)]
     pub struct DynamicModule {
-        /// The name that policies refer to it by.
+        /// The name by which policies refer to the module.
         pub name: ModuleName,
-        /// Where it comes from.
+        /// Where the module comes from.
         pub source: ModuleSource,
-        /// Whether it stays loaded.
+        /// Whether the module stays loaded.
         pub do_not_close as "doNotClose": Option<bool> = json!(false),
-        /// Whether modules that are loaded later see its symbols.
+        /// Whether modules that are loaded later see this module's symbols.
         pub load_globally as "loadGlobally": Option<bool> = json!(false),
     }
 }
@@ -55,7 +55,7 @@ object! {
     /// A file on the proxy's file system.
     #[derive(Eq)]
     pub struct LocalModule {
-        /// Its path.
+        /// The path of the file.
         pub path: Arc<str> [.lengths(1, 4096).pattern(&ABSOLUTE_PATH)],
     }
 }
@@ -74,9 +74,9 @@ object! {
     /// A file that is downloaded.
     #[derive(Eq)]
     pub struct RemoteModule {
-        /// Its URL.
+        /// The URL of the file.
         pub url: ModuleUrl,
-        /// Its expected digest.
+        /// The expected digest of the file.
         pub sha256: Sha256Text,
     }
 }

@@ -11,9 +11,9 @@ object! {
     pub struct FilterPosition {
         /// The filter.
         pub name: FilterName,
-        /// The filter that it comes right before.
+        /// The filter that `name` comes right before.
         pub before: Option<FilterName>,
-        /// The filter that it comes right after.
+        /// The filter that `name` comes right after.
         pub after: Option<FilterName>,
     }
     rules rules::FILTER_POSITION

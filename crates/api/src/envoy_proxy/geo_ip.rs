@@ -72,7 +72,7 @@ object! {
     /// A file on the proxy's file system.
     #[derive(Eq)]
     pub struct LocalDatabase {
-        /// Its path.
+        /// The path of the file.
         pub path: DatabasePath,
     }
 }

@@ -24,11 +24,11 @@ object! {
 open_enum! {
     /// How thoroughly scripts are validated.
     pub enum LuaValidation {
-        /// They are run in a sandbox.
+        /// Scripts are run in a sandbox.
         Strict = "Strict",
-        /// They are parsed.
+        /// Scripts are only parsed.
         InsecureSyntax = "InsecureSyntax",
-        /// Not at all.
+        /// Scripts are not validated.
         Disabled = "Disabled",
     }
 }

@@ -37,9 +37,11 @@ impl EnvoyProxySpec {
             Some(MergeType::JsonMerge) => &[],
             Some(MergeType::Replace | MergeType::Other(_)) | None => return Ok(overlay.clone()),
         };
+
         let (Some(base), Some(mut patch)) = (self.write(), overlay.write()) else {
             return Ok(overlay.clone());
         };
+
         let schema = Self::schema();
         remove_defaults(&schema, &mut patch);
         // `apply` fails only on a malformed patch, never on two specs.

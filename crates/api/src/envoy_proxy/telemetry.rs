@@ -30,7 +30,7 @@ object! {
     /// The `x-request-id`.
     #[derive(Eq)]
     pub struct RequestId {
-        /// How it interacts with tracing.
+        /// How the ID interacts with tracing.
         pub tracing: Option<RequestIdTracing>,
     }
 }
@@ -38,13 +38,13 @@ object! {
 open_enum! {
     /// How the `x-request-id` interacts with tracing.
     pub enum RequestIdTracing {
-        /// It records the trace decision, and is used for sampling.
+        /// The ID records the trace decision, and is used for sampling.
         PackAndSample = "PackAndSample",
-        /// It is used for sampling.
+        /// The ID is used for sampling.
         Sample = "Sample",
-        /// It records the trace decision.
+        /// The ID records the trace decision.
         Pack = "Pack",
-        /// Neither.
+        /// The ID has no part in tracing.
         Disable = "Disable",
     }
 }

@@ -71,7 +71,7 @@ object! {
         /// Topology spread constraints.
         pub topology_spread_constraints as "topologySpreadConstraints":
             Vec<EmbeddedValue<TopologySpreadConstraint>>,
-        /// Their PriorityClass.
+        /// The PriorityClass of the pods.
         pub priority_class_name as "priorityClassName": Option<Arc<str>>,
     }
 }

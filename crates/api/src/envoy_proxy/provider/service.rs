@@ -64,7 +64,7 @@ object! {
     /// The ServiceAccount of proxies.
     #[derive(Eq)]
     pub struct ServiceAccountSettings {
-        /// Its name.
+        /// The name of the ServiceAccount.
         pub name: Option<Arc<str>>,
     }
 }

@@ -102,7 +102,7 @@ object! {
     /// A file.
     #[derive(Eq)]
     pub struct FileSink {
-        /// Its path; `/dev/stdout` if absent.
+        /// The path of the file; `/dev/stdout` if absent.
         pub path: Option<Arc<str>> [.min_length(1)],
     }
 }
@@ -114,7 +114,7 @@ object! {
         pub backend_ref as "backendRef": Option<SinkBackendRef> => unindexed,
         /// The service's backends.
         pub backend_refs as "backendRefs": Vec<SinkBackend> [.max_items(16)],
-        /// The settings for connections to it.
+        /// The settings for connections to the service.
         pub backend_settings as "backendSettings": Option<ClusterSettings>,
         /// Additional headers to log.
         pub http: Option<AlsHeaders>,
@@ -156,7 +156,7 @@ object! {
         pub backend_ref as "backendRef": Option<SinkBackendRef> => unindexed,
         /// The collector's backends.
         pub backend_refs as "backendRefs": Vec<SinkBackend> [.max_items(16)],
-        /// The settings for connections to it.
+        /// The settings for connections to the collector.
         pub backend_settings as "backendSettings": Option<ClusterSettings>,
         /// Additional request headers.
         pub headers: Vec<SinkHeader> [.items(1, 32)],

@@ -42,9 +42,9 @@ object! {
     /// The Prometheus endpoint.
     #[derive(Eq)]
     pub struct Prometheus {
-        /// Whether it is disabled.
+        /// Whether the endpoint is disabled.
         pub disable: Option<bool>,
-        /// The compression of its responses.
+        /// The compression of the endpoint's responses.
         pub compression: Option<Compression>,
     }
 }
@@ -128,7 +128,7 @@ object! {
         pub backend_ref as "backendRef": Option<SinkBackendRef> => unindexed,
         /// The collector's backends.
         pub backend_refs as "backendRefs": Vec<SinkBackend> [.max_items(16)],
-        /// The settings for connections to it.
+        /// The settings for connections to the collector.
         pub backend_settings as "backendSettings": Option<ClusterSettings>,
         /// Additional request headers.
         pub headers: Vec<SinkHeader> [.items(1, 32)],
@@ -152,7 +152,7 @@ object! {
     /// A string matcher.
     #[derive(Eq)]
     pub struct StringMatch {
-        /// How it is compared.
+        /// How a string is compared with `value`.
         pub match_type as "type": Option<StringMatchType> = json!("Exact"),
         /// The string, prefix, suffix or regular expression.
         pub value: Arc<str> [.lengths(1, 1024)],
@@ -165,9 +165,9 @@ open_enum! {
     pub enum StringMatchType {
         /// The whole string.
         Exact = "Exact",
-        /// Its prefix.
+        /// The start of the string.
         Prefix = "Prefix",
-        /// Its suffix.
+        /// The end of the string.
         Suffix = "Suffix",
         /// By a regular expression.
         RegularExpression = "RegularExpression",

@@ -9,9 +9,9 @@ object! {
     /// An additional request header.
     #[derive(Eq)]
     pub struct SinkHeader {
-        /// Its name.
+        /// The name of the header.
         pub name: HeaderName,
-        /// Its value.
+        /// The value of the header.
         pub value: Arc<str> [.lengths(1, 4096)],
     }
 }

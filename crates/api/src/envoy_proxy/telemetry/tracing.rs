@@ -19,7 +19,7 @@ object! {
         pub provider: TracingProvider,
         /// The percentage of requests that are sampled; 100 if absent.
         pub sampling_rate as "samplingRate": Option<u32> [.range(0, 100)],
-        /// The same as a fraction.
+        /// The share of requests that are sampled, as a fraction.
         pub sampling_fraction as "samplingFraction": Option<Fraction>,
         /// The fraction of client-forced traces that are sampled.
         pub client_sampling_fraction as "clientSamplingFraction": Option<Fraction>,
@@ -77,7 +77,7 @@ object! {
     /// A tag with a literal value.
     #[derive(Eq)]
     pub struct LiteralTag {
-        /// Its value.
+        /// The value of the tag.
         pub value: Arc<str>,
     }
 }
@@ -96,13 +96,13 @@ object! {
 object! {
     /// A tracing provider.
     pub struct TracingProvider {
-        /// Its protocol.
+        /// The provider's protocol.
         pub provider_type as "type": TracingProviderType = json!("OpenTelemetry"),
         /// The deprecated single backend, which is no longer accepted.
         pub backend_ref as "backendRef": Option<SinkBackendRef> => unindexed,
         /// The collector's backends.
         pub backend_refs as "backendRefs": Vec<SinkBackend> [.max_items(16)],
-        /// The settings for connections to it.
+        /// The settings for connections to the collector.
         pub backend_settings as "backendSettings": Option<ClusterSettings>,
         /// The collector's host. Deprecated in favour of `backendRefs`.
         pub host: Option<Arc<str>>,
@@ -147,7 +147,7 @@ object! {
     /// An OpenTelemetry sampler.
     #[derive(Eq)]
     pub struct Sampler {
-        /// Its type.
+        /// The type of the sampler.
         pub sampler_type as "type": SamplerType = json!("AlwaysOn"),
         /// The fraction of traces that are sampled.
         pub sampling_percentage as "samplingPercentage": Option<Fraction>,
