@@ -107,17 +107,21 @@ impl fmt::Display for FieldPath {
 
 /// The values in a JSON object that are not objects with fields, each with its path. A list counts as one value.
 pub fn leaves(object: &Value) -> Vec<(FieldPath, &Value)> {
-    fn collect<'a>(value: &'a Value, parent: &FieldPath, found: &mut Vec<(FieldPath, &'a Value)>) {
-        for (name, value) in value.as_object().into_iter().flatten() {
-            match value.as_object().is_some_and(|fields| !fields.is_empty()) {
-                true => collect(value, &parent.field(name), found),
-                false => found.push((parent.field(name), value)),
-            }
+    let mut leaves = Vec::new();
+    collect_leaves(object, &FieldPath::ROOT, &mut leaves);
+    leaves
+}
+
+fn collect_leaves<'a>(object: &'a Value, parent: &FieldPath, leaves: &mut Vec<(FieldPath, &'a Value)>) {
+    let Some(fields) = object.as_object() else { return };
+    for (name, value) in fields {
+        let path = parent.field(name);
+        if value.as_object().is_some_and(|children| !children.is_empty()) {
+            collect_leaves(value, &path, leaves);
+        } else {
+            leaves.push((path, value));
         }
     }
-    let mut found = Vec::new();
-    collect(object, &FieldPath::ROOT, &mut found);
-    found
 }
 
 #[cfg(test)]

@@ -29,7 +29,8 @@ resource! {
 
 /// The annotation of a Gateway that names the ConfigMap, in its own namespace, which reserves hosts for namespaces.
 pub const HOST_OWNERS_ANNOTATION: &str = "portcullis.dev/host-owners";
-/// The annotation of a route, Ingress, Gateway or ListenerSet that lists the protections without which no backend is reached.
+/// The annotation of a route, Ingress, Gateway or ListenerSet that lists the protections without which no backend is
+/// reached.
 pub const REQUIRE_ANNOTATION: &str = "portcullis.dev/require";
 /// The annotation of a Gateway or ListenerSet that exempts hosts and routes from its own [`REQUIRE_ANNOTATION`].
 pub const REQUIRE_EXCEPT_ANNOTATION: &str = "portcullis.dev/require-except";
@@ -42,11 +43,11 @@ impl Gateway {
     #[must_use]
     pub fn host_owners(&self) -> Option<ObjectKey> {
         let text = self.metadata.annotations.as_ref()?.get(HOST_OWNERS_ANNOTATION)?.trim();
-        let own = self.metadata.namespace.as_deref()?;
-        let (namespace, name) = text.split_once('/').unwrap_or((own, text));
+        let gateway_namespace = self.metadata.namespace.as_deref()?;
+        let (namespace, name) = text.split_once('/').unwrap_or((gateway_namespace, text));
         // No API server validates a name in an annotation, and it becomes part of a request's URL.
-        let is_valid = namespace == own && SectionName::new(name).is_ok();
-        is_valid.then(|| ObjectKey::new(Kind::ConfigMap, own, name))
+        let is_valid = namespace == gateway_namespace && SectionName::new(name).is_ok();
+        is_valid.then(|| ObjectKey::new(Kind::ConfigMap, gateway_namespace, name))
     }
 }
 
@@ -56,7 +57,7 @@ object! {
     pub struct GatewaySpec {
         /// The GatewayClass.
         pub gateway_class_name as "gatewayClassName": ObjectName,
-        /// Its listeners.
+        /// The Gateway's listeners.
         pub listeners: Vec<Listener> [
             .items(1, MAX_LISTENERS)
             .unique_by(&["name"])
@@ -67,13 +68,13 @@ object! {
         pub addresses: Vec<GatewayAddress> [
             .max_items(16).addresses().rules(gateways::ADDRESSES)
         ],
-        /// Settings for the infrastructure that is created for it.
+        /// Settings for the infrastructure that is created for the Gateway.
         pub infrastructure: Option<Infrastructure> [.security_setting()],
         /// Which namespaces' ListenerSets may attach.
         pub allowed_listeners as "allowedListeners": Option<AllowedListeners>,
         /// Frontend and backend TLS settings.
         pub tls: Option<GatewayTls> [.security_block()],
-        /// Whether it is a default Gateway, which routes attach to without naming it.
+        /// Whether this is a default Gateway, which routes attach to without naming it.
         pub default_scope as "defaultScope": Option<DefaultScope>,
     }
 }
@@ -96,7 +97,7 @@ object! {
         pub address_type as "type": AddressType = json!("IPAddress"),
         /// The address.
         pub value: Option<Arc<str>> [.max_length(253)],
-        /// Its routability: from where it is reachable.
+        /// From where the address is reachable.
         pub routability: Option<Arc<str>> [.max_length(253).rules(&[&gateways::ROUTABILITY])],
     }
     rules &[&gateways::SPEC_HOSTNAME]
@@ -106,17 +107,17 @@ object! {
 pub const CLUSTER_ROUTABILITY: &str = "Cluster";
 
 impl GatewayAddress {
-    /// Whether it requests a cluster IP.
+    /// Whether the address requests a cluster IP.
     pub fn is_in_cluster(&self) -> bool {
         self.routability.as_deref() == Some(CLUSTER_ROUTABILITY)
     }
 
-    /// Its value as an IP address, if it is one.
+    /// The value as an IP address, if it is one.
     pub fn ip(&self) -> Option<IpAddr> {
         self.value.as_deref()?.parse().ok()
     }
 
-    /// Whether it has no value, so that any address of its type will do.
+    /// Whether the address has no value, so that any address of its type will do.
     pub fn is_unspecified(&self) -> bool {
         self.value.as_deref().unwrap_or_default().is_empty()
     }
@@ -215,7 +216,7 @@ object! {
     pub struct FrontendPortTls {
         /// The port.
         pub port: PortNumber,
-        /// Its settings.
+        /// The settings of the port.
         pub tls: PortTls [.security_block()],
     }
 }
@@ -245,9 +246,9 @@ object! {
 open_enum! {
     /// What happens to a client without a valid certificate.
     pub enum ClientValidationMode {
-        /// It is rejected.
+        /// The client is rejected.
         AllowValidOnly = "AllowValidOnly",
-        /// It is served, and the backend decides.
+        /// The client is served, and the backend decides.
         AllowInsecureFallback = "AllowInsecureFallback",
     }
 }
@@ -256,15 +257,15 @@ object! {
     /// The status of a Gateway.
     #[derive(Eq, Default)]
     pub struct GatewayStatus {
-        /// Its addresses.
+        /// The Gateway's addresses.
         pub addresses: Vec<GatewayStatusAddress> [.max_items(16).addresses()],
-        /// Its conditions.
+        /// The Gateway's conditions.
         pub conditions: Vec<Condition> [
             .max_items(MAX_CONDITIONS)
             .unique_by(&["type"])
 
         ] = pending_conditions(&["Accepted", "Programmed"]),
-        /// Its listeners.
+        /// The status of each listener.
         pub listeners: Vec<ListenerStatus> [.max_items(MAX_LISTENERS).unique_by(&["name"])],
         /// How many ListenerSets are attached.
         pub attached_listener_sets as "attachedListenerSets": Option<i32>,
@@ -279,7 +280,7 @@ object! {
         pub address_type as "type": AddressType = json!("IPAddress"),
         /// The address.
         pub value: Arc<str> [.lengths(1, 253)],
-        /// Its routability: from where it is reachable.
+        /// From where the address is reachable.
         pub routability: Option<Arc<str>> [.max_length(253).rules(&[&gateways::ROUTABILITY])],
     }
     rules &[&gateways::STATUS_HOSTNAME]

@@ -17,8 +17,8 @@ pub const NATIVE_CONTROLLER: &str = "portcullis.dev/gateway-controller";
 /// The `controllerName` of GatewayClasses that Envoy serves.
 pub const ENVOY_CONTROLLER: &str = "portcullis.dev/envoy-gateway-controller";
 
-/// The name that an installation has instead of the built-in ones, if any. `controllers` are the `controllerName`s that it serves,
-/// of which the first is its own.
+/// The controller name that an installation has instead of the built-in ones, if any. `controllers` are the
+/// `controllerName`s that it serves, of which the first is its own.
 pub fn own_controller_name(controllers: &[Arc<str>]) -> Option<&Arc<str>> {
     controllers.first().filter(|name| ![NATIVE_CONTROLLER, ENVOY_CONTROLLER].contains(&&***name))
 }
@@ -48,7 +48,7 @@ object! {
     /// The status of a GatewayClass.
     #[derive(Eq, Default)]
     pub struct GatewayClassStatus {
-        /// Its conditions.
+        /// The GatewayClass's conditions.
         pub conditions: Vec<Condition> [
             .max_items(MAX_CONDITIONS).unique_by(&["type"])
         ] = pending_conditions(&["Accepted"]),

@@ -34,15 +34,15 @@ object! {
     /// The spec of a GRPCRoute.
     #[derive(Eq)]
     pub struct GrpcRouteSpec {
-        /// The Gateways, ListenerSets or Services it attaches to.
+        /// The Gateways, ListenerSets or Services that the route attaches to.
         pub parent_refs as "parentRefs": Vec<ParentRef> [
             .route_scope().max_items(MAX_PARENTS).rules(references::PARENTS)
         ] => parents,
-        /// Whether it also attaches to default Gateways.
+        /// Whether the route also attaches to default Gateways.
         pub use_default_gateways as "useDefaultGateways": Option<DefaultScope>,
-        /// The hosts it serves. If empty, those of the listener.
+        /// The hosts that the route serves. If empty, those of the listener.
         pub hostnames: Vec<Hostname> [.route_scope().max_items(MAX_HOSTNAMES)],
-        /// Its rules.
+        /// The route's rules.
         pub rules: Vec<GrpcRouteRule> [
             .max_items(MAX_RULES).rules(&[&routes::GRPC_MATCHES, &routes::RULE_NAMES])
         ],
@@ -53,7 +53,7 @@ object! {
     /// A rule: matches, filters and backends.
     #[derive(Eq)]
     pub struct GrpcRouteRule {
-        /// Its name, unique within the route.
+        /// The rule's name, unique within the route.
         pub name: Option<SectionName>,
         /// A call must satisfy any one of these. If empty, every call matches.
         pub matches: Vec<GrpcRouteMatch> [.route_scope().max_items(MAX_MATCHES)],
@@ -83,7 +83,7 @@ object! {
     /// Matches a call's service and method. At least one of them is set.
     #[derive(Eq, Hash)]
     pub struct GrpcMethodMatch {
-        /// How they are compared.
+        /// How the service and the method are compared.
         pub match_type as "type": ValueMatchType = json!("Exact"),
         /// The service; any if absent.
         pub service: Option<Arc<str>> [.max_length(1024)],
@@ -110,7 +110,7 @@ object! {
         pub match_type as "type": ValueMatchType = json!("Exact"),
         /// The header.
         pub name: HeaderName,
-        /// What its value is compared with.
+        /// What the header's value is compared with.
         pub value: GrpcHeaderValue,
     }
     patterns |this| (this.match_type == ValueMatchType::RegularExpression).then_some(this.value.as_str());
@@ -162,7 +162,7 @@ object! {
         pub namespace: Option<Namespace>,
         /// The port of the backend: for a Service that of the Service, not of its pods.
         pub port: Option<PortNumber>,
-        /// Its weight within the rule: 0 to 1,000,000, and 1 by default.
+        /// The backend's weight within the rule: 0 to 1,000,000, and 1 by default.
         pub weight: u32 [.range(0, 1_000_000)] = json!(1),
         /// Filters for calls to this backend alone.
         pub filters: Vec<GrpcFilter> [

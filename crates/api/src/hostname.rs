@@ -23,12 +23,12 @@ impl Hostname {
         self.strip_prefix("*.")
     }
 
-    /// Whether it begins with `*.`.
+    /// Whether the hostname begins with `*.`.
     pub fn is_wildcard(&self) -> bool {
         self.starts_with("*.")
     }
 
-    /// Whether it is an IPv4 address, which the CRD's pattern lets through.
+    /// Whether the hostname is an IPv4 address, which the CRD's pattern lets through.
     pub fn is_ip_address(&self) -> bool {
         self.parse::<IpAddr>().is_ok()
     }

@@ -64,7 +64,7 @@ open_enum! {
 }
 
 impl HttpFilterType {
-    /// Whether it is a security filter, or an unknown type that might be one.
+    /// Whether this is the type of a security filter, or an unknown type that might be one.
     pub fn may_protect(&self) -> bool {
         match self {
             Self::ExternalAuth | Self::ExtensionRef | Self::Other(_) => true,
@@ -95,9 +95,9 @@ object! {
     /// A header.
     #[derive(Eq, Hash)]
     pub struct HttpHeader {
-        /// Its name.
+        /// The name of the header.
         pub name: HeaderName,
-        /// Its value.
+        /// The value of the header.
         pub value: HeaderValue,
     }
 }

@@ -41,15 +41,15 @@ object! {
     /// The spec of an HTTPRoute.
     #[derive(Eq)]
     pub struct HttpRouteSpec {
-        /// The Gateways, ListenerSets or Services it attaches to.
+        /// The Gateways, ListenerSets or Services that the route attaches to.
         pub parent_refs as "parentRefs": Vec<ParentRef> [
             .route_scope().max_items(MAX_PARENTS).rules(references::PARENTS)
         ] => parents,
-        /// Whether it also attaches to default Gateways.
+        /// Whether the route also attaches to default Gateways.
         pub use_default_gateways as "useDefaultGateways": Option<DefaultScope>,
-        /// The hosts it serves. If empty, those of the listener.
+        /// The hosts that the route serves. If empty, those of the listener.
         pub hostnames: Vec<Hostname> [.route_scope().max_items(MAX_HOSTNAMES)],
-        /// Its rules; by default one that matches every request.
+        /// The route's rules; by default one that matches every request.
         pub rules: Vec<HttpRouteRule> [
             .items(1, MAX_RULES)
             .rules(&[&routes::RULE_NAMES, &routes::HTTP_MATCHES])
@@ -62,7 +62,7 @@ object! {
     /// A rule: matches, filters and backends.
     #[derive(Eq)]
     pub struct HttpRouteRule {
-        /// Its name, unique within the route.
+        /// The rule's name, unique within the route.
         pub name: Option<SectionName>,
         /// A request must satisfy any one of these. By default, every request matches.
         pub matches: Vec<HttpRouteMatch> [
@@ -107,7 +107,7 @@ object! {
     pub struct HttpPathMatch {
         /// How `value` is compared.
         pub match_type as "type": PathMatchType = json!("PathPrefix"),
-        /// What it is compared with.
+        /// What the path is compared with.
         pub value: Arc<str> [.max_length(1024)] = json!("/"),
     }
     patterns |this| (this.match_type == PathMatchType::RegularExpression).then_some(&*this.value);
@@ -144,7 +144,7 @@ object! {
         pub match_type as "type": ValueMatchType = json!("Exact"),
         /// The header.
         pub name: HeaderName,
-        /// What its value is compared with.
+        /// What the header's value is compared with.
         pub value: HeaderValue,
     }
     patterns |this| (this.match_type == ValueMatchType::RegularExpression).then_some(this.value.as_str());
@@ -163,7 +163,7 @@ object! {
         pub match_type as "type": ValueMatchType = json!("Exact"),
         /// The parameter's name, which is case-sensitive.
         pub name: HeaderName,
-        /// What its value is compared with.
+        /// What the parameter's value is compared with.
         pub value: QueryParamValue,
     }
     patterns |this| (this.match_type == ValueMatchType::RegularExpression).then_some(this.value.as_str());
@@ -207,7 +207,7 @@ object! {
         pub namespace: Option<Namespace>,
         /// The port of the backend: for a Service that of the Service, not of its pods.
         pub port: Option<PortNumber>,
-        /// Its weight within the rule: 0 to 1,000,000, and 1 by default.
+        /// The backend's weight within the rule: 0 to 1,000,000, and 1 by default.
         pub weight: u32 [.range(0, 1_000_000)] = json!(1),
         /// Filters for requests to this backend alone.
         pub filters: Vec<HttpFilter> [

@@ -68,9 +68,9 @@ object! {
     pub struct HostRewrite {
         /// Which of the fields applies.
         pub rewrite_type as "type": HostRewriteType,
-        /// The request header that holds it.
+        /// The request header that holds the host.
         pub header: Option<Arc<str>>,
-        /// The substitution that derives it from the path.
+        /// The substitution that derives the host from the path.
         pub path_regex as "pathRegex": Option<HostFromPath>,
     }
     rules rules::HOST_REWRITE
@@ -154,7 +154,7 @@ object! {
     /// A credential to inject.
     #[derive(Eq)]
     pub struct InjectedCredential {
-        /// The Secret that holds it, under [`CREDENTIAL_KEY`].
+        /// The Secret that holds the credential, under [`CREDENTIAL_KEY`].
         pub value_ref as "valueRef": SecretObjectRef,
     }
 }
@@ -163,7 +163,7 @@ object! {
     /// Changes mirrored requests.
     #[derive(Eq)]
     pub struct MirrorModifier {
-        /// Their host.
+        /// The host of mirrored requests.
         pub hostname: Option<MirrorHostname>,
     }
 }
@@ -172,7 +172,7 @@ object! {
     /// The host of mirrored requests.
     #[derive(Eq)]
     pub struct MirrorHostname {
-        /// Where it comes from.
+        /// Where the host comes from.
         pub hostname_type as "type": MirrorHostnameType,
         /// A fixed name.
         pub literal: Option<PreciseHostname>,
@@ -211,7 +211,7 @@ object! {
     /// A protobuf descriptor set.
     #[derive(Eq)]
     pub struct ProtoDescriptor {
-        /// The ConfigMap that holds it, under [`DESCRIPTOR_KEY`].
+        /// The ConfigMap that holds the descriptor set, under [`DESCRIPTOR_KEY`].
         pub value_ref as "valueRef": LocalObjectRef,
     }
     rules &[&rules::DESCRIPTOR_FROM_CONFIG_MAP]
@@ -221,7 +221,7 @@ object! {
     /// How a message is written as JSON.
     #[derive(Eq, Default)]
     pub struct JsonPrintOptions {
-        /// Whether it is indented.
+        /// Whether the JSON is indented.
         pub add_whitespace as "addWhitespace": Option<bool>,
         /// Whether fields that have their default value are written.
         pub always_print_primitive_fields as "alwaysPrintPrimitiveFields": Option<bool>,
@@ -245,7 +245,7 @@ object! {
     pub struct CookieMatch {
         /// How the value is compared.
         pub match_type as "type": ValueMatchType = json!("Exact"),
-        /// Its name.
+        /// The name of the cookie.
         pub name: Arc<str> [.lengths(1, 256)],
         /// The value or regular expression.
         pub value: Arc<str> [.lengths(1, 4096)],

@@ -12,10 +12,10 @@ use crate::{
 /// A value in an object's spec by which the object is indexed.
 #[derive(Clone, Copy, Debug)]
 pub enum IndexedValue<'a> {
-    /// An object that it attaches to. A [`PolicyTargetRef`](crate::references::PolicyTargetRef) is not listed, because its
-    /// meaning depends on the kind of the policy.
+    /// An object that the indexed one attaches to. A [`PolicyTargetRef`](crate::references::PolicyTargetRef) is not
+    /// listed, because its meaning depends on the kind of the policy.
     Parent(Reference<'a>),
-    /// An object that it refers to without attaching to it.
+    /// An object that the indexed one refers to without attaching to it.
     Reference(Reference<'a>),
     /// A regular expression that the control plane compiles.
     Pattern(&'a str),
@@ -33,7 +33,7 @@ pub struct Reference<'a> {
 }
 
 impl Reference<'_> {
-    /// The object that it names. `None` if its kind is unknown.
+    /// The object that the reference names. `None` if its kind is unknown.
     pub fn target(self, default_namespace: &str) -> Option<ObjectKey> {
         let kind = Kind::of_reference(canonical_group(self.group.as_str()), self.kind.as_str())?;
         let namespace = self.namespace.map_or(default_namespace, Namespace::as_str);
@@ -42,7 +42,7 @@ impl Reference<'_> {
 }
 
 impl Object {
-    /// Calls `visit` with each indexed value of its spec, in the order of the fields.
+    /// Calls `visit` with each indexed value of the object's spec, in the order of the fields.
     pub fn visit_indexed<'a>(&'a self, visit: &mut dyn FnMut(IndexedValue<'a>)) {
         match self {
             Self::GatewayClass(object) => object.spec.visit_indexed(visit),

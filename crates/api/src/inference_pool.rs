@@ -31,7 +31,7 @@ object! {
     /// The spec of an InferencePool.
     #[derive(Eq)]
     pub struct InferencePoolSpec {
-        /// Its members, among the Pods of its namespace.
+        /// Selects the pool's members among the Pods of its namespace.
         pub selector: PoolSelector,
         /// The ports of each member. Each is an endpoint of its own.
         pub target_ports as "targetPorts": Vec<PoolPort> [.items(1, 8).rules(&[&rules::UNIQUE_PORTS])] = RequiredField,
@@ -53,7 +53,7 @@ object! {
 }
 
 impl PoolSelector {
-    /// The names and values of its labels.
+    /// The names and values of the labels that a Pod must have.
     pub fn labels(&self) -> impl Iterator<Item = (&str, &str)> {
         self.match_labels.iter().map(|(name, value)| (&**name, value.as_str()))
     }
@@ -63,7 +63,7 @@ object! {
     /// A port of the members or of the picker's Service.
     #[derive(Eq)]
     pub struct PoolPort {
-        /// Its number.
+        /// The port number.
         pub number: PortNumber,
     }
 }
@@ -82,15 +82,15 @@ object! {
     /// The endpoint picker of a pool, in the pool's namespace.
     #[derive(Eq)]
     pub struct EndpointPickerRef {
-        /// Its group; the core group by default.
+        /// The group of the picker; the core group by default.
         pub group: Group = json!(""),
-        /// Its kind; `Service` by default.
+        /// The kind of the picker; `Service` by default.
         pub kind: KindName = json!("Service"),
-        /// Its name.
+        /// The name of the picker.
         pub name: ObjectName,
         /// The port of the Service, not of its pods.
         pub port: Option<PoolPort>,
-        /// What happens to requests while it fails.
+        /// What happens to requests while the picker fails.
         pub failure_mode as "failureMode": PickerFailureMode = json!("FailClose"),
     }
     reference local;
@@ -124,7 +124,7 @@ object! {
         pub parent_ref as "parentRef": PoolParentRef,
         /// The controller that wrote this entry, if it says so.
         pub controller_name as "controllerName": Option<ControllerName>,
-        /// Its conditions.
+        /// The pool's conditions for this parent.
         pub conditions: Vec<Condition> [.max_items(MAX_CONDITIONS).unique_by(&["type"])],
     }
 }
@@ -133,13 +133,13 @@ object! {
     /// The parent of a pool, usually a Gateway.
     #[derive(Eq)]
     pub struct PoolParentRef {
-        /// Its group; the Gateway API's by default.
+        /// The group of the parent; the Gateway API's by default.
         pub group: Group = json!(GATEWAY_API),
-        /// Its kind; `Gateway` by default.
+        /// The kind of the parent; `Gateway` by default.
         pub kind: KindName = json!("Gateway"),
-        /// Its name.
+        /// The name of the parent.
         pub name: ObjectName,
-        /// Its namespace; that of the pool if absent.
+        /// The namespace of the parent; that of the pool if absent.
         pub namespace: Option<Namespace>,
     }
 }

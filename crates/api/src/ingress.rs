@@ -39,18 +39,18 @@ pub struct Ingress {
     pub class: Arc<str>,
     /// The backend for requests that match no path.
     pub default_backend: Option<IngressBackend>,
-    /// Its rules.
+    /// The entries of `spec.rules`.
     pub rules: Vec<IngressRule>,
-    /// Its certificates.
+    /// The entries of `spec.tls`.
     pub tls: Vec<IngressTls>,
-    /// What `kubectl apply` would reject it for.
+    /// What `kubectl apply` would reject the Ingress for.
     pub problems: Vec<Diagnostic>,
 }
 
 /// The paths of one host.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct IngressRule {
-    /// In lower case. Empty for the hosts that no rule names.
+    /// The host, in lower case. Empty for the hosts that no rule names.
     pub host: Arc<str>,
     /// The entries of `http.paths`.
     pub paths: Vec<IngressPath>,
@@ -59,11 +59,11 @@ pub struct IngressRule {
 /// A path and its backend.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct IngressPath {
-    /// It starts with a slash.
+    /// The path, which starts with a slash.
     pub path: Arc<str>,
-    /// How it is matched.
+    /// How the path is matched.
     pub path_type: PathType,
-    /// Where its requests go.
+    /// Where the path's requests go.
     pub backend: IngressBackend,
 }
 
@@ -99,9 +99,9 @@ pub enum BackendPort {
 /// An entry of `spec.tls`.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 pub struct IngressTls {
-    /// In lower case.
+    /// The hosts, in lower case.
     pub hosts: Vec<Arc<str>>,
-    /// Without one, the hosts get the default certificate.
+    /// The Secret with the certificate. Without one, the hosts get the default certificate.
     pub secret_name: Option<Arc<str>>,
 }
 
@@ -109,14 +109,14 @@ pub struct IngressTls {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "camelCase")]
 pub struct IngressStatus {
-    /// Where clients reach it.
+    /// Where clients reach the Ingress.
     pub load_balancer: LoadBalancerStatus,
 }
 
 /// The addresses of an Ingress.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 pub struct LoadBalancerStatus {
-    /// One entry for each.
+    /// One entry for each address.
     pub ingress: Vec<IngressAddress>,
 }
 
@@ -137,12 +137,12 @@ impl Ingress {
         all.filter_map(|(name, value)| Some((name.strip_prefix(ANNOTATION_PREFIX)?, value.trim())))
     }
 
-    /// The value of one of them, unless it is empty.
+    /// The value of an annotation of ingress-nginx, unless it is empty.
     pub fn value_of(&self, annotation: Annotation) -> Option<&str> {
         self.value_by_name(annotation.name())
     }
 
-    /// Whether one of them is set and not empty.
+    /// Whether an annotation of ingress-nginx is set and not empty.
     pub fn has(&self, annotation: Annotation) -> bool {
         self.value_of(annotation).is_some()
     }
@@ -158,12 +158,12 @@ impl Ingress {
         annotations.find(|(other, value)| *other == name && !value.is_empty()).map(|(_, value)| value)
     }
 
-    /// The key under which it is indexed as a child. Without a class, the name is empty.
+    /// The key of the IngressClass, under which the Ingress is indexed as a child. Without a class, the name is empty.
     pub fn class_key(&self) -> ObjectKey {
         ObjectKey::new(Kind::IngressClass, "", Arc::clone(&self.class))
     }
 
-    /// The hosts of its rules, sorted and distinct. Without rules, its default backend has the empty host.
+    /// The hosts of the rules, sorted and distinct. Without rules, the default backend has the empty host.
     pub fn hosts(&self) -> Vec<Arc<str>> {
         let mut hosts: Vec<Arc<str>> = self.rules.iter().map(|rule| Arc::clone(&rule.host)).collect();
         if hosts.is_empty() && self.default_backend.is_some() {
@@ -176,24 +176,24 @@ impl Ingress {
 
     /// The names in `server-alias`, in lower case.
     pub fn aliases(&self) -> impl Iterator<Item = Arc<str>> {
-        let names = self
-            .value_of(Annotation::ServerAlias)
-            .unwrap_or_default()
-            .split(',')
-            .flat_map(str::split_whitespace);
+        let list = self.value_of(Annotation::ServerAlias).unwrap_or_default();
+        let names = list.split(',').flat_map(str::split_whitespace);
         names.map(|name| name.to_ascii_lowercase().into())
     }
 
     /// The paths of a host, each with the indexes that [`path_field`] takes.
     pub fn paths_of<'a>(&'a self, host: &'a str) -> impl Iterator<Item = ((usize, usize), &'a IngressPath)> {
         let rules = self.rules.iter().enumerate().filter(move |(_, rule)| *rule.host == *host);
-        rules.flat_map(|(rule, of)| of.paths.iter().enumerate().map(move |(path, one)| ((rule, path), one)))
+        rules.flat_map(|(rule_index, rule)| {
+            let paths = rule.paths.iter().enumerate();
+            paths.map(move |(path_index, path)| ((rule_index, path_index), path))
+        })
     }
 
-    /// The Services and ports of its backends, possibly with duplicates.
+    /// The Services and ports of all backends, possibly with duplicates.
     pub fn services(&self) -> impl Iterator<Item = (&Arc<str>, &BackendPort)> {
-        let of_paths = self.rules.iter().flat_map(|rule| &rule.paths).map(|path| &path.backend);
-        of_paths.chain(&self.default_backend).filter_map(|backend| match backend {
+        let path_backends = self.rules.iter().flat_map(|rule| &rule.paths).map(|path| &path.backend);
+        path_backends.chain(&self.default_backend).filter_map(|backend| match backend {
             IngressBackend::Service(name, port) => Some((name, port)),
             IngressBackend::Other => None,
         })
@@ -201,12 +201,15 @@ impl Ingress {
 
     /// The object that an annotation names as `name` or `namespace/name`. `None` if it is in another namespace.
     pub fn local_object(&self, kind: Kind, reference: &str) -> Option<ObjectKey> {
-        let own = self.metadata.namespace.as_deref().unwrap_or_default();
-        let (namespace, name) = reference.split_once('/').unwrap_or((own, reference));
-        object_key(kind, namespace, name).filter(|_| namespace == own)
+        let ingress_namespace = self.metadata.namespace.as_deref().unwrap_or_default();
+        let (namespace, name) = reference.split_once('/').unwrap_or((ingress_namespace, reference));
+        if namespace != ingress_namespace {
+            return None;
+        }
+        object_key(kind, namespace, name)
     }
 
-    /// The objects that it refers to, possibly with duplicates.
+    /// The objects that the Ingress refers to, possibly with duplicates.
     pub fn references(&self) -> impl Iterator<Item = ObjectKey> {
         let services = self.services().map(|(name, _)| (Kind::Service, &**name));
         let certificates =
@@ -225,7 +228,7 @@ pub fn path_field((rule, path): (usize, usize)) -> FieldPath {
 
 /// The Gateway that serves a class. `None` unless the class has a [built-in controller](is_built_in_controller).
 pub fn class_gateway(class: &IngressClass) -> Option<ObjectKey> {
-    named_gateway(class).filter(|_| is_built_in_controller(class_controller(class)))
+    if is_built_in_controller(class_controller(class)) { named_gateway(class) } else { None }
 }
 
 /// The Gateway in the parameters of a class, whatever its controller.
@@ -271,7 +274,8 @@ pub fn qualified_object(kind: Kind, text: &str) -> Option<ObjectKey> {
     object_key(kind, namespace, name)
 }
 
-/// No API server validates a name in an annotation, and it becomes part of a request's URL.
+/// The key of an object. `None` unless both parts are DNS names: no API server validates a name in an annotation, and
+/// it becomes part of a request's URL.
 fn object_key(kind: Kind, namespace: &str, name: &str) -> Option<ObjectKey> {
     (is_dns_name(namespace) && is_dns_name(name)).then(|| ObjectKey::new(kind, namespace, name))
 }

@@ -12,9 +12,9 @@ object! {
     /// A Wasm module that Envoy loads when a policy names it.
     #[derive(Eq)]
     pub struct WasmModule {
-        /// The name that policies refer to it by.
+        /// The name by which policies refer to the module.
         pub name: ModuleName,
-        /// Where it comes from.
+        /// Where the module comes from.
         pub source: WasmModuleSource,
     }
 }
@@ -35,7 +35,7 @@ object! {
     /// A file on the proxy's file system.
     #[derive(Eq)]
     pub struct LocalWasmModule {
-        /// Its path.
+        /// The path of the file.
         pub path: WasmModulePath,
     }
 }

@@ -8,11 +8,11 @@ use crate::{
 object! {
     /// A backend that Lua scripts, Wasm modules and dynamic modules may call.
     pub struct ExtensionBackend {
-        /// The name that extensions know it by.
+        /// The name by which extensions know the backend.
         pub name: BackendAlias,
         /// The backend.
         pub backend_ref as "backendRef": SingleBackendRef,
-        /// The settings for connections to it. Retries are up to the extension.
+        /// The settings for connections to the backend. Retries are up to the extension.
         pub backend_settings as "backendSettings":
             Option<ClusterSettings> [.without_field("retry").rules(rules::CALLOUT_SETTINGS)],
     }

@@ -83,9 +83,9 @@ object! {
     /// The namespaces of dynamic metadata that an external processor may use.
     #[derive(Eq)]
     pub struct ExtProcMetadata {
-        /// Those that it is sent.
+        /// The namespaces that the processor is sent.
         pub accessible_namespaces as "accessibleNamespaces": Vec<Arc<str>>,
-        /// Those that it may write.
+        /// The namespaces that the processor may write.
         pub writable_namespaces as "writableNamespaces": Vec<Arc<str>> [.max_items(8).rules(&[&rules::NO_FILTER_NAMESPACES])],
     }
 }

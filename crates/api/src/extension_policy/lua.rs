@@ -17,7 +17,7 @@ object! {
         pub source_type as "type": ValueSource = json!("Inline"),
         /// The script itself.
         pub inline: Option<Arc<str>> [.sensitive()],
-        /// The ConfigMap that holds it, under the key `lua` or else its first key.
+        /// The ConfigMap that holds the script, under the key `lua` or else its first key.
         pub value_ref as "valueRef": Option<LocalObjectRef> [.rules(&[&rules::SCRIPT_IN_CONFIG_MAP])],
         /// What the script gets from `filterContext()`.
         pub filter_context as "filterContext": Option<Value> [.sensitive()],

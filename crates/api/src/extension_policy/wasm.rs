@@ -16,19 +16,19 @@ object! {
     /// A WebAssembly module.
     #[derive(Eq)]
     pub struct Wasm {
-        /// Its name in logs. Without `code`, it selects one of the EnvoyProxy's `wasmModules`.
+        /// The module's name in logs. Without `code`, it selects one of the EnvoyProxy's `wasmModules`.
         pub name: Option<Arc<str>> [.max_length(253)],
-        /// With which other entries it may share a VM.
+        /// With which other entries this one may share a VM.
         pub vm_sharing_scope as "vmSharingScope": Option<VmSharingScope> = json!("Policy"),
         /// Selects one of the module's root contexts.
         pub root_id as "rootID": Option<Arc<str>>,
-        /// Where it is downloaded from.
+        /// Where the module is downloaded from.
         pub code: Option<WasmCodeSource>,
-        /// Its configuration, which it gets as JSON.
+        /// The module's configuration, which it gets as JSON.
         pub config: Option<Value> [.sensitive()],
         /// Whether requests pass when the module fails.
         pub fail_open as "failOpen": Option<bool> = json!(false),
-        /// Its environment variables.
+        /// The module's environment variables.
         pub env: Option<WasmEnv>,
     }
     rules &[&rules::CODE_OR_MODULE_NAME]
@@ -37,9 +37,9 @@ object! {
 open_enum! {
     /// Which entries with the same code share a VM, and so its memory and its failures.
     pub enum VmSharingScope {
-        /// None. Only the routes of one entry share it.
+        /// No entries share a VM. Only the routes of one entry do.
         Policy = "Policy",
-        /// Those of a namespace's policies that ask for it.
+        /// The entries of a namespace's policies that have this scope.
         Namespace = "Namespace",
     }
 }
@@ -48,7 +48,7 @@ object! {
     /// The environment variables of a module.
     #[derive(Eq)]
     pub struct WasmEnv {
-        /// The variables of Envoy's environment that it gets.
+        /// The variables of Envoy's environment that the module gets.
         pub host_keys as "hostKeys": Vec<Arc<str>>,
     }
 }
@@ -63,7 +63,7 @@ object! {
         pub http: Option<HttpWasmCodeSource>,
         /// An OCI image.
         pub image: Option<ImageWasmCodeSource>,
-        /// When it is downloaded again; `IfNotPresent` if absent, but `Always` for the tag `latest`.
+        /// When the module is downloaded again; `IfNotPresent` if absent, but `Always` for the tag `latest`.
         pub pull_policy as "pullPolicy": Option<ImagePullPolicy>,
     }
     rules rules::WASM_CODE
@@ -124,9 +124,9 @@ object! {
 open_enum! {
     /// When a module is downloaded.
     pub enum ImagePullPolicy {
-        /// Only if it is not cached.
+        /// Only if the module is not cached.
         IfNotPresent = "IfNotPresent",
-        /// Whenever its policy changes.
+        /// Whenever the module's policy changes.
         Always = "Always",
     }
 }
