@@ -1,31 +1,32 @@
 //! Responses that the configuration defines, in a BackendTrafficPolicy's `responseOverride` or an HTTPRouteFilter's
 //! `directResponse`.
 
+use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use portcullis_api::custom_response::{self as api, BODY_KEY, ResponseBodyType};
 use portcullis_api::envoy_proxy::telemetry::sinks::SinkHeader;
 use portcullis_api::references::LocalObjectRef;
 use portcullis_api::{FieldPath, Kind, ObjectKey};
-use portcullis_model::{CustomResponse, FormatError, FormatString, HeaderMutations, ResponseBody};
+use portcullis_model::{
+    CustomResponse, FormatError, FormatString, HeaderMutations, HeaderName, ResponseBody,
+};
 
 use crate::base::validator::Validator;
 
-/// A ConfigMap that the response refers to is in `namespace`.
+/// Converts a custom response. If its body refers to a ConfigMap, that is looked up in `namespace`.
 pub(crate) fn custom_response(
     validator: &mut Validator<'_>,
     path: &FieldPath,
     namespace: &Arc<str>,
     source: &api::CustomResponse,
 ) -> CustomResponse {
-    let header = |validator: &mut Validator<'_>, path: &FieldPath, header: &SinkHeader| {
-        validator.header(path, header.name.as_str(), &header.value)
-    };
     let headers = source.header.as_ref().map(|headers| HeaderMutations {
-        add: validator.each(&path.fields("header.add"), &headers.add, header),
-        set: validator.each(&path.fields("header.set"), &headers.set, header),
+        add: validator.each(&path.fields("header.add"), &headers.add, convert_header),
+        set: validator.each(&path.fields("header.set"), &headers.set, convert_header),
         ..HeaderMutations::default()
     });
+
     CustomResponse {
         status: source
             .status_code
@@ -39,6 +40,13 @@ pub(crate) fn custom_response(
     }
 }
 
+fn convert_header(
+    validator: &mut Validator<'_>,
+    path: &FieldPath,
+    header: &SinkHeader,
+) -> Option<(HeaderName, FormatString)> {
+    validator.header(path, header.name.as_str(), &header.value)
+}
 fn body(
     validator: &mut Validator<'_>,
     path: &FieldPath,
@@ -56,7 +64,7 @@ fn body(
     }
 }
 
-/// The value of the key `response.body`, or else of the first key.
+/// Reads a body from a ConfigMap. Text data wins over binary data.
 fn from_config_map(
     validator: &mut Validator<'_>,
     path: &FieldPath,
@@ -66,25 +74,32 @@ fn from_config_map(
     if reference.kind.as_str() != Kind::ConfigMap.as_str() {
         return validator.unknown(&path.field("kind"), reference.kind.as_str());
     }
+
     let key = ObjectKey::new(Kind::ConfigMap, namespace, reference.name.shared());
     let Some(config_map) = validator.view.config_map(&key) else {
         return validator.invalid(path, format_args!("{key} does not exist"));
     };
-    if let Some(value) =
-        config_map.data.as_ref().and_then(|data| data.get(BODY_KEY).or_else(|| data.values().next()))
-    {
+
+    if let Some(value) = config_map.data.as_ref().and_then(body_entry) {
         return text(validator, path, value);
     }
-    match config_map.binary_data.as_ref().and_then(|data| data.get(BODY_KEY).or_else(|| data.values().next()))
-    {
+    match config_map.binary_data.as_ref().and_then(body_entry) {
         Some(bytes) => Some(ResponseBody::Binary(bytes.0.clone())),
         None => validator.invalid(path, format_args!("{key} has no key {BODY_KEY}")),
     }
 }
 
-/// A page whose `%` begins no operator, as in a style sheet's `100%`, is sent as it is.
+/// Returns the value of the key `response.body`, or else that of the first key.
+fn body_entry<T>(data: &BTreeMap<String, T>) -> Option<&T> {
+    data.get(BODY_KEY).or_else(|| data.values().next())
+}
+
+/// Converts a text body, which may contain format operators such as `%RESPONSE_CODE%`.
+///
+/// A page with a `%` that begins no operator, as in a style sheet's `100%`, gets a warning and is sent as it is.
 fn text(validator: &mut Validator<'_>, path: &FieldPath, text: &str) -> Option<ResponseBody> {
-    if let Some(error) = FormatString::new(text).err().filter(|error| *error != FormatError::TooManyOperators)
+    if let Err(error) = FormatString::new(text)
+        && error != FormatError::TooManyOperators
     {
         validator.partly_ignored(
             path,

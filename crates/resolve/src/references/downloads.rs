@@ -1,7 +1,7 @@
 //! Content that policies name by URL.
 //!
-//! Resolution does no I/O. Reading a download's report from the store is the request for it: the controller fetches what
-//! [`Resolver::downloads`](crate::Resolver::downloads) lists, and reports the results.
+//! Resolution does no I/O. It asks for a download by looking up the download's outcome in the store. The controller
+//! then fetches what [`Resolver::downloads`](crate::Resolver::downloads) lists, and reports the results.
 
 use std::hash::{DefaultHasher, Hash, Hasher};
 use std::net::IpAddr;
@@ -15,16 +15,16 @@ use url::{Host, Url};
 use crate::base::causes::{DOWNLOAD_FAILED, DOWNLOAD_PENDING, DOWNLOAD_SKIPPED};
 use crate::base::validator::Validator;
 
-/// A download that does not make its policy invalid.
+/// The state of a download that lets its policy be valid. A pending or failed download has no such state.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) enum Download<T = Arc<[u8]>> {
     /// The content.
     Done(T),
-    /// The command sends no requests. The caller uses a placeholder, which is never served.
+    /// The running command downloads nothing. The caller uses a placeholder, which is never served.
     Skipped,
 }
 
-/// The JSON object at a URL. `None` if the URL is invalid, or the download is pending or has failed.
+/// Asks for the JSON object at a URL. Returns `None` if the URL is invalid, or the download is pending or has failed.
 pub(crate) fn document(
     validator: &mut Validator<'_>,
     path: &FieldPath,
@@ -39,7 +39,7 @@ pub(crate) fn document(
     })
 }
 
-/// The code of a Wasm module or a dynamic module. `None` if its download is pending or has failed.
+/// Asks for the code of a Wasm module or a dynamic module. Returns `None` if the download is pending or has failed.
 pub(crate) fn module_code(
     validator: &mut Validator<'_>,
     path: &FieldPath,
@@ -52,7 +52,8 @@ pub(crate) fn module_code(
     })
 }
 
-/// Stands for code that is not downloaded. Its name differs if the code may, so that two models do not look the same.
+/// Makes a stand-in for code that is not downloaded. Its name hashes the fields that decide which code would arrive, so
+/// that configurations with different modules do not compare as equal.
 fn placeholder(request: &DownloadRequest) -> ModuleCode {
     let DownloadRequest { source, sha256, trust, namespace: _, login: _, revision: _ } = request;
     let mut hasher = DefaultHasher::new();
@@ -61,7 +62,7 @@ fn placeholder(request: &DownloadRequest) -> ModuleCode {
     ModuleCode::new(name.into(), Arc::default())
 }
 
-/// A request without checksum and credentials.
+/// Builds a download request that has neither a checksum nor credentials.
 pub(crate) fn request(namespace: Arc<str>, source: DownloadSource, trust: &Trust) -> DownloadRequest {
     let trust = match trust {
         Trust::System => ServerTrust::System,
@@ -71,7 +72,7 @@ pub(crate) fn request(namespace: Arc<str>, source: DownloadSource, trust: &Trust
     DownloadRequest { namespace, source, sha256: None, trust, login: None, revision: None }
 }
 
-/// Asks for a download, and reports at `path` if there is no result.
+/// Asks for a download. Unless it is done, reports at `path` that it has failed, was skipped or is pending.
 fn download(
     validator: &mut Validator<'_>,
     path: &FieldPath,
@@ -80,20 +81,24 @@ fn download(
     let key = Arc::new(request);
     let source = &key.source;
     match validator.view.download(&key) {
-        Some(DownloadOutcome::Done(content)) => return Some(Download::Done(content.clone())),
+        Some(DownloadOutcome::Done(content)) => Some(Download::Done(content.clone())),
         Some(DownloadOutcome::Failed(error)) => {
             validator.report(&DOWNLOAD_FAILED, path, format_args!("cannot download {source}: {error}"));
+            None
         }
         None if validator.view.engine().assume_bound => {
             validator.report(&DOWNLOAD_SKIPPED, path, format_args!("{source} was not downloaded"));
-            return Some(Download::Skipped);
+            Some(Download::Skipped)
         }
-        None => validator.report(&DOWNLOAD_PENDING, path, format_args!("{source} is being downloaded")),
+        None => {
+            validator.report(&DOWNLOAD_PENDING, path, format_args!("{source} is being downloaded"));
+            None
+        }
     }
-    None
 }
 
-/// An HTTP or HTTPS URL whose host is not a blocked address. Names are checked when they are resolved.
+/// Checks that `text` is an HTTP or HTTPS URL without credentials, whose host is not a blocked address, and returns it
+/// normalized. A DNS name is checked later, when it is resolved.
 pub(crate) fn checked_url(validator: &mut Validator<'_>, path: &FieldPath, text: &str) -> Option<Arc<str>> {
     let Some(url) = Url::parse(text).ok().filter(|url| matches!(url.scheme(), "http" | "https")) else {
         return validator.invalid(path, "must be an http or https URL");
@@ -101,12 +106,15 @@ pub(crate) fn checked_url(validator: &mut Validator<'_>, path: &FieldPath, text:
     if !url.username().is_empty() || url.password().is_some() {
         return validator.invalid(path, "the URL must not have a user name or password");
     }
+
     let address: Option<IpAddr> = match url.host() {
         Some(Host::Ipv4(address)) => Some(address.into()),
         Some(Host::Ipv6(address)) => Some(address.into()),
         Some(Host::Domain(_)) | None => None,
     };
-    if let Some(address) = address.filter(|address| !validator.view.engine().upstreams.admits(*address)) {
+    if let Some(address) = address
+        && !validator.view.engine().upstreams.admits(address)
+    {
         return validator
             .invalid(path, format_args!("{address} is blocked, unless --allow-backend allows it"));
     }

@@ -17,7 +17,7 @@ use crate::references::backends::{
 use crate::references::envoy_proxy::UsesClusterIps;
 use crate::references::service_ports::service_of;
 
-/// Query: the endpoints of a backend; none if it does not exist.
+/// Query: the endpoints of a backend. The list is empty if the backend does not exist.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub(crate) struct EndpointsOf {
     pub(crate) key: EndpointsKey,
@@ -28,7 +28,7 @@ impl Query for EndpointsOf {
 
     fn compute(&self, view: &View<'_>) -> Arc<Endpoints> {
         let origin = &self.key.origin;
-        let object = |kind| ObjectKey::new(kind, &origin.namespace, Arc::clone(&origin.name));
+        let object_key = |kind| ObjectKey::new(kind, &origin.namespace, Arc::clone(&origin.name));
         if &*origin.kind == RATE_LIMIT_SERVICE {
             let endpoints = view
                 .engine()
@@ -37,21 +37,23 @@ impl Query for EndpointsOf {
                 .map(|service| Endpoint::ready(service.address.clone()));
             return Arc::new(Endpoints { key: self.key.clone(), endpoints: endpoints.collect() });
         }
+
         let mut endpoints = match &*origin.kind {
-            "XBackend" => xbackend::endpoints(view, &object(Kind::XBackend)),
-            "InferencePool" => inference_pool::endpoints(view, &object(Kind::InferencePool)),
-            "Backend" => backend_endpoints(view, &object(Kind::Backend), &self.key),
+            "XBackend" => xbackend::endpoints(view, &object_key(Kind::XBackend)),
+            "InferencePool" => inference_pool::endpoints(view, &object_key(Kind::InferencePool)),
+            "Backend" => backend_endpoints(view, &object_key(Kind::Backend), &self.key),
             url_hosts::HTTP | url_hosts::HTTPS => {
                 url_hosts::address(&self.key).map(Endpoint::ready).into_iter().collect()
             }
             groups::GROUP => groups::members(&self.key)
                 .flat_map(|key| view.get(&EndpointsOf { key }).endpoints.clone())
                 .collect(),
-            _ => Routing::for_endpoints(&self.key, || process_routing(view))
-                .map_or_else(Vec::new, |routing| {
-                    service_endpoints(view, &object(Kind::Service), &self.key, routing)
-                }),
+            _ => match Routing::for_endpoints(&self.key, || process_routing(view)) {
+                Some(routing) => service_endpoints(view, &object_key(Kind::Service), &self.key, routing),
+                None => Vec::new(),
+            },
         };
+
         endpoints.retain(|endpoint| is_address_allowed(view, &endpoint.address));
         // Ready sorts before draining, so that an address in both states is ready.
         endpoints.sort();
@@ -61,40 +63,45 @@ impl Query for EndpointsOf {
     }
 }
 
-/// The routing that the EnvoyProxies agree on.
+/// Returns how Services are reached by default: by cluster IP or by endpoints, as the EnvoyProxies agree.
 fn process_routing(view: &View<'_>) -> Routing {
     if *view.get(&UsesClusterIps) { Routing::ClusterIp } else { Routing::EndpointSlice }
 }
 
-/// The endpoints of the same backend with this routing. Only a Service has a choice.
+/// Returns the key for the endpoints of the same backend when it is reached with `routing`. Only a Service's key changes.
 pub(crate) fn with_routing(view: &View<'_>, key: &EndpointsKey, routing: Routing) -> EndpointsKey {
     routing.applied_to(key, || process_routing(view))
 }
 
-fn backend_endpoints(view: &View<'_>, key: &ObjectKey, endpoints: &EndpointsKey) -> Vec<Endpoint> {
-    let Some(backend) = view.backend(key) else { return Vec::new() };
-    if let Some((service, port)) = service_of(key, &backend) {
-        let of_service = EndpointsKey { port, ..endpoints.clone() };
-        return service_endpoints(view, &service, &of_service, process_routing(view));
+/// Returns the endpoints of a Backend object: those of the Service that it names, or else those that it lists.
+fn backend_endpoints(
+    view: &View<'_>,
+    backend_key: &ObjectKey,
+    endpoints_key: &EndpointsKey,
+) -> Vec<Endpoint> {
+    let Some(backend) = view.backend(backend_key) else { return Vec::new() };
+    if let Some((service, port)) = service_of(backend_key, &backend) {
+        let key_with_port = EndpointsKey { port, ..endpoints_key.clone() };
+        return service_endpoints(view, &service, &key_with_port, process_routing(view));
     }
-    let endpoint = |source: &BackendEndpoint| {
-        Some(Endpoint {
-            zone: source.zone.clone().filter(|zone| !zone.is_empty()),
-            hostname: source.hostname.as_ref().and_then(|hostname| Hostname::new(hostname.as_str())),
-            ..Endpoint::ready(address(source)?)
-        })
-    };
-    backend.spec.endpoints.iter().filter_map(endpoint).collect()
+    backend.spec.endpoints.iter().filter_map(listed_endpoint).collect()
 }
 
-/// Whether health checks could reach a blocked address through a DNS name, which Envoy does not check for them. As with
-/// L4 routes, only a Backend may have such names.
+/// Converts an endpoint that a Backend lists. Returns `None` if it has no usable address.
+fn listed_endpoint(source: &BackendEndpoint) -> Option<Endpoint> {
+    Some(Endpoint {
+        zone: source.zone.clone().filter(|zone| !zone.is_empty()),
+        hostname: source.hostname.as_ref().and_then(|hostname| Hostname::new(hostname.as_str())),
+        ..Endpoint::ready(address(source)?)
+    })
+}
+
+/// Whether health checks of this backend could reach a blocked address through a DNS name. Envoy does not check the
+/// resolved addresses of health checks. As with L4 routes, only a Backend is trusted to have such names.
 pub(crate) fn may_reach_blocked_addresses(view: &View<'_>, key: &EndpointsKey) -> bool {
-    let has_names = || {
-        view.get(&EndpointsOf { key: key.clone() })
-            .endpoints
-            .iter()
-            .any(|endpoint| endpoint.address.dns_name().is_some())
-    };
-    cannot_check_l4_names(view) && &*key.origin.kind != Kind::Backend.as_str() && has_names()
+    if !cannot_check_l4_names(view) || &*key.origin.kind == Kind::Backend.as_str() {
+        return false;
+    }
+    let backend = view.get(&EndpointsOf { key: key.clone() });
+    backend.endpoints.iter().any(|endpoint| endpoint.address.dns_name().is_some())
 }

@@ -20,6 +20,7 @@ const DEFAULT_MIN_ENDPOINTS: u64 = 6;
 /// Weights are never recalculated more often than this.
 const MIN_UPDATE_PERIOD: Duration = Duration::from_millis(100);
 
+/// Converts `loadBalancer` into the fields of `policy` that it sets.
 pub(super) fn apply(
     validator: &mut Validator<'_>,
     path: &FieldPath,
@@ -36,17 +37,18 @@ pub(super) fn apply(
         .zone_aware
         .as_ref()
         .and_then(|zones| zone_awareness(validator, &path.field("zoneAware"), zones));
-    // Admission rejects these combinations, but a merge can produce them.
+
+    // Admission rejects the next two combinations, but a merge can produce them.
     let is_module = matches!(policy.load_balancer, LoadBalancer::DynamicModule(_));
-    let has_weights =
+    let supports_slow_start =
         !is_module && !matches!(policy.load_balancer, LoadBalancer::Random | LoadBalancer::ConsistentHash(_));
-    for (field, is_dropped) in [
-        ("slowStart", policy.slow_start.take_if(|_| !has_weights).is_some()),
-        ("zoneAware", policy.zones.take_if(|_| is_module).is_some()),
-    ] {
-        if is_dropped {
-            validator.ignored(&path.field(field), format_args!("type is {}", source.balancer_type));
-        }
+    if policy.slow_start.is_some() && !supports_slow_start {
+        policy.slow_start = None;
+        validator.ignored(&path.field("slowStart"), format_args!("type is {}", source.balancer_type));
+    }
+    if policy.zones.is_some() && is_module {
+        policy.zones = None;
+        validator.ignored(&path.field("zoneAware"), format_args!("type is {}", source.balancer_type));
     }
     if let Some(endpoint_override) = &source.endpoint_override {
         let path = path.fields("endpointOverride.extractFrom");
@@ -57,6 +59,7 @@ pub(super) fn apply(
     }
 }
 
+/// Converts the type of the load balancer and its settings. Returns `None` after reporting an error.
 fn algorithm(
     validator: &mut Validator<'_>,
     path: &FieldPath,
@@ -94,22 +97,16 @@ fn consistent_hash(
     path: &FieldPath,
     source: &api::ConsistentHash,
 ) -> Option<ConsistentHash> {
-    let header = |validator: &mut Validator<'_>, path: &FieldPath, header: &api::HashedField| {
-        validator.header_name(&path.field("name"), &header.name).map(HashKey::Header)
-    };
     let keys = match &source.hash_type {
         HashType::SourceIp => vec![HashKey::SourceAddress],
         HashType::Header => {
             let path = path.field("header");
             let source = validator.required(&path, source.header.as_ref())?;
-            vec![header(validator, &path, source)?]
+            vec![header_key(validator, &path, source)?]
         }
-        HashType::Headers => validator.each(&path.field("headers"), &source.headers, header),
+        HashType::Headers => validator.each(&path.field("headers"), &source.headers, header_key),
         HashType::QueryParams => {
-            validator.each(&path.field("queryParams"), &source.query_params, |validator, path, parameter| {
-                let name = Some(&parameter.name).filter(|name| !name.is_empty());
-                validator.required(&path.field("name"), name.cloned()).map(HashKey::QueryParameter)
-            })
+            validator.each(&path.field("queryParams"), &source.query_params, query_parameter_key)
         }
         HashType::Cookie => {
             let path = path.field("cookie");
@@ -118,24 +115,40 @@ fn consistent_hash(
         }
         HashType::Other(other) => return validator.unknown(&path.field("type"), other),
     };
+
+    // Maglev hashing needs a table whose size is a prime.
     let table_size = source.table_size.unwrap_or(ConsistentHash::DEFAULT_TABLE_SIZE);
-    if (2..=table_size.isqrt()).any(|divisor| table_size.is_multiple_of(divisor)) {
+    let has_divisor = (2..=table_size.isqrt()).any(|divisor| table_size.is_multiple_of(divisor));
+    if has_divisor {
         return validator.invalid(&path.field("tableSize"), format_args!("{table_size} is not a prime"));
     }
     Some(ConsistentHash { keys, table_size })
 }
 
-/// Its parts end up in a Set-Cookie header (RFC 6265 §4.1.1).
+fn header_key(validator: &mut Validator<'_>, path: &FieldPath, header: &api::HashedField) -> Option<HashKey> {
+    validator.header_name(&path.field("name"), &header.name).map(HashKey::Header)
+}
+
+fn query_parameter_key(
+    validator: &mut Validator<'_>,
+    path: &FieldPath,
+    parameter: &api::HashedField,
+) -> Option<HashKey> {
+    let name = if parameter.name.is_empty() { None } else { Some(Arc::clone(&parameter.name)) };
+    validator.required(&path.field("name"), name).map(HashKey::QueryParameter)
+}
+
+/// Converts the cookie to hash. Its name and attributes end up in a Set-Cookie header, so they must be valid there
+/// (RFC 6265 §4.1.1).
 fn cookie(validator: &mut Validator<'_>, path: &FieldPath, source: &api::HashCookie) -> Option<HashCookie> {
-    let is_token = |name: &str| HeaderName::new(name).is_some();
     if !is_token(&source.name) {
         return validator
             .invalid(&path.field("name"), format_args!("{:?} is not a valid cookie name", source.name));
     }
-    let is_value = |value: &str| !value.contains(|c: char| c == ';' || c.is_control());
-    if let Some((name, _)) =
-        source.attributes.iter().find(|(name, value)| !is_token(name) || !is_value(value))
-    {
+
+    let invalid_attribute =
+        source.attributes.iter().find(|(name, value)| !is_token(name) || !is_attribute_value(value));
+    if let Some((name, _)) = invalid_attribute {
         return validator
             .invalid(&path.field("attributes"), format_args!("{name:?} is not a valid cookie attribute"));
     }
@@ -146,7 +159,16 @@ fn cookie(validator: &mut Validator<'_>, path: &FieldPath, source: &api::HashCoo
     })
 }
 
-/// The defaults are those of the field documentation.
+/// Whether `name` is an HTTP token, which has the same syntax as a header name.
+fn is_token(name: &str) -> bool {
+    HeaderName::new(name).is_some()
+}
+
+fn is_attribute_value(value: &str) -> bool {
+    !value.contains(|c: char| c == ';' || c.is_control())
+}
+
+/// Converts `backendUtilization`. The defaults are those that the API documents for each field.
 fn backend_utilization(source: &api::BackendUtilization) -> BackendUtilization {
     let or_seconds = |duration: Option<ApiDuration>, seconds| {
         duration.map_or(Duration::from_secs(seconds), ApiDuration::get)
@@ -166,6 +188,7 @@ fn backend_utilization(source: &api::BackendUtilization) -> BackendUtilization {
     }
 }
 
+/// Converts `zoneAware`, in which `preferLocal` wins over `weightedZones`. Returns `None` if it has neither.
 fn zone_awareness(
     validator: &mut Validator<'_>,
     path: &FieldPath,
@@ -186,9 +209,14 @@ fn zone_awareness(
             force_from,
         });
     }
+
     let weights =
         validator.each(&path.field("weightedZones"), &source.weighted_zones, |validator, path, zone| {
-            Some((Arc::clone(&zone.zone), validator.count(&path.field("weight"), Some(zone.weight))?))
+            let weight = validator.count(&path.field("weight"), Some(zone.weight))?;
+            Some((Arc::clone(&zone.zone), weight))
         });
-    (!weights.is_empty()).then(|| ZoneAwareness::Weighted(weights.into_iter().collect()))
+    if weights.is_empty() {
+        return None;
+    }
+    Some(ZoneAwareness::Weighted(weights.into_iter().collect()))
 }

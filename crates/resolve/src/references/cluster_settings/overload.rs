@@ -14,12 +14,13 @@ use crate::base::validator::Validator;
 const DEFAULT_LIMIT: u32 = 1024;
 const DEFAULT_MIN_RETRY_CONCURRENCY: u32 = 3;
 
+/// Converts `circuitBreaker`. A retry budget replaces the fixed limit of parallel retries.
 pub(super) fn circuit_breaker(
     validator: &mut Validator<'_>,
     path: &FieldPath,
     source: &api::CircuitBreaker,
 ) -> CircuitBreaker {
-    let limit = |limit: Option<u32>| limit.unwrap_or(DEFAULT_LIMIT);
+    let or_default = |limit: Option<u32>| limit.unwrap_or(DEFAULT_LIMIT);
     let budget = source.retry_budget.as_ref().map(|budget| RetryLimit::Proportional {
         share: SamplingFraction::new(budget.percent.numerator, budget.percent.denominator)
             .unwrap_or(SamplingFraction::ALL),
@@ -27,26 +28,29 @@ pub(super) fn circuit_breaker(
             .count(&path.fields("retryBudget.minRetryConcurrency"), budget.min_retry_concurrency)
             .unwrap_or(DEFAULT_MIN_RETRY_CONCURRENCY),
     });
-    if budget.is_some() && limit(source.max_parallel_retries) != DEFAULT_LIMIT {
+    if budget.is_some() && or_default(source.max_parallel_retries) != DEFAULT_LIMIT {
         validator.ignored(&path.field("maxParallelRetries"), "retryBudget replaces it");
     }
+
     CircuitBreaker {
-        max_connections: limit(source.max_connections),
+        max_connections: or_default(source.max_connections),
         max_connections_per_endpoint: source
             .per_endpoint
             .as_ref()
-            .map(|limits| limit(limits.max_connections)),
-        max_pending_requests: limit(source.max_pending_requests),
-        max_requests: limit(source.max_parallel_requests),
-        retries: budget.unwrap_or(RetryLimit::Fixed(limit(source.max_parallel_retries))),
+            .map(|limits| or_default(limits.max_connections)),
+        max_pending_requests: or_default(source.max_pending_requests),
+        max_requests: or_default(source.max_parallel_requests),
+        retries: budget.unwrap_or(RetryLimit::Fixed(or_default(source.max_parallel_retries))),
     }
 }
 
-/// The defaults are those of the field documentation.
+/// Converts `admissionControl`. The defaults are those that the API documents for each field.
 pub(crate) fn admission_control(source: &admission::AdmissionControl) -> AdmissionControl {
     let criteria = source.success_criteria.as_ref();
     let http = criteria.and_then(|criteria| criteria.http.as_ref());
     let grpc = criteria.and_then(|criteria| criteria.grpc.as_ref());
+    let grpc_statuses = grpc.map(|grpc| grpc.status_codes.as_slice()).unwrap_or_default();
+
     AdmissionControl {
         window: source.sampling_window.map_or(Duration::from_secs(30), ApiDuration::get),
         min_success_percent: source.min_success_rate.map_or(95, percent),
@@ -54,10 +58,6 @@ pub(crate) fn admission_control(source: &admission::AdmissionControl) -> Admissi
         min_request_rate: source.min_request_rate.unwrap_or(0),
         max_rejection_percent: source.max_rejection_percent.map_or(80, percent),
         http_successes: http.map(|http| http.status_codes.clone()).unwrap_or_default(),
-        grpc_successes: grpc
-            .iter()
-            .flat_map(|grpc| &grpc.status_codes)
-            .filter_map(admission::GrpcStatusName::code)
-            .collect(),
+        grpc_successes: grpc_statuses.iter().filter_map(admission::GrpcStatusName::code).collect(),
     }
 }

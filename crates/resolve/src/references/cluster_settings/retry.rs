@@ -4,6 +4,7 @@ use std::time::Duration;
 
 use portcullis_api::FieldPath;
 use portcullis_api::cluster_settings::retry as api;
+use portcullis_api::duration::Duration as ApiDuration;
 use portcullis_model::{Retry, RetryOptions, RetryTrigger};
 
 use crate::base::validator::Validator;
@@ -14,7 +15,7 @@ const GRPC_RESOURCE_EXHAUSTED: u8 = 8;
 const GRPC_INTERNAL: u8 = 13;
 const GRPC_UNAVAILABLE: u8 = 14;
 
-/// Source: `Retry.retryOn` field documentation.
+/// What is retried by default, according to the API's documentation of `Retry.retryOn`.
 const DEFAULT_TRIGGERS: [RetryTrigger; 4] = [
     RetryTrigger::ConnectFailure,
     RetryTrigger::RefusedStream,
@@ -24,6 +25,7 @@ const DEFAULT_TRIGGERS: [RetryTrigger; 4] = [
 const DEFAULT_STATUS: u16 = 503;
 const DEFAULT_RETRIES: u32 = 2;
 
+/// The converted `retry` field of a policy.
 #[derive(Debug, PartialEq, Eq)]
 pub(crate) struct PolicyRetry {
     pub(crate) retry: Retry,
@@ -31,17 +33,20 @@ pub(crate) struct PolicyRetry {
     pub(crate) timeout: Option<Duration>,
 }
 
+/// Converts `retry`, and caps the number of retries at what the proxy supports.
 pub(crate) fn retry(validator: &mut Validator<'_>, path: &FieldPath, source: &api::Retry) -> PolicyRetry {
     let (triggers, codes) = match &source.retry_on {
         Some(retry_on) => conditions(validator, &path.field("retryOn"), retry_on),
         None => (DEFAULT_TRIGGERS.to_vec(), vec![DEFAULT_STATUS]),
     };
+
     let per_retry = source.per_retry.as_ref();
     let (backoff, max_backoff) = backoff(
         validator,
         &path.fields("perRetry.backOff"),
         per_retry.and_then(|per_retry| per_retry.back_off.as_ref()),
     );
+
     let attempts_per_priority =
         validator.count(&path.field("numAttemptsPerPriority"), source.num_attempts_per_priority).unwrap_or(0);
     let attempts = source.num_retries.unwrap_or(DEFAULT_RETRIES);
@@ -49,6 +54,7 @@ pub(crate) fn retry(validator: &mut Validator<'_>, path: &FieldPath, source: &ap
         let problem = format_args!("a request is retried at most {} times", Retry::MAX_ATTEMPTS);
         validator.partly_ignored(&path.field("numRetries"), problem);
     }
+
     PolicyRetry {
         retry: Retry {
             codes,
@@ -63,12 +69,14 @@ pub(crate) fn retry(validator: &mut Validator<'_>, path: &FieldPath, source: &ap
             },
         },
         timeout: per_retry
-            .and_then(|per_retry| Some(per_retry.timeout?.get()))
+            .and_then(|per_retry| per_retry.timeout)
+            .map(ApiDuration::get)
             .filter(|timeout| !timeout.is_zero()),
     }
 }
 
-/// The policy for the requests that a filter sends to a service. Envoy has neither statuses nor a timeout per attempt for those.
+/// Converts `retry` for the requests that a filter sends to a service. Envoy can neither retry those by status code nor
+/// give each attempt a timeout, so such settings are reported and dropped.
 pub(crate) fn service_retry(validator: &mut Validator<'_>, path: &FieldPath, source: &api::Retry) -> Retry {
     let PolicyRetry { retry, timeout } = retry(validator, path, source);
     if timeout.is_some() {
@@ -83,7 +91,7 @@ pub(crate) fn service_retry(validator: &mut Validator<'_>, path: &FieldPath, sou
     Retry { codes: Vec::new(), ..retry }
 }
 
-/// The base interval and the maximum.
+/// Returns the base interval of the back-off, and its maximum if one is set.
 fn backoff(
     validator: &mut Validator<'_>,
     path: &FieldPath,
@@ -91,13 +99,19 @@ fn backoff(
 ) -> (Duration, Option<Duration>) {
     let base = validator.period(&path.field("baseInterval"), source.and_then(|source| source.base_interval));
     let max = validator.period(&path.field("maxInterval"), source.and_then(|source| source.max_interval));
-    if base.zip(max).is_some_and(|(base, max)| max < base) {
+    if let (Some(base), Some(max)) = (base, max)
+        && max < base
+    {
         validator.invalid::<()>(&path.field("maxInterval"), "must not be less than baseInterval");
     }
-    (base.unwrap_or(Retry::DEFAULT_BACKOFF.min(max.unwrap_or(Duration::MAX))), max)
+
+    // The default must not exceed a configured maximum.
+    let default_base = Retry::DEFAULT_BACKOFF.min(max.unwrap_or(Duration::MAX));
+    (base.unwrap_or(default_base), max)
 }
 
-/// The triggers and the statuses. The statuses count if there are no triggers, or `retriable-status-codes` is one.
+/// Returns the triggers and the HTTP statuses that cause a retry. The statuses apply only if `retryOn` lists no
+/// triggers, or if `retriable-status-codes` is among them.
 fn conditions(
     validator: &mut Validator<'_>,
     path: &FieldPath,
@@ -106,6 +120,7 @@ fn conditions(
     if source.triggers.is_empty() {
         return (DEFAULT_TRIGGERS.to_vec(), source.http_status_codes.clone());
     }
+
     let triggers = validator.each(&path.field("triggers"), &source.triggers, trigger);
     if source.triggers.contains(&api::RetryTrigger::RetriableStatusCodes) {
         return (triggers, source.http_status_codes.clone());
@@ -116,6 +131,7 @@ fn conditions(
     (triggers, Vec::new())
 }
 
+/// Converts one trigger. `retriable-status-codes` gives `None` without an error: it only enables the list of statuses.
 fn trigger(
     validator: &mut Validator<'_>,
     path: &FieldPath,

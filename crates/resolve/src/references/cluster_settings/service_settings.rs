@@ -17,33 +17,39 @@ use crate::base::validator::{Validator, ignored_fields};
 use crate::base::view::View;
 use crate::references::backends::ClusterOf;
 
-/// The name of the variant. It includes a hash of the settings, because one object can have different ones: for each
-/// of its services, and after being merged over different parents.
+/// Names the cluster variant that has these settings. The name includes a hash of the settings, because one owner can
+/// have several: one for each of its services, and others after being merged over different parents.
 pub(crate) fn variant(owner: &ObjectKey, settings: &ClusterSettings) -> Arc<str> {
     let digest = FixedState::default().hash_one(to_json(settings).to_string());
     format!("{}/{}/{}/{digest:016x}", owner.kind, owner.namespace, owner.name).into()
 }
 
-/// The cluster with this key, which has the [`variant`] of these settings.
+/// Returns the cluster for `key` with `settings` applied. The key must name the [`variant`] of these settings.
 pub(crate) fn cluster(view: &View<'_>, key: &ClusterKey, settings: &ClusterSettings) -> Arc<Cluster> {
     Arc::clone(&view.get(&ClusterWithSettings { key: key.clone(), settings: to_json(settings) }))
 }
 
-/// Reports invalid settings, those that the engine ignores, and any of `route_fields`.
+/// Reports settings that are invalid or that the engine ignores. It also reports each of `route_fields` that is set:
+/// those are the fields that have an effect only on routes.
 pub(crate) fn validate(
     validator: &mut Validator<'_>,
     path: &FieldPath,
     settings: &ClusterSettings,
     route_fields: &[&str],
 ) {
+    // Converted only for its diagnostics.
     convert(validator, path, settings);
+
     let json = to_json(settings);
-    for (path, _) in route_fields.iter().flat_map(|field| matching_values(&json, path, field)) {
-        validator.ignored(&path, "it applies to routes only");
+    for field in route_fields {
+        for (field_path, _) in matching_values(&json, path, field) {
+            validator.ignored(&field_path, "it applies to routes only");
+        }
     }
     validator.add(ignored_fields(validator.view, Kind::BackendTrafficPolicy, &json, path));
 }
 
+/// Converts the settings. A dynamic module cannot balance a service's requests, so the default algorithm replaces it.
 fn convert(validator: &mut Validator<'_>, path: &FieldPath, settings: &ClusterSettings) -> TrafficPolicy {
     let mut policy = traffic_policy(validator, path, settings);
     if matches!(policy.load_balancer, LoadBalancer::DynamicModule(_)) {
@@ -56,7 +62,7 @@ fn convert(validator: &mut Validator<'_>, path: &FieldPath, settings: &ClusterSe
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 struct ClusterWithSettings {
     key: ClusterKey,
-    /// As JSON, which can be hashed.
+    /// The `ClusterSettings` as JSON, because a query must be hashable.
     settings: Value,
 }
 
@@ -65,12 +71,15 @@ impl Query for ClusterWithSettings {
 
     fn compute(&self, view: &View<'_>) -> Arc<Cluster> {
         let plain = view.get(&ClusterOf { key: self.key.clone() });
+
+        // Invalid settings leave the cluster as it is. Reporting them is the job of `validate`.
         let Ok(settings) = serde_json::from_value(self.settings.clone()) else { return Arc::clone(&plain) };
         let mut validator = Validator::new(view);
         let mut policy = convert(&mut validator, &FieldPath::ROOT, &settings);
         if validator.has_errors() {
             return Arc::clone(&plain);
         }
+
         set_default_host(&mut policy, Arc::clone(&self.key.endpoints.origin.name));
         Arc::new(Cluster {
             tls: tls_for(&plain, &policy),

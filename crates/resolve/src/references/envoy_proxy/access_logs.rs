@@ -21,12 +21,13 @@ use crate::base::view::View;
 /// The default log file.
 const STANDARD_OUTPUT: &str = "/dev/stdout";
 
-/// The access logs that are valid and have at least one usable sink.
+/// Returns the access logs that are valid and have at least one usable sink. An `accessLog` without settings gives the
+/// standard log on standard output.
 pub(super) fn resolve(view: &View<'_>, config: &ProxyConfig) -> Arc<[AccessLog]> {
-    let spec = &config.spec;
-    let Some(configured) = configured(spec).filter(|configured| configured.disable != Some(true)) else {
+    let Some(configured) = configured(&config.spec) else { return Arc::default() };
+    if configured.disable == Some(true) {
         return Arc::default();
-    };
+    }
     if configured.settings.is_empty() {
         return [AccessLog {
             subject: LogSubject::Everything,
@@ -44,6 +45,7 @@ fn configured(spec: &EnvoyProxySpec) -> Option<&access_log::AccessLog> {
     spec.telemetry.as_ref()?.access_log.as_ref()
 }
 
+/// Converts one entry of `accessLog.settings`. Returns `None` if it is invalid or has no usable sink.
 fn log(view: &View<'_>, config: &ProxyConfig, setting: &AccessLogSetting) -> Option<AccessLog> {
     let files: Vec<Arc<str>> = setting.sinks.iter().filter_map(file).collect();
     let services = log_services::resolve(view, config, setting);
@@ -59,10 +61,13 @@ fn log(view: &View<'_>, config: &ProxyConfig, setting: &AccessLogSetting) -> Opt
     })
 }
 
+/// Returns the path that a sink writes to, or `None` if it is not a file sink.
 fn file(sink: &Sink) -> Option<Arc<str>> {
-    sink.file.as_ref().map(|file| file.path.clone().unwrap_or_else(|| STANDARD_OUTPUT.into()))
+    let file = sink.file.as_ref()?;
+    Some(file.path.clone().unwrap_or_else(|| STANDARD_OUTPUT.into()))
 }
 
+/// Returns what a log of this type has lines for, or `None` if the type is unknown.
 fn subject(log_type: Option<&LogType>) -> Option<LogSubject> {
     Some(match log_type {
         None => LogSubject::Everything,
@@ -73,7 +78,7 @@ fn subject(log_type: Option<&LogType>) -> Option<LogSubject> {
     })
 }
 
-/// The format for file sinks. If both text and JSON are given, text wins.
+/// Converts the format for file sinks. If both text and JSON are given, text wins unless the type is JSON.
 fn format(format: Option<&Format>) -> Result<LogFormat, FormatError> {
     let Some(format) = format else { return Ok(LogFormat::standard()) };
     match &format.text {
@@ -104,6 +109,7 @@ fn setting_findings(
     let mut findings = format_findings(setting.format.as_ref(), &base_path.field("format"), engine);
     findings.extend(log_services::findings(setting, base_path));
     findings.extend(condition_findings(&setting.matches, &base_path.field("matches"), engine));
+
     let path = base_path.field("type");
     match subject(setting.log_type.as_ref()) {
         None => {
@@ -124,12 +130,16 @@ fn condition_findings(conditions: &[Arc<str>], base_path: &FieldPath, engine: &C
     if engine.envoy_log_operators {
         return Vec::new();
     }
-    let finding = |(index, source): (usize, &Arc<str>)| {
-        let (error, path) = (Condition::new(source).err()?, base_path.index(index));
-        let message = format!("{path}: {error}, so this engine writes every line");
-        Some(Finding::new(&FIELD_NOT_SUPPORTED_YET, path, message))
-    };
-    conditions.iter().enumerate().filter_map(finding).collect()
+
+    let mut findings = Vec::new();
+    for (index, source) in conditions.iter().enumerate() {
+        if let Err(error) = Condition::new(source) {
+            let path = base_path.index(index);
+            let message = format!("{path}: {error}, so this engine writes every line");
+            findings.push(Finding::new(&FIELD_NOT_SUPPORTED_YET, path, message));
+        }
+    }
+    findings
 }
 
 fn format_findings(format: Option<&Format>, base_path: &FieldPath, engine: &Capabilities) -> Vec<Finding> {
@@ -154,12 +164,11 @@ pub(super) fn format_string_findings<'f>(
             )),
             Ok(_) if engine.envoy_log_operators => {}
             Ok(format) => {
-                let unsupported = envoy_only_operators(&format);
-                findings.extend(unsupported.into_iter().map(|name| {
+                for name in envoy_only_operators(&format) {
                     let message =
                         format!("{path}: %{name}% is not supported by this engine, which logs it as missing");
-                    Finding::new(&UNSUPPORTED_FORMAT_OPERATOR, path.clone(), message)
-                }));
+                    findings.push(Finding::new(&UNSUPPORTED_FORMAT_OPERATOR, path.clone(), message));
+                }
             }
         }
     }

@@ -76,44 +76,59 @@ const FINE_GRAIN_LOGGING: &str = "enable-fine-grain-logging";
 
 /// Reports reserved arguments, and those with which Envoy would not start.
 pub(super) fn findings(spec: &EnvoyProxySpec) -> Vec<Finding> {
-    let finding = |index: usize, problem: String| {
-        let path = FieldPath::of("spec").field("extraArgs").index(index);
-        Finding::new(&INVALID_ENVOY_PROXY_VALUE, path, format!("spec.extraArgs[{index}]: {problem}"))
-    };
     let arguments: Vec<&str> = spec.extra_args.iter().map(|argument| &**argument).collect();
-    let reserved_arguments =
-        arguments.iter().enumerate().filter_map(|(index, argument)| Some((index, reserved(argument)?)));
-    let reserved_arguments: Vec<_> = reserved_arguments
-        .map(|(index, name)| finding(index, format!("--{name} is set by Portcullis")))
-        .collect();
-    if !reserved_arguments.is_empty() {
-        return reserved_arguments;
+
+    let mut findings = Vec::new();
+    for (index, argument) in arguments.iter().enumerate() {
+        if let Some(name) = reserved(argument) {
+            findings.push(argument_finding(index, &format!("--{name} is set by Portcullis")));
+        }
     }
+    // `first_error` would report a reserved option again, as an unknown one.
+    if !findings.is_empty() {
+        return findings;
+    }
+
     let has_component_levels =
-        spec.logging.iter().flat_map(|logging| logging.level.keys()).any(|name| &**name != "default");
-    first_error(&arguments, has_component_levels)
-        .map(|(index, problem)| finding(index, problem))
-        .into_iter()
-        .collect()
+        spec.logging.as_ref().is_some_and(|logging| logging.level.keys().any(|name| &**name != "default"));
+    match first_error(&arguments, has_component_levels) {
+        Some((index, problem)) => vec![argument_finding(index, &problem)],
+        None => Vec::new(),
+    }
+}
+
+fn argument_finding(index: usize, problem: &str) -> Finding {
+    let path = FieldPath::of("spec").field("extraArgs").index(index);
+    Finding::new(&INVALID_ENVOY_PROXY_VALUE, path, format!("spec.extraArgs[{index}]: {problem}"))
 }
 
 /// Reports a thread count with which a fleet's pods would not start.
 pub(super) fn concurrency(spec: &EnvoyProxySpec) -> Option<Finding> {
+    if spec.concurrency? >= 0 {
+        return None;
+    }
     let path = FieldPath::of("spec").field("concurrency");
-    (spec.concurrency? < 0)
-        .then(|| Finding::new(&INVALID_ENVOY_PROXY_VALUE, path, "spec.concurrency must not be negative"))
+    Some(Finding::new(&INVALID_ENVOY_PROXY_VALUE, path, "spec.concurrency must not be negative"))
 }
 
-/// The index of the first argument that Envoy would reject, and why.
+/// Returns the index of the first argument that Envoy would reject, and why. Returns `None` if it accepts them all.
 fn first_error(arguments: &[&str], has_component_levels: bool) -> Option<(usize, String)> {
     let mut seen = BTreeSet::new();
     let mut rest = arguments.iter().copied().enumerate();
-    // Envoy skips empty arguments, and all after `--`.
-    while let Some((index, argument)) =
-        rest.find(|(_, text)| !text.is_empty()).filter(|(_, text)| *text != "--")
-    {
-        let (option, joined) =
-            argument.split_once(' ').map_or((argument, None), |(text, value)| (text, Some(value)));
+    while let Some((index, argument)) = rest.next() {
+        // Envoy skips empty arguments, and all after `--`.
+        if argument.is_empty() {
+            continue;
+        }
+        if argument == "--" {
+            break;
+        }
+
+        // An option and its value can be one argument, with a space between them.
+        let (option, inline_value) = match argument.split_once(' ') {
+            Some((option, value)) => (option, Some(value)),
+            None => (argument, None),
+        };
         let Some((name, expected)) =
             ALLOWED_OPTIONS.iter().find(|(name, _)| option.strip_prefix("--") == Some(name))
         else {
@@ -121,11 +136,14 @@ fn first_error(arguments: &[&str], has_component_levels: bool) -> Option<(usize,
                 if option.contains('=') { "; write the option and its value as two arguments" } else { "" };
             return Some((index, format!("Envoy has no option {option:?}{hint}")));
         };
-        let value = match expected {
-            Value::None => joined,
-            _ => joined.or_else(|| rest.next().map(|(_, value)| value)),
-        };
-        let error = if !seen.insert(name) && !matches!(expected, Value::Tag) {
+
+        let mut value = inline_value;
+        if value.is_none() && !matches!(expected, Value::None) {
+            value = rest.next().map(|(_, next_argument)| next_argument);
+        }
+
+        let is_repeated = !seen.insert(name);
+        let error = if is_repeated && !matches!(expected, Value::Tag) {
             Some("is given twice".to_owned())
         } else if *name == FINE_GRAIN_LOGGING && has_component_levels {
             Some("cannot be combined with component levels in spec.logging.level".to_owned())
@@ -142,33 +160,37 @@ fn first_error(arguments: &[&str], has_component_levels: bool) -> Option<(usize,
 impl Value {
     /// Why `given` is not a valid value, if it is not.
     fn error(self, given: Option<&str>) -> Option<String> {
-        let is_tag = |(name, value): (&str, &str)| {
-            name.bytes().all(|byte| byte.is_ascii_alphanumeric()) && !value.is_empty() && !value.contains('.')
-        };
         let (is_valid, expected) = match self {
             Value::None => (given.is_none(), "no value".to_owned()),
             Value::Text => (given.is_some(), "a value".to_owned()),
             Value::Number => (given.is_some_and(|given| given.parse::<u32>().is_ok()), "a number".to_owned()),
             Value::OneOf(words) => (given.is_some_and(|given| words.contains(&given)), words.join(" or ")),
             Value::Tag => (
-                given.and_then(|given| given.split_once(':')).is_some_and(is_tag),
+                given.is_some_and(is_stats_tag),
                 "NAME:VALUE, a name of letters and digits and a value without dots".to_owned(),
             ),
         };
-        (!is_valid).then(|| format!("takes {expected}"))
+        if is_valid { None } else { Some(format!("takes {expected}")) }
     }
 }
 
-/// The reserved option that an argument sets, in any spelling: `--mode`, `--mode=validate`, `--mode validate`
-/// (Envoy also accepts an option and its value as one argument), `-c`, `-cfile`.
+/// Whether `text` is a valid `NAME:VALUE` for `--stats-tag`.
+fn is_stats_tag(text: &str) -> bool {
+    let Some((name, value)) = text.split_once(':') else { return false };
+    name.bytes().all(|byte| byte.is_ascii_alphanumeric()) && !value.is_empty() && !value.contains('.')
+}
+
+/// Returns the long name of the reserved option that an argument sets, if it sets one. Any spelling counts: `--mode`,
+/// `--mode=validate`, `--mode validate` (Envoy also accepts an option and its value as one argument), `-c`, `-cfile`.
 fn reserved(argument: &str) -> Option<&'static str> {
-    let options = RESERVED_OPTIONS.iter();
-    if let Some(long) = argument.strip_prefix("--") {
-        let name = long.split(['=', ' ']).next()?;
-        return options.map(|(_, reserved)| *reserved).find(|reserved| *reserved == name);
-    }
-    let letter = argument.strip_prefix('-')?.chars().next()?;
-    options.filter(|(short, _)| *short == Some(letter)).map(|(_, reserved)| *reserved).next()
+    let (_, long_name) = if let Some(after_dashes) = argument.strip_prefix("--") {
+        let name = after_dashes.split(['=', ' ']).next()?;
+        RESERVED_OPTIONS.iter().find(|(_, long_name)| *long_name == name)?
+    } else {
+        let letter = argument.strip_prefix('-')?.chars().next()?;
+        RESERVED_OPTIONS.iter().find(|(short_name, _)| *short_name == Some(letter))?
+    };
+    Some(long_name)
 }
 
 #[cfg(test)]

@@ -16,7 +16,7 @@ use crate::base::view::View;
 use crate::references::backends::ClusterOf;
 use crate::references::cluster_settings::service_settings;
 
-/// The settings of routed requests. Exporters have their own timeouts and retries.
+/// The fields that apply only to routed requests. Exporters have their own timeouts and retries.
 const REQUEST_FIELDS: [&str; 5] = [
     "retry",
     "timeout.http.requestTimeout",
@@ -36,10 +36,11 @@ pub(crate) fn collector_clusters(view: &View<'_>, gateway: &ObjectKey) -> Vec<Ar
     view.get(&SettingsOf { gateway: gateway.clone() }).collectors().map(cluster).collect()
 }
 
-/// The cluster of one of the collectors of a configuration.
+/// Returns the cluster of a collector of `config`, with the `backendSettings` that the key's variant names.
 pub(super) fn collector_cluster(view: &View<'_>, config: &ProxyConfig, key: &ClusterKey) -> Arc<Cluster> {
-    let mut all = all_backend_settings(&config.spec);
-    match all.find(|settings| key.variant == Some(service_settings::variant(&config.proxy, settings))) {
+    let settings_of_variant = all_backend_settings(&config.spec)
+        .find(|settings| key.variant == Some(service_settings::variant(&config.proxy, settings)));
+    match settings_of_variant {
         Some(settings) => service_settings::cluster(view, key, settings),
         None => Arc::clone(&view.get(&ClusterOf { key: key.clone() })),
     }
@@ -49,13 +50,14 @@ pub(super) fn collector_cluster(view: &View<'_>, config: &ProxyConfig, key: &Clu
 pub(super) fn findings(view: &View<'_>, path: &FieldPath, settings: &ClusterSettings) -> Vec<Finding> {
     let mut validator = Validator::new(view);
     service_settings::validate(&mut validator, path, settings, &REQUEST_FIELDS);
-    let as_warning = |finding: Finding| match *finding.cause == POLICY_INVALID {
-        true => Finding::new(
-            &POLICY_FIELD_IGNORED,
-            finding.path,
-            format!("{}, so no backendSettings apply", finding.message),
-        ),
-        false => finding,
-    };
-    validator.finish().into_iter().map(as_warning).collect()
+    validator.finish().into_iter().map(downgrade_to_warning).collect()
+}
+
+/// Turns a finding about an invalid setting into a warning, and leaves any other as it is.
+fn downgrade_to_warning(finding: Finding) -> Finding {
+    if *finding.cause != POLICY_INVALID {
+        return finding;
+    }
+    let message = format!("{}, so no backendSettings apply", finding.message);
+    Finding::new(&POLICY_FIELD_IGNORED, finding.path, message)
 }

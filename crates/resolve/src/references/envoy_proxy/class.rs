@@ -11,7 +11,7 @@ use crate::base::engine::Source;
 use crate::base::memo::Query;
 use crate::base::view::View;
 
-/// Query: the settings that a class gives its Gateways. `None` if it does not exist or we do not manage it.
+/// Query: the settings that a GatewayClass gives its Gateways. `None` if the class does not exist or is not ours.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub(crate) struct Class {
     pub(crate) name: Arc<str>,
@@ -23,15 +23,15 @@ pub(crate) struct ManagedClass {
     pub(crate) controller: ControllerName,
     /// Whether the class was written for another controller. Parameters meant for that controller are then ignored.
     pub(crate) for_other_controller: bool,
-    /// Whether its parameters are invalid.
+    /// Whether the class's parameters are invalid.
     pub(crate) has_invalid_parameters: bool,
-    /// Whether its parameters are invalid and there are no last good ones. The defaults might lack a security
-    /// setting, so its Gateways serve nothing.
+    /// Whether the parameters are invalid and no earlier valid ones are known. The defaults might lack a security
+    /// setting, so the class's Gateways then serve nothing.
     pub(crate) lacks_settings: bool,
     pub(crate) name: Arc<str>,
-    /// The EnvoyProxy that applies to its Gateways.
+    /// The EnvoyProxy that applies to the class's Gateways.
     pub(crate) parameters: Option<ObjectKey>,
-    /// Whether its Gateways are merged (`mergeGateways`).
+    /// Whether the class's Gateways are merged (`mergeGateways`).
     pub(crate) merges_gateways: bool,
 }
 
@@ -44,16 +44,23 @@ impl Query for Class {
         if !view.engine().owns(controller.as_str()) {
             return None;
         }
+
         let for_other_controller = is_for_other_controller(view, &class);
         let parameters = class_parameters(view, &class, for_other_controller);
         let proxy = parameters.proxy.as_ref().and_then(|proxy| view.envoy_proxy(proxy));
-        let last_good = parameters.is_invalid().then(|| view.last_good_parameters(&self.name).cloned());
-        let proxy = proxy.or_else(|| last_good.clone().flatten());
+
+        // While the parameters are invalid, the last valid ones stand in for them.
+        let has_invalid_parameters = parameters.is_invalid();
+        let last_good =
+            if has_invalid_parameters { view.last_good_parameters(&self.name).cloned() } else { None };
+        let lacks_settings = has_invalid_parameters && last_good.is_none();
+        let proxy = proxy.or(last_good);
+
         Some(ManagedClass {
-            lacks_settings: last_good == Some(None),
+            lacks_settings,
             controller,
             for_other_controller,
-            has_invalid_parameters: parameters.is_invalid(),
+            has_invalid_parameters,
             name: Arc::clone(&self.name),
             merges_gateways: proxy.is_some_and(|proxy| proxy.spec.merge_gateways == Some(true)),
             parameters: parameters.proxy,

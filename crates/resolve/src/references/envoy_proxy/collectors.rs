@@ -2,6 +2,7 @@
 
 use portcullis_api::cluster_settings::ClusterSettings;
 use portcullis_api::envoy_proxy::EnvoyProxySpec;
+use portcullis_api::envoy_proxy::telemetry::access_log::Sink;
 use portcullis_api::envoy_proxy::telemetry::sinks::{SinkBackend, SinkHeader};
 use portcullis_api::envoy_proxy::telemetry::tracing::TracingProviderType;
 use portcullis_api::{FieldPath, ObjectKey};
@@ -18,8 +19,9 @@ use crate::references::backends;
 use crate::references::cluster_settings::service_settings;
 use crate::references::grants::is_exempt;
 
-/// A telemetry collector: its field, its backends, and the headers and protocol used to reach them.
+/// A place in an EnvoyProxy that names a receiver of logs, metrics or traces, and says how to reach it.
 struct Collector<'s> {
+    /// The name under which the engine's capabilities list this field.
     field: &'static str,
     path: FieldPath,
     backends: &'s [SinkBackend],
@@ -28,7 +30,7 @@ struct Collector<'s> {
     route_protocol: RouteProtocol,
 }
 
-/// The cluster of a collector: its first usable backend with a weight above 0.
+/// Returns the cluster of a collector, which is its first usable backend with a weight above 0.
 pub(super) fn cluster(
     view: &View<'_>,
     config: &ProxyConfig,
@@ -36,16 +38,29 @@ pub(super) fn cluster(
     settings: Option<&ClusterSettings>,
     route_protocol: RouteProtocol,
 ) -> Option<ClusterKey> {
-    let proxy = &config.proxy;
-    let is_own = || {
-        view.envoy_proxy(proxy)
-            .is_some_and(|own| collectors(&own.spec).iter().any(|it| it.backends == backends))
-    };
-    let referrer = config.base.as_ref().filter(|base| is_exempt(view, base) && !is_own()).unwrap_or(proxy);
-    let mut usable = backends.iter().filter(|backend| backend.weight > 0);
-    let plain = usable
-        .find_map(|backend| backends::resolve_as(view, referrer, &backend.into(), route_protocol).1.ok())?;
-    Some(ClusterKey { variant: settings.map(|settings| service_settings::variant(proxy, settings)), ..plain })
+    let referrer = referrer(view, config, backends);
+    let plain = backends.iter().filter(|backend| backend.weight > 0).find_map(|backend| {
+        let (_, resolved) = backends::resolve_as(view, referrer, &backend.into(), route_protocol);
+        resolved.ok()
+    })?;
+
+    let variant = settings.map(|settings| service_settings::variant(&config.proxy, settings));
+    Some(ClusterKey { variant, ..plain })
+}
+
+/// Returns the EnvoyProxy that counts as referring to `backends`. Backends that are inherited from a base EnvoyProxy
+/// keep the base's exemption from ReferenceGrants. Backends that the EnvoyProxy names itself do not get it.
+fn referrer<'c>(view: &View<'_>, config: &'c ProxyConfig, backends: &[SinkBackend]) -> &'c ObjectKey {
+    match &config.base {
+        Some(base) if is_exempt(view, base) && !names_backends(view, &config.proxy, backends) => base,
+        _ => &config.proxy,
+    }
+}
+
+/// Whether the EnvoyProxy itself, before any merge, has a collector with exactly these backends.
+fn names_backends(view: &View<'_>, proxy: &ObjectKey, backends: &[SinkBackend]) -> bool {
+    let Some(proxy) = view.envoy_proxy(proxy) else { return false };
+    collectors(&proxy.spec).iter().any(|collector| collector.backends == backends)
 }
 
 /// The `backendSettings` of every collector.
@@ -68,26 +83,31 @@ pub(super) fn findings(view: &View<'_>, proxy: &ObjectKey, spec: &EnvoyProxySpec
 
 /// Reports headers that cannot be sent. Their values may be API keys, so they are not shown.
 pub(super) fn header_findings(spec: &EnvoyProxySpec) -> Vec<Finding> {
-    let can_be_sent = |header: &SinkHeader| {
-        HeaderName::new(header.name.as_str())
-            .is_some_and(|name| !name.is_hop_by_hop_or_framing() && name.as_str() != "host")
-            && HeaderValue::new(header.value.as_bytes()).is_some()
-    };
-    let invalid = |Collector { path, headers, .. }| {
-        let name = &headers.iter().find(|header| !can_be_sent(header))?.name;
+    let mut findings = Vec::new();
+    for Collector { path, headers, .. } in collectors(spec) {
+        let Some(header) = headers.iter().find(|header| !can_be_sent(header)) else { continue };
+        let name = &header.name;
         let message = format!("{path}: the header {name} is reserved, or its value has control characters");
-        Some(Finding::new(&INVALID_ENVOY_PROXY_VALUE, path, message))
-    };
-    collectors(spec).into_iter().filter_map(invalid).collect()
+        findings.push(Finding::new(&INVALID_ENVOY_PROXY_VALUE, path, message));
+    }
+    findings
 }
 
+fn can_be_sent(header: &SinkHeader) -> bool {
+    let Some(name) = HeaderName::new(header.name.as_str()) else { return false };
+    let is_reserved = name.is_hop_by_hop_or_framing() || name.as_str() == "host";
+    !is_reserved && HeaderValue::new(header.value.as_bytes()).is_some()
+}
+
+/// Reports a collector's settings and backends that are unusable or have no effect.
 fn collector_findings(view: &View<'_>, proxy: &ObjectKey, collector: &Collector<'_>) -> Vec<Finding> {
     let settings_path = collector.path.field("backendSettings");
-    let mut found = collector
-        .settings
-        .map(|settings| backend_settings::findings(view, &settings_path, settings))
-        .unwrap_or_default();
-    let mut chosen = false;
+    let mut findings = match collector.settings {
+        Some(settings) => backend_settings::findings(view, &settings_path, settings),
+        None => Vec::new(),
+    };
+
+    let mut has_chosen_backend = false;
     for (index, backend) in collector.backends.iter().enumerate() {
         let path = collector.path.field("backendRefs").index(index);
         let (_, resolved) = backends::resolve_as(view, proxy, &backend.into(), collector.route_protocol);
@@ -96,32 +116,69 @@ fn collector_findings(view: &View<'_>, proxy: &ObjectKey, collector: &Collector<
             let message = format!(
                 "{path} has no effect: the next backend is used only if a reference does not resolve"
             );
-            found.push(Finding::new(&FIELD_NOT_SUPPORTED_YET, path, message));
+            findings.push(Finding::new(&FIELD_NOT_SUPPORTED_YET, path, message));
         }
         match resolved {
             Err(error) => {
                 let message = format!("{path}: {}", error.message);
-                found.push(Finding::new(&TELEMETRY_BACKEND_UNUSABLE, path, message));
+                findings.push(Finding::new(&TELEMETRY_BACKEND_UNUSABLE, path, message));
             }
-            Ok(_) if chosen || backend.weight == 0 => {
+            Ok(_) if has_chosen_backend || backend.weight == 0 => {
                 let message = format!("{path} has no effect: everything is sent to the first usable backend");
-                found.push(Finding::new(&FIELD_NOT_SUPPORTED_YET, path, message));
+                findings.push(Finding::new(&FIELD_NOT_SUPPORTED_YET, path, message));
             }
-            Ok(_) => chosen = true,
+            Ok(_) => has_chosen_backend = true,
         }
     }
-    found
+    findings
 }
 
+/// Lists every collector of an EnvoyProxy: those for access logs, then those for metrics, then the one for traces.
 fn collectors(spec: &EnvoyProxySpec) -> Vec<Collector<'_>> {
     let Some(telemetry) = &spec.telemetry else { return Vec::new() };
     let path = FieldPath::of("spec").field("telemetry");
-    let settings = telemetry.access_log.iter().flat_map(|log| log.settings.iter().enumerate());
-    let log_collectors = settings.flat_map(|(index, setting)| {
-        let path = path.fields("accessLog.settings").index(index).field("sinks");
-        setting.sinks.iter().enumerate().flat_map(move |(index, sink)| {
-            let path = path.index(index);
-            let als = sink.als.as_ref().map(|als| Collector {
+    let mut collectors = Vec::new();
+
+    if let Some(access_log) = &telemetry.access_log {
+        for (index, setting) in access_log.settings.iter().enumerate() {
+            let sinks_path = path.fields("accessLog.settings").index(index).field("sinks");
+            add_log_collectors(&mut collectors, &sinks_path, &setting.sinks);
+        }
+    }
+
+    if let Some(metrics) = &telemetry.metrics {
+        for (index, sink) in metrics.sinks.iter().enumerate() {
+            let Some(open_telemetry) = &sink.open_telemetry else { continue };
+            collectors.push(Collector {
+                field: "telemetry.metrics.sinks",
+                path: path.fields("metrics.sinks").index(index).field("openTelemetry"),
+                backends: &open_telemetry.backend_refs,
+                settings: open_telemetry.backend_settings.as_ref(),
+                headers: &open_telemetry.headers,
+                route_protocol: RouteProtocol::Grpc,
+            });
+        }
+    }
+
+    if let Some(tracing) = &telemetry.tracing {
+        collectors.push(Collector {
+            field: "telemetry.tracing.provider",
+            path: path.fields("tracing.provider"),
+            backends: &tracing.provider.backend_refs,
+            settings: tracing.provider.backend_settings.as_ref(),
+            headers: tracing.provider.open_telemetry.as_ref().map_or(&[], |config| &config.headers),
+            route_protocol: tracing_protocol(&tracing.provider.provider_type),
+        });
+    }
+    collectors
+}
+
+/// Adds the collectors among the sinks of one access log.
+fn add_log_collectors<'s>(collectors: &mut Vec<Collector<'s>>, sinks_path: &FieldPath, sinks: &'s [Sink]) {
+    for (index, sink) in sinks.iter().enumerate() {
+        let path = sinks_path.index(index);
+        if let Some(als) = &sink.als {
+            collectors.push(Collector {
                 field: "telemetry.accessLog.settings[].sinks[].als",
                 path: path.field("als"),
                 backends: &als.backend_refs,
@@ -129,37 +186,18 @@ fn collectors(spec: &EnvoyProxySpec) -> Vec<Collector<'_>> {
                 headers: &[],
                 route_protocol: RouteProtocol::Grpc,
             });
-            let open_telemetry = sink.open_telemetry.as_ref().map(|sink| Collector {
+        }
+        if let Some(open_telemetry) = &sink.open_telemetry {
+            collectors.push(Collector {
                 field: "telemetry.accessLog.settings[].sinks[].openTelemetry",
                 path: path.field("openTelemetry"),
-                backends: &sink.backend_refs,
-                settings: sink.backend_settings.as_ref(),
-                headers: &sink.headers,
+                backends: &open_telemetry.backend_refs,
+                settings: open_telemetry.backend_settings.as_ref(),
+                headers: &open_telemetry.headers,
                 route_protocol: RouteProtocol::Grpc,
             });
-            als.into_iter().chain(open_telemetry)
-        })
-    });
-    let sinks = telemetry.metrics.iter().flat_map(|metrics| metrics.sinks.iter().enumerate());
-    let metric_collectors = sinks.filter_map(|(index, sink)| {
-        Some(Collector {
-            field: "telemetry.metrics.sinks",
-            path: path.fields("metrics.sinks").index(index).field("openTelemetry"),
-            backends: &sink.open_telemetry.as_ref()?.backend_refs,
-            settings: sink.open_telemetry.as_ref()?.backend_settings.as_ref(),
-            headers: &sink.open_telemetry.as_ref()?.headers,
-            route_protocol: RouteProtocol::Grpc,
-        })
-    });
-    let trace_collectors = telemetry.tracing.iter().map(|tracing| Collector {
-        field: "telemetry.tracing.provider",
-        path: path.fields("tracing.provider"),
-        backends: &tracing.provider.backend_refs,
-        settings: tracing.provider.backend_settings.as_ref(),
-        headers: tracing.provider.open_telemetry.as_ref().map_or(&[], |config| &config.headers),
-        route_protocol: tracing_protocol(&tracing.provider.provider_type),
-    });
-    log_collectors.chain(metric_collectors).chain(trace_collectors).collect()
+        }
+    }
 }
 
 /// The protocol used to reach a trace collector.

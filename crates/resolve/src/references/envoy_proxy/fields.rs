@@ -1,4 +1,4 @@
-//! Finds the tracked and the deprecated fields that an EnvoyProxy sets.
+//! Finds which fields an EnvoyProxy sets: among those whose effect depends on the engine, and among the deprecated ones.
 
 use portcullis_api::FieldPath;
 use portcullis_api::envoy_proxy::EnvoyProxySpec;
@@ -16,16 +16,22 @@ const DEPRECATED: &[(&str, &str)] = &[
     ("telemetry.tracing.provider.host", "backendRefs"),
 ];
 
-/// The fields that an EnvoyProxy sets, with their paths. Values without effect (`false`, or a default that the API
-/// server fills in) are left out.
+/// Returns the entries of `FIELDS` that an EnvoyProxy sets, each with the path at which it is set. Values without
+/// effect (`false`, or a default that the API server fills in) are left out.
 pub(super) fn configured(spec: &EnvoyProxySpec) -> Vec<(&'static str, FieldPath)> {
     let spec_json = serde_json::to_value(spec).unwrap_or_default();
-    let found = FIELDS
-        .iter()
-        .flat_map(|path| matching_paths(&spec_json, path).into_iter().map(|field_path| (*path, field_path)));
-    found.filter(|(path, _)| !is_default(path, &spec_json)).collect()
+    let mut configured = Vec::new();
+    for field in FIELDS {
+        for path in matching_paths(&spec_json, field) {
+            if !is_default(field, &spec_json) {
+                configured.push((*field, path));
+            }
+        }
+    }
+    configured
 }
 
+/// Whether the field at `path` has a value that means the same as leaving it out.
 fn is_default(path: &str, spec_json: &Value) -> bool {
     let default = match path {
         "logging.level" => json!({"default": "warn"}),
@@ -40,17 +46,19 @@ fn is_default(path: &str, spec_json: &Value) -> bool {
 /// The deprecated fields that an EnvoyProxy sets, with their paths and replacements.
 pub(super) fn deprecated(spec: &EnvoyProxySpec) -> Vec<(FieldPath, &'static str)> {
     let spec_json = serde_json::to_value(spec).unwrap_or_default();
-    let of_field = |(path, replacement): &(&str, &'static str)| {
-        let matching_paths = matching_paths(&spec_json, path).into_iter();
-        matching_paths.map(|field_path| (field_path, *replacement)).collect::<Vec<_>>()
-    };
-    DEPRECATED.iter().flat_map(of_field).collect()
+    let mut deprecated = Vec::new();
+    for (field, replacement) in DEPRECATED {
+        for path in matching_paths(&spec_json, field) {
+            deprecated.push((path, *replacement));
+        }
+    }
+    deprecated
 }
 
 /// Every field path in a serialised spec that matches `path`.
 fn matching_paths(spec_json: &Value, path: &str) -> Vec<FieldPath> {
-    let found = matching_values(spec_json, &FieldPath::of("spec"), path);
-    found.into_iter().map(|(field_path, _)| field_path).collect()
+    let values = matching_values(spec_json, &FieldPath::of("spec"), path);
+    values.into_iter().map(|(field_path, _)| field_path).collect()
 }
 
 #[cfg(test)]

@@ -10,15 +10,15 @@ use portcullis_model::{FilterMove, FilterPlace};
 use crate::base::causes::INVALID_ENVOY_PROXY_VALUE;
 use crate::base::finding::Finding;
 
-/// The moves, in the order in which they are applied.
+/// Converts `filterOrder` into moves of filters, in the order in which they are applied.
 pub(super) fn resolve(spec: &EnvoyProxySpec) -> Vec<FilterMove> {
     spec.filter_order.iter().filter_map(filter_move).collect()
 }
 
 fn filter_move(position: &FilterPosition) -> Option<FilterMove> {
     let place = match (&position.before, &position.after) {
-        (Some(other), _) => FilterPlace::Before(other.as_str().into()),
-        (None, Some(other)) => FilterPlace::After(other.as_str().into()),
+        (Some(anchor), _) => FilterPlace::Before(anchor.as_str().into()),
+        (None, Some(anchor)) => FilterPlace::After(anchor.as_str().into()),
         (None, None) => return None,
     };
     Some(FilterMove { filter: position.name.as_str().into(), place })
@@ -33,18 +33,19 @@ pub(super) fn finding(spec: &EnvoyProxySpec) -> Option<Finding> {
     Some(Finding::new(&INVALID_ENVOY_PROXY_VALUE, path, message))
 }
 
-/// A cycle: each filter must precede the next, and the last is the same as the first.
+/// Finds a cycle in the constraints. Each filter in the result must precede the next, and the last equals the first.
 fn cycle(positions: &[FilterPosition]) -> Option<Vec<&FilterName>> {
+    // For each filter, the filters that must come after it.
     let mut successors: BTreeMap<&FilterName, BTreeSet<&FilterName>> = BTreeMap::new();
     for position in positions {
-        if let Some(other) = &position.before {
-            successors.entry(&position.name).or_default().insert(other);
-        } else if let Some(other) = &position.after {
-            successors.entry(other).or_default().insert(&position.name);
+        if let Some(anchor) = &position.before {
+            successors.entry(&position.name).or_default().insert(anchor);
+        } else if let Some(anchor) = &position.after {
+            successors.entry(anchor).or_default().insert(&position.name);
         }
     }
-    let starts: Vec<&FilterName> = successors.keys().copied().collect();
-    starts.into_iter().find_map(|start| cycle_through(&successors, start))
+
+    successors.keys().find_map(|start| cycle_through(&successors, start))
 }
 
 /// The shortest cycle through `start`, by breadth-first search.
@@ -55,19 +56,20 @@ fn cycle_through<'p>(
     let mut seen = BTreeSet::new();
     let mut paths = vec![vec![start]];
     while !paths.is_empty() {
-        let mut longer = Vec::new();
+        let mut longer_paths = Vec::new();
         for path in paths {
-            for next in path.last().and_then(|last| successors.get(last)).into_iter().flatten() {
-                let path: Vec<_> = path.iter().copied().chain([*next]).collect();
+            let Some(next_filters) = path.last().and_then(|last| successors.get(last)) else { continue };
+            for next in next_filters {
+                let longer_path: Vec<_> = path.iter().copied().chain([*next]).collect();
                 if *next == start {
-                    return Some(path);
+                    return Some(longer_path);
                 }
                 if seen.insert(*next) {
-                    longer.push(path);
+                    longer_paths.push(longer_path);
                 }
             }
         }
-        paths = longer;
+        paths = longer_paths;
     }
     None
 }

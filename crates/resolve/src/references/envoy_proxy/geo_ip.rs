@@ -7,18 +7,13 @@ use portcullis_model::{GeoDatabase, GeoIpDatabases};
 use super::ProxyConfigOf;
 use crate::base::view::View;
 
-/// Those of a Gateway.
+/// Returns the paths of the GeoIP databases that a Gateway's EnvoyProxy configures. It is empty if there are none.
 pub(crate) fn geo_ip_databases(view: &View<'_>, gateway: &ObjectKey) -> GeoIpDatabases {
     let Ok(Some(config)) = &*view.get(&ProxyConfigOf { gateway: gateway.clone() }) else {
         return GeoIpDatabases::new();
     };
-    config
-        .spec
-        .geo_ip
-        .as_ref()
-        .and_then(|geo_ip| geo_ip.provider.max_mind.as_ref())
-        .map(paths)
-        .unwrap_or_default()
+    let max_mind = config.spec.geo_ip.as_ref().and_then(|geo_ip| geo_ip.provider.max_mind.as_ref());
+    max_mind.map(paths).unwrap_or_default()
 }
 
 fn paths(source: &MaxMindDatabases) -> GeoIpDatabases {

@@ -22,33 +22,39 @@ const ALS_FIELD: &str = "telemetry.accessLog.settings[].sinks[].als";
 
 /// The usable service sinks of an access log.
 pub(super) fn resolve(view: &View<'_>, config: &ProxyConfig, setting: &AccessLogSetting) -> Vec<LogService> {
-    let has_als = view.engine().capabilities.envoy_proxy.get(ALS_FIELD) == Some(&FieldEffect::Takes);
-    let sinks = setting.sinks.iter();
-    let services = sinks.flat_map(|sink| {
-        let als = sink.als.as_ref().filter(|_| has_als).and_then(|sink| als(view, config, sink));
-        let format = setting.format.as_ref();
-        let otel = sink.open_telemetry.as_ref().and_then(|sink| open_telemetry(view, config, sink, format));
-        als.into_iter().chain(otel)
-    });
-    services.collect()
+    let supports_als = view.engine().capabilities.envoy_proxy.get(ALS_FIELD) == Some(&FieldEffect::Takes);
+
+    let mut services = Vec::new();
+    for sink in &setting.sinks {
+        if supports_als && let Some(als_sink) = &sink.als {
+            services.extend(als(view, config, als_sink));
+        }
+        if let Some(otel_sink) = &sink.open_telemetry {
+            services.extend(open_telemetry(view, config, otel_sink, setting.format.as_ref()));
+        }
+    }
+    services
 }
 
-/// Reports invalid header names.
+/// Reports invalid names among the headers and trailers that ALS sinks log.
 pub(super) fn findings(setting: &AccessLogSetting, base_path: &FieldPath) -> Vec<Finding> {
-    let sinks = setting.sinks.iter().enumerate();
-    let headers = sinks.filter_map(|(index, sink)| Some((index, sink.als.as_ref()?.http.as_ref()?)));
-    let invalid = headers.flat_map(|(index, headers)| {
+    let mut findings = Vec::new();
+    for (index, sink) in setting.sinks.iter().enumerate() {
+        let Some(headers) = sink.als.as_ref().and_then(|als| als.http.as_ref()) else { continue };
         let path = base_path.field("sinks").index(index).fields("als.http");
+
         let AlsHeaders { request_headers, response_headers, response_trailers } = headers;
-        let all = request_headers.iter().chain(response_headers).chain(response_trailers);
-        all.filter(|name| HeaderName::new(name).is_none()).map(move |name| {
-            let message = format!("{path}: {name:?} is not a valid header name");
-            Finding::new(&INVALID_ENVOY_PROXY_VALUE, path.clone(), message)
-        })
-    });
-    invalid.collect()
+        for name in request_headers.iter().chain(response_headers).chain(response_trailers) {
+            if HeaderName::new(name).is_none() {
+                let message = format!("{path}: {name:?} is not a valid header name");
+                findings.push(Finding::new(&INVALID_ENVOY_PROXY_VALUE, path.clone(), message));
+            }
+        }
+    }
+    findings
 }
 
+/// Converts an ALS sink. Returns `None` if its type is unknown or it has no usable backend.
 fn als(view: &View<'_>, config: &ProxyConfig, sink: &AlsSink) -> Option<LogService> {
     let names = |list: &[Arc<str>]| list.iter().filter_map(|name| HeaderName::new(name)).collect();
     let http = sink.http.as_ref();
@@ -61,6 +67,7 @@ fn als(view: &View<'_>, config: &ProxyConfig, sink: &AlsSink) -> Option<LogServi
         AlsType::Tcp => LogServiceKind::Connections,
         AlsType::Other(_) => return None,
     };
+
     let cluster = collectors::cluster(
         view,
         config,
@@ -71,17 +78,19 @@ fn als(view: &View<'_>, config: &ProxyConfig, sink: &AlsSink) -> Option<LogServi
     Some(LogService { cluster, name: sink.log_name.clone().unwrap_or_else(|| default_name(config)), kind })
 }
 
-/// The default log name: that of the EnvoyProxy.
+/// The default name of a log, which is the EnvoyProxy's `namespace/name`.
 fn default_name(config: &ProxyConfig) -> Arc<str> {
     format!("{}/{}", config.proxy.namespace, config.proxy.name).into()
 }
 
+/// Converts an OpenTelemetry sink. Returns `None` if the format is invalid or the sink has no usable backend.
 fn open_telemetry(
     view: &View<'_>,
     config: &ProxyConfig,
     sink: &OpenTelemetryLog,
     format: Option<&Format>,
 ) -> Option<LogService> {
+    // `resources` is the deprecated name of `resourceAttributes`.
     let resource =
         if sink.resource_attributes.is_empty() { &sink.resources } else { &sink.resource_attributes };
     let (body, attributes) = body_and_attributes(format)?;
@@ -91,6 +100,7 @@ fn open_telemetry(
         body,
         attributes,
     };
+
     let cluster = collectors::cluster(
         view,
         config,
@@ -104,17 +114,28 @@ fn open_telemetry(
 /// A record's body, and its attributes.
 type BodyAndAttributes = (Option<FormatString>, BTreeMap<Arc<str>, FormatString>);
 
-/// The text format gives a record's body and the JSON format its attributes. A format without a type gives both.
+/// Converts the format for OpenTelemetry records. Returns `None` if a format string is invalid.
 ///
-/// Source: `ProxyAccessLogFormat.type` field documentation.
+/// The text format gives a record's body and the JSON format its attributes. A format without a type gives both, as the
+/// API's documentation of `ProxyAccessLogFormat.type` says.
 fn body_and_attributes(format: Option<&Format>) -> Option<BodyAndAttributes> {
     let Some(format) = format else {
         let LogFormat::Json(fields) = LogFormat::standard() else { return None };
         return Some((None, fields));
     };
-    let text = format.text.as_ref().filter(|_| format.format_type != Some(FormatType::Json));
-    let json = Some(&format.json).filter(|_| format.format_type != Some(FormatType::Text));
-    let body = text.map(|text| FormatString::new(text)).transpose().ok()?;
-    let field = |(key, value): (&Arc<str>, &Arc<str>)| Some((key.clone(), FormatString::new(value).ok()?));
-    Some((body, json.into_iter().flatten().map(field).collect::<Option<_>>()?))
+
+    let mut body = None;
+    if format.format_type != Some(FormatType::Json)
+        && let Some(text) = &format.text
+    {
+        body = Some(FormatString::new(text).ok()?);
+    }
+
+    let mut attributes = BTreeMap::new();
+    if format.format_type != Some(FormatType::Text) {
+        for (key, value) in &format.json {
+            attributes.insert(Arc::clone(key), FormatString::new(value).ok()?);
+        }
+    }
+    Some((body, attributes))
 }

@@ -1,7 +1,6 @@
 //! Validates the log levels of the proxy's own log. Only Envoy has per-component levels.
 
 use std::collections::BTreeMap;
-use std::sync::Arc;
 
 use portcullis_api::FieldPath;
 use portcullis_api::envoy_proxy::EnvoyProxySpec;
@@ -10,7 +9,7 @@ use crate::base::causes::{FIELD_NOT_SUPPORTED_YET, INVALID_ENVOY_PROXY_VALUE};
 use crate::base::engine::FieldEffect;
 use crate::base::finding::Finding;
 
-/// The key of the level for components without their own.
+/// The key in `logging.level` whose level applies to all components that have none of their own.
 const DEFAULT: &str = "default";
 
 /// The components that Envoy 1.40 lists at `/logging`. It does not start with a level for any other.
@@ -25,27 +24,38 @@ const ENVOY_COMPONENTS: &str = "\
 
 /// Reports components that the engine does not have, if log levels take effect at all.
 pub(super) fn findings(spec: &EnvoyProxySpec, effects: &BTreeMap<&'static str, FieldEffect>) -> Vec<Finding> {
-    let has_levels =
+    let levels_take_effect =
         matches!(effects.get("logging.level"), Some(FieldEffect::Takes | FieldEffect::OfProcess));
+    if !levels_take_effect {
+        return Vec::new();
+    }
+    let Some(logging) = &spec.logging else { return Vec::new() };
+
     // Only Envoy has a bootstrap.
     let is_envoy = effects.get("bootstrap") != Some(&FieldEffect::OtherEngine);
-    let levels = spec.logging.iter().flat_map(|logging| logging.level.keys());
-    let unknown = levels.filter(|component| has_levels && &***component != DEFAULT);
-    let unknown = unknown
-        .filter(|component| !is_envoy || !ENVOY_COMPONENTS.split(' ').any(|known| known == &***component));
-    let path = FieldPath::of("spec").fields("logging.level");
-    let finding = |component: &Arc<str>| {
-        let path = path.field(component);
-        if is_envoy {
-            let known = ENVOY_COMPONENTS.replace(' ', ", ");
-            let message = format!("{path}: Envoy has no such log component; it has {DEFAULT}, {known}");
-            return Finding::new(&INVALID_ENVOY_PROXY_VALUE, path, message);
+    let levels_path = FieldPath::of("spec").fields("logging.level");
+
+    let mut findings = Vec::new();
+    for component in logging.level.keys() {
+        if &**component == DEFAULT || (is_envoy && is_envoy_component(component)) {
+            continue;
         }
-        let message =
-            format!("{path} has no effect: this engine uses the {DEFAULT} level for all components");
-        Finding::new(&FIELD_NOT_SUPPORTED_YET, path, message)
-    };
-    unknown.map(finding).collect()
+        let path = levels_path.field(component);
+        if is_envoy {
+            let components = ENVOY_COMPONENTS.replace(' ', ", ");
+            let message = format!("{path}: Envoy has no such log component; it has {DEFAULT}, {components}");
+            findings.push(Finding::new(&INVALID_ENVOY_PROXY_VALUE, path, message));
+        } else {
+            let message =
+                format!("{path} has no effect: this engine uses the {DEFAULT} level for all components");
+            findings.push(Finding::new(&FIELD_NOT_SUPPORTED_YET, path, message));
+        }
+    }
+    findings
+}
+
+fn is_envoy_component(name: &str) -> bool {
+    ENVOY_COMPONENTS.split(' ').any(|component| component == name)
 }
 
 #[cfg(test)]

@@ -14,11 +14,12 @@ use crate::base::view::View;
 /// The metric sinks whose backend is usable.
 pub(super) fn resolve(view: &View<'_>, config: &ProxyConfig) -> Vec<MetricSink> {
     let metrics = config.spec.telemetry.as_ref().and_then(|telemetry| telemetry.metrics.as_ref());
-    let sinks = metrics.iter().flat_map(|metrics| &metrics.sinks);
-    let configured = sinks.filter_map(|sink| sink.open_telemetry.as_ref());
-    configured.filter_map(|sink| service(view, config, sink)).collect()
+    let Some(metrics) = metrics else { return Vec::new() };
+    let open_telemetry_sinks = metrics.sinks.iter().filter_map(|sink| sink.open_telemetry.as_ref());
+    open_telemetry_sinks.filter_map(|sink| service(view, config, sink)).collect()
 }
 
+/// Converts an OpenTelemetry sink. Returns `None` if it has no usable backend.
 fn service(view: &View<'_>, config: &ProxyConfig, sink: &OpenTelemetryMetrics) -> Option<MetricSink> {
     Some(MetricSink {
         cluster: collectors::cluster(
@@ -36,7 +37,7 @@ fn service(view: &View<'_>, config: &ProxyConfig, sink: &OpenTelemetryMetrics) -
     })
 }
 
-/// The usable metric sinks, with their clusters.
+/// Returns the usable metric sinks, each with its cluster. The clusters have the EnvoyProxy's `backendTLS` defaults.
 pub(crate) fn metric_sinks_with_clusters(
     view: &View<'_>,
     config: &ProxyConfig,

@@ -14,15 +14,16 @@ use crate::base::engine::{Capabilities, FieldEffect};
 use crate::base::finding::Finding;
 use crate::base::view::View;
 
-/// The options for the proxies that serve a Gateway. If those proxies serve other Gateways too, all must have the
-/// same settings, because listeners share filters and metrics.
+/// Returns the options for the proxies that serve a Gateway. If those proxies serve other Gateways too, the options
+/// apply only if all have the same settings, because listeners share filters and metrics.
 pub(super) fn resolve(view: &View<'_>, gateway: &ObjectKey, config: &ProxyConfig) -> Arc<ListenerOptions> {
     let takes_effect = |field| match view.engine().capabilities.envoy_proxy.get(field) {
         Some(FieldEffect::Takes) => true,
         Some(FieldEffect::OfProcess) => view.get(&ProcessConfig).is_some(),
         _ => false,
     };
-    let (spec, mut listener_options) = (&config.spec, ListenerOptions::default());
+    let spec = &config.spec;
+    let mut listener_options = ListenerOptions::default();
     // Each field checked here stands for all the fields in its block, because they have the same `FieldEffect`.
     if takes_effect("filterOrder") {
         listener_options.filter_order = filter_order::resolve(spec);
@@ -53,22 +54,24 @@ fn statistics(spec: &EnvoyProxySpec) -> Statistics {
     }
 }
 
-/// Whether the trace decision is packed into the request ID, and whether the ID is used for sampling. Source:
-/// `RequestIDSettings.tracing` field documentation.
+/// Returns whether the trace decision is packed into the request ID, and whether the ID is used for sampling. Returns
+/// `None` if the setting is absent or unknown. See the API's documentation of `RequestIDSettings.tracing`.
 fn request_id(spec: &EnvoyProxySpec) -> Option<RequestIdUse> {
     let configured = spec.telemetry.as_ref()?.request_id.as_ref()?;
-    let (packs, samples) = match configured.tracing.as_ref()? {
-        RequestIdTracing::PackAndSample => (true, true),
-        RequestIdTracing::Pack => (true, false),
-        RequestIdTracing::Sample => (false, true),
-        RequestIdTracing::Disable => (false, false),
-        RequestIdTracing::Other(_) => return None,
-    };
-    Some(RequestIdUse { packs, samples })
+    match configured.tracing.as_ref()? {
+        RequestIdTracing::PackAndSample => Some(RequestIdUse { packs: true, samples: true }),
+        RequestIdTracing::Pack => Some(RequestIdUse { packs: true, samples: false }),
+        RequestIdTracing::Sample => Some(RequestIdUse { packs: false, samples: true }),
+        RequestIdTracing::Disable => Some(RequestIdUse { packs: false, samples: false }),
+        RequestIdTracing::Other(_) => None,
+    }
 }
 
 /// Reports invalid options, and those without effect.
 pub(super) fn findings(spec: &EnvoyProxySpec, engine: &Capabilities) -> Vec<Finding> {
-    let order = filter_order::finding(spec);
-    order.into_iter().chain(metrics::findings(spec, engine)).chain(tracing::findings(spec, engine)).collect()
+    let mut findings = Vec::new();
+    findings.extend(filter_order::finding(spec));
+    findings.extend(metrics::findings(spec, engine));
+    findings.extend(tracing::findings(spec, engine));
+    findings
 }

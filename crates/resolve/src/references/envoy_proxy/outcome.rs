@@ -33,13 +33,13 @@ pub(crate) struct ProxyValidationOf {
 /// The result of validating an EnvoyProxy.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) enum ProxyValidation {
-    /// It does not exist.
+    /// The EnvoyProxy does not exist.
     Missing,
-    /// Admission rejected it.
+    /// Admission (the checks of the CRD's schema) rejected the EnvoyProxy.
     Rejected,
-    /// Admission accepted it.
+    /// Admission accepted the EnvoyProxy.
     Admitted {
-        /// Why it cannot be used.
+        /// Why the EnvoyProxy cannot be used. Empty if it can.
         errors: Vec<Finding>,
         /// Fields that have no effect, or an unexpected one.
         notes: Vec<Finding>,
@@ -55,13 +55,12 @@ impl Query for ProxyValidationOf {
             return if is_rejected { ProxyValidation::Rejected } else { ProxyValidation::Missing };
         };
         let effects = &view.engine().capabilities.envoy_proxy;
-        let mut findings: Vec<Finding> = fields::configured(&proxy.spec)
-            .into_iter()
-            .filter_map(|(field, path)| {
-                let effect = effects.get(field).copied().unwrap_or(FieldEffect::NotYet);
-                field_finding(effect, self.for_other_controller, path)
-            })
-            .collect();
+
+        let mut findings = Vec::new();
+        for (field, path) in fields::configured(&proxy.spec) {
+            let effect = effects.get(field).copied().unwrap_or(FieldEffect::NotYet);
+            findings.extend(field_finding(effect, self.for_other_controller, path));
+        }
         findings.extend(invalid_values(&self.proxy, &proxy.spec));
         if matches!(effects.get("extraArgs"), Some(FieldEffect::Takes | FieldEffect::OfProcess)) {
             findings.extend(arguments::findings(&proxy.spec));
@@ -76,10 +75,11 @@ impl Query for ProxyValidationOf {
         findings.extend(logging::findings(&proxy.spec, effects));
         findings.extend(upstream_tls::findings(&proxy.spec, &view.engine().capabilities));
         findings.extend(options::findings(&proxy.spec, &view.engine().capabilities));
-        findings.extend(fields::deprecated(&proxy.spec).into_iter().map(|(path, replacement)| {
+
+        for (path, replacement) in fields::deprecated(&proxy.spec) {
             let message = format!("{path} is deprecated in favour of {replacement}");
-            Finding::new(&FIELD_DEPRECATED, path, message)
-        }));
+            findings.push(Finding::new(&FIELD_DEPRECATED, path, message));
+        }
         // The findings with the condition reason `InvalidParameters` are the errors.
         let (errors, notes) = findings
             .into_iter()
@@ -90,7 +90,7 @@ impl Query for ProxyValidationOf {
 
 /// The finding for a field that is set, if it does not simply take effect.
 fn field_finding(effect: FieldEffect, for_other_controller: bool, path: FieldPath) -> Option<Finding> {
-    let (cause, what): (&'static Cause, _) = match effect {
+    let (cause, problem): (&'static Cause, _) = match effect {
         FieldEffect::Takes | FieldEffect::OfProcess => return None,
         FieldEffect::OtherEngine if for_other_controller => {
             (&FIELD_IGNORED_BY_ENGINE, "has no effect on this engine")
@@ -102,19 +102,21 @@ fn field_finding(effect: FieldEffect, for_other_controller: bool, path: FieldPat
         }
         FieldEffect::Always => (&FIELD_ALWAYS_IN_EFFECT, "makes no difference: this engine always does it"),
     };
-    let message = format!("{path} {what}");
+    let message = format!("{path} {problem}");
     Some(Finding::new(cause, path, message))
 }
 
-/// Containers always listen on the listeners' own ports. That needs no privileges, so ports are never remapped.
+/// Reports a request to remap container ports. Containers always listen on the listeners' own ports, which needs no
+/// privileges.
 fn container_ports(spec: &EnvoyProxySpec) -> Option<Finding> {
     const FIELD: &str = "provider.kubernetes.useListenerPortAsContainerPort";
     let settings = spec.provider.as_ref()?.kubernetes.as_ref()?;
-    (settings.use_listener_port_as_container_port == Some(false)).then(|| {
-        let message =
-            format!("spec.{FIELD}: false has no effect: containers always listen on the ports of listeners");
-        Finding::new(&FIELD_ALWAYS_IN_EFFECT, FieldPath::of("spec").fields(FIELD), message)
-    })
+    if settings.use_listener_port_as_container_port != Some(false) {
+        return None;
+    }
+    let message =
+        format!("spec.{FIELD}: false has no effect: containers always listen on the ports of listeners");
+    Some(Finding::new(&FIELD_ALWAYS_IN_EFFECT, FieldPath::of("spec").fields(FIELD), message))
 }
 
 /// Reports values that the CRD accepts but that are invalid.
@@ -125,6 +127,7 @@ fn invalid_values(key: &ObjectKey, spec: &EnvoyProxySpec) -> Vec<Finding> {
         let message = format!("spec.routingType must be Service or Endpoint, not {value:?}");
         findings.push(Finding::new(&INVALID_ENVOY_PROXY_VALUE, path.field("routingType"), message));
     }
+
     let certificate = spec.backend_tls.as_ref().and_then(|tls| tls.client_certificate_ref.as_ref());
     if let Some(namespace) = certificate.and_then(|certificate| certificate.namespace.as_ref())
         && namespace.as_str() != &*key.namespace
@@ -144,39 +147,43 @@ pub(crate) fn outcome(view: &View<'_>, key: &ObjectKey) -> Outcome {
     let Some(proxy) = view.envoy_proxy(key) else { return Outcome::default() };
     let users = users(view, key);
     let generation = proxy.metadata.generation.unwrap_or(1);
-    let (mut ancestors, mut findings) = (Vec::new(), Vec::new());
+
+    let mut ancestors = Vec::new();
+    let mut findings = Vec::new();
     for user in &users {
         let validation = view
             .get(&ProxyValidationOf { proxy: key.clone(), for_other_controller: user.for_other_controller });
         let ProxyValidation::Admitted { errors, notes } = validation.as_ref() else { continue };
-        let conditions = conditions(generation, errors, notes);
-        ancestors.extend(
-            user.reference.clone().map(|ancestor_ref| EnvoyProxyAncestor { ancestor_ref, conditions }),
-        );
+        if let Some(ancestor_ref) = user.reference.clone() {
+            ancestors
+                .push(EnvoyProxyAncestor { ancestor_ref, conditions: conditions(generation, errors, notes) });
+        }
         findings.extend(errors.iter().chain(notes).cloned());
         findings.extend(class_only_fields(&proxy.spec, &user.key));
     }
-    if !users.is_empty() {
+
+    if users.is_empty() {
+        findings.push(Finding::from_cause(&ENVOY_PROXY_UNUSED, FieldPath::ROOT));
+    } else {
         findings.extend(process_wide_fields(view, key, &proxy.spec));
         // Resolving a backend can read the process-wide settings, which depend on validation. Checking backends
         // here, and not during validation, avoids a cycle.
         findings.extend(collectors::findings(view, key, &proxy.spec));
     }
-    if users.is_empty() {
-        findings.push(Finding::from_cause(&ENVOY_PROXY_UNUSED, FieldPath::ROOT));
-    }
+
     ancestors.extend(stale_ancestors(view, key, &users));
-    let status = (!ancestors.is_empty()).then_some(Status::EnvoyProxy(EnvoyProxyStatus { ancestors }));
+    let status =
+        if ancestors.is_empty() { None } else { Some(Status::EnvoyProxy(EnvoyProxyStatus { ancestors })) };
     Outcome::new(key, status, &findings)
 }
 
-/// Reports fields that take effect only on a GatewayClass.
+/// Reports fields that take effect only on a GatewayClass, if `user` is a Gateway.
 fn class_only_fields(spec: &EnvoyProxySpec, user: &ObjectKey) -> Option<Finding> {
-    let without_effect = user.kind == Kind::Gateway && spec.merge_gateways == Some(true);
-    without_effect.then(|| {
-        let message = format!("spec.mergeGateways has no effect on {user}: set it on the GatewayClass");
-        Finding::new(&FIELD_NEEDS_GATEWAY_CLASS, FieldPath::of("spec").field("mergeGateways"), message)
-    })
+    if user.kind != Kind::Gateway || spec.merge_gateways != Some(true) {
+        return None;
+    }
+    let message = format!("spec.mergeGateways has no effect on {user}: set it on the GatewayClass");
+    Some(Finding::new(&FIELD_NEEDS_GATEWAY_CLASS, FieldPath::of("spec").field("mergeGateways"), message))
 }
 
 /// Reports process-wide fields if the EnvoyProxy does not apply to all Gateways of the process.
@@ -187,10 +194,14 @@ fn process_wide_fields(view: &View<'_>, key: &ObjectKey, spec: &EnvoyProxySpec) 
     if process_wide.is_empty() {
         return Vec::new();
     }
+
     let process_config = view.get(&ProcessConfig);
-    if process_config.as_ref().as_ref().is_some_and(|config| config.is_derived_from(key)) {
+    if let Some(config) = process_config.as_ref()
+        && config.is_derived_from(key)
+    {
         return Vec::new();
     }
+
     let finding = |(_, path): (&str, FieldPath)| {
         let message = format!(
             "{path} has no effect: it is process-wide, and the Gateways of this process have different settings"
@@ -200,6 +211,7 @@ fn process_wide_fields(view: &View<'_>, key: &ObjectKey, spec: &EnvoyProxySpec) 
     process_wide.into_iter().map(finding).collect()
 }
 
+/// Builds the conditions of one status entry: `Accepted`, and a warning if deprecated fields are set.
 fn conditions(generation: i64, errors: &[Finding], notes: &[Finding]) -> Vec<Condition> {
     let mut conditions = Conditions::for_generation(generation);
     conditions.set_true_unless(condition::ACCEPTED, "Accepted", "the EnvoyProxy is in use", errors);
@@ -228,50 +240,63 @@ pub(crate) fn rejected_status(
 /// A managed GatewayClass or Gateway that refers to an EnvoyProxy.
 struct ProxyUser {
     key: ObjectKey,
+    /// How the EnvoyProxy's status names this user.
     reference: Option<ParentRef>,
+    /// Whether the class (or the Gateway's class) was written for another controller.
     for_other_controller: bool,
 }
 
 /// The managed GatewayClasses and Gateways that refer to an EnvoyProxy.
 fn users(view: &View<'_>, proxy: &ObjectKey) -> Vec<ProxyUser> {
-    let classes = view.referring(Kind::GatewayClass, proxy).into_iter().filter_map(|key| {
-        let class = view.gateway_class(&key)?;
-        let for_other_controller = for_other_controller_if_managed(view, &class)?;
-        Some(ProxyUser { reference: ancestor_reference(&key), key, for_other_controller })
-    });
-    let mut users: Vec<ProxyUser> = classes.collect();
-    users.extend(view.referring(Kind::Gateway, proxy).into_iter().filter_map(|key| {
-        let gateway = view.gateway(&key).filter(|gateway| has_parameters_ref(gateway))?;
+    let mut users = Vec::new();
+    for key in view.referring(Kind::GatewayClass, proxy) {
+        let Some(class) = view.gateway_class(&key) else { continue };
+        if is_managed(view, &class) {
+            let for_other_controller = is_for_other_controller(view, &class);
+            users.push(ProxyUser { reference: ancestor_reference(&key), key, for_other_controller });
+        }
+    }
+
+    for key in view.referring(Kind::Gateway, proxy) {
+        let Some(gateway) = view.gateway(&key) else { continue };
+        if !has_parameters_ref(&gateway) {
+            continue;
+        }
         let class = view.get(&Class { name: gateway.spec.gateway_class_name.shared() });
-        let for_other_controller = class.as_ref().as_ref()?.for_other_controller;
-        Some(ProxyUser { reference: ancestor_reference(&key), key, for_other_controller })
-    }));
+        if let Some(managed_class) = class.as_ref() {
+            let for_other_controller = managed_class.for_other_controller;
+            users.push(ProxyUser { reference: ancestor_reference(&key), key, for_other_controller });
+        }
+    }
     users
 }
 
-/// Whether a managed class was written for another controller. `None` if we do not manage the class.
-fn for_other_controller_if_managed(view: &View<'_>, class: &GatewayClass) -> Option<bool> {
-    let is_managed = view.engine().owns(class.spec.controller_name.as_str());
-    is_managed.then(|| is_for_other_controller(view, class))
+fn is_managed(view: &View<'_>, class: &GatewayClass) -> bool {
+    view.engine().owns(class.spec.controller_name.as_str())
 }
 
 fn has_parameters_ref(gateway: &Gateway) -> bool {
     gateway.spec.infrastructure.as_ref().is_some_and(|infrastructure| infrastructure.parameters_ref.is_some())
 }
 
-/// Entries for objects that no longer use the EnvoyProxy. They have no conditions, which tells the status writer to
-/// remove them. Entries have no controllerName, so one whose object exists but is not managed by us is assumed to
-/// be another controller's and is left alone.
+/// Returns status entries for the objects that no longer use the EnvoyProxy. They have no conditions, which tells the
+/// status writer to remove them.
+///
+/// Entries have no controllerName. So if an entry's object exists but we do not manage it, the entry is assumed to be
+/// another controller's and is left alone.
 fn stale_ancestors(view: &View<'_>, proxy: &ObjectKey, users: &[ProxyUser]) -> Vec<EnvoyProxyAncestor> {
-    let entries = view.ancestors(proxy).iter().filter_map(|entry| entry.ancestor.clone());
-    let mut stale: Vec<ObjectKey> = entries
-        .map(|ancestor| match ancestor.kind {
-            Kind::GatewayClass => ObjectKey::new(ancestor.kind, "", &*ancestor.name),
-            _ => ancestor,
-        })
-        .filter(|ancestor| users.iter().all(|user| user.key != *ancestor))
-        .filter(|ancestor| !is_managed_elsewhere(view, ancestor))
-        .collect();
+    let mut stale: Vec<ObjectKey> = Vec::new();
+    for entry in view.ancestors(proxy) {
+        let Some(mut ancestor) = entry.ancestor.clone() else { continue };
+        if ancestor.kind == Kind::GatewayClass {
+            // A GatewayClass has no namespace, whatever the entry says.
+            ancestor = ObjectKey::new(ancestor.kind, "", &*ancestor.name);
+        }
+        let is_user = users.iter().any(|user| user.key == ancestor);
+        if !is_user && !is_managed_elsewhere(view, &ancestor) {
+            stale.push(ancestor);
+        }
+    }
     stale.dedup();
     let entry = |ancestor: &ObjectKey| {
         ancestor_reference(ancestor)
@@ -280,11 +305,10 @@ fn stale_ancestors(view: &View<'_>, proxy: &ObjectKey, users: &[ProxyUser]) -> V
     stale.iter().filter_map(entry).collect()
 }
 
+/// Whether `ancestor` is not ours to report on: it exists and we do not manage it, or it is of another kind.
 fn is_managed_elsewhere(view: &View<'_>, ancestor: &ObjectKey) -> bool {
     match ancestor.kind {
-        Kind::GatewayClass => view
-            .gateway_class(ancestor)
-            .is_some_and(|class| for_other_controller_if_managed(view, &class).is_none()),
+        Kind::GatewayClass => view.gateway_class(ancestor).is_some_and(|class| !is_managed(view, &class)),
         Kind::Gateway => view.gateway(ancestor).is_some_and(|gateway| {
             view.get(&Class { name: gateway.spec.gateway_class_name.shared() }).is_none()
         }),

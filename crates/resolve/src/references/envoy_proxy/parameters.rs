@@ -26,7 +26,7 @@ pub(crate) struct Parameters {
 }
 
 impl Parameters {
-    /// Whether the reference makes the referring object invalid.
+    /// Whether the reference makes the referring object invalid. A finding without a condition reason is only a note.
     pub(crate) fn is_invalid(&self) -> bool {
         self.finding.as_ref().is_some_and(|finding| !finding.cause.reason.is_empty())
     }
@@ -43,7 +43,7 @@ struct Reference<'a> {
     for_other_controller: bool,
     /// The cause to report if the reference cannot be used.
     invalid: &'static Cause,
-    /// The cause to report if it names another controller's kind of parameters.
+    /// The cause to report if the reference names another controller's kind of parameters.
     ignored: &'static Cause,
 }
 
@@ -98,12 +98,14 @@ pub(crate) fn gateway_parameters(
     )
 }
 
+/// Finds the EnvoyProxy that a reference names, or the reason why it cannot be used.
 fn resolve(view: &View<'_>, reference: &Reference<'_>) -> Parameters {
     let Reference { group, kind, namespace, name, .. } = *reference;
     let unusable = |cause: &'static Cause, message: String| Parameters {
         proxy: None,
         finding: Some(Finding::new(cause, reference.path.clone(), message)),
     };
+
     if Kind::of(group, kind) != Some(Kind::EnvoyProxy) {
         // A misspelt EnvoyProxy is an error and not another controller's kind: ignoring it would drop its security
         // settings.
@@ -116,6 +118,7 @@ fn resolve(view: &View<'_>, reference: &Reference<'_>) -> Parameters {
         };
         return unusable(cause, format!("{kind} {name} is not a supported kind of parameters"));
     }
+
     let proxy = ObjectKey::new(Kind::EnvoyProxy, namespace, name);
     let validation = view.get(&ProxyValidationOf {
         proxy: proxy.clone(),

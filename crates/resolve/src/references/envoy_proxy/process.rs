@@ -12,7 +12,8 @@ use crate::base::engine::Engine;
 use crate::base::memo::{Memo, Query};
 use crate::base::view::View;
 
-/// Query: the configuration that all managed Gateways have in common. `None` if any has a different one, or none.
+/// Query: the EnvoyProxy configuration that all managed Gateways have in common. `None` if there is no Gateway, if one
+/// has no valid configuration, or if two differ.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub(crate) struct ProcessConfig;
 
@@ -20,18 +21,27 @@ impl Query for ProcessConfig {
     type Value = Option<Arc<ProxyConfig>>;
 
     fn compute(&self, view: &View<'_>) -> Self::Value {
-        let is_managed = |gateway: &ObjectKey| {
-            let class = view.gateway(gateway).map(|gateway| gateway.spec.gateway_class_name.shared());
-            class.is_some_and(|name| view.get(&Class { name }).is_some())
-        };
-        let gateways = view.all(Kind::Gateway).into_iter().filter(is_managed);
-        let mut configs = gateways.map(|gateway| match view.get(&ProxyConfigOf { gateway }).as_ref() {
-            Ok(config) => config.clone(),
-            Err(_) => None,
-        });
-        let first = configs.next()??;
-        configs.all(|other| other.is_some_and(|other| other.spec == first.spec)).then_some(first)
+        let mut common: Option<Arc<ProxyConfig>> = None;
+        for gateway in view.all(Kind::Gateway) {
+            if !is_managed(view, &gateway) {
+                continue;
+            }
+            let config = view.get(&ProxyConfigOf { gateway });
+            let Ok(Some(config)) = config.as_ref() else { return None };
+            match &common {
+                None => common = Some(Arc::clone(config)),
+                Some(first) if first.spec == config.spec => {}
+                Some(_) => return None,
+            }
+        }
+        common
     }
+}
+
+/// Whether the Gateway exists and we manage its class.
+fn is_managed(view: &View<'_>, gateway: &ObjectKey) -> bool {
+    let Some(gateway) = view.gateway(gateway) else { return false };
+    view.get(&Class { name: gateway.spec.gateway_class_name.shared() }).is_some()
 }
 
 /// Query: whether traffic to Services goes to their cluster IPs. All Gateways share endpoints, so they must agree.
@@ -43,8 +53,8 @@ impl Query for UsesClusterIps {
 
     fn compute(&self, view: &View<'_>) -> bool {
         let config = view.get(&ProcessConfig);
-        let routing = config.as_ref().as_ref().and_then(|config| config.spec.routing_type.as_ref());
-        routing == Some(&RoutingType::Service)
+        let Some(config) = config.as_ref() else { return false };
+        config.spec.routing_type == Some(RoutingType::Service)
     }
 }
 

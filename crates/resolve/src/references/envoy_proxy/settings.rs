@@ -8,7 +8,7 @@ use portcullis_api::references::SecretObjectRef;
 use portcullis_api::{Object, ObjectKey};
 use portcullis_model::{AccessLog, BackendTlsDefaults, ClusterKey, ListenerOptions, RouteOrder};
 
-use super::class::Class;
+use super::class::{Class, ManagedClass};
 use super::parameters::gateway_parameters;
 use super::{access_logs, options, upstream_tls};
 use crate::base::memo::Query;
@@ -24,7 +24,7 @@ pub(crate) struct ProxyConfigOf {
 /// The EnvoyProxy configuration of a Gateway.
 #[derive(Clone, Debug, PartialEq)]
 pub(crate) struct ProxyConfig {
-    /// The more specific of the EnvoyProxies that it was merged from.
+    /// The EnvoyProxy that the configuration comes from. If two were merged, this is the Gateway's.
     pub(crate) proxy: ObjectKey,
     /// The class's EnvoyProxy, if two were merged.
     pub(super) base: Option<ObjectKey>,
@@ -36,6 +36,38 @@ impl ProxyConfig {
     pub(crate) fn is_derived_from(&self, proxy: &ObjectKey) -> bool {
         self.proxy == *proxy || self.base.as_ref() == Some(proxy)
     }
+
+    /// Reads the configuration of a single EnvoyProxy. Returns `None` if it does not exist.
+    fn read(view: &View<'_>, proxy: &ObjectKey) -> Option<Self> {
+        let spec = view.envoy_proxy(proxy)?.spec.clone();
+        Some(Self { proxy: proxy.clone(), base: None, spec })
+    }
+
+    /// Reads the configuration of a class. While its parameters are invalid, the last valid ones are used.
+    fn for_class(view: &View<'_>, class: &ManagedClass) -> Option<Self> {
+        if !class.has_invalid_parameters {
+            return Self::read(view, class.parameters.as_ref()?);
+        }
+        let last_good = view.last_good_parameters(&class.name)?;
+        let proxy = Object::EnvoyProxy(Arc::clone(last_good)).key();
+        Some(Self { proxy, base: None, spec: last_good.spec.clone() })
+    }
+
+    /// Merges a Gateway's configuration over that of its class. The error explains why the result is invalid.
+    fn merge(class: Self, gateway: Self) -> Result<Self, String> {
+        match class.spec.merged_with(&gateway.spec) {
+            Ok(spec) => {
+                let replaces_class = matches!(gateway.spec.merge_type, None | Some(MergeType::Replace));
+                let base = if replaces_class { None } else { Some(class.proxy) };
+                Ok(Self { proxy: gateway.proxy, base, spec })
+            }
+            Err(errors) => {
+                let errors: Vec<String> =
+                    errors.iter().map(|error| format!("{}: {}", error.path, error.message)).collect();
+                Err(format!("{} over {}: {}", gateway.proxy, class.proxy, errors.join("; ")))
+            }
+        }
+    }
 }
 
 impl Query for ProxyConfigOf {
@@ -46,37 +78,21 @@ impl Query for ProxyConfigOf {
         let Some(gateway) = view.gateway(&self.gateway) else { return Ok(None) };
         let class = view.get(&Class { name: gateway.spec.gateway_class_name.shared() });
         let Some(class) = class.as_ref() else { return Ok(None) };
-        let read = |proxy: Option<&ObjectKey>| {
-            let proxy = proxy?.clone();
-            let spec = view.envoy_proxy(&proxy)?.spec.clone();
-            Some(ProxyConfig { proxy, base: None, spec })
+
+        let class_config = ProxyConfig::for_class(view, class);
+        let parameters = gateway_parameters(view, &self.gateway, &gateway, class.for_other_controller);
+        let gateway_config = match &parameters.proxy {
+            // With `mergeGateways` on the class, a Gateway's own EnvoyProxy is not used.
+            Some(proxy) if !class.merges_gateways => ProxyConfig::read(view, proxy),
+            _ => None,
         };
-        let last_good = || {
-            let proxy = view.last_good_parameters(&class.name)?;
-            let key = Object::EnvoyProxy(Arc::clone(proxy)).key();
-            Some(ProxyConfig { proxy: key, base: None, spec: proxy.spec.clone() })
+
+        let config = match (class_config, gateway_config) {
+            (Some(class_config), Some(gateway_config)) => ProxyConfig::merge(class_config, gateway_config)?,
+            (Some(config), None) | (None, Some(config)) => config,
+            (None, None) => return Ok(None),
         };
-        let class_config =
-            if class.has_invalid_parameters { last_good() } else { read(class.parameters.as_ref()) };
-        let gateway_config =
-            gateway_parameters(view, &self.gateway, &gateway, class.for_other_controller).proxy;
-        // With `mergeGateways` on the class, a Gateway's own EnvoyProxy is not used.
-        let gateway_config = read(gateway_config.as_ref().filter(|_| !class.merges_gateways));
-        match (class_config, gateway_config) {
-            (Some(class), Some(gateway_config)) => match class.spec.merged_with(&gateway_config.spec) {
-                Ok(spec) => {
-                    let merges = !matches!(gateway_config.spec.merge_type, None | Some(MergeType::Replace));
-                    let base = merges.then_some(class.proxy);
-                    Ok(Some(Arc::new(ProxyConfig { proxy: gateway_config.proxy, base, spec })))
-                }
-                Err(errors) => {
-                    let errors: Vec<String> =
-                        errors.iter().map(|error| format!("{}: {}", error.path, error.message)).collect();
-                    Err(format!("{} over {}: {}", gateway_config.proxy, class.proxy, errors.join("; ")))
-                }
-            },
-            (class, gateway_config) => Ok(gateway_config.or(class).map(Arc::new)),
-        }
+        Ok(Some(Arc::new(config)))
     }
 }
 
@@ -145,10 +161,11 @@ impl Settings {
         self.listener_options.collectors(&self.access_logs)
     }
 
-    /// The wildcard addresses that a fleet's proxies bind: those of `ipFamily`, else those of the fleet's Service,
-    /// which has the families of the cluster, else IPv4.
+    /// Returns the wildcard addresses that a fleet's proxies bind. `ipFamily` decides them if it is set. Otherwise they
+    /// are `service_wildcards`, which follow the IP families of the fleet's Service, or IPv4 if those are unknown.
     pub(crate) fn wildcards(&self, service_wildcards: Option<&[IpAddr]>) -> Vec<IpAddr> {
-        let (ipv4, ipv6) = (IpAddr::V4(Ipv4Addr::UNSPECIFIED), IpAddr::V6(Ipv6Addr::UNSPECIFIED));
+        let ipv4 = IpAddr::V4(Ipv4Addr::UNSPECIFIED);
+        let ipv6 = IpAddr::V6(Ipv6Addr::UNSPECIFIED);
         match &self.ip_family {
             Some(IpFamily::DualStack) => vec![ipv4, ipv6],
             Some(IpFamily::Ipv6) => vec![ipv6],

@@ -28,8 +28,11 @@ fn configured(spec: &EnvoyProxySpec) -> Option<&api::Tracing> {
 
 /// The tracing settings of a Gateway. `None` if there is no usable collector.
 pub(super) fn resolve(view: &View<'_>, gateway: &ObjectKey, config: &ProxyConfig) -> Option<Tracing> {
-    let configured = configured(&config.spec)
-        .filter(|configured| is_supported(configured, &view.engine().capabilities))?;
+    let configured = configured(&config.spec)?;
+    if !is_supported(configured, &view.engine().capabilities) {
+        return None;
+    }
+
     let provider = &configured.provider;
     let route_protocol = tracing_protocol(&provider.provider_type);
     let collector = collectors::cluster(
@@ -39,10 +42,11 @@ pub(super) fn resolve(view: &View<'_>, gateway: &ObjectKey, config: &ProxyConfig
         provider.backend_settings.as_ref(),
         route_protocol,
     )?;
+
     Some(Tracing {
         collector,
         tracer: tracer(provider)?,
-        // Source: `TracingProvider.serviceName` field documentation, its default.
+        // The API's documentation of `TracingProvider.serviceName` gives this default.
         service_name: provider
             .service_name
             .clone()
@@ -55,47 +59,45 @@ pub(super) fn resolve(view: &View<'_>, gateway: &ObjectKey, config: &ProxyConfig
         tags: tags(configured),
         span_names: configured.span_name.as_ref().and_then(|names| {
             let request = FormatString::new(&names.client).ok()?;
-            Some(SpanNames { request, attempt: FormatString::new(&names.server).ok()? })
+            let attempt = FormatString::new(&names.server).ok()?;
+            Some(SpanNames { request, attempt })
         }),
     })
 }
 
+/// Whether the engine can send traces to this type of provider. Every engine supports OpenTelemetry.
 fn is_supported(configured: &api::Tracing, engine: &Capabilities) -> bool {
     engine.every_telemetry_format || configured.provider.provider_type == TracingProviderType::OpenTelemetry
 }
 
+/// Converts a fraction. Returns `None` if it is absent or invalid.
 pub(crate) fn sampling_fraction_of(fraction: Option<&Fraction>) -> Option<SamplingFraction> {
     fraction.and_then(|fraction| SamplingFraction::new(fraction.numerator, fraction.denominator))
 }
 
+/// Returns the share of requests that are picked at random for tracing. `samplingRate` wins over `samplingFraction`.
 fn random_sampling(configured: &api::Tracing) -> SamplingFraction {
     let rate = configured.sampling_rate.and_then(|rate| SamplingFraction::new(rate, 100));
     rate.or_else(|| sampling_fraction_of(configured.sampling_fraction.as_ref()))
         .unwrap_or(SamplingFraction::ALL)
 }
 
+/// Converts the provider's settings. Returns `None` if its type is unknown.
 fn tracer(provider: &TracingProvider) -> Option<Tracer> {
     Some(match &provider.provider_type {
-        TracingProviderType::OpenTelemetry => {
-            let provider_config = provider.open_telemetry.as_ref();
-            Tracer::OpenTelemetry {
-                headers: provider_config
-                    .map(|provider_config| headers(&provider_config.headers))
-                    .unwrap_or_default(),
-                attributes: provider_config
-                    .map(|provider_config| provider_config.resource_attributes.clone())
-                    .unwrap_or_default(),
-                sampler: provider_config
-                    .and_then(|provider_config| sampler(provider_config.sampler.as_ref()?)),
-            }
-        }
+        TracingProviderType::OpenTelemetry => match &provider.open_telemetry {
+            Some(config) => Tracer::OpenTelemetry {
+                headers: headers(&config.headers),
+                attributes: config.resource_attributes.clone(),
+                sampler: config.sampler.as_ref().and_then(sampler),
+            },
+            None => Tracer::OpenTelemetry { headers: Vec::new(), attributes: BTreeMap::new(), sampler: None },
+        },
         TracingProviderType::Zipkin => {
-            let provider_config = provider.zipkin.as_ref();
+            let config = provider.zipkin.as_ref();
             Tracer::Zipkin {
-                wide_ids: provider_config
-                    .is_some_and(|provider_config| provider_config.enable_128_bit_trace_id == Some(true)),
-                shares_spans: provider_config
-                    .is_none_or(|provider_config| provider_config.disable_shared_span_context != Some(true)),
+                wide_ids: config.is_some_and(|config| config.enable_128_bit_trace_id == Some(true)),
+                shares_spans: config.is_none_or(|config| config.disable_shared_span_context != Some(true)),
             }
         }
         TracingProviderType::Datadog => Tracer::Datadog,
@@ -103,7 +105,8 @@ fn tracer(provider: &TracingProvider) -> Option<Tracer> {
     })
 }
 
-/// Headers sent to a collector. Values are trimmed, because a YAML block scalar ends in an unintended newline.
+/// Converts the headers that are sent to a collector. Values are trimmed, because a YAML block scalar ends in an
+/// unintended newline.
 pub(super) fn headers(configured: &[SinkHeader]) -> Vec<(HeaderName, Arc<str>)> {
     let header = |header: &SinkHeader| {
         Some((HeaderName::new(header.name.as_str())?, header.value.trim_ascii().into()))
@@ -111,27 +114,26 @@ pub(super) fn headers(configured: &[SinkHeader]) -> Vec<(HeaderName, Arc<str>)> 
     configured.iter().filter_map(header).collect()
 }
 
+/// Converts an OpenTelemetry sampler. Returns `None` if its type is unknown.
+///
+/// `ByTraceId` is OpenTelemetry's TraceIdRatioBased sampler, and `ByParent` its ParentBased one.
 fn sampler(configured: &api::Sampler) -> Option<Sampler> {
-    // `ByTraceId` is OpenTelemetry's TraceIdRatioBased sampler, and `ByParent` its ParentBased one.
-    let ratio = || {
-        Sampler::ByTraceId(
-            sampling_fraction_of(configured.sampling_percentage.as_ref()).unwrap_or(SamplingFraction::ALL),
-        )
-    };
-    let never = || Sampler::ByTraceId(SamplingFraction::NONE);
-    let by_parent = |otherwise| Sampler::ByParent(Box::new(otherwise));
+    let share =
+        sampling_fraction_of(configured.sampling_percentage.as_ref()).unwrap_or(SamplingFraction::ALL);
+    let by_ratio = Sampler::ByTraceId(share);
+    let never = Sampler::ByTraceId(SamplingFraction::NONE);
     Some(match &configured.sampler_type {
         SamplerType::AlwaysOn => Sampler::AlwaysOn,
-        SamplerType::AlwaysOff => never(),
-        SamplerType::TraceIdRatio => ratio(),
-        SamplerType::ParentBasedAlwaysOn => by_parent(Sampler::AlwaysOn),
-        SamplerType::ParentBasedAlwaysOff => by_parent(never()),
-        SamplerType::ParentBasedTraceIdRatio => by_parent(ratio()),
+        SamplerType::AlwaysOff => never,
+        SamplerType::TraceIdRatio => by_ratio,
+        SamplerType::ParentBasedAlwaysOn => Sampler::ByParent(Box::new(Sampler::AlwaysOn)),
+        SamplerType::ParentBasedAlwaysOff => Sampler::ByParent(Box::new(never)),
+        SamplerType::ParentBasedTraceIdRatio => Sampler::ByParent(Box::new(by_ratio)),
         SamplerType::Other(_) => return None,
     })
 }
 
-/// `tags` override `customTags` of the same name.
+/// Converts the valid tags for spans. An entry of `tags` overrides one of `customTags` with the same name.
 fn tags(configured: &api::Tracing) -> BTreeMap<Arc<str>, Tag> {
     let custom =
         configured.custom_tags.iter().filter_map(|(name, tag)| Some((name.clone(), custom_tag(tag)?)));
@@ -142,11 +144,13 @@ fn tags(configured: &api::Tracing) -> BTreeMap<Arc<str>, Tag> {
     custom.chain(formatted).collect()
 }
 
+/// Converts an entry of `customTags`. Returns `None` if its source is missing or invalid.
 pub(crate) fn custom_tag(tag: &CustomTag) -> Option<Tag> {
     let default = |source: &NamedTag| source.default_value.clone().unwrap_or_default();
     Some(match &tag.tag_type {
         CustomTagType::Literal => {
-            Tag::Literal(tag.literal.as_ref().map(|one| one.value.clone()).filter(|value| !value.is_empty())?)
+            let literal = tag.literal.as_ref().filter(|literal| !literal.value.is_empty())?;
+            Tag::Literal(literal.value.clone())
         }
         CustomTagType::Environment => {
             let source = tag.environment.as_ref().filter(|source| !source.name.is_empty())?;
@@ -165,12 +169,14 @@ pub(super) fn findings(spec: &EnvoyProxySpec, engine: &Capabilities) -> Vec<Find
     let Some(configured) = configured(spec) else { return Vec::new() };
     let path = FieldPath::of("spec").fields("telemetry.tracing");
     let mut findings = format_findings(configured, &path, engine);
-    let invalid = configured.custom_tags.iter().filter(|(_, tag)| custom_tag(tag).is_none());
-    findings.extend(invalid.map(|(name, _)| {
-        let path = path.field("customTags").field(name);
-        let message = format!("{path} has a missing or invalid source");
-        Finding::new(&INVALID_ENVOY_PROXY_VALUE, path, message)
-    }));
+
+    for (name, tag) in &configured.custom_tags {
+        if custom_tag(tag).is_none() {
+            let path = path.field("customTags").field(name);
+            let message = format!("{path} has a missing or invalid source");
+            findings.push(Finding::new(&INVALID_ENVOY_PROXY_VALUE, path, message));
+        }
+    }
     let provider = path.field("provider");
     if !is_supported(configured, engine) {
         let path = provider.field("type");
@@ -186,6 +192,7 @@ pub(super) fn findings(spec: &EnvoyProxySpec, engine: &Capabilities) -> Vec<Find
     findings
 }
 
+/// Reports problems in the format strings of tags and span names.
 fn format_findings(configured: &api::Tracing, path: &FieldPath, engine: &Capabilities) -> Vec<Finding> {
     let tags = configured.tags.iter().map(|(name, format)| (path.field("tags").field(name), format));
     let names = configured.span_name.iter().flat_map(|names| {
