@@ -60,10 +60,10 @@ pub(crate) enum FilterError {
     /// The filter is invalid or unsupported, and so is its rule.
     #[error("{1}")]
     Invalid(&'static Cause, String),
-    /// It refers to an object that cannot be resolved. Its requests fail.
+    /// The filter refers to an object that cannot be resolved. Requests that reach it fail.
     #[error("{1}")]
     Unresolved(&'static Cause, String),
-    /// A backend that it depends on cannot be used. Its requests fail.
+    /// A backend that the filter depends on cannot be used. Requests that reach the filter fail.
     #[error("{}", .0.message)]
     RequiredBackend(UnresolvedBackend),
     /// A backend that requests do not depend on cannot be used. The filter is skipped.
@@ -89,10 +89,13 @@ struct Context<'a> {
     path: FieldPath,
     /// The [`FilterDefinition::field`] of the filter.
     field: &'static str,
+    /// Where warnings about the filter go.
     notes: &'a mut Vec<Finding>,
 }
 
 impl Context<'_> {
+    /// Resolves one filter by its definition, with the checks that all filters share: that it is allowed in this scope,
+    /// has its configuration, and is supported by the engine.
     fn resolve<C>(
         &mut self,
         definition: &FilterDefinition<C>,
@@ -101,8 +104,10 @@ impl Context<'_> {
         if !definition.scopes.contains(&self.scope) {
             return Err(self.unsupported());
         }
-        let missing = || FilterError::value(format!("filter {} has no configuration", self.filter_type));
-        let config = config.ok_or_else(missing)?;
+        let Some(config) = config else {
+            return Err(FilterError::value(format!("filter {} has no configuration", self.filter_type)));
+        };
+
         self.field = definition.field;
         let step = (definition.resolve)(self, config)?;
         if let Step::Filter(filter) = &step {
@@ -122,16 +127,17 @@ impl Context<'_> {
     }
 }
 
-/// Fails for a filter that the engine does not implement, so that it never reaches the model. `name` is for the message.
+/// Fails for a filter that the engine does not implement, so that it never reaches the model. The message calls the
+/// filter `name`.
 pub(crate) fn check_supported(
     engine: &Capabilities,
     kind: FilterKind,
     name: &dyn Display,
 ) -> Result<(), FilterError> {
-    match engine.filters.contains(kind) {
-        true => Ok(()),
-        false => Err(FilterError::value(format!("filter {name} is not supported by this engine"))),
+    if !engine.filters.contains(kind) {
+        return Err(FilterError::value(format!("filter {name} is not supported by this engine")));
     }
+    Ok(())
 }
 
 /// The resolved filters of a rule or backendRef.
@@ -145,7 +151,7 @@ pub(crate) struct Filters {
     pub(crate) cookie_matches: Vec<Vec<Vec<CookieMatch>>>,
     /// The hosts that HTTPRouteFilters give the mirrors. A valid rule has at most one.
     mirror_hosts: Vec<MirrorHost>,
-    /// The priorities that HTTPRouteFilters give a backendRef. A valid one has at most one.
+    /// The priorities that HTTPRouteFilters give a backendRef. A valid backendRef has at most one.
     pub(crate) priorities: Vec<u32>,
     /// Errors that make the rule invalid.
     pub(crate) invalid: Vec<Finding>,
@@ -170,22 +176,29 @@ impl Filters {
     ) -> Filters {
         let mut resolved = Filters::default();
         for (index, filter) in source.iter().enumerate() {
-            let (filter_type, notes) = (&filter.filter_type, &mut resolved.notes);
-            let mut ctx =
-                Context { view, owner: route, scope, filter_type, path: path.index(index), field: "", notes };
+            let mut ctx = Context {
+                view,
+                owner: route,
+                scope,
+                filter_type: &filter.filter_type,
+                path: path.index(index),
+                field: "",
+                notes: &mut resolved.notes,
+            };
             let result = Self::resolve_one(&mut ctx, filter);
-            let Context { path, field, .. } = ctx;
-            resolved.record(result, path, field);
+            let Context { path: filter_path, field, .. } = ctx;
+            resolved.record(result, filter_path, field);
         }
+
+        // These two steps need the whole list.
         mirror::set_hosts(view, &mut resolved, path);
-        let conflicts = combination::conflicts(&resolved);
-        resolved
-            .invalid
-            .extend(conflicts.map(|why| Finding::new(&INCOMPATIBLE_RULE_FILTERS, path.clone(), why)));
+        for why in combination::conflicts(&resolved) {
+            resolved.invalid.push(Finding::new(&INCOMPATIBLE_RULE_FILTERS, path.clone(), why));
+        }
         resolved
     }
 
-    /// The registry of filters.
+    /// Resolves one filter with the definition for its type. Every supported type has a line here.
     fn resolve_one(ctx: &mut Context<'_>, filter: &HttpFilter) -> Result<Step, FilterError> {
         use HttpFilterType as Type;
         match &filter.filter_type {
@@ -205,6 +218,7 @@ impl Filters {
         }
     }
 
+    /// Adds the result for the filter at `path`, whose configuration is in `field`, to the list where it belongs.
     fn record(&mut self, result: Result<Step, FilterError>, path: FieldPath, field: &'static str) {
         let backend_ref = || path.field(field).field("backendRef");
         match result {
@@ -226,6 +240,7 @@ impl Filters {
         }
     }
 
+    /// Adds each part that an HTTPRouteFilter has.
     fn add_route_filter(&mut self, filter: &RouteFilter) {
         self.filters.extend(filter.rewrite.clone().map(Box::new).map(Filter::DynamicRewrite));
         self.filters.extend(filter.credential.clone().map(Filter::Credential));
@@ -247,8 +262,9 @@ impl Filters {
 
 /// Whether a rewrite replaces the matched path prefix.
 pub(crate) fn replaces_prefix(filters: &[Filter]) -> bool {
-    let replaces = |filter: &Filter| matches!(filter, Filter::Rewrite(one) if is_prefix(one.path.as_ref()));
-    filters.iter().any(replaces)
+    filters
+        .iter()
+        .any(|filter| matches!(filter, Filter::Rewrite(rewrite) if is_prefix(rewrite.path.as_ref())))
 }
 
 fn is_prefix(path: Option<&PathRewrite>) -> bool {

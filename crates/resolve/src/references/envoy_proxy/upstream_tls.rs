@@ -12,14 +12,21 @@ use crate::base::engine::Capabilities;
 use crate::base::finding::Finding;
 use crate::base::tls_options::{OptionError, of_backend, parse_for_backends};
 
-/// The backend TLS defaults. `None` if the EnvoyProxy sets no option, or [`findings`] rejects it.
+/// Returns the defaults for backend TLS. Returns `None` if the EnvoyProxy sets no option, or sets one that
+/// [`findings`] rejects.
 pub(super) fn defaults(spec: &EnvoyProxySpec, engine: &Capabilities) -> Option<Arc<BackendTlsDefaults>> {
     let tls = spec.backend_tls.as_ref()?;
     let configured = of_backend::from_envoy_proxy(tls);
-    // `protocols` splits the list into supported and unsupported ALPN names.
-    let alpn = tls.alpn_protocols.as_deref().map(|listed| of_backend::protocols(listed).0);
+    let alpn = tls.alpn_protocols.as_deref().map(|listed| {
+        let (supported, _unsupported) = of_backend::protocols(listed);
+        supported
+    });
     let options = parse_for_backends(&configured, engine).ok()?.options;
-    (!configured.is_empty() || alpn.is_some()).then(|| Arc::new(BackendTlsDefaults { options, alpn }))
+
+    if configured.is_empty() && alpn.is_none() {
+        return None;
+    }
+    Some(Arc::new(BackendTlsDefaults { options, alpn }))
 }
 
 /// Reports invalid values, and those that the engine does not support.
@@ -27,14 +34,6 @@ pub(super) fn findings(spec: &EnvoyProxySpec, engine: &Capabilities) -> Vec<Find
     let Some(tls) = &spec.backend_tls else { return Vec::new() };
     let base_path = FieldPath::of("spec").field("backendTLS");
     let path_of_option = |option: &str| base_path.field(of_backend::field_of(option).unwrap_or_default());
-    let dropped = |path: FieldPath, what: &str| {
-        let message = format!("{path}: ignored, because the engine does not support it: {what}");
-        Finding::new(&TLS_OPTION_IGNORED, path, message)
-    };
-    let invalid = |path: FieldPath, why: &str| {
-        let message = format!("{path}: {why}");
-        Finding::new(&INVALID_ENVOY_PROXY_VALUE, path, message)
-    };
     let mut findings: Vec<Finding> = match parse_for_backends(&of_backend::from_envoy_proxy(tls), engine) {
         Ok(parsed) => {
             parsed.dropped.iter().map(|option| dropped(path_of_option(&option.key), &option.value)).collect()
@@ -43,19 +42,38 @@ pub(super) fn findings(spec: &EnvoyProxySpec, engine: &Capabilities) -> Vec<Find
             errors.iter().map(|OptionError { key, why }| invalid(path_of_option(key), why)).collect()
         }
     };
-    let Some(listed) = &tls.alpn_protocols else { return findings };
-    let (supported, unsupported) = of_backend::protocols(listed);
-    let path = base_path.field("alpnProtocols");
-    match (unsupported.is_empty(), supported.is_empty()) {
-        (true, true) if !engine.omits_alpn => {
-            findings.push(Finding::from_cause(&ALPN_CANNOT_BE_DISABLED, path));
-        }
-        (true, _) => {}
-        (false, true) => findings.push(invalid(
-            path,
-            &format!("none of these protocols is supported: {}", unsupported.join(", ")),
-        )),
-        (false, false) => findings.push(dropped(path, &unsupported.join(", "))),
+
+    if let Some(listed) = &tls.alpn_protocols {
+        findings.extend(alpn_finding(listed, base_path.field("alpnProtocols"), engine));
     }
     findings
+}
+
+/// Reports ALPN protocols that are not supported, or an empty list if the engine cannot leave ALPN out.
+fn alpn_finding(listed: &[Arc<str>], path: FieldPath, engine: &Capabilities) -> Option<Finding> {
+    let (supported, unsupported) = of_backend::protocols(listed);
+    if unsupported.is_empty() {
+        if supported.is_empty() && !engine.omits_alpn {
+            return Some(Finding::from_cause(&ALPN_CANNOT_BE_DISABLED, path));
+        }
+        return None;
+    }
+
+    let unsupported = unsupported.join(", ");
+    if supported.is_empty() {
+        return Some(invalid(path, &format!("none of these protocols is supported: {unsupported}")));
+    }
+    Some(dropped(path, &unsupported))
+}
+
+/// A warning that `value` is ignored.
+fn dropped(path: FieldPath, value: &str) -> Finding {
+    let message = format!("{path}: ignored, because the engine does not support it: {value}");
+    Finding::new(&TLS_OPTION_IGNORED, path, message)
+}
+
+/// An error that makes the EnvoyProxy invalid.
+fn invalid(path: FieldPath, why: &str) -> Finding {
+    let message = format!("{path}: {why}");
+    Finding::new(&INVALID_ENVOY_PROXY_VALUE, path, message)
 }

@@ -1,4 +1,5 @@
-//! Authorization. An allow list is one `Allow` rule with client networks, and the default action `Deny`.
+//! Builds the authorization filter. An allow list of addresses is expressed as one `Allow` rule with client networks,
+//! and the default action `Deny`.
 
 use std::sync::Arc;
 
@@ -10,7 +11,8 @@ use portcullis_model::{
 
 use crate::base::validator::Validator;
 
-/// The first rule that matches decides. `geo_ip` has the databases for the rules' locations, if they have any.
+/// Builds a filter in which the first rule that matches decides. `geo_ip` has the databases that rules about locations
+/// need.
 pub(crate) fn filter(
     rules: Vec<AuthorizationRule>,
     default_action: AuthorizationAction,
@@ -19,14 +21,19 @@ pub(crate) fn filter(
     Filter::Authorization(Arc::new(AuthorizationRules { rules, default_action, geo_ip }))
 }
 
-/// The networks of a rule. `None` if any CIDR is invalid, since a `Deny` rule without it would let its clients pass.
+/// Parses the CIDRs of a rule. Returns `None` if any is invalid, since a `Deny` rule that lacked it would let those
+/// clients pass.
 pub(crate) fn client_networks(
     validator: &mut Validator<'_>,
     path: &FieldPath,
     cidrs: &[&str],
 ) -> Option<ClientNetworks> {
-    let networks = validator.each(path, cidrs, |validator, path, text| {
-        text.parse::<IpNet>().ok().or_else(|| validator.invalid(path, format_args!("{text:?} is not a CIDR")))
+    let networks = validator.each(path, cidrs, |validator, path, text| match text.parse::<IpNet>() {
+        Ok(network) => Some(network),
+        Err(_) => validator.invalid(path, format_args!("{text:?} is not a CIDR")),
     });
-    (networks.len() == cidrs.len()).then(|| ClientNetworks::from(networks))
+    if networks.len() != cidrs.len() {
+        return None;
+    }
+    Some(ClientNetworks::from(networks))
 }

@@ -14,7 +14,8 @@ use crate::base::origin::origin;
 use crate::base::validator::Validator;
 use crate::references::object_data;
 
-/// The filter for the htpasswd file under `key` of a Secret, which the field at `path` is permitted to refer to.
+/// Builds the filter from the htpasswd file under `key` of a Secret. The caller has checked that the field at `path` may
+/// refer to that Secret.
 pub(crate) fn filter(
     validator: &mut Validator<'_>,
     path: &FieldPath,
@@ -26,7 +27,8 @@ pub(crate) fn filter(
     from_file(validator, path, (secret, key), &file, username_header)
 }
 
-/// The filter for an htpasswd file. Messages say that it is `key` of the Secret.
+/// Builds the filter from the content of an htpasswd file, which messages call `key` of `secret`. Unusable lines are
+/// skipped with a warning. Returns `None`, with an error, if no user is left.
 pub(crate) fn from_file(
     validator: &mut Validator<'_>,
     path: &FieldPath,
@@ -35,12 +37,13 @@ pub(crate) fn from_file(
     username_header: Option<HeaderName>,
 ) -> Option<Filter> {
     let secret = origin(secret);
-    let Htpasswd { users, errors } =
-        htpasswd::parse(file, !validator.view.engine().has(Capability::SlowPasswordHashes));
+    let only_sha1 = !validator.view.engine().has(Capability::SlowPasswordHashes);
+    let Htpasswd { users, errors } = htpasswd::parse(file, only_sha1);
     let problem = errors.first().map(|(line, error)| match errors.len() {
         1 => format!("line {line} {error}"),
         count => format!("{count} lines are unusable; line {line} {error}"),
     });
+
     if users.is_empty() {
         let problem = problem.as_deref().unwrap_or("it has no users");
         return validator.invalid(path, format_args!("{key} of {secret}: {problem}"));

@@ -16,7 +16,10 @@ pub(crate) fn methods(
     path: &FieldPath,
     names: &[Arc<str>],
 ) -> ListOrWildcard<Arc<str>> {
-    listed(names, || validator.each(path, names, method))
+    if has_wildcard(names) {
+        return ListOrWildcard::All;
+    }
+    ListOrWildcard::Only(validator.each(path, names, method))
 }
 
 pub(crate) fn headers(
@@ -24,15 +27,20 @@ pub(crate) fn headers(
     path: &FieldPath,
     names: &[Arc<str>],
 ) -> ListOrWildcard<HeaderName> {
-    listed(names, || validator.header_names(path, names))
+    if has_wildcard(names) {
+        return ListOrWildcard::All;
+    }
+    ListOrWildcard::Only(validator.header_names(path, names))
 }
 
-fn listed<T>(names: &[Arc<str>], parse: impl FnOnce() -> Vec<T>) -> ListOrWildcard<T> {
-    if names.iter().any(|name| &**name == "*") { ListOrWildcard::All } else { ListOrWildcard::Only(parse()) }
+fn has_wildcard(names: &[Arc<str>]) -> bool {
+    names.iter().any(|name| &**name == "*")
 }
 
-/// A method is a token, like a header's name, but keeps its case (RFC 9110 §9.1).
+/// Validates a method. It is a token, like a header's name, but keeps its case (RFC 9110 §9.1).
 fn method(validator: &mut Validator<'_>, path: &FieldPath, name: &Arc<str>) -> Option<Arc<str>> {
-    let valid = HeaderName::new(name).map(|_| Arc::clone(name));
-    valid.or_else(|| validator.invalid(path, format_args!("{name:?} is not a valid method")))
+    if HeaderName::new(name).is_none() {
+        return validator.invalid(path, format_args!("{name:?} is not a valid method"));
+    }
+    Some(Arc::clone(name))
 }

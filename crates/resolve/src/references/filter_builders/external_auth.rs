@@ -1,4 +1,4 @@
-//! A check of each request by an external authorization service.
+//! Builds the filter that asks an external authorization service about each request. That question is called a check.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -18,7 +18,7 @@ const DEFAULT_STATUS_ON_ERROR: u16 = 403;
 pub(crate) struct CheckRequest {
     pub(crate) protocol: AuthProtocol,
     pub(crate) headers: Vec<HeaderName>,
-    /// The most bytes of the client's body. With 0, it is not sent.
+    /// How many bytes of the client's body are sent at most. With 0, the body is not sent.
     pub(crate) body_limit: u32,
 }
 
@@ -34,7 +34,7 @@ pub(crate) fn filter(service: ServiceCluster, request: CheckRequest, options: Ex
     })
 }
 
-/// The options of a check that fails closed and is not retried.
+/// Returns the default options, with which a check fails closed and is not retried.
 pub(crate) fn default_options(service: &ServiceCluster) -> ExtAuthOptions {
     ExtAuthOptions {
         timeout: DEFAULT_TIMEOUT,
@@ -50,7 +50,7 @@ pub(crate) fn default_options(service: &ServiceCluster) -> ExtAuthOptions {
     }
 }
 
-/// The time limit of a check, which is never zero.
+/// Returns the time limit of a check. A configured zero is reported and replaced by the default.
 pub(crate) fn timeout(
     validator: &mut Validator<'_>,
     path: &FieldPath,
@@ -63,7 +63,8 @@ pub(crate) fn timeout(
     written.unwrap_or(DEFAULT_TIMEOUT)
 }
 
-/// A path, possibly with a query, which is sent as written.
+/// Validates a path, possibly with a query, that is sent to the service as written. Returns `None` if it is absent or
+/// empty, or after reporting that it is invalid.
 pub(crate) fn request_target(
     validator: &mut Validator<'_>,
     path: &FieldPath,

@@ -4,30 +4,32 @@ use portcullis_model::Filter;
 
 use super::Filters;
 
-/// Why the filters of one list cannot be used together.
+/// Returns each reason why the filters of one list cannot be used together.
 pub(super) fn conflicts(list: &Filters) -> impl Iterator<Item = &'static str> + use<> {
-    let count = |is_of_kind: fn(&Filter) -> bool| list.filters.iter().filter(|one| is_of_kind(one)).count();
-    let rewrites = count(|filter| matches!(filter, Filter::Rewrite(_) | Filter::DynamicRewrite(_)));
+    let filters = &list.filters;
+    let has_rewrite =
+        filters.iter().any(|filter| matches!(filter, Filter::Rewrite(_) | Filter::DynamicRewrite(_)));
+    let host_setters = filters.iter().filter(|filter| filter.host().is_some()).count();
+    let credentials = filters.iter().filter(|filter| matches!(filter, Filter::Credential(_))).count();
     let responses = list.responses.len() + usize::from(list.redirect.is_some());
+
     let checks = [
-        (rewrites > 0 && list.redirect.is_some(), "URLRewrite and RequestRedirect cannot be combined"),
-        (count(|filter| filter.host().is_some()) > 1, "URLRewrite and RequestHeaderModifier both set Host"),
+        (has_rewrite && list.redirect.is_some(), "URLRewrite and RequestRedirect cannot be combined"),
+        (host_setters > 1, "URLRewrite and RequestHeaderModifier both set Host"),
         (responses > 1, "a directResponse cannot be combined with another, or with RequestRedirect"),
         (list.cookie_matches.len() > 1, "only one HTTPRouteFilter of a rule may have matches"),
         (list.mirror_hosts.len() > 1, "only one HTTPRouteFilter of a rule may have requestMirror"),
         (list.priorities.len() > 1, "only one HTTPRouteFilter of a backendRef may have backendPriority"),
-        (
-            count(|filter| matches!(filter, Filter::Credential(_))) > 1,
-            "only one HTTPRouteFilter of a list may have credentialInjection",
-        ),
+        (credentials > 1, "only one HTTPRouteFilter of a list may have credentialInjection"),
     ];
     checks.into_iter().filter_map(|(applies, message)| applies.then_some(message))
 }
 
-/// Why the rewrites on the way to one backend conflict: an HTTPRouteFilter must be the only filter that rewrites the
-/// host, and likewise the path.
+/// Returns why the rewrites of a rule and one of its backendRefs conflict, or `None` if they do not. An HTTPRouteFilter
+/// that rewrites the host must be the only filter that does so, and likewise for the path.
 pub(crate) fn rewrite_conflict(rule: &[Filter], backend: &[Filter]) -> Option<&'static str> {
-    let (mut hosts, mut paths) = (RewriteCount::default(), RewriteCount::default());
+    let mut hosts = RewriteCount::default();
+    let mut paths = RewriteCount::default();
     for filter in rule.iter().chain(backend) {
         hosts.fixed += usize::from(filter.host().is_some());
         match filter {
@@ -40,14 +42,22 @@ pub(crate) fn rewrite_conflict(rule: &[Filter], backend: &[Filter]) -> Option<&'
             _ => {}
         }
     }
-    let host = hosts.is_conflict().then_some("an HTTPRouteFilter and another filter both rewrite the host");
-    host.or(paths.is_conflict().then_some("an HTTPRouteFilter and another filter both rewrite the path"))
+
+    if hosts.is_conflict() {
+        return Some("an HTTPRouteFilter and another filter both rewrite the host");
+    }
+    if paths.is_conflict() {
+        return Some("an HTTPRouteFilter and another filter both rewrite the path");
+    }
+    None
 }
 
-/// The filters that rewrite one part of a request.
+/// How many filters rewrite one part of a request.
 #[derive(Default)]
 struct RewriteCount {
+    /// The count of Gateway API's own filters.
     fixed: usize,
+    /// The count of HTTPRouteFilters.
     dynamic: usize,
 }
 

@@ -12,7 +12,7 @@ use super::{Context, FilterDefinition, FilterError, Scope, Step};
 pub(super) const FILTER: FilterDefinition<Cors> =
     FilterDefinition { field: "cors", scopes: &[Scope::Rule], resolve };
 
-/// Source: HTTPCORSFilter.
+/// Resolves the filter as Gateway API's `HTTPCORSFilter` specifies it.
 fn resolve(_: &mut Context<'_>, source: &Cors) -> Result<Step, FilterError> {
     Ok(Step::Filter(Filter::Cors(model::Cors {
         origins: origins(&source.allow_origins)?,
@@ -41,7 +41,7 @@ fn methods(source: &[CorsMethod]) -> Result<ListOrWildcard<Arc<str>>, FilterErro
     }
     let method = |method: &CorsMethod| match method {
         CorsMethod::Other(other) => Err(FilterError::value(format!("CORS method {other} is not supported"))),
-        known => Ok(known.as_str().into()),
+        supported => Ok(supported.as_str().into()),
     };
     source.iter().map(method).collect::<Result<_, _>>().map(ListOrWildcard::Only)
 }

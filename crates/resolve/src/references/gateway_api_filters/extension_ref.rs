@@ -18,21 +18,27 @@ fn resolve(ctx: &mut Context<'_>, reference: &LocalObjectRef) -> Result<Step, Fi
     if Kind::of(reference.group.as_str(), reference.kind.as_str()) != Some(Kind::HttpRouteFilter) {
         return Err(unsupported(reference));
     }
+
     let key = ObjectKey::new(Kind::HttpRouteFilter, &ctx.owner.namespace, reference.name.shared());
     let filter = route_filter(ctx.view, &key)?;
     if let Some(problem) = misplaced_part(ctx, &filter) {
         return Err(FilterError::value(format!("{key} has {problem}")));
     }
-    let rewrite = filter.rewrite.as_ref().map(|_| FilterKind::DynamicRewrite);
-    let credential = filter.credential.as_ref().map(|_| FilterKind::Credential);
-    let transcoder = filter.transcoder.as_ref().map(|_| FilterKind::GrpcJsonTranscoder);
-    for kind in rewrite.into_iter().chain(credential).chain(transcoder) {
-        check_supported(&ctx.view.engine().capabilities, kind, &key)?;
+
+    let parts = [
+        (filter.rewrite.is_some(), FilterKind::DynamicRewrite),
+        (filter.credential.is_some(), FilterKind::Credential),
+        (filter.transcoder.is_some(), FilterKind::GrpcJsonTranscoder),
+    ];
+    for (is_present, kind) in parts {
+        if is_present {
+            check_supported(&ctx.view.engine().capabilities, kind, &key)?;
+        }
     }
     Ok(Step::RouteFilter(filter))
 }
 
-/// A part of the filter that cannot be used where it is referred to.
+/// Describes a part of the filter that cannot be used where the filter is referred to. Returns `None` if all can.
 fn misplaced_part(ctx: &Context<'_>, filter: &RouteFilter) -> Option<&'static str> {
     match ctx.scope {
         Scope::Backend if filter.response.is_some() || !filter.matches.is_empty() => {
@@ -49,6 +55,7 @@ fn misplaced_part(ctx: &Context<'_>, filter: &RouteFilter) -> Option<&'static st
     }
 }
 
+/// Looks up a resolved HTTPRouteFilter. One that is missing or invalid is an error, which makes requests fail.
 fn route_filter(view: &View<'_>, key: &ObjectKey) -> Result<Arc<RouteFilter>, FilterError> {
     let unusable = |why: &str| FilterError::Unresolved(&ROUTE_FILTER_UNUSABLE, format!("{key}: {why}"));
     match view.get(&RouteFilterOf { key: key.clone() }).as_ref() {
@@ -58,6 +65,7 @@ fn route_filter(view: &View<'_>, key: &ObjectKey) -> Result<Arc<RouteFilter>, Fi
     }
 }
 
+/// The error for a reference to a kind of filter that is not supported.
 pub(crate) fn unsupported(reference: &LocalObjectRef) -> FilterError {
     let message = format!("ExtensionRef: {} {} has an unsupported kind", reference.kind, reference.name);
     FilterError::Unresolved(&UNSUPPORTED_EXTENSION_REF, message)

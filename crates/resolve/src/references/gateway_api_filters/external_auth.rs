@@ -21,7 +21,7 @@ pub(super) const FILTER: FilterDefinition<ExternalAuth> =
 /// The path of the list of copied headers, below a filter.
 pub(crate) const RESPONSE_HEADERS_PATH: &str = "externalAuth.http.allowedResponseHeaders";
 
-/// The headers that the list must not have, because they could be used to smuggle requests.
+/// The headers that `allowedResponseHeaders` must not list, because they could be used to smuggle requests.
 ///
 /// Source: HTTPAuthConfig.allowedResponseHeaders.
 const CONTROL_HEADERS: [&str; 15] = [
@@ -42,7 +42,7 @@ const CONTROL_HEADERS: [&str; 15] = [
     "upgrade",
 ];
 
-/// The longest name in the list, in bytes.
+/// The longest name that `allowedResponseHeaders` may list, in bytes.
 ///
 /// Source: the admission policy `external-auth-headers.gateway.networking.k8s.io`.
 const MAX_NAME_BYTES: usize = 256;
@@ -53,10 +53,12 @@ fn resolve_on_rule(ctx: &mut Context<'_>, source: &ExternalAuth) -> Result<Step,
     Ok(Step::Filter(Filter::Auth(auth)))
 }
 
-/// Warns if the filter at `path` lists no response headers, because that used to copy all.
+/// Warns if the filter at `path` lists no response headers. An empty list used to copy all of them, and now copies none.
 pub(crate) fn empty_list_warning(auth: &model::ExternalAuth, path: &FieldPath) -> Option<Finding> {
-    let warning = || Finding::from_cause(&AUTH_COPIES_NO_HEADERS, path.fields(RESPONSE_HEADERS_PATH));
-    auth.removes_returned_headers().then(warning)
+    if !auth.removes_returned_headers() {
+        return None;
+    }
+    Some(Finding::from_cause(&AUTH_COPIES_NO_HEADERS, path.fields(RESPONSE_HEADERS_PATH)))
 }
 
 /// The protocol of check requests, and the client headers that they include.
@@ -70,21 +72,28 @@ pub(crate) struct AuthOptions {
 ///
 /// Source: HTTPExternalAuthFilter, HTTPAuthConfig, GRPCAuthConfig.
 pub(crate) fn options(source: &ExternalAuth) -> Result<AuthOptions, FilterError> {
-    let (protocol, allowed, route_protocol) = match &source.protocol {
+    match &source.protocol {
         ExternalAuthProtocol::Http => {
             let http = source.http.as_ref();
             let allowed = http.map_or(&[][..], |http| &http.allowed_headers);
-            (http_protocol(http)?, allowed, RouteProtocol::Http)
+            Ok(AuthOptions {
+                protocol: http_protocol(http)?,
+                request_headers: names(allowed)?,
+                route_protocol: RouteProtocol::Http,
+            })
         }
         ExternalAuthProtocol::Grpc => {
             let allowed = source.grpc.as_ref().map_or(&[][..], |grpc| &grpc.allowed_headers);
-            (AuthProtocol::Grpc, allowed, RouteProtocol::Grpc)
+            Ok(AuthOptions {
+                protocol: AuthProtocol::Grpc,
+                request_headers: names(allowed)?,
+                route_protocol: RouteProtocol::Grpc,
+            })
         }
         ExternalAuthProtocol::Other(other) => {
-            return Err(FilterError::value(format!("ExternalAuth protocol {other} is not supported")));
+            Err(FilterError::value(format!("ExternalAuth protocol {other} is not supported")))
         }
-    };
-    Ok(AuthOptions { protocol, request_headers: names(allowed)?, route_protocol })
+    }
 }
 
 /// Resolves the filter of a route, Gateway or ListenerSet.
@@ -116,8 +125,10 @@ fn http_protocol(source: Option<&HttpAuth>) -> Result<AuthProtocol, FilterError>
     Ok(AuthProtocol::Http { path_prefix, response_headers })
 }
 
-/// A trailing slash is kept: Authelia appends what follows its prefix to the host, and needs the request's own slash there.
-/// A lone `/` is no prefix, because a service may read `//page` as a host.
+/// Normalizes the prefix of a check's path, so that it is empty or starts with exactly one slash.
+///
+/// A trailing slash is kept: Authelia appends what follows its prefix to the host, and needs the request's own slash
+/// there. A lone `/` is no prefix, because a service may read `//page` as a host.
 fn path_prefix(written: &str) -> Arc<str> {
     match written.trim_start_matches('/') {
         "" => "".into(),
@@ -125,7 +136,8 @@ fn path_prefix(written: &str) -> Arc<str> {
     }
 }
 
-/// An entry of `allowedResponseHeaders`. A cluster rejects the same ones only if it has the admission policy of v1.7.1.
+/// Validates an entry of `allowedResponseHeaders`. The API server rejects the same entries, but only in a cluster that
+/// has the admission policy of v1.7.1.
 fn response_header(name: &str) -> Result<model::HeaderName, FilterError> {
     if CONTROL_HEADERS.iter().any(|control| control.eq_ignore_ascii_case(name)) {
         let message = format!("allowedResponseHeaders must not list the control header {name:?}");

@@ -12,7 +12,8 @@ pub(super) const REQUEST_FILTER: FilterDefinition<ApiHeaderModifier> = FilterDef
     field: "requestHeaderModifier",
     scopes: &[Scope::Rule, Scope::Backend],
     resolve: |ctx, source| {
-        Ok(Step::Filter(Filter::RequestHeaders(without_hop_by_hop(ctx, request_modifier(source)?))))
+        let modifier = request_modifier(source)?;
+        Ok(Step::Filter(Filter::RequestHeaders(without_hop_by_hop(ctx, modifier))))
     },
 };
 
@@ -20,22 +21,19 @@ pub(super) const RESPONSE_FILTER: FilterDefinition<ApiHeaderModifier> = FilterDe
     field: "responseHeaderModifier",
     scopes: &[Scope::Rule, Scope::Backend],
     resolve: |ctx, source| {
-        Ok(Step::Filter(Filter::ResponseHeaders(without_hop_by_hop(ctx, modifier(source)?))))
+        let modifier = modifier(source)?;
+        Ok(Step::Filter(Filter::ResponseHeaders(without_hop_by_hop(ctx, modifier))))
     },
 };
 
-/// Source: HTTPHeaderFilter: if a name has several entries, the first wins.
+/// Converts an `HTTPHeaderFilter`. A header may appear in only one of `set`, `add` and `remove`.
 fn modifier(source: &ApiHeaderModifier) -> Result<HeaderModifier, FilterError> {
     let modifier = HeaderModifier {
         set: fields(&source.set)?,
         add: fields(&source.add)?,
         remove: source.remove.iter().map(|name| header_name(name)).collect::<Result<_, _>>()?,
     };
-    let names =
-        |list: &[(HeaderName, HeaderValue)]| list.iter().map(|(name, _)| name.clone()).collect::<Vec<_>>();
-    let (set, add) = (names(&modifier.set), names(&modifier.add));
-    let repeated = set.iter().find(|name| add.contains(name) || modifier.remove.contains(name));
-    match repeated.or_else(|| add.iter().find(|name| modifier.remove.contains(name))) {
+    match name_in_several_lists(&modifier) {
         Some(name) => Err(FilterError::Invalid(
             &INCOMPATIBLE_RULE_FILTERS,
             format!("header {} appears in more than one of set, add and remove", name.as_str()),
@@ -44,8 +42,19 @@ fn modifier(source: &ApiHeaderModifier) -> Result<HeaderModifier, FilterError> {
     }
 }
 
-/// A request header modifier. `Host` can be set, as with URLRewrite.hostname, but not added or removed: a request
-/// has exactly one (RFC 9112 §3.2), which is `:authority` in HTTP/2.
+/// Finds the first header that more than one of `set`, `add` and `remove` names.
+fn name_in_several_lists(modifier: &HeaderModifier) -> Option<&HeaderName> {
+    for (name, _) in &modifier.set {
+        let is_added = modifier.add.iter().any(|(added, _)| added == name);
+        if is_added || modifier.remove.contains(name) {
+            return Some(name);
+        }
+    }
+    modifier.add.iter().map(|(name, _)| name).find(|name| modifier.remove.contains(name))
+}
+
+/// Converts a request header modifier. `Host` can be set, as with URLRewrite.hostname, but not added or removed: a
+/// request has exactly one (RFC 9112 §3.2), which is `:authority` in HTTP/2.
 fn request_modifier(source: &ApiHeaderModifier) -> Result<HeaderModifier, FilterError> {
     let modifier = modifier(source)?;
     if modifier.add.iter().any(|(name, _)| is_host(name)) || modifier.remove.iter().any(is_host) {
@@ -72,6 +81,7 @@ fn without_hop_by_hop(ctx: &mut Context<'_>, mut modifier: HeaderModifier) -> He
     modifier
 }
 
+/// Converts the entries of `set` or `add`. If a name has several entries, the first wins, as `HTTPHeaderFilter` says.
 fn fields(source: &[HttpHeader]) -> Result<Vec<(HeaderName, HeaderValue)>, FilterError> {
     let mut fields: Vec<(HeaderName, HeaderValue)> = Vec::new();
     for header in source {
@@ -98,15 +108,24 @@ fn is_host(name: &HeaderName) -> bool {
 fn is_valid_host(value: &[u8]) -> bool {
     let Ok(text) = std::str::from_utf8(value) else { return false };
     let (host, port) = match text.rsplit_once(':') {
-        Some((host, port)) if !text.ends_with(']') => (host, port),
-        _ => (text, "80"),
+        // In `[::1]`, the last colon is part of the address.
+        Some((host, port)) if !text.ends_with(']') => (host, Some(port)),
+        _ => (text, None),
     };
-    let in_name = |byte: u8| byte.is_ascii_alphanumeric() || b"-._".contains(&byte);
-    let is_host = match host.strip_prefix('[').and_then(|host| host.strip_suffix(']')) {
+
+    let is_host_valid = match host.strip_prefix('[').and_then(|host| host.strip_suffix(']')) {
         Some(literal) => literal.parse::<Ipv6Addr>().is_ok(),
-        None => !host.is_empty() && host.bytes().all(in_name),
+        None => {
+            !host.is_empty()
+                && host.bytes().all(|byte| byte.is_ascii_alphanumeric() || b"-._".contains(&byte))
+        }
     };
-    is_host && port.bytes().all(|byte| byte.is_ascii_digit()) && port.parse::<u16>().is_ok()
+    is_host_valid && port.is_none_or(is_valid_port)
+}
+
+fn is_valid_port(port: &str) -> bool {
+    // `parse` alone would accept a leading `+`.
+    port.bytes().all(|byte| byte.is_ascii_digit()) && port.parse::<u16>().is_ok()
 }
 
 #[cfg(test)]

@@ -15,7 +15,8 @@ use crate::references::http_route_filter::MirrorHost;
 pub(super) const FILTER: FilterDefinition<RequestMirror> =
     FilterDefinition { field: "requestMirror", scopes: &[Scope::Rule], resolve };
 
-/// Source: HTTPRequestMirrorFilter.
+/// Resolves the filter as Gateway API's `HTTPRequestMirrorFilter` specifies it. If its backend cannot be used, the filter
+/// is skipped and requests are still served.
 fn resolve(ctx: &mut Context<'_>, source: &RequestMirror) -> Result<Step, FilterError> {
     let (origin, cluster) = backends::resolve(ctx.view, ctx.owner, &(&source.backend_ref).into());
     let cluster = cluster.map_err(FilterError::OptionalBackend)?;
@@ -30,13 +31,18 @@ fn resolve(ctx: &mut Context<'_>, source: &RequestMirror) -> Result<Step, Filter
     Ok(Step::Filter(Filter::Mirror(Mirror { host: None, origin, port, cluster, share })))
 }
 
-/// Gives the mirrors of the list at `path` the host that an HTTPRouteFilter of it names.
+/// Sets the host of each mirror in the list at `path`, if an HTTPRouteFilter in that list names one.
 pub(super) fn set_hosts(view: &View<'_>, list: &mut Filters, path: &FieldPath) {
     let Some(source) = list.mirror_hosts.first() else { return };
-    if list.dropped.is_empty() && !list.filters.iter().any(|filter| matches!(filter, Filter::Mirror(_))) {
+
+    // A mirror whose backend cannot be used is in `dropped`.
+    let has_mirror =
+        !list.dropped.is_empty() || list.filters.iter().any(|filter| matches!(filter, Filter::Mirror(_)));
+    if !has_mirror {
         let message = "an HTTPRouteFilter's requestMirror has no effect without a RequestMirror filter";
         list.notes.push(Finding::new(&ROUTE_FILTER_FIELD_IGNORED, path.clone(), message));
     }
+
     for filter in &mut list.filters {
         let Filter::Mirror(mirror) = filter else { continue };
         mirror.host = match source {
@@ -53,6 +59,7 @@ pub(super) fn set_hosts(view: &View<'_>, list: &mut Filters, path: &FieldPath) {
     }
 }
 
+/// Returns the DNS name of a Backend whose only endpoint is an `fqdn`, and `None` for any other backend.
 fn only_dns_name(view: &View<'_>, backend: &Origin) -> Option<Hostname> {
     if *backend.kind != *Kind::Backend.as_str() {
         return None;

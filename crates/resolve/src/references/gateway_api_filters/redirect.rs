@@ -12,7 +12,7 @@ use super::{Context, FilterDefinition, FilterError, Scope, Step};
 pub(super) const FILTER: FilterDefinition<RequestRedirect> =
     FilterDefinition { field: "requestRedirect", scopes: &[Scope::Rule], resolve };
 
-/// Source: HTTPRequestRedirectFilter.
+/// Resolves the filter as Gateway API's `HTTPRequestRedirectFilter` specifies it.
 fn resolve(_: &mut Context<'_>, source: &RequestRedirect) -> Result<Step, FilterError> {
     let scheme: Option<Arc<str>> = match &source.scheme {
         None => None,
@@ -24,6 +24,7 @@ fn resolve(_: &mut Context<'_>, source: &RequestRedirect) -> Result<Step, Filter
     if !matches!(source.status_code, 301 | 302 | 303 | 307 | 308) {
         return Err(FilterError::value(format!("redirect status {} is not supported", source.status_code)));
     }
+
     Ok(Step::Redirect(Redirect {
         scheme,
         hostname: source.hostname.as_ref().and_then(|hostname| Hostname::new(hostname.as_str())),

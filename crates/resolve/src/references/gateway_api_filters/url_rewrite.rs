@@ -1,7 +1,5 @@
 //! The URLRewrite filter.
 
-use std::sync::Arc;
-
 use portcullis_api::http_filter::{PathModifier, PathModifierType, UrlRewrite};
 use portcullis_model::{Filter, Hostname, PathRewrite, ReplacementPath, RewriteUrl};
 
@@ -10,25 +8,33 @@ use super::{Context, FilterDefinition, FilterError, Scope, Step};
 pub(super) const FILTER: FilterDefinition<UrlRewrite> =
     FilterDefinition { field: "urlRewrite", scopes: &[Scope::Rule, Scope::Backend], resolve };
 
-/// Source: HTTPURLRewriteFilter.
+/// Resolves the filter as Gateway API's `HTTPURLRewriteFilter` specifies it.
 fn resolve(_: &mut Context<'_>, source: &UrlRewrite) -> Result<Step, FilterError> {
     let hostname = source.hostname.as_ref().and_then(|hostname| Hostname::new(hostname.as_str()));
     let path = source.path.as_ref().map(path_rewrite).transpose()?;
     Ok(Step::Filter(Filter::Rewrite(RewriteUrl { hostname, path })))
 }
 
-/// Source: HTTPPathModifier.
+/// Converts an `HTTPPathModifier`, which rewrites and redirects share.
 pub(super) fn path_rewrite(source: &PathModifier) -> Result<PathRewrite, FilterError> {
-    let missing = || FilterError::value(format!("path modifier {} has no value", source.modifier_type));
-    let read = |text: &Option<Arc<str>>| {
-        let text = text.as_deref().ok_or_else(missing)?;
-        ReplacementPath::new(text).ok_or_else(|| FilterError::value(format!("{text:?} is not a valid path")))
-    };
-    match &source.modifier_type {
-        PathModifierType::ReplaceFullPath => read(&source.replace_full_path).map(PathRewrite::Full),
-        PathModifierType::ReplacePrefixMatch => read(&source.replace_prefix_match).map(PathRewrite::Prefix),
+    let modifier_type = &source.modifier_type;
+    match modifier_type {
+        PathModifierType::ReplaceFullPath => {
+            replacement(modifier_type, source.replace_full_path.as_deref()).map(PathRewrite::Full)
+        }
+        PathModifierType::ReplacePrefixMatch => {
+            replacement(modifier_type, source.replace_prefix_match.as_deref()).map(PathRewrite::Prefix)
+        }
         PathModifierType::Other(other) => {
             Err(FilterError::value(format!("path modifier {other} is not supported")))
         }
     }
+}
+
+/// Validates `text`, the value of the field that `modifier_type` selects.
+fn replacement(modifier_type: &PathModifierType, text: Option<&str>) -> Result<ReplacementPath, FilterError> {
+    let Some(text) = text else {
+        return Err(FilterError::value(format!("path modifier {modifier_type} has no value")));
+    };
+    ReplacementPath::new(text).ok_or_else(|| FilterError::value(format!("{text:?} is not a valid path")))
 }

@@ -1,4 +1,4 @@
-//! Parses htpasswd files as nginx does. Errors name a line, and never quote it.
+//! Parses htpasswd files as nginx does. Errors give the number of a line, and never quote it, since it is secret.
 
 use std::collections::BTreeMap;
 use std::collections::btree_map::Entry;
@@ -7,10 +7,10 @@ use std::ops::RangeInclusive;
 use base64::prelude::{BASE64_STANDARD, Engine as _};
 use portcullis_model::{BasicAuthUser, PasswordHash, SecretText};
 
-/// The bcrypt costs that are accepted. Each step doubles the time that any client can make the proxy spend; 14 takes about a
-/// second.
+/// The bcrypt costs that are accepted. Each step doubles the time that any client can make the proxy spend; 14 takes
+/// about a second.
 const BCRYPT_COSTS: RangeInclusive<u8> = 4..=14;
-/// The rounds of SHA-crypt that are accepted. The most take about as long.
+/// The rounds of SHA-crypt that are accepted. The maximum takes about as long as the highest bcrypt cost.
 const SHA_CRYPT_ROUNDS: RangeInclusive<u32> = 1000..=1_000_000;
 const SHA1_BYTES: usize = 20;
 const BYTE_ORDER_MARK: &[u8] = "\u{feff}".as_bytes();
@@ -42,7 +42,7 @@ pub struct HtpasswdError {
     error: LineError,
 }
 
-/// Checks that every line of an htpasswd file can be used. `only_sha1` is what Envoy needs.
+/// Checks that every line of an htpasswd file can be used. With `only_sha1`, only `{SHA}` hashes can, as in Envoy.
 ///
 /// # Errors
 /// For the first line that a proxy would skip.
@@ -53,59 +53,85 @@ pub fn check_htpasswd(file: &str, only_sha1: bool) -> Result<(), HtpasswdError> 
     }
 }
 
+/// A parsed htpasswd file.
 pub(super) struct Htpasswd {
-    /// Sorted by name.
+    /// The usable users, sorted by name.
     pub(super) users: Vec<BasicAuthUser>,
-    /// The unusable lines, which count from 1.
+    /// The unusable lines, each with its number. The first line has the number 1.
     pub(super) errors: Vec<(usize, LineError)>,
 }
 
-/// Blank lines and those that start with `#` are skipped. A user's first line counts, even if it is unusable: it may be
-/// meant to lock the user out.
+/// Parses a file. Blank lines and those that start with `#` are skipped.
+///
+/// Only the first line of a user counts, even if it is unusable: it may be meant to lock the user out.
 pub(super) fn parse(file: &[u8], only_sha1: bool) -> Htpasswd {
-    let (mut hashes, mut errors) = (BTreeMap::new(), Vec::new());
+    // Has unusable hashes too, so that a later line cannot replace them.
+    let mut hashes = BTreeMap::new();
+    let mut errors = Vec::new();
+
     let lines = file.strip_prefix(BYTE_ORDER_MARK).unwrap_or(file).split(|byte| *byte == b'\n');
     for (number, line) in (1..).zip(lines.map(<[u8]>::trim_ascii)) {
         if matches!(line, [] | [b'#', ..]) {
             continue;
         }
-        let error = match fields(line).map(|(name, hash)| (hashes.entry(name), hash)) {
-            None => Some(LineError::Syntax),
-            Some((Entry::Occupied(_), _)) => Some(LineError::RepeatedUser),
-            Some((Entry::Vacant(entry), hash)) => {
-                entry.insert(password_hash(hash, only_sha1)).as_ref().err().copied()
-            }
+        let Some((name, hash_text)) = fields(line) else {
+            errors.push((number, LineError::Syntax));
+            continue;
         };
-        errors.extend(error.map(|error| (number, error)));
+        let Entry::Vacant(entry) = hashes.entry(name) else {
+            errors.push((number, LineError::RepeatedUser));
+            continue;
+        };
+
+        let hash = password_hash(hash_text, only_sha1);
+        if let Err(error) = &hash {
+            errors.push((number, *error));
+        }
+        entry.insert(hash);
     }
-    let user = |(name, hash): (&str, Result<_, _>)| {
-        Some(BasicAuthUser { name: SecretText::new(name), hash: hash.ok()? })
-    };
-    Htpasswd { users: hashes.into_iter().filter_map(user).collect(), errors }
+
+    let mut users = Vec::new();
+    for (name, hash) in hashes {
+        if let Ok(hash) = hash {
+            users.push(BasicAuthUser { name: SecretText::new(name), hash });
+        }
+    }
+    Htpasswd { users, errors }
 }
 
-/// The name and the hash. A third field is a comment.
+/// Splits a line into the user's name and the hash, or returns `None` if it is malformed. A third field is a comment.
 fn fields(line: &[u8]) -> Option<(&str, &str)> {
-    let mut fields = line.split(|byte| *byte == b':').map(|field| str::from_utf8(field).ok());
-    fields.next()?.filter(|name| is_valid_name(name)).zip(fields.next()?)
+    let mut fields = line.split(|byte| *byte == b':');
+    let name = str::from_utf8(fields.next()?).ok()?;
+    let hash = str::from_utf8(fields.next()?).ok()?;
+    is_valid_name(name).then_some((name, hash))
 }
 
-/// A name may become a header's value, which cannot start or end with a space: `admin ` would reach the backend as `admin`.
+/// Whether a user's name can be used. It may become a header's value, which cannot start or end with a space: `admin `
+/// would reach the backend as `admin`.
 fn is_valid_name(name: &str) -> bool {
     !name.is_empty() && !name.ends_with(' ') && !name.contains(char::is_control)
 }
 
+/// Recognizes the algorithm of a hash, and checks its form and that verifying it is not too expensive.
 fn password_hash(hash: &str, only_sha1: bool) -> Result<PasswordHash, LineError> {
     if let Some(encoded) = hash.strip_prefix("{SHA}") {
         let is_valid = BASE64_STANDARD.decode(encoded).is_ok_and(|digest| digest.len() == SHA1_BYTES);
-        return is_valid.then(|| PasswordHash::Sha1(SecretText::new(encoded))).ok_or(LineError::Hash);
+        if !is_valid {
+            return Err(LineError::Hash);
+        }
+        return Ok(PasswordHash::Sha1(SecretText::new(encoded)));
     }
+    if only_sha1 {
+        return Err(LineError::NotSha1);
+    }
+
+    // The others have the form `$algorithm$field$field..`. Each algorithm fixes the length of its last field.
     let text = SecretText::new(hash);
     match *hash.splitn(6, '$').collect::<Vec<_>>() {
-        _ if only_sha1 => Err(LineError::NotSha1),
         ["", "2a" | "2b" | "2y", cost, encoded] if cost.len() == 2 && is_encoded(encoded, 53..=53) => {
             let is_allowed = cost.parse().is_ok_and(|cost| BCRYPT_COSTS.contains(&cost));
-            is_allowed.then_some(PasswordHash::Bcrypt(text)).ok_or(LineError::Cost)
+            if is_allowed { Ok(PasswordHash::Bcrypt(text)) } else { Err(LineError::Cost) }
         }
         ["", "apr1" | "1", salt, digest] if salt.len() <= 8 && is_encoded(digest, 22..=22) => {
             Ok(PasswordHash::Md5Crypt(text))
@@ -117,12 +143,10 @@ fn password_hash(hash: &str, only_sha1: bool) -> Result<PasswordHash, LineError>
     }
 }
 
-/// The fields are an optional `rounds=N`, the salt, and a digest of `length` characters.
+/// Checks the fields of a SHA-crypt hash: an optional `rounds=N`, the salt, and a digest of `length` characters.
 fn check_sha_crypt(fields: &[&str], length: usize) -> Result<(), LineError> {
-    let is_allowed =
-        |field: &str| Some(SHA_CRYPT_ROUNDS.contains(&field.strip_prefix("rounds=")?.parse().ok()?));
     match fields {
-        [rounds, _, _] if is_allowed(rounds) != Some(true) => Err(LineError::Rounds),
+        [rounds, _, _] if !has_allowed_rounds(rounds) => Err(LineError::Rounds),
         [_, salt, digest] | [salt, digest]
             if is_encoded(salt, 1..=16) && is_encoded(digest, length..=length) =>
         {
@@ -132,7 +156,13 @@ fn check_sha_crypt(fields: &[&str], length: usize) -> Result<(), LineError> {
     }
 }
 
-/// Whether a text is in the base64 alphabet of `crypt`.
+/// Whether `field` is `rounds=N` with an accepted number.
+fn has_allowed_rounds(field: &str) -> bool {
+    let Some(number) = field.strip_prefix("rounds=") else { return false };
+    number.parse().is_ok_and(|rounds| SHA_CRYPT_ROUNDS.contains(&rounds))
+}
+
+/// Whether a text has one of `lengths` and is in the base64 alphabet of `crypt`.
 fn is_encoded(text: &str, lengths: RangeInclusive<usize>) -> bool {
     lengths.contains(&text.len())
         && text.bytes().all(|byte| byte.is_ascii_alphanumeric() || matches!(byte, b'.' | b'/'))
