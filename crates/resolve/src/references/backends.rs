@@ -168,7 +168,7 @@ fn resolve_for(
     };
 
     let backend_kind = Kind::of(group, kind).filter(|kind| BACKEND_KINDS.contains(kind));
-    let is_permitted = permits(view, &Referrer::of(route), group, kind, &namespace, name)
+    let is_permitted = permits(view, &Referrer::from_key(route), group, kind, &namespace, name)
         || is_exempt(view, route)
         || (backend_kind == Some(Kind::Service) && is_waived_in_mesh(view, route));
     if !is_permitted {

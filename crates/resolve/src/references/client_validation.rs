@@ -45,7 +45,7 @@ impl Query for ClientValidationOf {
         let (configured, validation_path) = configured(frontend, self.port)?;
 
         let path = validation_path.field("caCertificateRefs");
-        let referrer = Referrer::of(&self.gateway);
+        let referrer = Referrer::from_key(&self.gateway);
         let mut unresolved = Vec::new();
         let mut bundles = Vec::new();
         for (index, reference) in configured.ca_certificate_refs.iter().enumerate() {

@@ -1,4 +1,5 @@
-//! The status of GatewayClasses, and their last good parameters.
+//! The status of GatewayClasses, and their last good parameters: the most recent valid EnvoyProxy of each class, which
+//! stays in effect while the current one is invalid.
 
 mod bundle;
 
@@ -15,24 +16,28 @@ use crate::base::outcome::{Outcome, Status};
 use crate::base::view::View;
 use crate::references::envoy_proxy::{self, Class, is_for_other_controller};
 
-/// Store changes that save each changed class's valid parameters as its last good ones. The saved parameters are
-/// removed for classes that were deleted or have none.
+/// Returns the store changes that save each changed class's valid parameters as its last good ones. The saved
+/// parameters are removed for classes that were deleted or have none.
 pub(crate) fn last_good_parameters(view: &View<'_>, changes: &ChangeSet) -> Vec<Change> {
     let changed = |kind| changes.objects.iter().filter(move |key| key.kind == kind);
     let mut classes: BTreeSet<ObjectKey> = changed(Kind::GatewayClass).cloned().collect();
     classes.extend(changed(Kind::EnvoyProxy).flat_map(|proxy| view.referring(Kind::GatewayClass, proxy)));
-    let change = |key: ObjectKey| {
+
+    let mut store_changes = Vec::new();
+    for key in classes {
         let class = view.get(&Class { name: Arc::clone(&key.name) });
-        let class = class.as_ref().as_ref();
-        if class.is_some_and(|class| class.has_invalid_parameters) {
-            return None;
-        }
-        Some(match class.and_then(|class| view.envoy_proxy(class.parameters.as_ref()?)) {
+        let proxy = match class.as_ref() {
+            // What was saved before stays.
+            Some(class) if class.has_invalid_parameters => continue,
+            Some(class) => class.parameters.as_ref().and_then(|parameters| view.envoy_proxy(parameters)),
+            None => None,
+        };
+        store_changes.push(match proxy {
             Some(proxy) => Change::Report(Report::LastGoodParameters(key, proxy)),
             None => Change::Retract(ReportKey::LastGoodParameters(key)),
-        })
-    };
-    classes.into_iter().filter_map(change).collect()
+        });
+    }
+    store_changes
 }
 
 /// A feature that is supported only if the cluster serves ClusterTrustBundles (GEP-5075).
@@ -44,20 +49,31 @@ pub(crate) fn outcome(view: &View<'_>, key: &ObjectKey) -> Outcome {
     if !view.engine().owns(class.spec.controller_name.as_str()) {
         return Outcome::default();
     }
+
     let mut findings = Vec::new();
     let mut conditions = Conditions::for_generation(class.metadata.generation.unwrap_or(1));
-    findings
-        .extend(envoy_proxy::class_parameters(view, &class, is_for_other_controller(view, &class)).finding);
+
+    let parameters = envoy_proxy::class_parameters(view, &class, is_for_other_controller(view, &class));
+    findings.extend(parameters.finding);
     // A finding whose cause has no condition reason is only a warning.
     let errors = findings.iter().filter(|finding| !finding.cause.reason.is_empty());
     conditions.set_true_unless(condition::ACCEPTED, "Accepted", "the GatewayClass is accepted", errors);
+
     findings.extend(bundle::check_version(view));
-    let unknown = findings.iter().filter(|finding| finding.cause == &BUNDLE_VERSION_UNKNOWN);
+    let version_errors = findings.iter().filter(|finding| finding.cause == &BUNDLE_VERSION_UNKNOWN);
     let message = "the Gateway API's version is supported";
-    conditions.set_true_unless(condition::SUPPORTED_VERSION, "SupportedVersion", message, unknown);
-    let is_available = |name: &&&str| **name != TRUST_BUNDLES || view.is_served(Kind::ClusterTrustBundle);
-    let features = view.engine().capabilities.features.iter().filter(is_available);
-    let supported_features = features.map(|name| SupportedFeature { name: (*name).into() }).collect();
-    let status = GatewayClassStatus { conditions: conditions.finish(), supported_features };
+    conditions.set_true_unless(condition::SUPPORTED_VERSION, "SupportedVersion", message, version_errors);
+
+    let status =
+        GatewayClassStatus { conditions: conditions.finish(), supported_features: supported_features(view) };
     Outcome::new(key, Some(Status::GatewayClass(status)), &findings)
+}
+
+/// Lists the engine's features that can be used in this cluster.
+fn supported_features(view: &View<'_>) -> Vec<SupportedFeature> {
+    let features = view.engine().capabilities.features.iter().copied();
+    features
+        .filter(|name| *name != TRUST_BUNDLES || view.is_served(Kind::ClusterTrustBundle))
+        .map(|name| SupportedFeature { name: name.into() })
+        .collect()
 }

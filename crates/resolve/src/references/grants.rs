@@ -3,7 +3,6 @@
 use std::sync::Arc;
 
 use portcullis_api::reference_grant::ReferenceGrantSpec;
-use portcullis_api::references::ParentRef;
 use portcullis_api::{Kind, ObjectKey};
 
 use crate::base::engine::ENVOY_GATEWAY_CONTROLLER;
@@ -18,7 +17,7 @@ pub(crate) struct Referrer {
 }
 
 impl Referrer {
-    pub(crate) fn of(key: &ObjectKey) -> Referrer {
+    pub(crate) fn from_key(key: &ObjectKey) -> Referrer {
         Referrer { kind: key.kind, namespace: Arc::clone(&key.namespace) }
     }
 }
@@ -34,14 +33,15 @@ pub(crate) fn permits(
     namespace: &str,
     name: &str,
 ) -> bool {
-    from.namespace.as_ref() == namespace
-        || view
-            .get(&Grants { namespace: namespace.into() })
-            .iter()
-            .any(|grant| admits(grant, from, group, kind, name))
+    if from.namespace.as_ref() == namespace {
+        return true;
+    }
+    let grants = view.get(&Grants { namespace: namespace.into() });
+    grants.iter().any(|grant| admits(grant, from, group, kind, name))
 }
 
-/// The objects of namespaces that are not watched, which a grant lets refer to `target`. Whether any exists is unknown.
+/// Returns the kinds and namespaces that a grant lets refer to `target`, among the namespaces that are not watched.
+/// Whether such an object exists there is unknown.
 pub(crate) fn unwatched_referrers(view: &View<'_>, target: &ObjectKey) -> Vec<Referrer> {
     let mut referrers = view.get(&UnwatchedGrantees { namespace: Arc::clone(&target.namespace) }).to_vec();
     let kind = target.kind;
@@ -50,8 +50,8 @@ pub(crate) fn unwatched_referrers(view: &View<'_>, target: &ObjectKey) -> Vec<Re
     referrers
 }
 
-/// Whether an object is the EnvoyProxy of a class of Envoy Gateway, where its telemetry backends need no grant. Only the
-/// cluster's operator can make it that.
+/// Whether `referrer` needs no grant for its telemetry backends. That holds for the EnvoyProxy of a GatewayClass that
+/// names Envoy Gateway's controller. Only the cluster's operator can write such a class.
 pub(crate) fn is_exempt(view: &View<'_>, referrer: &ObjectKey) -> bool {
     referrer.kind == Kind::EnvoyProxy
         && view
@@ -61,37 +61,45 @@ pub(crate) fn is_exempt(view: &View<'_>, referrer: &ObjectKey) -> bool {
             .any(|class| class.spec.controller_name.as_str() == ENVOY_GATEWAY_CONTROLLER)
 }
 
-/// Whether a route may refer to Services of any namespace, because all of its parents are Services: its requests leave from
-/// the client's pod, which could connect there itself.
+/// Whether a route needs no grant to refer to Services of other namespaces, because all of its parents are Services. Its
+/// requests then leave from the client's pod, which could connect there itself.
 ///
 /// Source: GEP-1294, "Namespace boundaries".
 pub(crate) fn is_waived_in_mesh(view: &View<'_>, route: &ObjectKey) -> bool {
-    let Some((mesh, object)) = view.engine().mesh.and_then(|mesh| Some((mesh, view.object(route)?))) else {
+    let Some(mesh) = view.engine().mesh else { return false };
+    let Some(object) = view.object(route) else { return false };
+    let parents = object.route_parents().unwrap_or_default();
+    if parents.is_empty() || object.uses_default_gateways() {
         return false;
-    };
-    let is_waived = |parent: &ParentRef| {
+    }
+
+    parents.iter().all(|parent| {
+        let is_service = Kind::of(parent.group.as_str(), parent.kind.as_str()) == Some(Kind::Service);
+        // A route whose parent is in another namespace is a consumer route, which never needs grants.
         let is_consumer =
             parent.namespace.as_ref().is_some_and(|namespace| namespace.as_str() != &*route.namespace);
-        Kind::of(parent.group.as_str(), parent.kind.as_str()) == Some(Kind::Service)
-            && (is_consumer || !mesh.requires_grants)
-    };
-    let parents = object.route_parents().unwrap_or_default();
-    !parents.is_empty() && !object.uses_default_gateways() && parents.iter().all(is_waived)
+        is_service && (is_consumer || !mesh.requires_grants)
+    })
 }
 
-/// Source: ReferenceGrantSpec field documentation: grants add up, every `from` may refer to every `to`, and a
-/// `to` without name means all objects of its kind.
+/// Whether one grant lets `from` refer to the object with this group, kind and name.
+///
+/// As `ReferenceGrantSpec` documents, every `from` may refer to every `to`, and a `to` without a name means all objects
+/// of its kind.
 fn admits(grant: &ReferenceGrantSpec, from: &Referrer, group: &str, kind: &str, name: &str) -> bool {
-    let from_fits = grant.from.iter().any(|entry| {
+    let lists_referrer = grant.from.iter().any(|entry| {
         Kind::of(entry.group.as_str(), entry.kind.as_str()) == Some(from.kind)
             && entry.namespace.as_str() == &*from.namespace
     });
-    from_fits
-        && grant.to.iter().any(|entry| {
-            entry.group.as_str() == group
-                && entry.kind.as_str() == kind
-                && entry.name.as_ref().is_none_or(|permitted| permitted.as_str() == name)
-        })
+    if !lists_referrer {
+        return false;
+    }
+
+    grant.to.iter().any(|entry| {
+        entry.group.as_str() == group
+            && entry.kind.as_str() == kind
+            && entry.name.as_ref().is_none_or(|permitted| permitted.as_str() == name)
+    })
 }
 
 /// Query: the grants of a namespace.
@@ -109,7 +117,7 @@ impl Query for Grants {
     }
 }
 
-/// Query: whom the grants of a namespace name in namespaces that are not watched.
+/// Query: the `from` entries of a namespace's grants that name a namespace which is not watched.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 struct UnwatchedGrantees {
     namespace: Arc<str>,
@@ -123,11 +131,15 @@ impl Query for UnwatchedGrantees {
             return Vec::new();
         }
         let grants = view.get(&Grants { namespace: Arc::clone(&self.namespace) });
-        let entries = grants.iter().flat_map(|grant| &grant.from);
-        let referrers = entries.filter(|from| !view.is_watched(from.namespace.as_str())).filter_map(|from| {
-            let kind = Kind::of(from.group.as_str(), from.kind.as_str())?;
-            Some(Referrer { kind, namespace: from.namespace.shared() })
-        });
-        referrers.collect()
+
+        let mut referrers = Vec::new();
+        for from in grants.iter().flat_map(|grant| &grant.from) {
+            if !view.is_watched(from.namespace.as_str())
+                && let Some(kind) = Kind::of(from.group.as_str(), from.kind.as_str())
+            {
+                referrers.push(Referrer { kind, namespace: from.namespace.shared() });
+            }
+        }
+        referrers
     }
 }

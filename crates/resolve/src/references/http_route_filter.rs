@@ -1,7 +1,8 @@
 //! Envoy Gateway's HTTPRouteFilter: rewrites, direct responses, credential injection, cookie matches, the host of
 //! mirrors, backend priorities and gRPC-JSON transcoding.
 //!
-//! A filter is resolved once, for all rules that refer to it. [`gateway_api_filters`](crate::references::gateway_api_filters) adds its parts to a rule.
+//! A filter is resolved once, for all rules that refer to it.
+//! [`gateway_api_filters`](crate::references::gateway_api_filters) adds its parts to a rule.
 
 mod transcoder;
 
@@ -41,7 +42,7 @@ pub(crate) struct RouteFilter {
     pub(crate) rewrite: Option<DynamicRewrite>,
     pub(crate) response: Option<CustomResponse>,
     pub(crate) credential: Option<CredentialInjection>,
-    /// Alternatives, of which one must hold if there are any. All cookies of an alternative must match.
+    /// Alternative sets of cookie matches. If there are any, a request must match all cookies of at least one set.
     pub(crate) matches: Vec<Vec<CookieMatch>>,
     pub(crate) mirror_host: Option<MirrorHost>,
     /// The failover priority of a backendRef. 0 is the highest.
@@ -63,9 +64,10 @@ pub(crate) struct RouteFilterOf {
     pub(crate) key: ObjectKey,
 }
 
+/// The result of validating an HTTPRouteFilter.
 #[derive(Debug, PartialEq)]
 pub(crate) struct ResolvedRouteFilter {
-    /// Its settings, or why it is invalid.
+    /// The filter's settings, or why it is invalid.
     pub(crate) filter: Result<Arc<RouteFilter>, String>,
     findings: Vec<Finding>,
 }
@@ -78,6 +80,7 @@ impl Query for RouteFilterOf {
         let mut validator =
             Validator::for_objects(view, std::slice::from_ref(&self.key)).with_causes(&CAUSES);
         let filter = read(&mut validator, &self.key, &source.spec);
+
         let is_valid = !validator.has_errors();
         let findings = validator.finish();
         let errors = findings.iter().filter(|finding| finding.cause == &ROUTE_FILTER_INVALID);
@@ -89,9 +92,11 @@ impl Query for RouteFilterOf {
 /// The diagnostics of an HTTPRouteFilter, which has no status.
 pub(crate) fn outcome(view: &View<'_>, key: &ObjectKey) -> Outcome {
     let resolved = view.get(&RouteFilterOf { key: key.clone() });
-    Outcome::new(key, None, resolved.as_ref().as_ref().map_or(&[], |resolved| &resolved.findings))
+    let Some(resolved) = resolved.as_ref() else { return Outcome::new(key, None, &[]) };
+    Outcome::new(key, None, &resolved.findings)
 }
 
+/// Converts every part of the filter. The result is valid only if `validator` has no errors afterwards.
 fn read(validator: &mut Validator<'_>, key: &ObjectKey, spec: &api::HttpRouteFilterSpec) -> RouteFilter {
     let api::HttpRouteFilterSpec {
         url_rewrite,
@@ -103,22 +108,34 @@ fn read(validator: &mut Validator<'_>, key: &ObjectKey, spec: &api::HttpRouteFil
         matches,
     } = spec;
     let path = |field| FieldPath::of("spec").field(field);
+
+    let rewrite = url_rewrite.as_ref().and_then(|source| rewrite(validator, &path("urlRewrite"), source));
+    let response = direct_response
+        .as_ref()
+        .map(|source| custom_response(validator, &path("directResponse"), &key.namespace, source));
+    let credential = credential_injection
+        .as_ref()
+        .and_then(|source| self::credential_injection(validator, &path("credentialInjection"), key, source));
+    let matches = validator.each(&path("matches"), matches, |validator, path, source| {
+        Some(validator.each(&path.field("cookies"), &source.cookies, cookie_match))
+    });
+
+    let mirror_hostname = request_mirror.as_ref().and_then(|mirror| mirror.hostname.as_ref());
+    let mirror_host = mirror_hostname
+        .and_then(|source| mirror_host(validator, &path("requestMirror").field("hostname"), source));
+    let transcoder = grpc_json_transcoder
+        .as_ref()
+        .and_then(|source| transcoder::read(validator, &path("grpcJSONTranscoder"), key, source))
+        .map(Arc::new);
+
     RouteFilter {
-        rewrite: url_rewrite.as_ref().and_then(|source| rewrite(validator, &path("urlRewrite"), source)),
-        response: (direct_response.as_ref())
-            .map(|source| custom_response(validator, &path("directResponse"), &key.namespace, source)),
-        credential: (credential_injection.as_ref()).and_then(|source| {
-            self::credential_injection(validator, &path("credentialInjection"), key, source)
-        }),
-        matches: validator.each(&path("matches"), matches, |validator, path, source| {
-            Some(validator.each(&path.field("cookies"), &source.cookies, cookie_match))
-        }),
-        mirror_host: (request_mirror.as_ref().and_then(|mirror| mirror.hostname.as_ref()))
-            .and_then(|source| mirror_host(validator, &path("requestMirror").field("hostname"), source)),
+        rewrite,
+        response,
+        credential,
+        matches,
+        mirror_host,
         priority: *backend_priority,
-        transcoder: (grpc_json_transcoder.as_ref())
-            .and_then(|source| transcoder::read(validator, &path("grpcJSONTranscoder"), key, source))
-            .map(Arc::new),
+        transcoder,
     }
 }
 
@@ -137,7 +154,7 @@ fn mirror_host(
     }
 }
 
-/// `None` if it rewrites nothing.
+/// Converts `urlRewrite`. Returns `None` if it has no valid rewrite of the host or the path.
 fn rewrite(
     validator: &mut Validator<'_>,
     path: &FieldPath,
@@ -146,14 +163,20 @@ fn rewrite(
     if source.hostname.is_none() && source.append_x_forwarded_host.is_some() {
         validator.ignored(&path.field("appendXForwardedHost"), "this filter does not rewrite the host");
     }
+
     let host =
         source.hostname.as_ref().and_then(|host| host_source(validator, &path.field("hostname"), host));
-    let path =
+    let new_path =
         source.path.as_ref().and_then(|rewrite| path_substitution(validator, &path.field("path"), rewrite));
+    if host.is_none() && new_path.is_none() {
+        return None;
+    }
+
     let append_forwarded_host = source.append_x_forwarded_host.unwrap_or(true);
-    (host.is_some() || path.is_some()).then_some(DynamicRewrite { path, host, append_forwarded_host })
+    Some(DynamicRewrite { path: new_path, host, append_forwarded_host })
 }
 
+/// Converts the rewrite of the host, which says where the new host comes from.
 fn host_source(
     validator: &mut Validator<'_>,
     path: &FieldPath,
@@ -190,6 +213,7 @@ fn path_substitution(
     }
 }
 
+/// Compiles a regular expression and its replacement, whose result becomes a host or a path.
 fn substitution(
     validator: &mut Validator<'_>,
     path: &FieldPath,
@@ -200,9 +224,13 @@ fn substitution(
         return validator.invalid(&path.field("substitution"), "must not have spaces or control characters");
     }
     validator.within_budget(&path.field("pattern"), pattern)?;
-    Substitution::new(pattern, replacement).map_or_else(|error| validator.invalid(path, error), Some)
+    match Substitution::new(pattern, replacement) {
+        Ok(substitution) => Some(substitution),
+        Err(error) => validator.invalid(path, error),
+    }
 }
 
+/// Converts `credentialInjection`: checks the header, and reads the credential from its Secret.
 fn credential_injection(
     validator: &mut Validator<'_>,
     path: &FieldPath,
@@ -219,6 +247,7 @@ fn credential_injection(
         let problem = format_args!("%REQ({})% reveals the credential on Envoy", header.as_str());
         validator.report(&CREDENTIAL_NOT_REDACTED, &path.field("header"), problem);
     }
+
     let path = path.fields("credential.valueRef");
     let key = secret_key(validator, &path, filter, &source.credential.value_ref)?;
     let Some(secret) = validator.view.secret(&key) else {
@@ -229,6 +258,7 @@ fn credential_injection(
     let Some(text) = text.filter(|text| !text.is_empty()) else {
         return validator.invalid(&path, format_args!("{key} has no text under the key {CREDENTIAL_KEY}"));
     };
+
     let credential = Credential::new(validator.header_value(&path, text)?);
     Some(CredentialInjection {
         secret: origin(&key),
@@ -238,19 +268,22 @@ fn credential_injection(
     })
 }
 
-/// The Secret that a reference names, if the filter may read it.
+/// Returns the key of the Secret that a reference names, if the filter may read it.
 fn secret_key(
     validator: &mut Validator<'_>,
     path: &FieldPath,
     filter: &ObjectKey,
     reference: &SecretObjectRef,
 ) -> Option<ObjectKey> {
-    let (group, kind, name) = (reference.group.as_str(), reference.kind.as_str(), reference.name.as_str());
+    let group = reference.group.as_str();
+    let kind = reference.kind.as_str();
+    let name = reference.name.as_str();
     if Kind::of(group, kind) != Some(Kind::Secret) {
         return validator.invalid(path, "must refer to a Secret");
     }
+
     let namespace = namespace_or(reference.namespace.as_ref(), &filter.namespace);
-    if !permits(validator.view, &Referrer::of(filter), group, kind, &namespace, name) {
+    if !permits(validator.view, &Referrer::from_key(filter), group, kind, &namespace, name) {
         return validator.not_permitted(path, format_args!("Secret {namespace}/{name}"), &namespace);
     }
     Some(ObjectKey::new(Kind::Secret, namespace, name))

@@ -16,20 +16,21 @@ use crate::references::envoy_proxy::{ProcessConfig, ProxyConfig, metric_sinks_wi
 pub struct MetricCollector {
     /// The sink's settings.
     pub sink: MetricSink,
-    /// The cluster used to reach it.
+    /// The cluster used to reach the service.
     pub cluster: Arc<Cluster>,
-    /// Its endpoints, if they include DNS names. IP endpoints are sent by endpoint discovery.
+    /// The service's endpoints, if they include DNS names. Otherwise they are sent by endpoint discovery.
     pub named: Option<Arc<Endpoints>>,
 }
 
-/// Those of the usable metric sinks.
+/// Returns a collector for each usable metric sink of `config`.
 pub(crate) fn metric_collectors(view: &View<'_>, config: &ProxyConfig) -> Vec<MetricCollector> {
-    let collector = |(sink, cluster): (MetricSink, Arc<Cluster>)| {
+    let mut collectors = Vec::new();
+    for (sink, cluster) in metric_sinks_with_clusters(view, config) {
         let endpoints = view.get(&EndpointsOf { key: sink.cluster.endpoints.clone() });
-        let named = endpoints.endpoints.iter().any(|endpoint| endpoint.address.dns_name().is_some());
-        MetricCollector { sink, cluster, named: named.then(|| Arc::clone(&*endpoints)) }
-    };
-    metric_sinks_with_clusters(view, config).into_iter().map(collector).collect()
+        let has_names = endpoints.endpoints.iter().any(|endpoint| endpoint.address.dns_name().is_some());
+        collectors.push(MetricCollector { sink, cluster, named: has_names.then(|| Arc::clone(&*endpoints)) });
+    }
+    collectors
 }
 
 /// The metric collectors of a process that serves all Gateways. Empty unless all Gateways have the same EnvoyProxy
@@ -39,5 +40,6 @@ pub fn process_metric_collectors(store: &Store, engine: &Engine) -> Vec<MetricCo
     let memo = Memo::default();
     let view = View::new(store, engine, &memo);
     let config = view.get(&ProcessConfig);
-    config.as_ref().as_ref().map(|config| metric_collectors(&view, config)).unwrap_or_default()
+    let Some(config) = config.as_ref() else { return Vec::new() };
+    metric_collectors(&view, config)
 }

@@ -46,7 +46,8 @@ impl AllowedNamespaces {
             AllowedNamespaces::Namespace(only) => only == namespace,
             AllowedNamespaces::Selected(selector) => {
                 let labels = view.get(&Labels { namespace: Arc::clone(namespace) });
-                selector.matches(&labels).unwrap_or(false) // an invalid selector
+                // An invalid selector selects nothing.
+                selector.matches(&labels).unwrap_or(false)
             }
             AllowedNamespaces::None => false,
         }

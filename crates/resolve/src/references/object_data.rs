@@ -10,7 +10,7 @@ use crate::base::validator::Validator;
 /// The values of a Secret or ConfigMap, by key.
 pub(crate) type ObjectData = BTreeMap<String, Vec<u8>>;
 
-/// All values of the object that the field at `path` refers to.
+/// Returns all values of `object`, which the field at `path` refers to. Reports an error if it does not exist.
 pub(crate) fn read(
     validator: &mut Validator<'_>,
     path: &FieldPath,
@@ -29,17 +29,21 @@ pub(crate) fn read(
     }
 }
 
-/// The value of a key, which must not be empty.
+/// Returns the value under one key of `object`. Reports an error if that is missing or empty.
 pub(crate) fn value(
     validator: &mut Validator<'_>,
     path: &FieldPath,
     object: &ObjectKey,
     key: &str,
 ) -> Option<Vec<u8>> {
-    let value = read(validator, path, object)?.remove(key).filter(|value| !value.is_empty());
-    value.or_else(|| missing_key(validator, path, object, key))
+    let mut data = read(validator, path, object)?;
+    match data.remove(key) {
+        Some(value) if !value.is_empty() => Some(value),
+        _ => missing_key(validator, path, object, key),
+    }
 }
 
+/// Reports that `object` has no value under `key`. Always returns `None`.
 pub(crate) fn missing_key<T>(
     validator: &mut Validator<'_>,
     path: &FieldPath,

@@ -35,28 +35,29 @@ pub(crate) struct Target {
 }
 
 impl Target {
-    /// A Backend, XBackend or InferencePool has no named ports, so any section of it means the whole object.
+    /// Makes a target. A Backend, XBackend or InferencePool has no named ports, so any section of one means the whole
+    /// object.
     pub(crate) fn new(object: ObjectKey, section: Option<Arc<str>>) -> Target {
-        Target {
-            section: section
-                .filter(|_| !matches!(object.kind, Kind::Backend | Kind::XBackend | Kind::InferencePool)),
-            object,
+        if matches!(object.kind, Kind::Backend | Kind::XBackend | Kind::InferencePool) {
+            return Target { object, section: None };
         }
+        Target { object, section }
     }
 
     pub(crate) fn is_backend(&self) -> bool {
         is_backend(self.object.kind)
     }
 
-    /// Whether it is the whole object, or the section with this name.
+    /// Whether the target is the whole object, or the section with this name.
     pub(crate) fn covers(&self, section: &SectionName) -> bool {
-        self.section.as_deref().is_none_or(|own| own == section.as_str())
+        self.section.as_deref().is_none_or(|name| name == section.as_str())
     }
 
-    /// The target of a reference whose group and kind name, exactly, a kind that the policy can target.
+    /// Returns the target of a reference. Returns `None` unless its group and kind are exactly those of a kind that the
+    /// policy can target.
     pub(crate) fn exact(policy: &ObjectKey, reference: &PolicyTargetRef) -> Option<Target> {
         let kind = Kind::of(reference.group.as_str(), reference.kind.as_str())?;
-        policy.kind.target_kinds().contains(&kind).then(|| Target::of_kind(kind, policy, reference))
+        policy.kind.target_kinds().contains(&kind).then(|| Target::with_kind(kind, policy, reference))
     }
 
     /// Like [`Target::exact`], for a reference that has no section.
@@ -69,11 +70,11 @@ impl Target {
     /// Like [`Target::exact`], but tolerates a typo in the group or kind.
     fn lenient(policy: &ObjectKey, reference: &PolicyTargetRef) -> Option<Target> {
         let kind = policy.kind.intended_target(reference.group.as_str(), reference.kind.as_str())?;
-        Some(Target::of_kind(kind, policy, reference))
+        Some(Target::with_kind(kind, policy, reference))
     }
 
-    /// References never leave the policy's namespace.
-    fn of_kind(kind: Kind, policy: &ObjectKey, reference: &PolicyTargetRef) -> Target {
+    /// Makes the target of a reference whose kind is settled. A reference never leaves the policy's namespace.
+    fn with_kind(kind: Kind, policy: &ObjectKey, reference: &PolicyTargetRef) -> Target {
         let object = ObjectKey::new(kind, &policy.namespace, reference.name.shared());
         Target::new(object, reference.section_name.as_ref().map(SectionName::shared))
     }
@@ -86,13 +87,17 @@ fn is_backend(kind: Kind) -> bool {
 impl fmt::Display for Target {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         self.object.fmt(f)?;
-        self.section.iter().try_for_each(|section| write!(f, " section {section}"))
+        if let Some(section) = &self.section {
+            write!(f, " section {section}")?;
+        }
+        Ok(())
     }
 }
 
 /// One version of a policy of any kind: the admitted one, or a newer one that was rejected (see [`versions`]).
 #[derive(Default)]
 pub(crate) struct PolicyVersion {
+    /// The targets that the policy names by reference.
     named: Vec<Target>,
     selectors: Vec<Selector>,
     /// The traffic that is blocked if the policy cannot be enforced.
@@ -100,58 +105,79 @@ pub(crate) struct PolicyVersion {
 }
 
 impl PolicyVersion {
+    /// Reads one of Envoy Gateway's policies, whose references may have typos and which may have selectors.
     fn envoy_gateway(key: &ObjectKey, spec: &PolicySpec, protection: Option<ProtectedTraffic>) -> Self {
         let selectors = spec.target_selectors.iter().enumerate();
         PolicyVersion {
             named: spec.references().filter_map(|reference| Target::lenient(key, reference)).collect(),
-            selectors: selectors.filter_map(|(index, one)| Selector::read(key, index, one)).collect(),
+            selectors: selectors
+                .filter_map(|(index, selector)| Selector::read(key, index, selector))
+                .collect(),
             protection,
         }
     }
 
+    /// Makes a version that only names targets, and protects nothing.
     fn named(targets: impl Iterator<Item = Target>) -> Self {
         PolicyVersion { named: targets.collect(), ..PolicyVersion::default() }
     }
+
+    /// Reads a policy whose references have no sections.
+    fn local(key: &ObjectKey, references: &[LocalObjectRef]) -> Self {
+        PolicyVersion::named(references.iter().filter_map(|reference| Target::local(key, reference)))
+    }
 }
 
-/// The admitted version of a policy, then the rejected one. With files both can exist, because the last valid version
-/// is kept. A rejected version still attaches: its author wanted the targets protected.
+/// Returns the admitted version of a policy, then the rejected one. With files both can exist, because the last valid
+/// version is kept. A rejected version still attaches: its author wanted the targets protected.
 pub(crate) fn versions(view: &View<'_>, key: &ObjectKey) -> impl Iterator<Item = PolicyVersion> + use<> {
-    let has_only_references = !key.kind.is_envoy_gateway_policy() || key.kind == Kind::EnvoyPatchPolicy;
-    let (admitted, rejected) = if has_only_references {
-        let local = |references: &[LocalObjectRef]| {
-            PolicyVersion::named(references.iter().filter_map(|one| Target::local(key, one)))
-        };
-        let admitted = match view.object(key) {
-            Some(Object::BackendTlsPolicy(policy)) => Some(PolicyVersion::named(
-                policy.spec.target_refs.iter().filter_map(|one| Target::exact(key, one)),
-            )),
-            Some(Object::XBackendTrafficPolicy(policy)) => Some(local(&policy.spec.target_refs)),
-            Some(Object::EnvoyPatchPolicy(policy)) => {
-                Some(local(std::slice::from_ref(&policy.spec.target_ref)))
-            }
-            Some(Object::XTelemetryPolicy(policy)) => Some(local(&policy.spec.target_refs)),
-            _ => None,
-        };
-        let rejected = view.admission_error(key).map(|rejection| {
-            let targets = rejection.targets(key).into_iter();
-            PolicyVersion::named(targets.map(|(object, section)| Target::new(object, section)))
-        });
-        (admitted, rejected)
+    let can_have_selectors = key.kind.is_envoy_gateway_policy() && key.kind != Kind::EnvoyPatchPolicy;
+    let versions = if can_have_selectors {
+        versions_with_selectors(view, key)
     } else {
-        let admitted = view.object(key).and_then(Object::policy);
-        // A rejected policy is partially parsed (salvaged) only if it is of a security-relevant kind.
-        let rejected = view.salvaged(key).and_then(Object::policy);
-        (
-            admitted.map(|spec| {
-                PolicyVersion::envoy_gateway(key, spec, view.object(key).and_then(ProtectedTraffic::of))
-            }),
-            rejected.map(|spec| {
-                PolicyVersion::envoy_gateway(key, spec, Some(ProtectedTraffic::widest(key.kind)))
-            }),
-        )
+        versions_without_selectors(view, key)
     };
-    admitted.into_iter().chain(rejected)
+    versions.into_iter().flatten()
+}
+
+/// Returns the admitted and the rejected version of a policy whose kind has only references.
+fn versions_without_selectors(view: &View<'_>, key: &ObjectKey) -> [Option<PolicyVersion>; 2] {
+    let admitted = match view.object(key) {
+        Some(Object::BackendTlsPolicy(policy)) => {
+            let targets =
+                policy.spec.target_refs.iter().filter_map(|reference| Target::exact(key, reference));
+            Some(PolicyVersion::named(targets))
+        }
+        Some(Object::XBackendTrafficPolicy(policy)) => {
+            Some(PolicyVersion::local(key, &policy.spec.target_refs))
+        }
+        Some(Object::EnvoyPatchPolicy(policy)) => {
+            Some(PolicyVersion::local(key, std::slice::from_ref(&policy.spec.target_ref)))
+        }
+        Some(Object::XTelemetryPolicy(policy)) => Some(PolicyVersion::local(key, &policy.spec.target_refs)),
+        _ => None,
+    };
+
+    let rejected = view.admission_error(key).map(|rejection| {
+        let targets = rejection.targets(key).into_iter();
+        PolicyVersion::named(targets.map(|(object, section)| Target::new(object, section)))
+    });
+    [admitted, rejected]
+}
+
+/// Returns the admitted and the rejected version of a policy whose kind has `targetSelectors`.
+fn versions_with_selectors(view: &View<'_>, key: &ObjectKey) -> [Option<PolicyVersion>; 2] {
+    let admitted_spec = view.object(key).and_then(Object::policy);
+    // A rejected policy is partially parsed (salvaged) only if it is of a security-relevant kind.
+    let rejected_spec = view.salvaged(key).and_then(Object::policy);
+
+    let admitted = admitted_spec.map(|spec| {
+        let protection = view.object(key).and_then(ProtectedTraffic::for_policy);
+        PolicyVersion::envoy_gateway(key, spec, protection)
+    });
+    let rejected = rejected_spec
+        .map(|spec| PolicyVersion::envoy_gateway(key, spec, Some(ProtectedTraffic::widest(key.kind))));
+    [admitted, rejected]
 }
 
 /// Everything that any version of a policy names or selects.
@@ -166,12 +192,13 @@ pub(crate) fn all_targets(view: &View<'_>, policy: &ObjectKey) -> BTreeSet<Targe
     targets
 }
 
-/// The warnings about the targets that a BackendTrafficPolicy may have, but never attaches to.
+/// Warns about targets that a BackendTrafficPolicy's schema allows, but that the policy never attaches to.
 pub(crate) fn unsupported_targets(view: &View<'_>, policy: &ObjectKey) -> Vec<Finding> {
     let Some(policy) = view.backend_traffic_policy(policy) else { return Vec::new() };
     let warning =
         |field, message| Finding::new(&POLICY_NO_TARGET, FieldPath::of("spec").field(field), message);
     let targets = &policy.spec.targets;
+
     let mut warnings = Vec::new();
     if targets.references().any(|reference| reference.kind.as_str() == "ServiceImport") {
         warnings.push(warning("targetRefs", "a ServiceImport is not a supported kind of backend"));
@@ -190,6 +217,7 @@ pub(crate) fn selector_warnings(view: &View<'_>, policy: &ObjectKey) -> Vec<Find
     if spec.target_selectors.is_empty() || view.admission_error(policy).is_some() {
         return Vec::new();
     }
+
     let mut warnings = view.get(&SelectedTargets { policy: policy.clone() }).warnings.clone();
     for (index, selector) in spec.target_selectors.iter().enumerate() {
         warnings.extend(selectors::invalid_requirements(index, selector));
@@ -197,8 +225,8 @@ pub(crate) fn selector_warnings(view: &View<'_>, policy: &ObjectKey) -> Vec<Find
     warnings
 }
 
-/// Query: the selectors of every version of a policy. Every route of a namespace may depend on them, and editing the
-/// policy's settings must not revisit those.
+/// Query: the selectors of every version of a policy. This is a query of its own because every route of a namespace may
+/// depend on the selectors, and editing the policy's other settings must not resolve those routes again.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 struct SelectorsOf {
     policy: ObjectKey,
@@ -212,12 +240,12 @@ impl Query for SelectorsOf {
     }
 
     fn compute(&self, view: &View<'_>) -> Self::Value {
-        let mut found = Vec::new();
+        let mut all_selectors = Vec::new();
         for PolicyVersion { selectors, protection, .. } in versions(view, &self.policy) {
             let attachment = PolicyAttachment { policy: self.policy.clone(), section: None, protection };
-            found.extend(selectors.into_iter().map(|selector| (selector, attachment.clone())));
+            all_selectors.extend(selectors.into_iter().map(|selector| (selector, attachment.clone())));
         }
-        found
+        all_selectors
     }
 }
 
@@ -233,7 +261,9 @@ impl Query for SelectedTargets {
     fn compute(&self, view: &View<'_>) -> Selection {
         let selectors = view.get(&SelectorsOf { policy: self.policy.clone() });
         let mut selection = Selection::default();
-        selectors.iter().for_each(|(selector, _)| selector.select(view, &mut selection));
+        for (selector, _) in selectors.iter() {
+            selector.select(view, &mut selection);
+        }
         selection
     }
 }
@@ -242,36 +272,42 @@ impl Query for SelectedTargets {
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct PolicyAttachment {
     pub(crate) policy: ObjectKey,
-    /// The section that the policy names. It may not exist.
+    /// The section that the policy names, which the object may not have. `None` stands for the whole object.
     pub(crate) section: Option<Arc<str>>,
+    /// The traffic that is blocked if the policy cannot be enforced.
     pub(crate) protection: Option<ProtectedTraffic>,
 }
 
 /// The policies of a kind that name or select an object. A policy may appear more than once.
 pub(crate) fn attachments(view: &View<'_>, kind: Kind, object: &ObjectKey) -> Vec<PolicyAttachment> {
-    let mut found = Vec::new();
     if !kind.target_kinds().contains(&object.kind) {
-        return found;
+        return Vec::new();
     }
+
+    let mut attachments = Vec::new();
     for policy in view.attached(kind, object) {
         for PolicyVersion { named, protection, .. } in versions(view, &policy) {
-            let sections =
-                named.into_iter().filter(|target| target.object == *object).map(|target| target.section);
-            found.extend(sections.map(|section| PolicyAttachment {
-                policy: policy.clone(),
-                section,
-                protection,
-            }));
+            for target in named.into_iter().filter(|target| target.object == *object) {
+                attachments.push(PolicyAttachment {
+                    policy: policy.clone(),
+                    section: target.section,
+                    protection,
+                });
+            }
         }
     }
+
     // Only Envoy Gateway's kinds have selectors.
     if kind.is_envoy_gateway_policy() {
         let namespace = Arc::clone(&object.namespace);
         let selectors = view.get(&SelectorsIn { policy_kind: kind, target_kind: object.kind, namespace });
-        let selecting = selectors.iter().filter(|(selector, _)| selector.selects(view, object));
-        found.extend(selecting.map(|(_, attachment)| attachment.clone()));
+        for (selector, attachment) in selectors.iter() {
+            if selector.selects(view, object) {
+                attachments.push(attachment.clone());
+            }
+        }
     }
-    found
+    attachments
 }
 
 /// Query: the selectors of one policy kind that apply to one target kind in a namespace.
@@ -286,26 +322,34 @@ impl Query for SelectorsIn {
     type Value = Vec<(Selector, PolicyAttachment)>;
 
     fn compute(&self, view: &View<'_>) -> Self::Value {
-        let applies =
-            |selector: &Selector| selector.kind == self.target_kind && selector.covers(view, &self.namespace);
-        let mut found = Vec::new();
+        let mut applicable = Vec::new();
         for policy in view.selecting(self.policy_kind, self.target_kind) {
-            let selectors = view.get(&SelectorsOf { policy });
-            found.extend(selectors.iter().filter(|(selector, _)| applies(selector)).cloned());
+            for (selector, attachment) in view.get(&SelectorsOf { policy }).iter() {
+                if selector.kind == self.target_kind && selector.covers(view, &self.namespace) {
+                    applicable.push((selector.clone(), attachment.clone()));
+                }
+            }
         }
-        found
+        applicable
     }
 }
 
-/// A policy that was meant for an object but misses it: it misspells the group or kind, or names a section that the
-/// object does not have.
+/// Finds a policy of `kind` that was meant for the object `key` but misses it. Such a policy misspells the group or
+/// kind, or names a section that the object does not have.
 pub(crate) fn mistargeted_policy(view: &View<'_>, kind: Kind, key: &ObjectKey) -> Option<ObjectKey> {
-    let exists = |section: &Arc<str>| view.object(key).is_some_and(|object| has_section(object, section));
-    view.attached(kind, key).into_iter().find(|policy| {
-        let mut targets = all_targets(view, policy);
-        targets.retain(|target| target.object == *key);
-        targets.is_empty() || !targets.iter().filter_map(|target| target.section.as_ref()).all(exists)
-    })
+    view.attached(kind, key).into_iter().find(|policy| misses_object(view, policy, key))
+}
+
+/// Whether `policy` does not target the object `key` at all, or targets a section that the object does not have.
+fn misses_object(view: &View<'_>, policy: &ObjectKey, key: &ObjectKey) -> bool {
+    let mut targets = all_targets(view, policy);
+    targets.retain(|target| target.object == *key);
+    if targets.is_empty() {
+        return true;
+    }
+
+    let mut named_sections = targets.iter().filter_map(|target| target.section.as_ref());
+    named_sections.any(|section| !view.object(key).is_some_and(|object| has_section(object, section)))
 }
 
 /// Whether an object has a listener, rule or port with this name.
@@ -315,10 +359,10 @@ pub(crate) fn has_section(object: &Object, name: &str) -> bool {
 
 /// The names of an object's listeners, rules or ports, in their order. `None` for one without a name.
 pub(crate) fn sections(object: &Object) -> Vec<Option<Arc<str>>> {
-    let of_listener = |listener: &Listener| Some(listener.name.shared());
+    let listener_name = |listener: &Listener| Some(listener.name.shared());
     match object {
-        Object::Gateway(gateway) => gateway.spec.listeners.iter().map(of_listener).collect(),
-        Object::ListenerSet(set) => set.spec.listeners.iter().map(of_listener).collect(),
+        Object::Gateway(gateway) => gateway.spec.listeners.iter().map(listener_name).collect(),
+        Object::ListenerSet(set) => set.spec.listeners.iter().map(listener_name).collect(),
         Object::Service(service) => {
             let ports = service.spec.iter().flat_map(|spec| spec.ports.iter().flatten());
             ports.map(|port| port.name.as_deref().map(Arc::from)).collect()

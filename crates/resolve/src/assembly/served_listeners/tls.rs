@@ -115,7 +115,7 @@ impl ListenerTls {
     ) -> Vec<Arc<Certificate>> {
         let Some(tls) = &listener.tls else { return Vec::new() };
         let path = listener.path.fields("tls.certificateRefs");
-        let referrer = Referrer::of(&self.owner);
+        let referrer = Referrer::from_key(&self.owner);
 
         let mut certificates = Vec::new();
         for (index, reference) in tls.certificates.iter().enumerate() {

@@ -53,7 +53,7 @@ fn load_certificate(
     reference: &SecretObjectRef,
     path: FieldPath,
 ) -> Result<Arc<Certificate>, Finding> {
-    certificate(view, &Referrer::of(referrer), reference).map_err(|(cause, message)| {
+    certificate(view, &Referrer::from_key(referrer), reference).map_err(|(cause, message)| {
         // A missing ReferenceGrant keeps its own cause.
         let cause = if cause == &CERTIFICATE_NOT_PERMITTED { cause } else { &INVALID_CLIENT_CERTIFICATE_REF };
         Finding::new(cause, path, message)

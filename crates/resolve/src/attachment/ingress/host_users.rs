@@ -185,7 +185,7 @@ impl UsersOf {
     /// The certificates of the listeners that match the name, each with its listener's hostname.
     fn listener_certificates(&self, view: &View<'_>) -> Vec<(HostPattern, Arc<Certificate>)> {
         let name = HostPattern::parse(&self.name);
-        let referrer = Referrer::of(&self.gateway);
+        let referrer = Referrer::from_key(&self.gateway);
         let listeners = view.get(&DeclaredListeners { owner: self.gateway.clone() });
 
         let mut loaded = Vec::new();

@@ -224,7 +224,7 @@ fn may_use_pool(view: &View<'_>, route: &ObjectKey, pool: &ObjectKey) -> bool {
     matches!(route.kind, Kind::HttpRoute | Kind::GrpcRoute)
         && permits(
             view,
-            &Referrer::of(route),
+            &Referrer::from_key(route),
             pool.kind.group(),
             pool.kind.as_str(),
             &pool.namespace,

@@ -136,7 +136,7 @@ fn referent(
     let namespace = namespace_or(reference.namespace.as_ref(), &policy.namespace);
     let known = ca_bundles::kind_of(validator.view, group, kind);
     if known.is_none_or(Kind::is_namespaced)
-        && !permits(validator.view, &Referrer::of(policy), group, kind, &namespace, name)
+        && !permits(validator.view, &Referrer::from_key(policy), group, kind, &namespace, name)
     {
         return validator.not_permitted(path, format_args!("{kind} {namespace}/{name}"), &namespace);
     }

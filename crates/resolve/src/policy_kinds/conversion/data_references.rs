@@ -119,7 +119,7 @@ impl PolicyContext<'_> {
     fn require_grant(&mut self, path: &FieldPath, policy: &ObjectKey, object: &ObjectKey) -> Option<()> {
         if permits(
             self.view,
-            &Referrer::of(policy),
+            &Referrer::from_key(policy),
             "",
             object.kind.as_str(),
             &object.namespace,

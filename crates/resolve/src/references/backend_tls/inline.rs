@@ -228,7 +228,7 @@ impl InlineTlsReader<'_> {
     /// anonymous client differently.
     fn identity(&mut self, tls: &BackendTls) -> Option<Arc<Certificate>> {
         let reference = tls.client_certificate_ref.as_ref()?;
-        match certificate(self.view, &Referrer::of(self.key), reference) {
+        match certificate(self.view, &Referrer::from_key(self.key), reference) {
             Ok(certificate) => Some(certificate),
             Err((_, message)) => {
                 self.fail("clientCertificateRef", message);

@@ -67,7 +67,7 @@ impl Query for XBackendTlsOf {
         }
 
         if let Some(reference) = &source.client_certificate_ref {
-            match certificate(view, &Referrer::of(&self.backend), reference) {
+            match certificate(view, &Referrer::from_key(&self.backend), reference) {
                 Ok(identity) => tls.identity = Some(identity),
                 Err((_, message)) => {
                     tls.errors.push(Finding::new(

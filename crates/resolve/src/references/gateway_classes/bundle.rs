@@ -3,7 +3,7 @@
 use std::fmt::Write;
 use std::ops::RangeInclusive;
 
-use portcullis_api::{FieldPath, Kind};
+use portcullis_api::FieldPath;
 
 use crate::base::causes::BUNDLE_VERSION_UNKNOWN;
 use crate::base::finding::Finding;
@@ -20,16 +20,17 @@ pub(super) fn check_version(view: &View<'_>) -> Option<Finding> {
     if versions.is_empty() {
         return Some(finding("the CRDs' version is unknown, because they cannot be read".to_owned()));
     }
-    let unknown = |(_, version): &(&Kind, &Option<_>)| !version.as_deref().is_some_and(is_known);
-    let mut unknown = versions.iter().filter(unknown);
-    let (kind, version) = unknown.next()?;
+
+    // The message names the first unsupported CRD, and counts the others.
+    let mut unsupported = versions.iter().filter(|(_, version)| !version.as_deref().is_some_and(is_known));
+    let (kind, version) = unsupported.next()?;
     let mut message = match version {
         Some(version) => {
             format!("the CRD of {kind} has version {version}, but only v1.4 to v1.7 are supported")
         }
         None => format!("the CRD of {kind} has no bundle version annotation"),
     };
-    let others = unknown.count();
+    let others = unsupported.count();
     if others > 0 {
         let _ = write!(message, "; {others} other Gateway API CRDs also have no supported version");
     }

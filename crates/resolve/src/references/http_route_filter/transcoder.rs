@@ -1,6 +1,7 @@
 //! An HTTPRouteFilter's `grpcJSONTranscoder`.
 //!
-//! Only the files and services of the descriptor set are checked here. Envoy checks the rest, and a rule that it rejects fails alone.
+//! Only the files and services of the descriptor set are checked here. Envoy checks the rest. If it rejects a
+//! transcoder, only the rule that uses it fails.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -65,10 +66,11 @@ enum DescriptorError {
     TooManyNames,
 }
 
-/// These bound the memory of the services' names, each of which repeats its package.
+/// This limit and the next bound the memory for the services' full names, each of which repeats its package.
 const MAX_SERVICES: usize = 1000;
 const MAX_NAME_BYTES: usize = 256;
 
+/// Converts the transcoder, whose descriptors are in a ConfigMap of the filter's namespace.
 pub(super) fn read(
     validator: &mut Validator<'_>,
     path: &FieldPath,
@@ -96,6 +98,7 @@ fn transcoder(
     }
     let files =
         DescriptorSet::decode(descriptor_set.as_slice()).map_err(|_| DescriptorError::Malformed)?.files;
+
     let print = source.print_options.clone().unwrap_or_default();
     Ok(GrpcJsonTranscoder {
         services: services(&files, &source.services)?,
@@ -110,43 +113,53 @@ fn transcoder(
     })
 }
 
-/// The value of [`DESCRIPTOR_KEY`], which in `data` is base64, or else the only value, if that is binary.
+/// Returns the descriptor set in a ConfigMap. That is the value of [`DESCRIPTOR_KEY`] in `binaryData` or `data`. If
+/// `data` is empty and `binaryData` has just one value, that value is used whatever its key.
 fn descriptor_bytes(config_map: &ConfigMap) -> Result<Vec<u8>, DescriptorError> {
     let binary = config_map.binary_data.as_ref();
     if let Some(bytes) = binary.and_then(|data| data.get(DESCRIPTOR_KEY)) {
         return Ok(bytes.0.clone());
     }
+
     if let Some(data) = config_map.data.as_ref().filter(|data| !data.is_empty()) {
+        // The text is base64, possibly wrapped over several lines. Any other text is taken as the bytes themselves.
         let text = data.get(DESCRIPTOR_KEY).ok_or(DescriptorError::NoKey)?;
         let unwrapped: String = text.split_ascii_whitespace().collect();
         return Ok(BASE64_STANDARD.decode(unwrapped).unwrap_or_else(|_| text.clone().into_bytes()));
     }
-    let only = binary.filter(|data| data.len() == 1).and_then(|data| data.values().next());
-    only.map(|bytes| bytes.0.clone()).ok_or(DescriptorError::NoKey)
+
+    let only_value = binary.filter(|data| data.len() == 1).and_then(|data| data.values().next());
+    only_value.map(|bytes| bytes.0.clone()).ok_or(DescriptorError::NoKey)
 }
 
-/// The listed services, or else those of the files that no other imports.
+/// Returns the full names of the services to transcode. These are the `listed` ones, which the files must define. If
+/// none are listed, they are the services of every file that no other file imports.
 fn services(files: &[FileDescriptor], listed: &[Arc<str>]) -> Result<Vec<Arc<str>>, DescriptorError> {
     let names: BTreeSet<&String> = files.iter().map(|file| &file.name).collect();
     let imports: BTreeSet<&String> = files.iter().flat_map(|file| &file.imports).collect();
     if let Some(missing) = imports.difference(&names).next() {
         return Err(DescriptorError::MissingImport((*missing).clone()));
     }
-    let candidates = files.iter().filter(|file| !listed.is_empty() || !imports.contains(&file.name));
+
     let mut defined = BTreeSet::<Arc<str>>::new();
-    for (file, service) in
-        candidates.flat_map(|file| file.services.iter().map(move |service| (file, service)))
-    {
-        if defined.len() == MAX_SERVICES || file.package.len() + service.name.len() >= MAX_NAME_BYTES {
-            return Err(DescriptorError::TooManyNames);
+    for file in files {
+        if listed.is_empty() && imports.contains(&file.name) {
+            continue;
         }
-        let separator = if file.package.is_empty() { "" } else { "." };
-        defined.insert(format!("{}{separator}{}", file.package, service.name).into());
+        for service in &file.services {
+            if defined.len() == MAX_SERVICES || file.package.len() + service.name.len() >= MAX_NAME_BYTES {
+                return Err(DescriptorError::TooManyNames);
+            }
+            let separator = if file.package.is_empty() { "" } else { "." };
+            defined.insert(format!("{}{separator}{}", file.package, service.name).into());
+        }
     }
-    match listed.iter().find(|name| !defined.contains(*name)) {
-        Some(unknown) => Err(DescriptorError::UnknownService(Arc::clone(unknown))),
-        None if defined.is_empty() => Err(DescriptorError::NoServices),
-        None if listed.is_empty() => Ok(defined.into_iter().collect()),
-        None => Ok(listed.to_vec()),
+
+    if let Some(unknown) = listed.iter().find(|name| !defined.contains(*name)) {
+        return Err(DescriptorError::UnknownService(Arc::clone(unknown)));
     }
+    if defined.is_empty() {
+        return Err(DescriptorError::NoServices);
+    }
+    if listed.is_empty() { Ok(defined.into_iter().collect()) } else { Ok(listed.to_vec()) }
 }

@@ -12,16 +12,21 @@ use crate::base::view::View;
 
 /// The policy that applies to a target. A policy on the section takes precedence over one on the whole object.
 pub(crate) fn effective_policy(view: &View<'_>, kind: Kind, target: Target) -> Option<ObjectKey> {
-    let on_section = target.section.as_ref().and_then(|_| winner(view, kind, target.clone()));
-    on_section.or_else(|| winner(view, kind, Target { section: None, ..target }))
+    if target.section.is_some()
+        && let Some(on_section) = winner(view, kind, target.clone())
+    {
+        return Some(on_section);
+    }
+    winner(view, kind, Target { section: None, ..target })
 }
 
-/// Of the policies on exactly this target, the oldest, then the first by `namespace/name`. The others are `Conflicted`.
-/// An invalid or rejected policy can win too.
+/// Returns the policy that wins among those on exactly this target: the oldest, then the first by `namespace/name`. The
+/// others are `Conflicted`. An invalid or rejected policy can win too.
 pub(crate) fn winner(view: &View<'_>, kind: Kind, target: Target) -> Option<ObjectKey> {
     Option::clone(&view.get(&Winner { kind, target }))
 }
 
+/// Query: the result of `winner`.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 struct Winner {
     kind: Kind,
@@ -38,10 +43,12 @@ impl Query for Winner {
     }
 }
 
+/// Returns a policy's place in the order of age. For a rejected policy, it comes from the metadata as it was written.
 pub(crate) fn creation_order(view: &View<'_>, policy: &ObjectKey) -> CreationOrder {
     if let Some(admitted) = view.object(policy) {
         return CreationOrder::new(policy, admitted.metadata());
     }
+
     let written = view.admission_error(policy).and_then(|rejection| rejection.written.get("metadata"));
     let metadata: Option<ObjectMeta> =
         written.and_then(|written| serde_json::from_value(written.clone()).ok());

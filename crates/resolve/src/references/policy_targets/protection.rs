@@ -15,21 +15,22 @@ pub(crate) enum ProtectedTraffic {
     MinTlsVersion,
     /// Connections to listeners that terminate TLS.
     ClientCertificates,
-    /// All traffic of its targets.
+    /// All traffic of the policy's targets.
     Everything,
 }
 
 impl ProtectedTraffic {
-    /// The traffic that a valid policy protects. `None` if it has no security setting.
-    pub(super) fn of(policy: &Object) -> Option<ProtectedTraffic> {
+    /// Returns the traffic that a valid policy protects, or `None` if the policy has no security setting.
+    pub(super) fn for_policy(policy: &Object) -> Option<ProtectedTraffic> {
         match policy {
             Object::SecurityPolicy(_) | Object::EnvoyExtensionPolicy(_) => Some(ProtectedTraffic::Everything),
             Object::ClientTrafficPolicy(policy) => {
                 let tls = policy.spec.tls.as_ref()?;
-                // No listener accepts less than TLS 1.2.
-                let version =
-                    (tls.min_version == Some(TlsVersion::V1_3)).then_some(ProtectedTraffic::MinTlsVersion);
-                tls.client_validation.as_ref().map(|_| ProtectedTraffic::ClientCertificates).or(version)
+                if tls.client_validation.is_some() {
+                    return Some(ProtectedTraffic::ClientCertificates);
+                }
+                // No listener accepts less than TLS 1.2, so only a minimum of 1.3 protects anything.
+                (tls.min_version == Some(TlsVersion::V1_3)).then_some(ProtectedTraffic::MinTlsVersion)
             }
             _ => None,
         }

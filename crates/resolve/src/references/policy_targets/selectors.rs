@@ -22,7 +22,7 @@ use crate::references::namespaces::AllowedNamespaces;
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) struct Selector {
     policy: ObjectKey,
-    /// Its position in `targetSelectors`.
+    /// The selector's position in `targetSelectors`.
     index: usize,
     pub(super) kind: Kind,
     namespaces: AllowedNamespaces,
@@ -30,52 +30,40 @@ pub(super) struct Selector {
 }
 
 impl Selector {
-    /// `None` if the policy cannot target the selected kind.
+    /// Converts the selector at `index`. Returns `None` if the policy cannot select that kind of object.
     pub(super) fn read(policy: &ObjectKey, index: usize, configured: &TargetSelector) -> Option<Selector> {
-        let kind = policy.kind.intended_target(configured.group.as_str(), configured.kind.as_str());
-        let kind = kind.filter(|kind| !super::is_backend(*kind))?;
-        let namespaces = match &configured.namespaces {
-            None => AllowedNamespaces::Namespace(Arc::clone(&policy.namespace)),
-            Some(configured) => {
-                match AllowedNamespaces::read(
-                    &configured.from,
-                    configured.selector.as_ref(),
-                    &policy.namespace,
-                ) {
-                    // An invalid selector selects all namespaces, to fail closed. Other namespaces still need a
-                    // ReferenceGrant.
-                    AllowedNamespaces::Selected(selector) if selector.validate().is_err() => {
-                        AllowedNamespaces::All
-                    }
-                    AllowedNamespaces::None => AllowedNamespaces::All,
-                    allowed => allowed,
-                }
-            }
-        };
+        let kind = policy.kind.intended_target(configured.group.as_str(), configured.kind.as_str())?;
+        if super::is_backend(kind) {
+            return None;
+        }
+        let namespaces = selected_namespaces(policy, configured);
         Some(Selector { policy: policy.clone(), index, kind, namespaces, labels: configured.labels() })
     }
 
-    /// Whether it applies to a namespace.
+    /// Whether the selector applies to a namespace.
     pub(super) fn covers(&self, view: &View<'_>, namespace: &Arc<str>) -> bool {
         self.namespaces.admits(view, namespace)
     }
 
-    /// Whether it selects an object in a namespace that it [covers](Selector::covers). Invalid labels select everything.
+    /// Whether the selector selects `target`, whose namespace it must [cover](Selector::covers).
     pub(super) fn selects(&self, view: &View<'_>, target: &ObjectKey) -> bool {
         self.matches_labels(view, target) && self.is_permitted(view, target)
     }
 
+    /// Whether `target` exists and has matching labels. Invalid requirements match every object, to fail closed.
     fn matches_labels(&self, view: &View<'_>, target: &ObjectKey) -> bool {
         let labels = view.get(&LabelsOf { object: target.clone() });
-        labels.as_ref().as_ref().is_some_and(|labels| self.labels.matches(labels).unwrap_or(true))
+        let Some(labels) = labels.as_ref() else { return false };
+        self.labels.matches(labels).unwrap_or(true)
     }
 
+    /// Whether `target` is in the policy's namespace, or a ReferenceGrant lets the policy refer to it.
     fn is_permitted(&self, view: &View<'_>, target: &ObjectKey) -> bool {
-        let (from, kind) = (Referrer::of(&self.policy), target.kind);
-        permits(view, &from, kind.group(), kind.as_str(), &target.namespace, &target.name)
+        let from = Referrer::from_key(&self.policy);
+        permits(view, &from, target.kind.group(), target.kind.as_str(), &target.namespace, &target.name)
     }
 
-    /// Adds everything that it selects, and a warning if it misses what it was meant for.
+    /// Adds every selected object to `selection`. Adds a warning if a match lacks a ReferenceGrant, or nothing matches.
     pub(super) fn select(&self, view: &View<'_>, selection: &mut Selection) {
         let mut keys = match &self.namespaces {
             AllowedNamespaces::Namespace(namespace) => view.in_namespace(self.kind, namespace),
@@ -84,6 +72,7 @@ impl Selector {
         keys.retain(|key| self.covers(view, &key.namespace) && self.matches_labels(view, key));
         let (permitted, denied): (Vec<_>, Vec<_>) =
             keys.into_iter().partition(|key| self.is_permitted(view, key));
+
         let path = || FieldPath::of("spec").field("targetSelectors").index(self.index);
         // These causes have no condition, so the policy's owner learns nothing about other namespaces.
         if let Some(first) = denied.iter().min() {
@@ -95,10 +84,23 @@ impl Selector {
             let message = format!("the selector selects no {}", self.kind);
             selection.warnings.push(Finding::new(&SELECTOR_EMPTY, path(), message));
         }
+
         selection.targets.extend(permitted.into_iter().map(|object| Target { object, section: None }));
     }
 }
 
+/// Returns the namespaces in which a selector looks for targets. By default that is the policy's own.
+fn selected_namespaces(policy: &ObjectKey, configured: &TargetSelector) -> AllowedNamespaces {
+    let Some(namespaces) = &configured.namespaces else {
+        return AllowedNamespaces::Namespace(Arc::clone(&policy.namespace));
+    };
+    match AllowedNamespaces::read(&namespaces.from, namespaces.selector.as_ref(), &policy.namespace) {
+        // An invalid selector selects all namespaces, to fail closed. Other namespaces still need a ReferenceGrant.
+        AllowedNamespaces::Selected(selector) if selector.validate().is_err() => AllowedNamespaces::All,
+        AllowedNamespaces::None => AllowedNamespaces::All,
+        allowed => allowed,
+    }
+}
 /// The warnings about invalid requirements in one of a policy's `targetSelectors`.
 pub(super) fn invalid_requirements(index: usize, configured: &TargetSelector) -> Vec<Finding> {
     let path = FieldPath::of("spec").field("targetSelectors").index(index);
@@ -107,8 +109,12 @@ pub(super) fn invalid_requirements(index: usize, configured: &TargetSelector) ->
         let message = format!("{error}: the selector selects every {}", configured.kind.as_str());
         warnings.push(Finding::new(&SELECTOR_INVALID, path.clone().field("matchExpressions"), message));
     }
-    let namespaces = configured.namespaces.as_ref().filter(|it| it.from == FromNamespaces::Selector);
-    if let Some(Err(error)) = namespaces.and_then(|it| it.selector.as_ref()).map(LabelSelector::validate) {
+
+    if let Some(namespaces) = &configured.namespaces
+        && namespaces.from == FromNamespaces::Selector
+        && let Some(selector) = &namespaces.selector
+        && let Err(error) = selector.validate()
+    {
         let message = format!("{error}: the selector covers every namespace");
         warnings.push(Finding::new(&SELECTOR_INVALID, path.field("namespaces").field("selector"), message));
     }
@@ -122,8 +128,8 @@ pub(super) struct Selection {
     pub(super) warnings: Vec<Finding>,
 }
 
-/// Query: the labels of an object, so that other edits of it do not revisit all that a selector covers. `None` if it
-/// does not exist.
+/// Query: the labels of an object, or `None` if it does not exist. This is a query of its own so that editing anything
+/// else in the object does not evaluate the selectors again.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 struct LabelsOf {
     object: ObjectKey,
