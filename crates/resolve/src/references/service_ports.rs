@@ -1,11 +1,11 @@
-//! The port of a Service that a reference means.
+//! Finds the port of a Service that a reference means.
 
 use portcullis_api::backend::Backend;
 use portcullis_api::k8s_openapi::api::core::v1::{Service, ServicePort};
 use portcullis_api::{Kind, ObjectKey};
 use portcullis_model::Transport;
 
-/// The Service and the port that a Backend of type `KubernetesService` stands for.
+/// Returns the Service and the port that a Backend of type `KubernetesService` stands for, or `None` for other types.
 pub(super) fn service_of(key: &ObjectKey, backend: &Backend) -> Option<(ObjectKey, u16)> {
     let service = backend.spec.kubernetes_service.as_ref()?;
     Some((ObjectKey::new(Kind::Service, &key.namespace, service.name.shared()), service.port.get()))
@@ -26,11 +26,10 @@ pub(super) fn uses_transport(protocol: Option<&str>, transport: Transport) -> bo
     protocol.unwrap_or(TCP) == protocol_of(transport)
 }
 
-/// The port with this number. If there are several, the one that uses `transport`.
+/// Finds the Service's port with this number. If several have it, prefers the one that uses `transport`.
 pub(super) fn find_port(service: &Service, number: u16, transport: Transport) -> Option<&ServicePort> {
     let ports = service.spec.as_ref().and_then(|spec| spec.ports.as_deref()).unwrap_or_default();
-    let of_number = || ports.iter().filter(|port| port.port == i32::from(number));
-    of_number()
-        .find(|port| uses_transport(port.protocol.as_deref(), transport))
-        .or_else(|| of_number().next())
+    let with_number = || ports.iter().filter(|port| port.port == i32::from(number));
+    let with_transport = with_number().find(|port| uses_transport(port.protocol.as_deref(), transport));
+    with_transport.or_else(|| with_number().next())
 }

@@ -14,7 +14,7 @@ use crate::base::causes::{SESSION_FIELD_NO_EFFECT, SESSION_INVALID};
 use crate::base::finding::Finding;
 use crate::base::view::View;
 
-/// The header of a session that names none, which Gateway API allowed until v1.6.
+/// The header that carries a session if the configuration names none, which Gateway API allowed until v1.6.
 const DEFAULT_HEADER: &str = "x-portcullis-session";
 
 /// Resolves the `sessionPersistence` at `path`, and adds warnings to `notes`. A cookie without a name gets one that is
@@ -26,8 +26,6 @@ pub(crate) fn resolve(
     path: &FieldPath,
     notes: &mut Vec<Finding>,
 ) -> Result<SessionPersistence, Finding> {
-    let invalid =
-        |(field, message): (&str, String)| Finding::new(&SESSION_INVALID, path.fields(field), message);
     let absolute_timeout = source.absolute_timeout.filter(|timeout| !timeout.is_zero()).map(Duration::get);
     let carrier = match &source.persistence_type {
         SessionPersistenceType::Cookie => cookie(source.cookie.as_ref(), owner, absolute_timeout.is_some()),
@@ -36,7 +34,8 @@ pub(crate) fn resolve(
             Err(("type", format!("session type {other} is not supported")))
         }
     };
-    let carrier = carrier.map_err(invalid)?;
+    let carrier =
+        carrier.map_err(|(field, message)| Finding::new(&SESSION_INVALID, path.fields(field), message))?;
     if absolute_timeout.is_some()
         && matches!(carrier, SessionCarrier::Header(_))
         && !view.engine().capabilities.expires_header_sessions
@@ -47,9 +46,10 @@ pub(crate) fn resolve(
     Ok(SessionPersistence { carrier, absolute_timeout })
 }
 
-/// The field that is wrong, and why.
+/// An error in a session's carrier (its cookie or header): the path of the field that is wrong, and why.
 type CarrierError = (&'static str, String);
 
+/// Converts the settings of a session cookie. It can be permanent only if the session `expires`.
 fn cookie(
     source: Option<&api::SessionCookie>,
     owner: &dyn Display,
@@ -62,9 +62,11 @@ fn cookie(
             format!("the cookie path {path:?} must begin with / and have only visible ASCII other than ;");
         return Err(("cookie.path", message));
     }
-    let name = source
-        .and_then(|cookie| cookie.name.as_ref())
-        .map_or_else(|| cookie_name(owner), portcullis_api::header::HeaderName::shared);
+
+    let name = match source.and_then(|cookie| cookie.name.as_ref()) {
+        Some(name) => name.shared(),
+        None => cookie_name(owner),
+    };
     let permanent = expires && source.is_some_and(|cookie| cookie.lifetime_type == CookieLifetime::Permanent);
     Ok(SessionCarrier::Cookie { name, path, permanent })
 }
@@ -73,7 +75,7 @@ fn cookie_name(owner: &dyn Display) -> Arc<str> {
     format!("session-{:08x}", stable_hash(&owner.to_string())).into()
 }
 
-/// FNV-1a rather than the standard library's hash, because the names of cookies must not change between releases.
+/// Hashes with FNV-1a. The standard library's hash may change between releases, and the names of cookies must not.
 pub(crate) fn stable_hash(text: &str) -> u32 {
     const OFFSET_BASIS: u32 = 0x811c_9dc5;
     const PRIME: u32 = 0x0100_0193;
@@ -82,9 +84,10 @@ pub(crate) fn stable_hash(text: &str) -> u32 {
 
 fn header(source: Option<&api::SessionHeader>) -> Result<SessionCarrier, CarrierError> {
     let name = source.map_or(DEFAULT_HEADER, |header| header.name.as_str());
-    let header =
-        HeaderName::new(name).filter(|name| !name.is_hop_by_hop_or_framing() && name.as_str() != "host");
-    header
-        .map(SessionCarrier::Header)
-        .ok_or_else(|| ("header.name", format!("the header {name} cannot carry a session")))
+    match HeaderName::new(name) {
+        Some(header) if !header.is_hop_by_hop_or_framing() && header.as_str() != "host" => {
+            Ok(SessionCarrier::Header(header))
+        }
+        _ => Err(("header.name", format!("the header {name} cannot carry a session"))),
+    }
 }

@@ -1,6 +1,8 @@
 //! XTelemetryPolicy: tracing for a Gateway. It replaces the tracing of the Gateway's EnvoyProxy.
 //!
-//! Source: the `XTelemetryPolicy` field documentation. An invalid policy leaves tracing as it was, and affects no traffic.
+//! An invalid policy leaves tracing as it was, and affects no traffic.
+//!
+//! Source: the `XTelemetryPolicy` field documentation.
 
 use std::sync::Arc;
 
@@ -39,14 +41,16 @@ pub(crate) enum TracingOverride {
     Replace(Box<Tracing>),
 }
 
-/// The effect of a Gateway's policy. `None` if it has none, or leaves tracing to the implementation.
+/// Returns the effect of the policy that wins on a Gateway. Returns `None` if there is no policy, or if it is invalid
+/// or leaves tracing to the implementation.
 pub(crate) fn tracing_override(view: &View<'_>, gateway: &ObjectKey) -> Option<TracingOverride> {
     let policy = winner(view, Kind::XTelemetryPolicy, Target::new(gateway.clone(), None))?;
     let mut validator = Validator::new(view);
-    resolve(&mut validator, &policy, gateway).filter(|_| !validator.has_errors())
+    let tracing = resolve(&mut validator, &policy, gateway)?;
+    if validator.has_errors() { None } else { Some(tracing) }
 }
 
-/// The effect of the policy `key` on a Gateway.
+/// Converts the policy `key` for a Gateway. The result may be used only if `validator` has no errors afterwards.
 pub(crate) fn resolve(
     validator: &mut Validator<'_>,
     key: &ObjectKey,
@@ -54,13 +58,15 @@ pub(crate) fn resolve(
 ) -> Option<TracingOverride> {
     let Some(Object::XTelemetryPolicy(policy)) = validator.view.object(key) else { return None };
     let XTelemetryPolicySpec { target_refs: _, tracing } = &policy.spec;
-    let (source, path) = (tracing.as_ref()?, FieldPath::of("spec").field("tracing"));
+    let source = tracing.as_ref()?;
+    let path = FieldPath::of("spec").field("tracing");
     match &source.mode {
         TelemetryMode::Enabled => {}
         TelemetryMode::Disabled => return Some(TracingOverride::Disable),
         TelemetryMode::ImplementationDefault => return None,
         TelemetryMode::Other(other) => return validator.unknown(&path.field("mode"), other),
     }
+
     let provider = validator.required(&path.field("provider"), source.provider.as_ref())?;
     let headers =
         validator.each(&path.fields("provider.headers"), &provider.headers, |validator, path, header| {
@@ -71,9 +77,13 @@ pub(crate) fn resolve(
             validator.header_value(path, header.value.as_str())?;
             Some((name, Arc::from(header.value.as_str().trim_ascii())))
         });
+
     let sampling = sampling(validator, &path, source)?;
+
+    // The name is literal text, so a `%` in it must not start an operator.
     let span_name =
         source.span_name.as_ref().and_then(|name| FormatString::new(&name.as_str().replace('%', "%%")).ok());
+
     Some(TracingOverride::Replace(Box::new(Tracing {
         collector: collector(validator, &path.fields("provider.backendRef"), key, provider)?,
         tracer: Tracer::OpenTelemetry {
@@ -93,6 +103,7 @@ pub(crate) fn resolve(
     })))
 }
 
+/// Resolves the backend that traces are sent to. Reports an error if it cannot be used.
 fn collector(
     validator: &mut Validator<'_>,
     path: &FieldPath,
@@ -109,16 +120,23 @@ fn collector(
         weight: 1,
     };
     let (_, cluster) = backends::resolve_as(validator.view, policy, &reference, RouteProtocol::Grpc);
-    cluster.map_or_else(|error| validator.invalid(path, error.message), Some)
+    match cluster {
+        Ok(cluster) => Some(cluster),
+        Err(error) => validator.invalid(path, error.message),
+    }
 }
 
 /// The sampling settings of [`Tracing`].
 struct Sampling {
+    /// The share of requests without a sampling decision that start a trace.
     random: SamplingFraction,
+    /// The share of all traces that is kept, whoever started them.
     overall: SamplingFraction,
+    /// OpenTelemetry's own sampler, which is needed only to ignore the parent's decision.
     sampler: Option<Sampler>,
 }
 
+/// Converts `samplingRate` and `parentBasedSampling`. Returns `None` after reporting an invalid rate.
 fn sampling(validator: &mut Validator<'_>, path: &FieldPath, source: &TracingConfig) -> Option<Sampling> {
     let new_traces = fraction(validator, &path.field("samplingRate"), source.sampling_rate.as_ref())?;
     let parent = source.parent_based_sampling.as_ref();
@@ -126,12 +144,14 @@ fn sampling(validator: &mut Validator<'_>, path: &FieldPath, source: &TracingCon
         let sampler = Some(Sampler::ByTraceId(new_traces));
         return Some(Sampling { random: SamplingFraction::ALL, overall: SamplingFraction::ALL, sampler });
     }
+
     let parent_rate = parent.and_then(|parent| parent.sampling_rate.as_ref());
     let overall = fraction(validator, &path.fields("parentBasedSampling.samplingRate"), parent_rate)?;
     if overall == SamplingFraction::ALL {
         return Some(Sampling { random: new_traces, overall, sampler: None });
     }
-    // The overall fraction also thins out new traces, so more of them are started.
+
+    // The overall fraction also thins out new traces. To make up for that, `new_traces / overall` of them are started.
     if new_traces.percent() > overall.percent() {
         validator.ignored(&path.field("samplingRate"), "it is capped by parentBasedSampling.samplingRate");
     }
@@ -140,7 +160,7 @@ fn sampling(validator: &mut Validator<'_>, path: &FieldPath, source: &TracingCon
     Some(Sampling { random: SamplingFraction::new(millionths as u32, MILLION)?, overall, sampler: None })
 }
 
-/// An absent fraction is all.
+/// Converts a sampling rate, which is 100% if it is absent. Returns `None` after reporting an invalid one.
 fn fraction(
     validator: &mut Validator<'_>,
     path: &FieldPath,
@@ -151,6 +171,7 @@ fn fraction(
         .or_else(|| validator.invalid(path, "it must be between 0 and 1"))
 }
 
+/// Converts a span attribute to its name and the source of its value.
 fn tag(validator: &mut Validator<'_>, path: &FieldPath, source: &SpanAttribute) -> Option<(Arc<str>, Tag)> {
     let value = match &source.source_type {
         AttributeSource::Literal => {
@@ -165,8 +186,8 @@ fn tag(validator: &mut Validator<'_>, path: &FieldPath, source: &SpanAttribute) 
             let path = path.field("attributeKey");
             let key = validator.required(&path, source.attribute_key.as_ref())?.as_str();
             let Some((_, operator)) = STANDARD_ATTRIBUTES.iter().find(|(name, _)| *name == key) else {
-                let known = STANDARD_ATTRIBUTES.map(|(name, _)| name).join(", ");
-                validator.ignored(&path, format_args!("the supported attributes are {known}"));
+                let supported = STANDARD_ATTRIBUTES.map(|(name, _)| name).join(", ");
+                validator.ignored(&path, format_args!("the supported attributes are {supported}"));
                 return None;
             };
             Tag::Formatted(validator.format_string(&path, operator)?)
