@@ -250,7 +250,7 @@ impl Overview {
 
     /// The ports that the process cannot bind.
     pub fn ports_report(&self) -> PortsReport {
-        PortsReport::of(&self.configuration.snapshot)
+        PortsReport::from_snapshot(&self.configuration.snapshot)
     }
 
     /// What the native proxy has at `/endpoints`, for either engine. `None` without live health.

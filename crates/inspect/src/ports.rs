@@ -23,7 +23,7 @@ pub struct PortsReport {
 
 #[derive(Debug, Deserialize, Serialize)]
 struct UnavailablePort {
-    /// With the listener's port, before any port offset.
+    /// The address with the listener's own port, before any port offset.
     address: SocketAddr,
     /// `TCP` or `UDP`.
     protocol: String,
@@ -31,50 +31,72 @@ struct UnavailablePort {
 }
 
 impl PortsReport {
-    /// Where it is on the admin address.
+    /// The report's path on the admin address.
     pub const PATH: &str = "/ui/ports.json";
 
-    pub(crate) fn of(snapshot: &Snapshot) -> PortsReport {
-        let unavailable = bind_points(&snapshot.resolved.model).filter_map(|point| {
-            match snapshot.store.bind(point)? {
-                // Neither is about the port.
-                BindOutcome::Bound
-                | BindOutcome::Failed { failure: BindFailure::NotLocal | BindFailure::Refused, .. } => None,
-                BindOutcome::Failed { message, .. } => Some(UnavailablePort {
-                    address: point.address,
-                    protocol: protocol(point).to_owned(),
-                    error: Arc::clone(message),
-                }),
+    pub(crate) fn from_snapshot(snapshot: &Snapshot) -> PortsReport {
+        let mut unavailable = Vec::new();
+        for point in bind_points(&snapshot.resolved.model) {
+            let Some(BindOutcome::Failed { failure, message, .. }) = snapshot.store.bind(point) else {
+                continue;
+            };
+            // These failures are not about the port.
+            if matches!(failure, BindFailure::NotLocal | BindFailure::Refused) {
+                continue;
             }
-        });
-        PortsReport { unavailable: unavailable.collect() }
+            unavailable.push(UnavailablePort {
+                address: point.address,
+                protocol: protocol(point).to_owned(),
+                error: Arc::clone(message),
+            });
+        }
+        PortsReport { unavailable }
     }
 
-    /// The errors for one of `points`. A wildcard address stands for those that the process was given with `--bind`.
+    /// The errors for `point`, which is one of the configuration's `points`.
     fn errors(&self, point: BindPoint, points: &[BindPoint]) -> Vec<&str> {
-        let is_about_point = |port: &&UnavailablePort| {
-            let (ours, theirs) = (point.address, port.address);
-            let is_default = ours.ip().is_unspecified()
-                && (ours.port(), ours.is_ipv4()) == (theirs.port(), theirs.is_ipv4())
-                && !points.contains(&BindPoint { address: theirs, ..point });
-            port.protocol == protocol(point) && (ours == theirs || is_default)
-        };
-        self.unavailable.iter().filter(is_about_point).map(|port| &*port.error).collect()
+        self.unavailable.iter().filter(|port| port.concerns(point, points)).map(|port| &*port.error).collect()
+    }
+}
+
+impl UnavailablePort {
+    /// Whether this is the running process's form of `point`, which is one of the configuration's `points`.
+    fn concerns(&self, point: BindPoint, points: &[BindPoint]) -> bool {
+        if self.protocol != protocol(point) {
+            return false;
+        }
+        if self.address == point.address {
+            return true;
+        }
+
+        // A wildcard address stands for those that the process was given with `--bind`, unless the configuration has such an
+        // address itself.
+        let has_same_port_and_family =
+            self.address.port() == point.address.port() && self.address.is_ipv4() == point.address.is_ipv4();
+        let is_configured_itself = points.contains(&BindPoint { address: self.address, ..point });
+        point.address.ip().is_unspecified() && has_same_port_and_family && !is_configured_itself
     }
 }
 
 impl Offline {
-    /// Takes the ports that cannot be bound from the process with this admin address. Returns whether it reports them: an
-    /// older one does not, nor one that denies access to its dashboard.
+    /// Takes the ports that cannot be bound from the process with this admin address.
+    ///
+    /// Returns whether the process reports them. An older one does not, nor one that denies access to its dashboard.
     pub fn read_unavailable_ports(&mut self, admin: SocketAddr) -> bool {
         let Some(report) = fetch_report(admin) else { return false };
         let points: Vec<BindPoint> = bind_points(&self.resolver.resolved().model).collect();
-        let changed = self.store.apply(points.iter().filter_map(|point| {
-            let errors = report.errors(*point, &points);
-            let outcome =
-                BindOutcome::Failed { failure: BindFailure::Other, message: errors.join("; ").into() };
-            (!errors.is_empty()).then_some(Change::Report(Report::Bind(*point, outcome)))
-        }));
+
+        let mut changes = Vec::new();
+        for &point in &points {
+            let errors = report.errors(point, &points);
+            if !errors.is_empty() {
+                let outcome =
+                    BindOutcome::Failed { failure: BindFailure::Other, message: errors.join("; ").into() };
+                changes.push(Change::Report(Report::Bind(point, outcome)));
+            }
+        }
+
+        let changed = self.store.apply(changes);
         self.resolver.update(&self.store, &changed);
         true
     }

@@ -15,7 +15,7 @@ pub(crate) use shell::shell_word;
 pub use yaml::yaml;
 pub(crate) use yaml::{yaml_entry, yaml_key};
 
-// Their paths up to 0.2.0.
+// Releases up to 0.2.0 had these functions in this module.
 #[doc(hidden)]
 #[allow(deprecated, reason = "these paths were released")]
 pub use crate::status::{

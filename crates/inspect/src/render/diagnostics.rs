@@ -14,12 +14,12 @@ use crate::acknowledged::Acknowledged;
 pub fn diagnostics_text(diagnostics: &[Diagnostic], paint: Paint) -> String {
     let mut text = String::new();
     for diagnostic in diagnostics {
-        write_one(&mut text, diagnostic, paint);
+        write_diagnostic(&mut text, diagnostic, paint);
     }
     text
 }
 
-fn write_one(text: &mut String, diagnostic: &Diagnostic, paint: Paint) {
+fn write_diagnostic(text: &mut String, diagnostic: &Diagnostic, paint: Paint) {
     let label = format!("{}[{}]", diagnostic.severity(), diagnostic.rule.code);
     let label = match diagnostic.severity() {
         Severity::Error => paint.error(label),
@@ -45,9 +45,10 @@ pub(crate) fn acknowledged_text(acknowledged: &[Acknowledged], paint: Paint) -> 
     text
 }
 
+/// Writes the line with a diagnostic's position, object and field, as far as those are known.
 fn write_location(text: &mut String, diagnostic: &Diagnostic, paint: Paint) {
     let place = diagnostic.position.as_ref().map(ToString::to_string);
-    let path = (!diagnostic.path.is_root()).then(|| diagnostic.path.to_string());
+    let path = if diagnostic.path.is_root() { None } else { Some(diagnostic.path.to_string()) };
     let location: Vec<String> = [place, diagnostic.subject(), path].into_iter().flatten().collect();
     if !location.is_empty() {
         let _ = writeln!(text, "  {} {}", paint.faint("-->"), escape::line(&location.join("  ")));
@@ -56,30 +57,34 @@ fn write_location(text: &mut String, diagnostic: &Diagnostic, paint: Paint) {
 
 /// The count per severity, such as `1 error, 2 warnings`; empty if there are no diagnostics.
 pub fn tally(diagnostics: &[Diagnostic]) -> String {
-    let count_of = |severity| -> usize {
-        let found = diagnostics.iter().filter(|diagnostic| diagnostic.severity() == severity);
-        found.map(|diagnostic| diagnostic.omitted.max(1)).sum()
-    };
-    let parts = [
-        (count_of(Severity::Error), "error", "errors"),
-        (count_of(Severity::Warning), "warning", "warnings"),
-        (count_of(Severity::Info), "note", "notes"),
+    let labels = [
+        (Severity::Error, "error", "errors"),
+        (Severity::Warning, "warning", "warnings"),
+        (Severity::Info, "note", "notes"),
     ];
-    let parts = parts.into_iter().filter(|(count, ..)| *count > 0);
-    let parts = parts.map(|(count, one, many)| format!("{count} {}", if count == 1 { one } else { many }));
-    parts.collect::<Vec<_>>().join(", ")
+
+    let mut parts = Vec::new();
+    for (severity, singular, plural) in labels {
+        // A diagnostic that stands for omitted ones counts as that many.
+        let with_severity = diagnostics.iter().filter(|diagnostic| diagnostic.severity() == severity);
+        let count: usize = with_severity.map(|diagnostic| diagnostic.omitted.max(1)).sum();
+        if count > 0 {
+            parts.push(format!("{count} {}", if count == 1 { singular } else { plural }));
+        }
+    }
+    parts.join(", ")
 }
 
 /// Renders diagnostics as JSON.
 pub fn diagnostics_json(diagnostics: &[Diagnostic]) -> Value {
-    json!({ "diagnostics": diagnostics.iter().map(one_json).collect::<Vec<_>>() })
+    json!({ "diagnostics": diagnostics.iter().map(diagnostic_json).collect::<Vec<_>>() })
 }
 
 /// Like [`diagnostics_json`], with the key `acknowledged` if there are such warnings.
 pub(crate) fn json_with_acknowledged(diagnostics: &[Diagnostic], acknowledged: &[Acknowledged]) -> Value {
     let mut entries = Vec::new();
     for Acknowledged { warning, reason } in acknowledged {
-        let mut entry = one_json(warning);
+        let mut entry = diagnostic_json(warning);
         if let Some(fields) = entry.as_object_mut() {
             fields.insert("reason".to_owned(), reason.as_str().into());
         }
@@ -95,7 +100,7 @@ pub(crate) fn json_with_acknowledged(diagnostics: &[Diagnostic], acknowledged: &
     output
 }
 
-fn one_json(diagnostic: &Diagnostic) -> Value {
+fn diagnostic_json(diagnostic: &Diagnostic) -> Value {
     let position = diagnostic.position.as_ref();
     let object = diagnostic.object.as_ref().map(object_json);
     let object = object.or_else(|| diagnostic.document.as_deref().map(document_json));
@@ -113,7 +118,7 @@ fn one_json(diagnostic: &Diagnostic) -> Value {
 }
 
 fn object_json(key: &ObjectKey) -> Value {
-    let namespace = (!key.namespace.is_empty()).then_some(&key.namespace);
+    let namespace = if key.namespace.is_empty() { None } else { Some(&key.namespace) };
     json!({
         "apiVersion": key.kind.api_version(),
         "kind": key.kind.as_str(),

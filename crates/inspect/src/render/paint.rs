@@ -16,20 +16,20 @@ impl Paint {
     /// No colours.
     pub const PLAIN: Self = Self { coloured: false };
 
-    /// For standard output.
+    /// The colours for standard output.
     pub fn stdout() -> Self {
-        Self::when(std::io::stdout().is_terminal())
+        Self::for_stream(std::io::stdout().is_terminal())
     }
 
-    /// For standard error.
+    /// The colours for standard error.
     pub fn stderr() -> Self {
-        Self::when(std::io::stderr().is_terminal())
+        Self::for_stream(std::io::stderr().is_terminal())
     }
 
-    fn when(terminal: bool) -> Self {
+    fn for_stream(is_terminal: bool) -> Self {
         let no_color = std::env::var_os("NO_COLOR").is_some_and(|value| !value.is_empty());
-        let dumb = std::env::var_os("TERM").is_some_and(|value| value == "dumb");
-        Self { coloured: terminal && !no_color && !dumb }
+        let is_dumb_terminal = std::env::var_os("TERM").is_some_and(|value| value == "dumb");
+        Self { coloured: is_terminal && !no_color && !is_dumb_terminal }
     }
 
     /// Bold red.
@@ -66,17 +66,29 @@ impl Paint {
     pub fn sanitize(self, text: &str) -> String {
         let mut clean = String::with_capacity(text.len());
         let mut rest = text;
-        while let Some((plain, tail)) = rest.find(['\n', ESC]).map(|at| rest.split_at(at)) {
-            let is_break = tail.starts_with('\n');
-            let kept = if is_break { Some(1) } else { colour_len(tail).filter(|_| self.coloured) };
-            let (control, tail) = tail.split_at(kept.unwrap_or(1));
+        while let Some(at) = rest.find(['\n', ESC]) {
+            let (plain, from_control) = rest.split_at(at);
             clean.push_str(&escape::line(plain));
-            clean.push_str(&if kept.is_some() { control.into() } else { escape::line(control) });
+
+            let kept_len = self.allowed_control_len(from_control);
+            let (control, tail) = from_control.split_at(kept_len.unwrap_or(1));
+            if kept_len.is_some() {
+                clean.push_str(control);
+            } else {
+                clean.push_str(&escape::line(control));
+            }
             rest = tail;
         }
         clean + &escape::line(rest)
     }
 
+    /// The length in bytes of the line break or colour sequence that a text starts with. `None` if it must be escaped.
+    fn allowed_control_len(self, text: &str) -> Option<usize> {
+        if text.starts_with('\n') {
+            return Some(1);
+        }
+        if self.coloured { colour_len(text) } else { None }
+    }
     fn paint<T>(self, style: Style, text: T) -> StyledText<T> {
         StyledText { style: if self.coloured { style } else { Style::new() }, text }
     }

@@ -58,7 +58,9 @@ fn rule_json(rule: &Rule) -> Value {
         "shortDescription": {"text": rule.summary},
         "defaultConfiguration": {"level": level(rule.severity)},
     });
-    if let (false, Some(fields)) = (rule.hint.is_empty(), value.as_object_mut()) {
+    if !rule.hint.is_empty()
+        && let Some(fields) = value.as_object_mut()
+    {
         fields.insert("help".to_owned(), json!({"text": rule.hint}));
     }
     value
@@ -66,10 +68,8 @@ fn rule_json(rule: &Rule) -> Value {
 
 fn result(diagnostic: &Diagnostic, rule_index: usize) -> Value {
     let hint = diagnostic.hint();
-    let text = match hint.is_empty() {
-        true => diagnostic.message.clone(),
-        false => format!("{}\n{hint}", diagnostic.message),
-    };
+    let text =
+        if hint.is_empty() { diagnostic.message.clone() } else { format!("{}\n{hint}", diagnostic.message) };
     json!({
         "ruleId": diagnostic.rule.code,
         "ruleIndex": rule_index,
@@ -79,6 +79,7 @@ fn result(diagnostic: &Diagnostic, rule_index: usize) -> Value {
     })
 }
 
+/// A diagnostic's SARIF location: its position in a file, and its object and field. `None` if neither is known.
 fn location(diagnostic: &Diagnostic) -> Option<Value> {
     let mut location = serde_json::Map::new();
     if let Some(position) = &diagnostic.position {
@@ -91,13 +92,10 @@ fn location(diagnostic: &Diagnostic) -> Option<Value> {
         );
     }
     if let Some(subject) = diagnostic.subject() {
-        let name = match diagnostic.path.is_root() {
-            true => subject,
-            false => format!("{subject} {}", diagnostic.path),
-        };
+        let name = if diagnostic.path.is_root() { subject } else { format!("{subject} {}", diagnostic.path) };
         location.insert("logicalLocations".to_owned(), json!([{"fullyQualifiedName": name}]));
     }
-    (!location.is_empty()).then_some(Value::Object(location))
+    if location.is_empty() { None } else { Some(Value::Object(location)) }
 }
 
 const fn level(severity: Severity) -> &'static str {

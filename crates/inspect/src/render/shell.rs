@@ -1,9 +1,10 @@
 //! Words of the commands that users paste into a shell.
 
-/// Quoted for a POSIX shell, where that is needed.
+/// A text as one word for a POSIX shell, in quotes if it needs them.
 pub(crate) fn shell_word(text: &str) -> String {
-    let plain = |c: char| c.is_ascii_alphanumeric() || "-._~/:[]=%@,+".contains(c);
-    if text.chars().all(plain) && !text.contains('[') {
+    // `[` is missing here, because it begins a pattern.
+    let needs_no_quotes = text.chars().all(|c| c.is_ascii_alphanumeric() || "-._~/:]=%@,+".contains(c));
+    if needs_no_quotes {
         return text.to_owned();
     }
     format!("'{}'", text.replace('\'', r"'\''"))

@@ -9,17 +9,26 @@ use portcullis_model::HostPattern;
 
 use crate::Offline;
 use crate::ingresses::is_foreign;
-use crate::trace::{Explanation, RuleView};
+use crate::trace::{self, Explanation, RuleView};
 
-/// The rules that requests have reached, by the kind, namespace and name of their route and their index.
+/// The rules that the cases' requests have reached.
 #[derive(Debug, Default)]
-pub(super) struct ReachedRules(HashSet<(String, String, String, usize)>);
+pub(super) struct ReachedRules(HashSet<RuleKey>);
+
+/// A rule as it is written: its route, and its index in `spec.rules`.
+#[derive(Debug, PartialEq, Eq, Hash)]
+struct RuleKey {
+    kind: String,
+    namespace: String,
+    name: String,
+    index: usize,
+}
 
 /// How many rules there are, and which of them were not reached.
 #[derive(Debug)]
 pub(super) struct Coverage {
     pub(super) rules: usize,
-    /// Sorted by position.
+    /// The rules that no case reaches, sorted by position.
     pub(super) unreached: Vec<UnreachedRule>,
 }
 
@@ -32,45 +41,65 @@ pub(super) struct UnreachedRule {
 
 impl fmt::Display for UnreachedRule {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        self.position.iter().try_for_each(|position| write!(f, "{position}  "))?;
+        if let Some(position) = &self.position {
+            write!(f, "{position}  ")?;
+        }
         write!(f, "{} {}", self.route, self.rule)
     }
 }
 
 impl ReachedRules {
+    /// Records the rule that gets a request, and the rule that had it first, if a filter moved it.
     pub(super) fn add(&mut self, offline: &Offline, explanation: &Explanation) {
-        let winner = explanation.route.as_ref().zip(explanation.rule.as_ref());
-        let earlier = explanation.moved_from.as_ref().map(|earlier| (&earlier.route, &earlier.rule));
-        for (route, rule) in winner.into_iter().chain(earlier) {
-            let key = ObjectKey::new(Kind::Ingress, &*route.namespace, &*route.name);
-            let indexes = match offline.store.get(&key).filter(|_| route.kind == Kind::Ingress.as_str()) {
-                // An entry of its `spec.rules` is a host, and becomes several rules.
-                Some(Object::Ingress(ingress)) => {
-                    let hosts = ingress.rules.iter().map(|rule| HostPattern::parse(&rule.host)).enumerate();
-                    let matching = hosts.filter(|(_, host)| host.matches(&explanation.request.host));
-                    matching.map(|(index, _)| index).collect()
-                }
-                _ => vec![rule.index],
-            };
-            for index in indexes {
-                self.0.insert((route.kind.clone(), route.namespace.clone(), route.name.clone(), index));
-            }
+        let host = &explanation.request.host;
+        if let (Some(route), Some(rule)) = (&explanation.route, &explanation.rule) {
+            self.add_rule(offline, route, rule, host);
+        }
+        if let Some(earlier) = &explanation.moved_from {
+            self.add_rule(offline, &earlier.route, &earlier.rule, host);
         }
     }
 
-    /// Compares with the rules as they are written, so that those of a route that no listener accepts count too.
+    fn add_rule(&mut self, offline: &Offline, route: &trace::Object, rule: &RuleView, host: &str) {
+        let ingress_key = ObjectKey::new(Kind::Ingress, &*route.namespace, &*route.name);
+        let indexes = if route.kind == Kind::Ingress.as_str()
+            && let Some(Object::Ingress(ingress)) = offline.store.get(&ingress_key)
+        {
+            // An entry of an Ingress's `spec.rules` is a host, and becomes several rules. So the request's host decides.
+            let matching = ingress
+                .rules
+                .iter()
+                .enumerate()
+                .filter(|(_, entry)| HostPattern::parse(&entry.host).matches(host));
+            matching.map(|(index, _)| index).collect()
+        } else {
+            vec![rule.index]
+        };
+
+        for index in indexes {
+            self.0.insert(RuleKey {
+                kind: route.kind.clone(),
+                namespace: route.namespace.clone(),
+                name: route.name.clone(),
+                index,
+            });
+        }
+    }
+
+    /// Compares the reached rules with all rules as they are written, so that those of a route that no listener accepts count
+    /// too.
     pub(super) fn coverage(&self, offline: &Offline) -> Coverage {
         let mut coverage = Coverage { rules: 0, unreached: Vec::new() };
         for object in offline.store.objects().filter(|object| !is_foreign(&offline.store, object)) {
             let route = object.key();
             for (index, name) in rule_names(object).into_iter().enumerate() {
                 coverage.rules += 1;
-                let key = (
-                    route.kind.as_str().to_owned(),
-                    route.namespace.to_string(),
-                    route.name.to_string(),
+                let key = RuleKey {
+                    kind: route.kind.as_str().to_owned(),
+                    namespace: route.namespace.to_string(),
+                    name: route.name.to_string(),
                     index,
-                );
+                };
                 if !self.0.contains(&key) {
                     let position =
                         offline.sources.locate(&route, &FieldPath::of("spec").field("rules").index(index));
@@ -82,6 +111,7 @@ impl ReachedRules {
                 }
             }
         }
+
         coverage
             .unreached
             .sort_by_cached_key(|rule| (rule.position.clone(), rule.route.clone(), rule.rule.index));
@@ -89,7 +119,7 @@ impl ReachedRules {
     }
 }
 
-/// For each rule of a route or an Ingress, its name if it has one.
+/// For each rule of a route or an Ingress, its name if it has one. A canary Ingress has no rules of its own.
 fn rule_names(object: &Object) -> Vec<Option<String>> {
     use Object::{GrpcRoute, HttpRoute, Ingress};
     match object {

@@ -31,7 +31,7 @@ pub(super) enum Expectation {
     Redirect(String),
     Status(u16),
     GrpcStatus(u16),
-    /// Everything that controls access; nothing for a request that is to be unprotected.
+    /// Everything that controls access to the request. Empty for a request that is expected to be unprotected.
     ProtectedBy(Vec<Reference>),
 }
 
@@ -49,17 +49,23 @@ pub(super) struct Percentage {
 }
 
 impl Percentage {
-    /// Parses `10`, `0.5` or `10%`.
+    /// Parses `10`, `0.5` or `10%`. `None` unless the value is above 0 and at most 100.
     pub(super) fn parse(text: &str) -> Option<Percentage> {
         let digits = text.strip_suffix('%').unwrap_or(text);
         let decimals = digits.split_once('.').map_or(0, |(_, fraction)| fraction.len());
         let is_decimal = decimals <= 9 && digits.bytes().all(|byte| matches!(byte, b'0'..=b'9' | b'.'));
-        let value: f64 = digits.parse().ok().filter(|_| is_decimal)?;
-        (value > 0.0 && value <= 100.0).then_some(Percentage { value, decimals })
+        if !is_decimal {
+            return None;
+        }
+
+        let value: f64 = digits.parse().ok()?;
+        if value > 0.0 && value <= 100.0 { Some(Percentage { value, decimals }) } else { None }
     }
 
+    /// Whether a share rounds to this percentage.
     fn matches(self, share: f64) -> bool {
-        (share - self.value).abs() <= 0.5 / 10_f64.powi(self.decimals as i32)
+        let half_of_last_digit = 0.5 / 10_f64.powi(self.decimals as i32);
+        (share - self.value).abs() <= half_of_last_digit
     }
 }
 
@@ -72,7 +78,7 @@ pub(super) struct Difference {
 }
 
 impl Expectation {
-    /// Whether something that the trace could not evaluate may change what it compares.
+    /// Whether something that the trace could not evaluate may change the value that this expectation compares.
     pub(super) fn depends_on(&self, unjudged: &Unjudged) -> bool {
         let compared = match self {
             Self::Route(_) | Self::Rule(_) => Scope::Rule,
@@ -89,9 +95,10 @@ impl Expectation {
         unjudged.scope.includes(compared)
     }
 
-    /// How what happens to the request differs, if it does. An expectation that cannot be judged is never met.
-    pub(super) fn difference(&self, got: &Explanation) -> Option<Difference> {
-        if let Some(unjudged) = got.unjudged.iter().find(|unjudged| self.depends_on(unjudged)) {
+    /// How the request's explanation differs from this expectation. `None` if the expectation is met. One that cannot be judged
+    /// is never met.
+    pub(super) fn difference(&self, explanation: &Explanation) -> Option<Difference> {
+        if let Some(unjudged) = explanation.unjudged.iter().find(|unjudged| self.depends_on(unjudged)) {
             let (field, expected) = self.describe();
             return Some(Difference {
                 field,
@@ -99,31 +106,36 @@ impl Expectation {
                 actual: format!("cannot be judged: {}", unjudged.message),
             });
         }
-        if self.is_met(got) {
+
+        if self.is_met(explanation) {
             return None;
         }
         let (field, expected) = self.describe();
-        let actual = self.actual(got).unwrap_or_else(|| format!("none: {}", summary(got)));
+        let actual = self.actual(explanation).unwrap_or_else(|| format!("none: {}", summary(explanation)));
         Some(Difference { field, expected, actual })
     }
 
-    fn is_met(&self, got: &Explanation) -> bool {
-        let all_receive = |is_received: &dyn Fn(&BackendView) -> bool| {
-            got.outcome == Outcome::Forward && serving(got).all(is_received)
-        };
+    fn is_met(&self, explanation: &Explanation) -> bool {
         match self {
-            Self::Outcome(outcome) => got.outcome == *outcome,
-            Self::Route(route) => got.route.as_ref().is_some_and(|actual| route.matches(actual, None)),
-            Self::Rule(rule) => got.rule.as_ref().is_some_and(|actual| names_rule(rule, actual)),
-            Self::Backends(backends) => got.outcome == Outcome::Forward && are_backends(backends, got),
-            Self::BackendHost(host) => all_receive(&|backend| backend.host == *host),
-            Self::BackendPath(path) => all_receive(&|backend| backend.path == *path),
-            Self::Redirect(location) => got.location.as_ref() == Some(location),
-            Self::Status(status) => own_status(got) == Some(*status),
-            Self::GrpcStatus(status) => own_grpc_status(got) == Some(*status),
-            Self::ProtectedBy(expected) => {
-                got.protected_by.as_ref().is_some_and(|protections| are_protections(expected, protections))
+            Self::Outcome(outcome) => explanation.outcome == *outcome,
+            Self::Route(route) => {
+                explanation.route.as_ref().is_some_and(|actual| route.matches(actual, None))
             }
+            Self::Rule(rule) => explanation.rule.as_ref().is_some_and(|actual| names_rule(rule, actual)),
+            Self::Backends(backends) => is_forwarded(explanation) && are_backends(backends, explanation),
+            Self::BackendHost(host) => {
+                is_forwarded(explanation) && serving(explanation).all(|backend| backend.host == *host)
+            }
+            Self::BackendPath(path) => {
+                is_forwarded(explanation) && serving(explanation).all(|backend| backend.path == *path)
+            }
+            Self::Redirect(location) => explanation.location.as_ref() == Some(location),
+            Self::Status(status) => local_status(explanation) == Some(*status),
+            Self::GrpcStatus(status) => local_grpc_status(explanation) == Some(*status),
+            Self::ProtectedBy(expected) => explanation
+                .protected_by
+                .as_ref()
+                .is_some_and(|protections| are_protections(expected, protections)),
         }
     }
 
@@ -150,24 +162,23 @@ impl Expectation {
     }
 
     /// The actual value, if the request has one.
-    fn actual(&self, got: &Explanation) -> Option<String> {
-        let of_backends = |describe: fn(&BackendView) -> String| {
-            (got.outcome == Outcome::Forward).then(|| join(serving(got).map(describe)))
-        };
+    fn actual(&self, explanation: &Explanation) -> Option<String> {
         match self {
-            Self::Outcome(_) => Some(format!("{}: {}", outcome_name(got.outcome), summary(got))),
-            Self::Route(_) => got.route.as_ref().map(|route| Reference::to(route, None).to_string()),
-            Self::Rule(_) => got.rule.as_ref().map(|rule| match &rule.name {
+            Self::Outcome(_) => {
+                Some(format!("{}: {}", outcome_name(explanation.outcome), summary(explanation)))
+            }
+            Self::Route(_) => explanation.route.as_ref().map(|route| Reference::to(route, None).to_string()),
+            Self::Rule(_) => explanation.rule.as_ref().map(|rule| match &rule.name {
                 Some(name) => format!("{} ({name})", rule.index),
                 None => rule.index.to_string(),
             }),
-            Self::Backends(_) => of_backends(describe_backend),
-            Self::BackendHost(_) => of_backends(|backend| backend.host.clone()),
-            Self::BackendPath(_) => of_backends(|backend| backend.path.clone()),
-            Self::Redirect(_) => got.location.clone(),
-            Self::Status(_) => own_status(got).map(|_| summary(got)),
-            Self::GrpcStatus(_) => own_grpc_status(got).map(|_| summary(got)),
-            Self::ProtectedBy(_) => got
+            Self::Backends(_) => list_backends(explanation, describe_backend),
+            Self::BackendHost(_) => list_backends(explanation, |backend| backend.host.clone()),
+            Self::BackendPath(_) => list_backends(explanation, |backend| backend.path.clone()),
+            Self::Redirect(_) => explanation.location.clone(),
+            Self::Status(_) => local_status(explanation).map(|_| summary(explanation)),
+            Self::GrpcStatus(_) => local_grpc_status(explanation).map(|_| summary(explanation)),
+            Self::ProtectedBy(_) => explanation
                 .protected_by
                 .as_ref()
                 .map(|protections| protection_list(protections.iter().map(Origin::to_string))),
@@ -183,68 +194,98 @@ pub(super) fn names_rule(expected: &str, rule: &RuleView) -> bool {
     }
 }
 
-/// The status of a response that the gateway makes by itself. The 503 of a backend without endpoints is not one:
-/// manifests seldom hold the endpoints.
-fn own_status(got: &Explanation) -> Option<u16> {
-    got.status.filter(|_| got.outcome != Outcome::Forward)
+fn is_forwarded(explanation: &Explanation) -> bool {
+    explanation.outcome == Outcome::Forward
 }
 
-fn own_grpc_status(got: &Explanation) -> Option<u16> {
-    own_status(got).and(got.grpc_status).map(u16::from)
+/// Describes each backend that gets a share of the requests. `None` if the request is not forwarded.
+fn list_backends(explanation: &Explanation, describe: fn(&BackendView) -> String) -> Option<String> {
+    if !is_forwarded(explanation) {
+        return None;
+    }
+    Some(join(serving(explanation).map(describe)))
+}
+
+/// The status of a response that the gateway makes by itself. The 503 of a backend without endpoints is not one:
+/// manifests seldom hold the endpoints.
+fn local_status(explanation: &Explanation) -> Option<u16> {
+    if is_forwarded(explanation) { None } else { explanation.status }
+}
+
+/// The gRPC status of a response that the gateway makes by itself.
+fn local_grpc_status(explanation: &Explanation) -> Option<u16> {
+    local_status(explanation).and(explanation.grpc_status).map(u16::from)
 }
 
 /// What happens to the request, whatever the state of its endpoints.
-fn summary(got: &Explanation) -> String {
-    match got.outcome {
+fn summary(explanation: &Explanation) -> String {
+    match explanation.outcome {
         Outcome::Forward => {
             format!(
                 "forwarded to {}",
-                join(serving(got).map(|one| Reference::to(&one.object, one.port).to_string()))
+                join(
+                    serving(explanation)
+                        .map(|backend| Reference::to(&backend.object, backend.port).to_string())
+                )
             )
         }
-        Outcome::Redirect | Outcome::Respond | Outcome::Reject | Outcome::Bypass => got.summary(),
+        Outcome::Redirect | Outcome::Respond | Outcome::Reject | Outcome::Bypass => explanation.summary(),
     }
 }
 
 /// The backends that get a share of the requests.
-fn serving(got: &Explanation) -> impl Iterator<Item = &BackendView> {
-    got.backends.iter().filter(|backend| backend.share > 0.0)
+fn serving(explanation: &Explanation) -> impl Iterator<Item = &BackendView> {
+    explanation.backends.iter().filter(|backend| backend.share > 0.0)
 }
 
-fn are_backends(expected: &[ExpectedBackend], got: &Explanation) -> bool {
-    let is = |expected: &ExpectedBackend, backend: &BackendView| {
-        !backend.is_invalid() && expected.reference.matches(&backend.object, backend.port)
-    };
-    // A rule may list a backend more than once.
-    let is_served = |expected: &ExpectedBackend| {
+/// Whether exactly the expected backends get the requests, each with its expected share.
+fn are_backends(expected: &[ExpectedBackend], explanation: &Explanation) -> bool {
+    let are_all_served = expected.iter().all(|expected| expected.gets_its_share(explanation));
+    let are_all_expected =
+        serving(explanation).all(|backend| expected.iter().any(|expected| expected.matches(backend)));
+    are_all_served && are_all_expected
+}
+
+impl ExpectedBackend {
+    /// An invalid backend matches nothing.
+    fn matches(&self, backend: &BackendView) -> bool {
+        !backend.is_invalid() && self.reference.matches(&backend.object, backend.port)
+    }
+
+    fn gets_its_share(&self, explanation: &Explanation) -> bool {
+        // A rule may list a backend more than once.
         let share: f64 =
-            serving(got).filter(|backend| is(expected, backend)).map(|backend| backend.share).sum();
-        share > 0.0 && expected.share.is_none_or(|percentage| percentage.matches(share))
-    };
-    expected.iter().all(is_served) && serving(got).all(|backend| expected.iter().any(|one| is(one, backend)))
+            serving(explanation).filter(|backend| self.matches(backend)).map(|backend| backend.share).sum();
+        share > 0.0 && self.share.is_none_or(|percentage| percentage.matches(share))
+    }
 }
 
 fn describe_backend(backend: &BackendView) -> String {
     let reference = Reference::to(&backend.object, backend.port);
     let share = (backend.share * 1000.0).round() / 1000.0;
-    match backend.message.as_ref().filter(|_| backend.is_invalid()) {
-        Some(message) => format!("{reference} ({share}%, invalid: {message})"),
-        None => format!("{reference} ({share}%)"),
+    match &backend.message {
+        Some(message) if backend.is_invalid() => format!("{reference} ({share}%, invalid: {message})"),
+        _ => format!("{reference} ({share}%)"),
     }
 }
 
+/// Whether exactly the expected objects protect the request.
 fn are_protections(expected: &[Reference], protections: &BTreeSet<Origin>) -> bool {
-    let is = |expected: &Reference, protection: &Origin| expected.matches(&Object::of(protection), None);
-    expected.iter().all(|one| protections.iter().any(|protection| is(one, protection)))
-        && protections.iter().all(|protection| expected.iter().any(|one| is(one, protection)))
+    let actual: Vec<Object> = protections.iter().map(Object::of).collect();
+    let are_all_present =
+        expected.iter().all(|reference| actual.iter().any(|object| reference.matches(object, None)));
+    let are_all_expected =
+        actual.iter().all(|object| expected.iter().any(|reference| reference.matches(object, None)));
+    are_all_present && are_all_expected
 }
 
 fn protection_list(protections: impl Iterator<Item = String>) -> String {
-    Some(join(protections)).filter(|list| !list.is_empty()).unwrap_or_else(|| "[] (unprotected)".to_owned())
+    let list = join(protections);
+    if list.is_empty() { "[] (unprotected)".to_owned() } else { list }
 }
 
 fn outcome_name(outcome: Outcome) -> &'static str {
-    OUTCOMES.iter().find(|(_, known)| *known == outcome).map_or("", |(name, _)| name)
+    OUTCOMES.iter().find(|(_, named)| *named == outcome).map_or("", |(name, _)| name)
 }
 
 fn join(items: impl Iterator<Item = String>) -> String {

@@ -30,13 +30,14 @@ pub(super) fn one_or_more(value: &YamlValue) -> Vec<YamlValue> {
     value.items().unwrap_or_else(|| vec![value.clone()])
 }
 
-/// Another name of a field. It is accepted, but never suggested.
+/// Another name for a field. It is accepted, but never suggested.
 pub(super) struct Alias {
     pub(super) name: &'static str,
     pub(super) field: &'static str,
 }
 
 impl Alias {
+    /// Renames this alias to its field among a mapping's entries. It is an error if both are set.
     fn replace_in(&self, entries: &mut [(&str, YamlValue)]) -> ParseResult<()> {
         let Alias { name, field } = *self;
         let has_field = entries.iter().any(|(key, _)| *key == field);
@@ -57,7 +58,8 @@ pub(super) struct Fields<'a> {
 }
 
 impl<'a> Fields<'a> {
-    pub(super) fn of(mapping: &'a YamlValue, known: &[&str]) -> ParseResult<Self> {
+    /// Reads a mapping that may have only the `known` keys.
+    pub(super) fn new(mapping: &'a YamlValue, known: &[&str]) -> ParseResult<Self> {
         Self::with_aliases(mapping, known, &[])
     }
 
@@ -66,21 +68,21 @@ impl<'a> Fields<'a> {
         known: &[&str],
         aliases: &[Alias],
     ) -> ParseResult<Self> {
-        let listed = || known.join(", ");
-        let entries = mapping.entries();
-        let mut entries =
-            entries.ok_or_else(|| invalid(mapping, format!("expected a mapping of {}", listed())))?;
+        let Some(mut entries) = mapping.entries() else {
+            return Err(invalid(mapping, format!("expected a mapping of {}", known.join(", "))));
+        };
         for alias in aliases {
             alias.replace_in(&mut entries)?;
         }
-        let Some((key, value)) = entries.iter().find(|(key, _)| !known.contains(key)) else {
-            return Ok(Fields { mapping, entries });
-        };
-        let hint = match spelling::nearest(key, known.iter().copied()) {
-            Some(nearest) => format!("did you mean {nearest}?"),
-            None => format!("the fields here are {}", listed()),
-        };
-        Err(invalid_with_hint(value, format!("unknown field {key:?}"), &hint))
+
+        if let Some((key, value)) = entries.iter().find(|(key, _)| !known.contains(key)) {
+            let hint = match spelling::nearest(key, known.iter().copied()) {
+                Some(nearest) => format!("did you mean {nearest}?"),
+                None => format!("the fields here are {}", known.join(", ")),
+            };
+            return Err(invalid_with_hint(value, format!("unknown field {key:?}"), &hint));
+        }
+        Ok(Fields { mapping, entries })
     }
 
     pub(super) fn is_empty(&self) -> bool {
@@ -95,8 +97,8 @@ impl<'a> Fields<'a> {
         self.get(key).ok_or_else(|| invalid(self.mapping, format!("{key} is missing")))
     }
 
-    /// Parses a field if it is present. One that is present without a value is an error of `parse`, so that no
-    /// expectation is dropped unnoticed.
+    /// Parses a field if it is present. A field that is present without a value is passed to `parse` too, which rejects it, so
+    /// that no expectation is dropped unnoticed.
     pub(super) fn optional<T>(
         &self,
         key: &str,

@@ -18,8 +18,9 @@ use crate::trace::{Cause, Outcome, QueryError, RequestQuery};
 /// The only version of the format.
 const VERSION: &str = "v1";
 
-/// The expectations about a request that is forwarded, and those about a response from the gateway itself.
+/// The expectations about a request that is forwarded.
 const FORWARDED: [&str; 4] = ["backend", "backends", "backendHost", "backendPath"];
+/// The expectations about a response from the gateway itself.
 const NOT_FORWARDED: [&str; 3] = ["redirect", "status", "grpcStatus"];
 
 /// The former name of a key.
@@ -41,7 +42,7 @@ pub(super) struct TestCase {
     pub(super) request_line: String,
     pub(super) query: RequestQuery,
     pub(super) expectations: Vec<Expectation>,
-    /// What cannot be evaluated, and is taken to have no effect.
+    /// The things that cannot be evaluated, and that the case takes to have no effect.
     pub(super) ignored: Vec<Cause>,
 }
 
@@ -62,13 +63,17 @@ enum Entry {
 }
 
 impl Entry {
-    fn of(fields: &Fields<'_>, default_namespace: &str) -> ParseResult<Option<Entry>> {
+    /// Reads the `gateway` or `client` field. `None` if neither is set.
+    fn from_fields(fields: &Fields<'_>, default_namespace: &str) -> ParseResult<Option<Entry>> {
         let gateway = fields.optional("gateway", |value| reference(value, default_namespace))?;
-        match (gateway, fields.optional("client", namespace)?) {
+        let client = fields.optional("client", namespace)?;
+        match (gateway, client) {
             (Some(_), Some(_)) => {
                 Err(invalid(fields.required("client")?, "gateway and client exclude each other"))
             }
-            (gateway, client) => Ok(gateway.map(Entry::Gateway).or(client.map(Entry::Client))),
+            (Some(gateway), None) => Ok(Some(Entry::Gateway(gateway))),
+            (None, Some(client)) => Ok(Some(Entry::Client(client))),
+            (None, None) => Ok(None),
         }
     }
 }
@@ -80,7 +85,7 @@ impl TestSuite {
     /// If it cannot be read or is not valid. Each invalid case has one diagnostic.
     pub fn load(file: &Path, loader: &Loader) -> Result<TestSuite, Vec<Diagnostic>> {
         let namespace = loader.namespace().unwrap_or("default");
-        Self::of_documents(file, &read_documents(file)?, namespace)
+        Self::from_documents(file, &read_documents(file)?, namespace)
     }
 
     /// Reads `bytes` as if they were a test file called `file`.
@@ -88,7 +93,7 @@ impl TestSuite {
     /// # Errors
     /// As for [`load`](Self::load).
     pub fn parse(file: &Path, bytes: &[u8]) -> Result<TestSuite, Vec<Diagnostic>> {
-        Self::of_documents(file, &parse_documents(file, bytes)?, "default")
+        Self::from_documents(file, &parse_documents(file, bytes)?, "default")
     }
 
     /// Whether a case calls a Service through the mesh.
@@ -96,7 +101,7 @@ impl TestSuite {
         self.cases.iter().any(|case| case.query.client.is_some())
     }
 
-    fn of_documents(
+    fn from_documents(
         file: &Path,
         documents: &[YamlValue],
         namespace: &str,
@@ -106,14 +111,17 @@ impl TestSuite {
             let empty = Diagnostic::new(&INVALID_TEST_FILE, FieldPath::ROOT, "the file is empty");
             return Err(vec![empty.at(position)]);
         }
-        let (mut cases, mut errors) = (Vec::new(), Vec::new());
-        for parsed in documents
-            .iter()
-            .flat_map(|value| document(value, namespace).unwrap_or_else(|error| vec![Err(error)]))
-        {
-            match parsed {
-                Ok(case) => cases.push(case),
-                Err(error) => errors.push(*error),
+
+        let mut cases = Vec::new();
+        let mut errors = Vec::new();
+        for value in documents {
+            // An invalid document counts as one invalid case.
+            let parsed_cases = document(value, namespace).unwrap_or_else(|error| vec![Err(error)]);
+            for parsed in parsed_cases {
+                match parsed {
+                    Ok(case) => cases.push(case),
+                    Err(error) => errors.push(*error),
+                }
             }
         }
         if errors.is_empty() {
@@ -124,24 +132,26 @@ impl TestSuite {
     }
 }
 
+/// Parses a document's cases, each with a result of its own. The outer error is about the document's other fields.
 fn document(value: &YamlValue, default_namespace: &str) -> ParseResult<Vec<ParseResult<TestCase>>> {
     check_version(value)?;
     let known = [TEST_FILE_KEY, "namespace", "gateway", "client", "clientAddress", "ignore", "cases"];
-    let fields = Fields::of(value, &known)?;
+    let fields = Fields::new(value, &known)?;
     let namespace = fields.optional("namespace", namespace)?.unwrap_or_else(|| default_namespace.to_owned());
     let defaults = Defaults {
-        entry: Entry::of(&fields, &namespace)?,
+        entry: Entry::from_fields(&fields, &namespace)?,
         client_address: fields.optional("clientAddress", address)?,
         ignored: fields.optional("ignore", causes)?.unwrap_or_default(),
         namespace,
     };
+
     let list = fields.required("cases")?;
     let cases = list.items().filter(|cases| !cases.is_empty());
     let cases = cases.ok_or_else(|| invalid(list, "expected a list of at least one case"))?;
     Ok(cases.iter().map(|value| case(value, &defaults)).collect())
 }
 
-/// The version is checked first, since a later one may have fields that this one lacks.
+/// Checks a document's version. That comes first, since a later version may have fields that this one lacks.
 fn check_version(document: &YamlValue) -> ParseResult<()> {
     let entries = document.entries().unwrap_or_default();
     let Some((_, version)) = entries.iter().find(|(key, _)| *key == TEST_FILE_KEY) else {
@@ -160,7 +170,7 @@ fn check_version(document: &YamlValue) -> ParseResult<()> {
 }
 
 fn case(value: &YamlValue, defaults: &Defaults) -> ParseResult<TestCase> {
-    let fields = Fields::of(value, &["name", "request", "expect", "ignore"])?;
+    let fields = Fields::new(value, &["name", "request", "expect", "ignore"])?;
     let name = fields.optional("name", text)?;
     let (request_line, query) = request(fields.required("request")?, defaults)?;
     let expectations = expectations(fields.required("expect")?, &defaults.namespace)?;
@@ -169,31 +179,40 @@ fn case(value: &YamlValue, defaults: &Defaults) -> ParseResult<TestCase> {
     Ok(TestCase { name, position: value.position(), request_line, query, expectations, ignored })
 }
 
-/// `[METHOD] URL`, or a mapping.
+/// Parses a request, which is `[METHOD] URL` or a mapping. Returns its method and URL as one line, and its query.
 fn request(value: &YamlValue, defaults: &Defaults) -> ParseResult<(String, RequestQuery)> {
-    let through = |query: RequestQuery, entry: Option<Entry>| match entry.or_else(|| defaults.entry.clone()) {
-        Some(Entry::Gateway(gateway)) => query.through(&gateway.namespace, &gateway.name),
-        Some(Entry::Client(namespace)) => query.with_client(namespace),
-        None => query,
-    };
     if let Some(line) = value.text() {
         let (method, url) = line.trim().split_once(' ').unwrap_or(("GET", line.trim()));
         let url = url.trim_start();
         let mut query = RequestQuery::new(method, url, &[]).map_err(|error| bad_request(value, &error))?;
         query.peer = defaults.client_address;
-        return Ok((format!("{method} {url}"), through(query, None)));
+        return Ok((format!("{method} {url}"), with_entry(query, defaults.entry.as_ref())));
     }
+
     let known = ["method", "url", "headers", "granted", "gateway", "client", "clientAddress"];
-    let fields = Fields::of(value, &known)?;
+    let fields = Fields::new(value, &known)?;
     let method = fields.optional("method", text)?.unwrap_or_else(|| "GET".to_owned());
     let url = text(fields.required("url")?)?;
-    let sent = fields.optional("headers", headers)?.unwrap_or_default();
-    let mut query = RequestQuery::new(&method, &url, &sent).map_err(|error| bad_request(value, &error))?;
+    let sent_headers = fields.optional("headers", headers)?.unwrap_or_default();
+
+    let mut query =
+        RequestQuery::new(&method, &url, &sent_headers).map_err(|error| bad_request(value, &error))?;
     if let Some(granted) = fields.optional("granted", headers)? {
         query = query.granted_exactly(&granted).map_err(|error| bad_request(value, &error))?;
     }
     query.peer = fields.optional("clientAddress", address)?.or(defaults.client_address);
-    Ok((format!("{method} {url}"), through(query, Entry::of(&fields, &defaults.namespace)?)))
+
+    let entry = Entry::from_fields(&fields, &defaults.namespace)?;
+    Ok((format!("{method} {url}"), with_entry(query, entry.as_ref().or(defaults.entry.as_ref()))))
+}
+
+/// Makes a request enter through a Gateway or the mesh.
+fn with_entry(query: RequestQuery, entry: Option<&Entry>) -> RequestQuery {
+    match entry {
+        Some(Entry::Gateway(gateway)) => query.through(&gateway.namespace, &gateway.name),
+        Some(Entry::Client(namespace)) => query.with_client(namespace.clone()),
+        None => query,
+    }
 }
 
 fn bad_request(request: &YamlValue, error: &QueryError) -> Box<Diagnostic> {
@@ -204,13 +223,15 @@ fn bad_request(request: &YamlValue, error: &QueryError) -> Box<Diagnostic> {
     invalid_with_hint(request, message, "write a request such as GET https://shop.example.com/cart")
 }
 
-/// A mapping from names to a value or a list of values, as lines of the form `NAME: VALUE`.
+/// Parses a mapping from header names to a value or a list of values, into lines of the form `NAME: VALUE`.
 fn headers(mapping: &YamlValue) -> ParseResult<Vec<String>> {
     let entries =
         mapping.entries().ok_or_else(|| invalid(mapping, "expected a mapping of names to values"))?;
     let mut lines = Vec::new();
     for (name, values) in entries {
-        HeaderName::new(name).ok_or_else(|| invalid(&values, format!("{name:?} is not a header name")))?;
+        if HeaderName::new(name).is_none() {
+            return Err(invalid(&values, format!("{name:?} is not a header name")));
+        }
         for value in one_or_more(&values) {
             let text = value.text().filter(|text| HeaderValue::new(text.as_bytes()).is_some());
             let text = text.ok_or_else(|| invalid(&value, "expected a header value, on one line"))?;
@@ -224,6 +245,7 @@ fn expectations(value: &YamlValue, namespace: &str) -> ParseResult<Vec<Expectati
     let known = [&["outcome", "route", "rule", "protectedBy"][..], &FORWARDED, &NOT_FORWARDED].concat();
     let fields = Fields::with_aliases(value, &known, &[FORMER_KEY])?;
     check_consistency(value, &fields)?;
+
     let only_backend = |value: &YamlValue| Ok(vec![backend(value, &text(value)?, namespace, None)?]);
     let all = [
         fields.optional("outcome", outcome)?.map(Expectation::Outcome),
@@ -253,7 +275,9 @@ fn check_consistency(expect: &YamlValue, fields: &Fields<'_>) -> ParseResult<()>
     if let (Some(_), Some(backends)) = (fields.get("backend"), fields.get("backends")) {
         return Err(invalid(backends, "backend and backends exclude each other"));
     }
-    let Some((forwarded, local)) = first_of(&FORWARDED).zip(first_of(&NOT_FORWARDED)) else { return Ok(()) };
+
+    let Some(forwarded) = first_of(&FORWARDED) else { return Ok(()) };
+    let Some(local) = first_of(&NOT_FORWARDED) else { return Ok(()) };
     let hint =
         format!("{local} describes a response from the gateway itself; no backend is contacted in a test");
     Err(invalid_with_hint(
@@ -264,8 +288,8 @@ fn check_consistency(expect: &YamlValue, fields: &Fields<'_>) -> ParseResult<()>
 }
 
 fn outcome(value: &YamlValue) -> ParseResult<Outcome> {
-    let found = OUTCOMES.iter().find(|(name, _)| Some(*name) == value.text());
-    found
+    let named = OUTCOMES.iter().find(|(name, _)| Some(*name) == value.text());
+    named
         .map(|(_, outcome)| *outcome)
         .ok_or_else(|| invalid(value, "expected forward, redirect, respond, reject or bypass"))
 }
@@ -287,10 +311,11 @@ fn address(value: &YamlValue) -> ParseResult<IpAddr> {
     address.ok_or_else(|| invalid(value, "expected an IP address, without a port or a prefix length"))
 }
 
+/// Parses the value of `ignore`.
 fn causes(value: &YamlValue) -> ParseResult<Vec<Cause>> {
     let cause = |item: &YamlValue| {
-        let found = Cause::IGNORABLE.into_iter().find(|cause| Some(cause.name()) == item.text());
-        found.ok_or_else(|| {
+        let named = Cause::IGNORABLE.into_iter().find(|cause| Some(cause.name()) == item.text());
+        named.ok_or_else(|| {
             invalid(item, format!("expected one of {}", Cause::IGNORABLE.map(Cause::name).join(", ")))
         })
     };
@@ -309,23 +334,26 @@ fn protections(value: &YamlValue, namespace: &str) -> ParseResult<Vec<Reference>
     one_or_more(value).iter().map(protection).collect()
 }
 
-/// A list of names, or a mapping from names to percentages.
+/// Parses a list of backends, or a mapping from backends to percentages.
 fn backends(value: &YamlValue, namespace: &str) -> ParseResult<Vec<ExpectedBackend>> {
-    let with_share = |(name, share): &(&str, YamlValue)| {
-        let percentage = share.text().and_then(Percentage::parse);
-        let percentage =
-            percentage.ok_or_else(|| invalid(share, "expected a percentage above 0, up to 100"))?;
-        backend(share, name, namespace, Some(percentage))
-    };
-    let without_share = |item: &YamlValue| backend(item, &text(item)?, namespace, None);
-    let backends: Vec<ExpectedBackend> = match value.entries() {
-        Some(entries) => entries.iter().map(with_share).collect::<ParseResult<_>>()?,
-        None => one_or_more(value).iter().map(without_share).collect::<ParseResult<_>>()?,
-    };
+    let mut backends = Vec::new();
+    if let Some(entries) = value.entries() {
+        for (name, share) in &entries {
+            let Some(percentage) = share.text().and_then(Percentage::parse) else {
+                return Err(invalid(share, "expected a percentage above 0, up to 100"));
+            };
+            backends.push(backend(share, name, namespace, Some(percentage))?);
+        }
+    } else {
+        for item in &one_or_more(value) {
+            backends.push(backend(item, &text(item)?, namespace, None)?);
+        }
+    }
+
     if backends.is_empty() { Err(invalid(value, "expected at least one backend")) } else { Ok(backends) }
 }
 
-/// Errors are reported at `value`.
+/// Parses the name of a backend. An error is reported at `value`.
 fn backend(
     value: &YamlValue,
     name: &str,
