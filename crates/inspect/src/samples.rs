@@ -1,9 +1,15 @@
-//! Chooses requests so that any two matches that can meet in a request meet in one of the samples.
+//! Chooses sample requests that represent all others: if two matches can both match some request, they both match a sample.
 //!
-//! A request is like the most specific hostname and path that cover it. Of its method, headers and query, only what two
-//! rules require matters: without the rest it matches no further rule. So single matches and their pairs are enough.
+//! A request behaves like any other with the same most specific hostname and path. Of its method, headers and query, only
+//! what two rules require matters, because without the rest it matches no further rule. So it is enough to sample single
+//! matches and their pairs.
 //!
-//! Only requests of *selected* matches are sampled. `diff` selects those that have changed, and `check` the protected ones.
+//! Terms:
+//! - An *item* is a match of a rule, as the caller wraps it. A *group* is the items of a hostname that have the same paths.
+//! - Only the requests of *selected* items are sampled. `diff` selects those that have changed, and `check` the protected
+//!   ones.
+//! - The *stem* of a match is the literal text, in lower case, with which all its paths start.
+//! - The *region* of a stem is the paths that start with it, and with no longer stem.
 //!
 //! Read in this order: `paths` (sets of paths and their stems), `index` (a hostname's matches by stem), this file (the paths of
 //! a host), `classes` (the search in regular expressions), `fields` (methods, headers and queries), `matches` and `sides` (the
@@ -33,17 +39,18 @@ pub(crate) type ByHost<'m, T> = BTreeMap<HostPattern, PathIndex<'m, T>>;
 
 /// The samples for the requests whose most specific hostname is the same.
 ///
-/// Its paths are divided into regions. A path is in the region of the longest [stem](Paths::stem) that it starts with, and only
-/// the items of that stem and of its prefixes can match it. So a region costs the same however many others there are.
+/// The host's paths are divided into regions. A path is in the region of the longest [stem](Paths::stem) that it starts with,
+/// and only the items of that stem and of its prefixes can match it. So a region costs the same however many others there are.
 pub(crate) struct HostSamples<'s, 'm, T = Item<'m>> {
+    /// The items of exactly this hostname.
     own: &'s PathIndex<'m, T>,
-    /// Those of the hostname and of the broader ones.
+    /// The items of this hostname and of each broader one.
     covering: Vec<&'s PathIndex<'m, T>>,
     /// The selected items for which samples may be missing.
     pub(crate) undecided: Vec<&'s T>,
-    /// The groups that those are from.
+    /// The groups whose selected items are in `undecided`, by their addresses.
     undecided_groups: BTreeSet<*const PathGroup<'m, T>>,
-    /// The stems all of whose groups are among them.
+    /// The stems whose groups are all in `undecided_groups`.
     undecided_stems: BTreeSet<&'s str>,
 }
 
@@ -68,20 +75,21 @@ pub(crate) fn host_among<T>(pattern: &HostPattern, hostnames: &BTreeMap<HostPatt
     }
 }
 
+/// The first name that is not taken, of those that `name` makes from the labels `any`, `any2`, `any3` and so on.
 fn unused(name: impl Fn(&str) -> String, is_taken: impl Fn(&str) -> bool) -> String {
     let labels = std::iter::once("any".to_owned()).chain((2..u32::MAX).map(|number| format!("any{number}")));
     labels.map(|label| name(&label)).find(|name| !is_taken(name)).unwrap_or_default()
 }
 
 impl<'s, 'm> HostSamples<'s, 'm> {
-    /// For a hostname of a comparison.
+    /// The samples for one hostname of a comparison. `own` has the items of exactly that hostname.
     pub(crate) fn new(pattern: &HostPattern, own: &'s HostItems<'m>, matches: &'s Matches<'m>) -> Self {
         HostSamples::among(pattern, own, &matches.by_host)
     }
 }
 
 impl<'s, 'm, T> HostSamples<'s, 'm, T> {
-    /// `own` is the entry of `pattern` in `by_host`.
+    /// The samples for one of the hostnames in `by_host`. `own` is the entry of `pattern` there.
     pub(crate) fn among(
         pattern: &HostPattern,
         own: &'s PathIndex<'m, T>,
@@ -96,19 +104,26 @@ impl<'s, 'm, T> HostSamples<'s, 'm, T> {
         }
     }
 
-    /// The stems of the regions that a selected item reaches. Those that none of the hostname's own items reaches are left
-    /// to the broader hostname.
+    /// The stems of the regions to sample: those that both a selected item and one of the hostname's own items reach. Regions
+    /// that none of its own items reaches are left to the broader hostname.
     pub(crate) fn regions(&self) -> BTreeSet<&'s str> {
+        // Every region at or below a root is sampled.
         let mut roots = BTreeSet::new();
-        for own in outermost(self.own.stems_from("")) {
-            if self.covering.iter().any(|index| index.has_selected_along(own)) {
-                roots.insert(own);
+        for own_stem in outermost(self.own.stems_from("")) {
+            if self.covering.iter().any(|index| index.has_selected_along(own_stem)) {
+                roots.insert(own_stem);
             } else {
-                roots.extend(self.covering.iter().flat_map(|index| index.selected_stems_from(own)));
+                roots.extend(self.covering.iter().flat_map(|index| index.selected_stems_from(own_stem)));
             }
         }
-        let below = |root| self.covering.iter().flat_map(move |index| index.stems_from(root));
-        outermost(roots.into_iter()).into_iter().flat_map(below).collect()
+
+        let mut stems = BTreeSet::new();
+        for root in outermost(roots.into_iter()) {
+            for index in &self.covering {
+                stems.extend(index.stems_from(root));
+            }
+        }
+        stems
     }
 
     /// The groups that may match a path that starts with `text` and is in its region.
@@ -117,7 +132,7 @@ impl<'s, 'm, T> HostSamples<'s, 'm, T> {
         self.covering.iter().flat_map(move |index| index.along(&text))
     }
 
-    /// The paths of all regions. The selected items of those that cannot be searched become [`Self::undecided`].
+    /// The sample paths of all regions. The selected items of a region that cannot be searched become [`Self::undecided`].
     pub(crate) fn paths(&mut self) -> BTreeSet<String> {
         let mut paths = BTreeSet::new();
         for stem in self.regions() {
@@ -127,6 +142,8 @@ impl<'s, 'm, T> HostSamples<'s, 'm, T> {
                 self.give_up_along(stem);
             }
         }
+
+        // So do selected items that no sample can match.
         let own = self.own;
         for group in own.groups().filter(|group| group.has_selected()) {
             if !self.undecided_groups.contains(&std::ptr::from_ref(group)) && !group.is_searchable() {
@@ -136,26 +153,38 @@ impl<'s, 'm, T> HostSamples<'s, 'm, T> {
         paths
     }
 
-    /// The paths of the region of one stem.
+    /// The sample paths of the region of one stem.
     pub(crate) fn paths_in(&self, stem: &str) -> Sampled<String> {
         let groups = self.covering.iter().flat_map(|index| index.groups_of(stem));
         let mut samples: BTreeSet<String> =
             groups.flat_map(|group| self.literal_paths(&group.paths)).collect();
-        // An expression with a longer stem may take the sample of a literal path, and leave it other paths.
-        let has_expression =
-            |text: &str| self.along(text).any(|group| matches!(group.paths, Paths::Regex(_)));
-        if !has_expression(stem) && !samples.iter().any(|path| has_expression(path)) {
+
+        // Literal paths are enough unless a regular expression is involved. One with a longer stem counts too: it may take
+        // the sample of a literal path, and leave that match other paths.
+        if !self.has_regex_along(stem) && !samples.iter().any(|path| self.has_regex_along(path)) {
             return Sampled { samples, is_complete: true };
         }
-        let mut searches = vec![self.search(stem)];
+
         // If `/a/` is a stem too, the other paths of the prefix `/a` are in its region.
         let with_slash = format!("{stem}/");
-        if self.is_stem(&with_slash) && !has_expression(&with_slash) {
-            searches.push(self.search(&with_slash));
+        let mut searched_stems = vec![stem];
+        if self.is_stem(&with_slash) && !self.has_regex_along(&with_slash) {
+            searched_stems.push(&with_slash);
         }
-        let is_complete = searches.iter().all(Option::is_some);
-        samples.extend(searches.into_iter().flatten().flatten());
+
+        let mut is_complete = true;
+        for searched_stem in searched_stems {
+            match self.search(searched_stem) {
+                Some(paths) => samples.extend(paths),
+                None => is_complete = false,
+            }
+        }
         Sampled { samples, is_complete }
+    }
+
+    /// Whether a regular expression has a stem that `text` starts with.
+    fn has_regex_along(&self, text: &str) -> bool {
+        self.along(text).any(|group| matches!(group.paths, Paths::Regex(_)))
     }
 
     /// A path for each combination of groups in a region that includes a selected one. `None` if that is too costly.
@@ -164,6 +193,7 @@ impl<'s, 'm, T> HostSamples<'s, 'm, T> {
         if groups.len() > MAX_EXPRESSIONS {
             return None;
         }
+
         let expressions = groups.iter().map(|group| group.paths.regex()).collect();
         let region = Region {
             stem,
@@ -173,6 +203,7 @@ impl<'s, 'm, T> HostSamples<'s, 'm, T> {
             },
         };
         let mut paths = representatives(&[PATHS], &expressions, Some(&region))?;
+
         for group in groups.iter().filter(|group| paths.iter().any(|path| group.matches(path))) {
             group.set_searchable();
         }
@@ -184,7 +215,8 @@ impl<'s, 'm, T> HostSamples<'s, 'm, T> {
         self.covering.iter().any(|index| index.groups_of(text).next().is_some())
     }
 
-    /// A prefix has two, since an exact match may take the first, and a rewrite may show only in the second.
+    /// The samples of an exact path or a prefix. A prefix has two, itself and a path below it, since an exact match may take
+    /// the first, and a rewrite may show only in the second.
     fn literal_paths(&self, paths: &Paths) -> Vec<String> {
         match paths {
             Paths::Exact(path) => vec![path.to_string()],
@@ -197,25 +229,32 @@ impl<'s, 'm, T> HostSamples<'s, 'm, T> {
         }
     }
 
-    /// The fields of the samples for one path. If some are missing, its selected items become [`Self::undecided`].
+    /// The methods, headers and queries to sample for one path. If some are missing, the selected items that match the path
+    /// become [`Self::undecided`].
     pub(crate) fn fields(&mut self, path: &str) -> BTreeSet<Fields<'m>> {
         let groups: Vec<_> = self.along(path).filter(|group| group.matches(path)).collect();
         let fields = fields_of(&groups);
         if !fields.is_complete {
-            groups.into_iter().for_each(|group| self.give_up(group));
+            for group in groups {
+                self.give_up(group);
+            }
         }
         fields.samples
     }
 
+    /// Gives up on every group that may match a path of this stem's region.
     fn give_up_along(&mut self, stem: &'s str) {
         for prefix in (0..=stem.len()).filter_map(|length| stem.get(..length)) {
             if self.undecided_stems.insert(prefix) {
                 let groups: Vec<_> = self.covering.iter().flat_map(|index| index.groups_of(prefix)).collect();
-                groups.into_iter().for_each(|group| self.give_up(group));
+                for group in groups {
+                    self.give_up(group);
+                }
             }
         }
     }
 
+    /// Records a group's selected items as undecided, once.
     fn give_up(&mut self, group: &'s PathGroup<'m, T>) {
         if self.undecided_groups.insert(group) {
             self.undecided.extend(group.selected());
@@ -226,18 +265,18 @@ impl<'s, 'm, T> HostSamples<'s, 'm, T> {
 /// The fields of the samples for a path that these groups match.
 pub(crate) fn fields_of<'m, T>(groups: &[&PathGroup<'m, T>]) -> Sampled<Fields<'m>> {
     let requirements: Vec<_> = groups.iter().flat_map(|group| group.requirements()).collect();
-    Combinations::of(&requirements)
+    Combinations::sample(&requirements)
 }
 
-/// Of sorted stems, those that start with no other.
+/// The stems that start with no other stem. The input must be sorted.
 fn outermost<'s>(stems: impl Iterator<Item = &'s str>) -> Vec<&'s str> {
-    let mut found: Vec<&str> = Vec::new();
+    let mut kept: Vec<&str> = Vec::new();
     for stem in stems {
-        if found.last().is_none_or(|last| !stem.starts_with(last)) {
-            found.push(stem);
+        if kept.last().is_none_or(|last| !stem.starts_with(last)) {
+            kept.push(stem);
         }
     }
-    found
+    kept
 }
 
 #[cfg(test)]

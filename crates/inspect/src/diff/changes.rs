@@ -361,7 +361,7 @@ fn redacted(sample: Sample) -> Sample {
 
 /// A sample HTTP request, with the method, headers and query that `fields` asks for.
 fn request_sample(entry: &Entry, scheme: &str, host: &str, path: &str, fields: &Fields<'_>) -> Sample {
-    let RequestParts { method, headers, query } = RequestParts::of(fields);
+    let RequestParts { method, headers, query } = RequestParts::from_fields(fields);
     let is_default_port = matches!((scheme, entry.port), ("http", 80) | ("https", 443));
     let port = if is_default_port { String::new() } else { format!(":{}", entry.port) };
     let separator = if query.is_empty() { "" } else { "?" };

@@ -21,7 +21,7 @@ struct JunitSuite {
 struct JunitCase {
     name: String,
     position: Option<Position>,
-    /// Absent if it passed.
+    /// `None` if the case passed.
     problem: Option<JunitProblem>,
 }
 
@@ -38,8 +38,8 @@ impl TestReport {
     /// # Errors
     /// If `output` fails.
     pub fn write_junit(&self, output: impl Write) -> io::Result<()> {
-        let suites: Vec<JunitSuite> =
-            self.suites.iter().map(file_suite).chain(self.manifests_suite()).collect();
+        let mut suites: Vec<JunitSuite> = self.suites.iter().map(file_suite).collect();
+        suites.extend(self.manifests_suite());
         let mut writer = Writer::new_with_indent(output, ' ', 2);
         writer.write_event(Event::Decl(BytesDecl::new("1.0", Some("UTF-8"), None)))?;
         let attributes = totals("portcullis test", &suites);
@@ -50,42 +50,67 @@ impl TestReport {
         writer.into_inner().write_all(b"\n")
     }
 
-    /// Whatever else makes the command fail has to be a failed case, or CI would show a passing report.
+    /// A suite with a case for errors in the manifests, and one for unreached rules. `None` if there are neither.
+    ///
+    /// Whatever makes the command fail has to be a failed case, or CI would show a passing report.
     fn manifests_suite(&self) -> Option<JunitSuite> {
-        let case =
-            |name: &str, problem| JunitCase { name: name.to_owned(), position: None, problem: Some(problem) };
-        let errors = (!self.manifest_errors.is_empty()).then(|| JunitProblem {
-            element: "failure",
-            message: "the manifests have errors".to_owned(),
-            lines: diagnostics_text(&self.manifest_errors, Paint::PLAIN).lines().map(str::to_owned).collect(),
-        });
-        let unreached = (!self.coverage.unreached.is_empty()).then(|| JunitProblem {
-            element: if self.requires_coverage { "failure" } else { "skipped" },
-            message: self.unreached_title(),
-            lines: self.coverage.unreached.iter().map(ToString::to_string).collect(),
-        });
-        let errors = errors.map(|problem| case("every manifest is loaded", problem));
-        let unreached = unreached.map(|problem| case("every rule is reached", problem));
-        let cases: Vec<JunitCase> = errors.into_iter().chain(unreached).collect();
-        (!cases.is_empty()).then(|| JunitSuite { name: "manifests".to_owned(), cases })
+        let mut cases = Vec::new();
+        if !self.manifest_errors.is_empty() {
+            let problem = JunitProblem {
+                element: "failure",
+                message: "the manifests have errors".to_owned(),
+                lines: diagnostics_text(&self.manifest_errors, Paint::PLAIN)
+                    .lines()
+                    .map(str::to_owned)
+                    .collect(),
+            };
+            cases.push(JunitCase {
+                name: "every manifest is loaded".to_owned(),
+                position: None,
+                problem: Some(problem),
+            });
+        }
+        if !self.coverage.unreached.is_empty() {
+            let problem = JunitProblem {
+                element: if self.requires_coverage { "failure" } else { "skipped" },
+                message: self.unreached_title(),
+                lines: self.coverage.unreached.iter().map(ToString::to_string).collect(),
+            };
+            cases.push(JunitCase {
+                name: "every rule is reached".to_owned(),
+                position: None,
+                problem: Some(problem),
+            });
+        }
+
+        if cases.is_empty() {
+            return None;
+        }
+        Some(JunitSuite { name: "manifests".to_owned(), cases })
     }
 }
 
+/// The suite for one test file.
 fn file_suite(suite: &SuiteResult) -> JunitSuite {
-    // Some CI systems keep only one of the cases that share a name.
     let mut names = HashSet::new();
-    let cases = suite.cases.iter().enumerate().map(|(index, case)| {
-        let is_new = names.insert(case.title());
-        let name =
-            if is_new { case.title().to_owned() } else { format!("{} (case {})", case.title(), index + 1) };
+    let mut cases = Vec::new();
+    for (index, case) in suite.cases.iter().enumerate() {
+        // Some CI systems keep only one of the cases that share a name.
+        let is_new_name = names.insert(case.title());
+        let name = if is_new_name {
+            case.title().to_owned()
+        } else {
+            format!("{} (case {})", case.title(), index + 1)
+        };
+
         let problem = case.differences.first().map(|first| JunitProblem {
             element: "failure",
             message: format!("{}: expected {}, got {}", first.field, first.expected, first.actual),
             lines: case.details(),
         });
-        JunitCase { name, position: Some(case.position.clone()), problem }
-    });
-    JunitSuite { name: suite.file.display().to_string(), cases: cases.collect() }
+        cases.push(JunitCase { name, position: Some(case.position.clone()), problem });
+    }
+    JunitSuite { name: suite.file.display().to_string(), cases }
 }
 
 fn write_suite(writer: &mut Writer<impl Write>, suite: &JunitSuite) -> io::Result<()> {
@@ -102,8 +127,10 @@ fn write_case(writer: &mut Writer<impl Write>, suite: &str, case: &JunitCase) ->
         attributes.push(("file", xml_line(&position.file.display().to_string())));
         attributes.push(("line", position.line.to_string()));
     }
+
     let element = writer.create_element("testcase").with_attributes(borrowed(&attributes));
     let Some(problem) = &case.problem else { return element.write_empty().map(drop) };
+
     let text = problem.lines.iter().map(|line| xml_line(line)).collect::<Vec<_>>().join("\n");
     element.write_inner_content(|writer| {
         let message = xml_line(&problem.message);
@@ -116,17 +143,17 @@ fn write_case(writer: &mut Writer<impl Write>, suite: &str, case: &JunitCase) ->
 /// The attributes of `<testsuite>` and `<testsuites>`.
 fn totals(name: &str, suites: &[JunitSuite]) -> Vec<(&'static str, String)> {
     let cases = || suites.iter().flat_map(|suite| &suite.cases);
-    let with = |element| cases().flat_map(|case| &case.problem).filter(|one| one.element == element).count();
-    let counts = [
-        ("tests", cases().count()),
-        ("failures", with("failure")),
-        ("errors", 0),
-        ("skipped", with("skipped")),
-    ];
-    [("name", xml_line(name))]
-        .into_iter()
-        .chain(counts.map(|(key, count)| (key, count.to_string())))
-        .collect()
+    let count_problems = |element| {
+        let problems = cases().filter_map(|case| case.problem.as_ref());
+        problems.filter(|problem| problem.element == element).count()
+    };
+    vec![
+        ("name", xml_line(name)),
+        ("tests", cases().count().to_string()),
+        ("failures", count_problems("failure").to_string()),
+        ("errors", "0".to_owned()),
+        ("skipped", count_problems("skipped").to_string()),
+    ]
 }
 
 fn borrowed<'a>(attributes: &'a [(&'a str, String)]) -> impl Iterator<Item = (&'a str, &'a str)> {

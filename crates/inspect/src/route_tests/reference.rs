@@ -15,7 +15,7 @@ pub(super) struct Reference {
 }
 
 impl Reference {
-    /// `namespace` is that of a bare name. `None` if the text has none of the forms.
+    /// Parses a reference. A bare name gets `namespace`. `None` if the text has none of the forms.
     pub(super) fn parse(text: &str, namespace: &str) -> Option<Reference> {
         let (object, port) = match text.split_once(':') {
             Some((object, port)) => (object, Some(port.parse().ok()?)),
@@ -28,10 +28,13 @@ impl Reference {
             [kind, namespace, name] => (Some(kind.to_owned()), namespace, name),
             _ => return None,
         };
-        // An upper-case namespace is a kind, as in kubectl's `HTTPRoute/shop`.
-        let is_valid = parts.iter().all(|part| !part.is_empty() && !part.contains([' ', ',']))
-            && !namespace.contains(char::is_uppercase);
-        is_valid.then(|| Reference { kind, namespace: namespace.to_owned(), name: name.to_owned(), port })
+
+        let has_valid_parts = parts.iter().all(|part| !part.is_empty() && !part.contains([' ', ',']));
+        // An upper-case namespace is really a kind, as in kubectl's `HTTPRoute/shop`.
+        if !has_valid_parts || namespace.contains(char::is_uppercase) {
+            return None;
+        }
+        Some(Reference { kind, namespace: namespace.to_owned(), name: name.to_owned(), port })
     }
 
     pub(super) fn matches(&self, object: &Object, port: Option<u16>) -> bool {
@@ -50,8 +53,13 @@ impl Reference {
 
 impl fmt::Display for Reference {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        self.kind.iter().try_for_each(|kind| write!(f, "{kind}/"))?;
+        if let Some(kind) = &self.kind {
+            write!(f, "{kind}/")?;
+        }
         write!(f, "{}/{}", self.namespace, self.name)?;
-        self.port.iter().try_for_each(|port| write!(f, ":{port}"))
+        if let Some(port) = self.port {
+            write!(f, ":{port}")?;
+        }
+        Ok(())
     }
 }

@@ -1,4 +1,4 @@
-//! Runs the cases against manifests.
+//! Runs the cases of route tests against manifests, and collects the results.
 
 use std::collections::BTreeSet;
 use std::path::PathBuf;
@@ -34,7 +34,7 @@ impl Manifests {
     pub fn read(input: ManifestInput<'_>) -> Result<Self, FatalError> {
         match input.resolve()? {
             ResolvedInput::Files(offline) => Self::new(offline.admission.clone(), *offline),
-            ResolvedInput::Cluster(cluster) => Self::of_cluster(*cluster),
+            ResolvedInput::Cluster(cluster) => Self::from_cluster(*cluster),
         }
     }
 
@@ -43,31 +43,33 @@ impl Manifests {
         self.offline
             .admission
             .iter()
-            .filter(|found| [&NOT_CHECKED, &PROTECTION_NOT_CHECKED].contains(&found.rule))
+            .filter(|diagnostic| [&NOT_CHECKED, &PROTECTION_NOT_CHECKED].contains(&diagnostic.rule))
     }
 
     /// The warnings about rendered objects whose namespace is not known.
     #[doc(hidden)]
     pub fn missing_namespaces(&self) -> impl Iterator<Item = &Diagnostic> {
-        self.offline.admission.iter().filter(|found| found.rule == &NAMESPACE_MISSING)
+        self.offline.admission.iter().filter(|diagnostic| diagnostic.rule == &NAMESPACE_MISSING)
     }
 
-    fn of_cluster(cluster: ForCluster) -> Result<Self, FatalError> {
+    fn from_cluster(cluster: ForCluster) -> Result<Self, FatalError> {
         Self::new(cluster.adjust(cluster.offline.admission.clone()), cluster.offline)
     }
 
-    /// Without a Gateway every request is rejected, so that cases which expect just that would pass.
-    fn new(mut errors: Vec<Diagnostic>, offline: Offline) -> Result<Self, FatalError> {
-        errors.retain(Diagnostic::is_error);
+    /// Keeps the errors among `diagnostics`. Fails if a path is missing, or if nothing could serve a request.
+    fn new(diagnostics: Vec<Diagnostic>, offline: Offline) -> Result<Self, FatalError> {
+        let errors: Vec<Diagnostic> = diagnostics.into_iter().filter(Diagnostic::is_error).collect();
         if let Some(position) =
             errors.iter().filter(|error| error.rule == &MISSING).find_map(|error| error.position.as_ref())
         {
             return Err(FatalError::usage(format!("{}: no such file or directory", position.file.display())));
         }
-        let has = |kind| offline.store.list(kind).next().is_some();
-        let has_parent =
-            has(Kind::Gateway) || (has(Kind::Service) && offline.resolver.engine().mesh.is_some());
-        if errors.is_empty() && !has_parent {
+
+        // Without a Gateway every request is rejected, so cases that expect just that would pass by accident.
+        let has_gateway = offline.store.list(Kind::Gateway).next().is_some();
+        let has_mesh_service =
+            offline.resolver.engine().mesh.is_some() && offline.store.list(Kind::Service).next().is_some();
+        if errors.is_empty() && !has_gateway && !has_mesh_service {
             return Err(FatalError::usage("the manifests have no Gateway").hint(
                 "pass the Gateway and the routes with --from; the default is the test file's directory",
             ));
@@ -99,7 +101,7 @@ pub(super) struct CaseResult {
     pub(super) request_line: String,
     /// Empty if the case passed.
     pub(super) differences: Vec<Difference>,
-    /// What may have caused them.
+    /// What may have caused the differences.
     pub(super) notes: Vec<String>,
 }
 
@@ -120,12 +122,15 @@ impl TestReport {
         let explainer =
             Explainer::new(&offline.resolver.resolved().model).for_engine(offline.resolver.engine());
         let mut runner = Runner { offline, explainer, reached: ReachedRules::default(), failures: 0 };
-        let run_suite = |suite: &TestSuite| SuiteResult {
-            file: suite.file.clone(),
-            cases: suite.cases.iter().map(|case| runner.run(case)).collect(),
-        };
+
+        let mut results = Vec::new();
+        for suite in suites {
+            let cases = suite.cases.iter().map(|case| runner.run(case)).collect();
+            results.push(SuiteResult { file: suite.file.clone(), cases });
+        }
+
         TestReport {
-            suites: suites.iter().map(run_suite).collect(),
+            suites: results,
             manifest_errors: manifests.errors.clone(),
             coverage: runner.reached.coverage(offline),
             requires_coverage,
@@ -150,6 +155,7 @@ struct Runner<'a> {
     offline: &'a Offline,
     explainer: Explainer,
     reached: ReachedRules,
+    /// How many cases have failed so far, for `MAX_EXPLAINED_FAILURES`.
     failures: usize,
 }
 
@@ -161,32 +167,44 @@ impl Runner<'_> {
             }
             None => self.compare(case),
         };
-        let (name, position, request_line) =
-            (case.name.clone(), case.position.clone(), case.request_line.clone());
-        CaseResult { name, position, request_line, differences, notes }
+        CaseResult {
+            name: case.name.clone(),
+            position: case.position.clone(),
+            request_line: case.request_line.clone(),
+            differences,
+            notes,
+        }
     }
 
-    /// A misspelt Gateway rejects every request, which a case may expect.
+    /// Fails a case that names a Gateway which does not exist. Its request would be rejected, which the case may expect.
     fn unknown_gateway(&self, case: &TestCase) -> Option<Difference> {
         let (namespace, name) = case.query.gateway.as_ref()?;
         let key = ObjectKey::new(Kind::Gateway, namespace.as_str(), name.as_str());
-        self.offline.store.get(&key).is_none().then(|| Difference {
+        if self.offline.store.get(&key).is_some() {
+            return None;
+        }
+        Some(Difference {
             field: "gateway",
             expected: format!("{namespace}/{name}"),
             actual: "none: the manifests have no such Gateway".to_owned(),
         })
     }
 
-    /// Which of several Gateways a client reaches is up to DNS, so the case has to say.
+    /// Fails a case whose request several Gateways could get. Which one a client reaches is up to DNS, so the case has to say.
     fn ambiguous_gateway(&self, case: &TestCase) -> Option<Difference> {
         let gateways = self.explainer.gateways(&case.query);
-        (gateways.len() > 1 && case.query.client.is_none()).then(|| Difference {
+        let is_mesh_call = case.query.client.is_some();
+        if gateways.len() <= 1 || is_mesh_call {
+            return None;
+        }
+        Some(Difference {
             field: "gateway",
             expected: "one that serves the host and port".to_owned(),
             actual: gateways.iter().map(ToString::to_string).collect::<Vec<_>>().join(", "),
         })
     }
 
+    /// Traces a case's request. What the case ignores does not count as unjudged.
     fn explain(&self, case: &TestCase, detail: Detail) -> Explanation {
         let mut explanation = match &case.query.client {
             Some(client) => self.offline.mesh().request(client, &case.query, detail),
@@ -196,32 +214,51 @@ impl Runner<'_> {
         explanation
     }
 
+    /// The expectations of a case that are not met, and notes on the cause.
     fn compare(&mut self, case: &TestCase) -> (Vec<Difference>, Vec<String>) {
-        let differences = |got: &Explanation| -> Vec<Difference> {
-            case.expectations.iter().filter_map(|expectation| expectation.difference(got)).collect()
-        };
-        let got = self.explain(case, Detail::Evaluation);
-        self.reached.add(self.offline, &got);
-        let found = differences(&got);
-        self.failures += usize::from(!found.is_empty());
-        if found.is_empty() || self.failures > MAX_EXPLAINED_FAILURES {
-            return (found, remedies(case, &got));
+        let explanation = self.explain(case, Detail::Evaluation);
+        self.reached.add(self.offline, &explanation);
+
+        let differences = unmet_expectations(case, &explanation);
+        if !differences.is_empty() {
+            self.failures += 1;
+            if self.failures <= MAX_EXPLAINED_FAILURES {
+                return self.explain_failure(case);
+            }
         }
-        let mut got = self.explain(case, Detail::Alternatives);
-        got.not_served = self.offline.unserved_routes(&got.request.host, case.query.listener_port());
-        let found = differences(&got);
-        let remedies = remedies(case, &got);
-        let notes = if remedies.is_empty() { notes(case, &got, &found) } else { remedies };
-        (found, notes)
+        (differences, remedies(case, &explanation))
+    }
+
+    /// Like `compare`, with a costlier trace that also finds the rules which lost or nearly matched.
+    fn explain_failure(&self, case: &TestCase) -> (Vec<Difference>, Vec<String>) {
+        let mut explanation = self.explain(case, Detail::Alternatives);
+        explanation.not_served =
+            self.offline.unserved_routes(&explanation.request.host, case.query.listener_port());
+
+        let differences = unmet_expectations(case, &explanation);
+        let remedies = remedies(case, &explanation);
+        let notes = if remedies.is_empty() { notes(case, &explanation, &differences) } else { remedies };
+        (differences, notes)
     }
 }
 
+fn unmet_expectations(case: &TestCase, explanation: &Explanation) -> Vec<Difference> {
+    case.expectations.iter().filter_map(|expectation| expectation.difference(explanation)).collect()
+}
+
 /// What to add to a case so that its expectations can be judged.
-fn remedies(case: &TestCase, got: &Explanation) -> Vec<String> {
-    let matters = |unjudged| case.expectations.iter().any(|expectation| expectation.depends_on(unjudged));
-    let causes: BTreeSet<Cause> =
-        got.unjudged.iter().filter(|unjudged| matters(*unjudged)).map(|unjudged| unjudged.cause).collect();
-    let remedy = |cause: Cause| match cause {
+fn remedies(case: &TestCase, explanation: &Explanation) -> Vec<String> {
+    let mut causes = BTreeSet::new();
+    for unjudged in &explanation.unjudged {
+        if case.expectations.iter().any(|expectation| expectation.depends_on(unjudged)) {
+            causes.insert(unjudged.cause);
+        }
+    }
+    causes.into_iter().map(remedy).collect()
+}
+
+fn remedy(cause: Cause) -> String {
+    match cause {
         Cause::ClientAddress => "add clientAddress to the request, or for the whole file".to_owned(),
         Cause::Granted => {
             "add granted to the request, with the headers that its protections set, or {}".to_owned()
@@ -229,33 +266,41 @@ fn remedies(case: &TestCase, got: &Explanation) -> Vec<String> {
         other => {
             format!("to test the rest without it, add `ignore: {}` to the case or the file", other.name())
         }
-    };
-    causes.into_iter().map(remedy).collect()
+    }
 }
 
 /// Why the expected rule lost, what nearly matched, and why a forwarded request has no status.
-fn notes(case: &TestCase, got: &Explanation, differences: &[Difference]) -> Vec<String> {
+fn notes(case: &TestCase, explanation: &Explanation, differences: &[Difference]) -> Vec<String> {
     let differs = |field| differences.iter().any(|difference| difference.field == field);
-    let is_expected = |candidate: &&Candidate| {
-        case.expectations.iter().all(|expectation| match expectation {
-            Expectation::Route(route) => route.matches(&candidate.route, None),
-            Expectation::Rule(rule) => names_rule(rule, &candidate.rule),
-            _ => true,
-        })
-    };
-    let lost = got.candidates.iter().filter(|_| differs("route") || differs("rule")).filter(is_expected);
-    let mut notes: Vec<String> =
-        lost.take(MAX_NOTES).map(|lost| format!("{}, {}: {}", lost.route, lost.rule, lost.detail)).collect();
-    if notes.is_empty() {
-        notes.extend(got.nearest.iter().cloned());
+
+    let mut notes = Vec::new();
+    if differs("route") || differs("rule") {
+        let expected_losers =
+            explanation.candidates.iter().filter(|candidate| is_expected_rule(case, candidate));
+        for loser in expected_losers.take(MAX_NOTES) {
+            notes.push(format!("{}, {}: {}", loser.route, loser.rule, loser.detail));
+        }
     }
-    notes.extend(got.not_served.iter().map(|route| format!("not served: {route}")));
+    if notes.is_empty() {
+        notes.extend(explanation.nearest.iter().cloned());
+    }
+    notes.extend(explanation.not_served.iter().map(|route| format!("not served: {route}")));
     notes.truncate(MAX_NOTES);
-    if differs("status") && got.outcome == Outcome::Forward {
+
+    if differs("status") && explanation.outcome == Outcome::Forward {
         notes.push(
             "backends and authentication are not run, so their statuses are unknown: expect backend or protectedBy"
                 .to_owned(),
         );
     }
     notes
+}
+
+/// Whether a rule that was not chosen has the route and the name or index that the case expects.
+fn is_expected_rule(case: &TestCase, candidate: &Candidate) -> bool {
+    case.expectations.iter().all(|expectation| match expectation {
+        Expectation::Route(route) => route.matches(&candidate.route, None),
+        Expectation::Rule(rule) => names_rule(rule, &candidate.rule),
+        _ => true,
+    })
 }

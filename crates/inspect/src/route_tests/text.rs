@@ -16,16 +16,19 @@ impl TestReport {
         let mut text = String::new();
         for case in self.cases().filter(|case| case.has_failed()) {
             let _ = writeln!(text, "{}: {}", paint.error("FAIL"), paint.strong(case.title()));
-            case.details().iter().for_each(|line| indented(&mut text, line));
+            for line in case.details() {
+                indented(&mut text, &line);
+            }
         }
+
         let unreached = &self.coverage.unreached;
         if !unreached.is_empty() {
-            let (label, listed) = match self.requires_coverage {
-                true => (paint.error("FAIL"), unreached.len()),
-                false => (paint.info("note"), MAX_LISTED_RULES),
-            };
+            let label = if self.requires_coverage { paint.error("FAIL") } else { paint.info("note") };
+            let listed = if self.requires_coverage { unreached.len() } else { MAX_LISTED_RULES };
             let _ = writeln!(text, "{label}: {}", paint.strong(self.unreached_title()));
-            unreached.iter().take(listed).for_each(|rule| indented(&mut text, &rule.to_string()));
+            for rule in unreached.iter().take(listed) {
+                indented(&mut text, &rule.to_string());
+            }
             if unreached.len() > listed {
                 indented(
                     &mut text,
@@ -33,6 +36,7 @@ impl TestReport {
                 );
             }
         }
+
         let summary =
             if self.has_passed() { paint.good(self.summary()) } else { paint.error(self.summary()) };
         format!("{text}{}{summary}\n", diagnostics_text(&self.manifest_errors, paint))
@@ -43,10 +47,13 @@ impl TestReport {
     }
 
     fn summary(&self) -> String {
-        let (cases, failed) = (self.cases().count(), self.cases().filter(|case| case.has_failed()).count());
+        let cases = self.cases().count();
+        let failed = self.cases().filter(|case| case.has_failed()).count();
         let reached = self.coverage.rules - self.coverage.unreached.len();
+
+        let total = counted(cases, "case");
+        let rules = counted(self.coverage.rules, "rule");
         let errors = if self.manifest_errors.is_empty() { "" } else { "; the manifests have errors" };
-        let (total, rules) = (counted(cases, "case"), counted(self.coverage.rules, "rule"));
         format!("{total}: {} passed, {failed} failed; {reached} of {rules} reached{errors}", cases - failed)
     }
 }

@@ -1,4 +1,5 @@
-//! One text for each combination of regular expressions that a text can match.
+//! Finds one text for each combination of regular expressions that some text matches. The texts that match the same
+//! expressions are a *class*.
 //!
 //! The expressions run as one DFA, whose states are searched breadth first, so each text is a shortest one.
 
@@ -12,28 +13,32 @@ use regex_automata::{Anchored, MatchKind};
 
 /// The most states of one search.
 const MAX_STATES: usize = 4096;
+/// The most expressions in one search.
 pub(super) const MAX_EXPRESSIONS: usize = 256;
+/// The most memory for the automaton, and for its cache.
 const MAX_BYTES: usize = 8 << 20;
 
-/// In the order of preference. A path may have these unescaped.
+/// The characters of the texts, in the order of preference. All but the space may be unescaped in a path.
 pub(super) const ALPHABET: &str =
     "abcdefghijklmnopqrstuvwxyz0123456789/-_.ABCDEFGHIJKLMNOPQRSTUVWXYZ~,:@=+!$&'()* ";
 
-/// Paths that routing leaves as they are: without spaces, and without empty segments or those of dots.
+/// An expression for the paths that routing leaves as they are: without spaces, empty segments or segments of dots.
 pub(super) const PATHS: &str = "/|(?:/[^/ ]*[^/. ][^/ ]*)+/?";
-/// The values of headers, cookies and query parameters.
+/// An expression for the values of headers, cookies and query parameters, which neither begin nor end with a space.
 pub(super) const VALUES: &str = "[^ ](?:.*[^ ])?";
 
-/// The texts that start with a stem in any case, and with no longer stem. The tests take texts in lower case.
+/// A limit on a search: the texts that start with a stem, in any case, and with no longer stem. Both functions take texts in
+/// lower case.
 pub(super) struct Region<'r> {
     pub(super) stem: &'r str,
+    /// Whether a text is the stem of some region.
     pub(super) is_stem: &'r dyn Fn(&str) -> bool,
     /// Whether a longer stem starts with a text.
     pub(super) leads_to_stem: &'r dyn Fn(&str) -> bool,
 }
 
-/// Of the texts in the region that match all of `required`, one for each subset of `others` that they can match. `None` if
-/// that takes too long.
+/// One text for each subset of `others` that a text can match, among the texts in the region that match all of `required`.
+/// `None` if the search takes too long.
 pub(super) fn representatives(
     required: &[&str],
     others: &BTreeSet<String>,
@@ -43,7 +48,7 @@ pub(super) fn representatives(
     Some(classes.into_iter().map(|class| class.text).collect())
 }
 
-/// Whether a text matches all of `required`, and not `other`. `None` if finding out takes too long.
+/// Whether some text matches all of `required`, and not `other`. `None` if finding out takes too long.
 pub(super) fn has_text_outside(required: &[&str], other: &str) -> Option<bool> {
     let classes = classes(required, &[other.to_owned()].into(), None)?;
     Some(classes.iter().any(|class| class.matched.len() == required.len()))
@@ -51,17 +56,20 @@ pub(super) fn has_text_outside(required: &[&str], other: &str) -> Option<bool> {
 
 /// The texts that match the same expressions.
 struct Class {
-    /// The indexes of those expressions.
+    /// The indexes of those expressions. The required ones come first.
     matched: BTreeSet<usize>,
+    /// A shortest text of the class.
     text: String,
 }
 
+/// The classes of the texts in the region that match all of `required`. `None` if the search takes too long.
 fn classes(required: &[&str], others: &BTreeSet<String>, region: Option<&Region<'_>>) -> Option<Vec<Class>> {
     if others.len() > MAX_EXPRESSIONS {
         return None;
     }
     let dfa = compile(required.iter().copied().chain(others.iter().map(String::as_str)))?;
     let mut search = Search::start(&dfa, region)?;
+
     let mut seen = HashSet::new();
     let mut classes = Vec::new();
     for _ in 0..=MAX_STATES {
@@ -77,6 +85,7 @@ fn classes(required: &[&str], others: &BTreeSet<String>, region: Option<&Region<
     None
 }
 
+/// Compiles expressions into one lazy DFA that reports every one which matches a whole text.
 fn compile<'p>(patterns: impl Iterator<Item = &'p str>) -> Option<DFA> {
     let anchored: Vec<String> = patterns.map(|pattern| format!("(?:{pattern})$")).collect();
     // A cleared cache would invalidate the states in the queue, so a full one is an error.
@@ -90,11 +99,11 @@ fn compile<'p>(patterns: impl Iterator<Item = &'p str>) -> Option<DFA> {
         .ok()
 }
 
-/// A text, and the state that it leads to.
+/// A text, and the state of the DFA that it leads to.
 struct Node {
     state: LazyStateID,
     text: Vec<u8>,
-    /// Whether every continuation of the text is in the region.
+    /// Whether every continuation of the text is in the region. Then only the state matters, and not the text.
     is_free: bool,
 }
 
@@ -105,13 +114,14 @@ struct Search<'s> {
     /// One byte of the alphabet for each set of bytes that the expressions do not tell apart.
     distinct_bytes: Vec<u8>,
     queue: VecDeque<Node>,
-    /// The states of the free nodes so far.
+    /// The states that free nodes have reached so far.
     free: HashSet<LazyStateID>,
-    /// Those of the others, each with its text in lower case.
+    /// The nodes so far that are not free, each as its state and its text in lower case.
     confined: HashSet<(LazyStateID, Vec<u8>)>,
 }
 
 impl<'s> Search<'s> {
+    /// A search that has only the empty text in its queue.
     fn start(dfa: &'s DFA, region: Option<&'s Region<'s>>) -> Option<Search<'s>> {
         let mut cache = dfa.create_cache();
         let first = dfa.start_state(&mut cache, &start::Config::new().anchored(Anchored::Yes)).ok()?;
@@ -131,29 +141,33 @@ impl<'s> Search<'s> {
         Some(search)
     }
 
-    /// Skips nodes that may still reach a longer stem, if a free one has their state and so finds all that they would.
+    /// The next node to examine. A node that may still reach a longer stem is skipped if a free node has its state, because the
+    /// free node finds all that it would.
     fn next_node(&mut self) -> Option<Node> {
         let stem_length = self.region.map_or(0, |region| region.stem.len());
         loop {
             let node = self.queue.pop_front()?;
-            if node.is_free || node.text.len() <= stem_length || !self.free.contains(&node.state) {
+            let is_within_stem = node.text.len() <= stem_length;
+            if node.is_free || is_within_stem || !self.free.contains(&node.state) {
                 return Some(node);
             }
         }
     }
 
-    /// The expressions that match a text which ends in this state. `None` if the cache is full, here and below.
+    /// The expressions that match a text which ends in this state. `None` if the DFA's cache is full.
     fn matched(&mut self, state: LazyStateID) -> Option<BTreeSet<usize>> {
         let end = self.dfa.next_eoi_state(&mut self.cache, state).ok()?;
         let count = if end.is_match() { self.dfa.match_len(&self.cache, end) } else { 0 };
         Some((0..count).map(|index| self.dfa.match_pattern(&self.cache, end, index).as_usize()).collect())
     }
 
+    /// Queues the node's text with each byte that can follow it. `None` if the DFA's cache is full.
     fn expand(&mut self, node: &Node) -> Option<()> {
-        let of_stem = self.region.and_then(|region| region.stem.as_bytes().get(node.text.len()));
-        let bytes = match of_stem {
+        let next_in_stem = self.region.and_then(|region| region.stem.as_bytes().get(node.text.len()));
+        let bytes = match next_in_stem {
             Some(byte) => vec![*byte, byte.to_ascii_uppercase()],
             None if node.is_free => self.distinct_bytes.clone(),
+            // Bytes that the expressions treat alike may still lead to different stems.
             None => ALPHABET.as_bytes().to_vec(),
         };
         for byte in bytes {
@@ -171,18 +185,23 @@ impl<'s> Search<'s> {
         Some(())
     }
 
+    /// Queues a text, unless it is a longer stem and so begins another region. It becomes free once no such stem can follow.
     fn add_if_in_region(&mut self, state: LazyStateID, text: Vec<u8>) {
         let Some(region) = self.region else { return self.add_free(state, text) };
+
         let lower_case = text.to_ascii_lowercase();
         if text.len() >= region.stem.len() {
             let start = String::from_utf8_lossy(&lower_case);
-            if text.len() > region.stem.len() && (region.is_stem)(&start) {
+            let is_longer_stem = text.len() > region.stem.len() && (region.is_stem)(&start);
+            if is_longer_stem {
                 return;
             }
             if !(region.leads_to_stem)(&start) {
-                return self.add_free(state, text);
+                self.add_free(state, text);
+                return;
             }
         }
+
         if self.confined.insert((state, lower_case)) {
             self.queue.push_back(Node { state, text, is_free: false });
         }

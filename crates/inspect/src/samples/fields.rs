@@ -1,4 +1,4 @@
-//! The methods, headers, cookies and query parameters of samples.
+//! The *fields* of sample requests: their methods, headers, cookies and query parameters.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -34,7 +34,7 @@ pub(crate) struct RequestParts {
 }
 
 impl RequestParts {
-    pub(crate) fn of(fields: &Fields<'_>) -> RequestParts {
+    pub(crate) fn from_fields(fields: &Fields<'_>) -> RequestParts {
         let mut parts = RequestParts::default();
         let mut cookies = Vec::new();
         let mut query = form_urlencoded::Serializer::new(String::new());
@@ -42,10 +42,13 @@ impl RequestParts {
             match field {
                 Field::Method => parts.method.clone_from(value),
                 Field::Header(name) => parts.headers.push(((*name).to_owned(), value.clone())),
-                Field::Query(name) => drop(query.append_pair(name, value)),
+                Field::Query(name) => {
+                    query.append_pair(name, value);
+                }
                 Field::Cookie(name) => cookies.push(format!("{name}={value}")),
             }
         }
+
         if !cookies.is_empty() {
             parts.headers.push(("cookie".to_owned(), cookies.join("; ")));
         }
@@ -54,32 +57,47 @@ impl RequestParts {
     }
 }
 
-/// The conditions of a match on fields. There is at least one.
+/// The conditions that a match has on fields. There is at least one.
 pub(super) struct Requirement<'m> {
     conditions: Vec<(Field<'m>, ValueMatch)>,
-    /// Whether a selected match has them.
+    /// Whether a selected match has these conditions.
     pub(super) is_selected: bool,
 }
 
-/// Equal for equal conditions.
+/// A form of a requirement's conditions that can be compared and ordered.
 pub(super) type RequirementKey<'m> = Vec<(Field<'m>, String)>;
 
 impl<'m> Requirement<'m> {
-    pub(super) fn of(rule: &Rule, matched: &'m Match) -> Option<Requirement<'m>> {
+    /// What a match requires besides its path. `None` if it requires nothing.
+    pub(super) fn for_match(rule: &Rule, matched: &'m Match) -> Option<Requirement<'m>> {
         let exact = |value: &str| ValueMatch::Exact(value.into());
         let mut conditions = Vec::new();
         if matches!(matched.path, PathMatch::Call(_)) {
             conditions.push((Field::Method, exact("POST")));
             conditions.push((Field::Header("content-type"), exact("application/grpc")));
         }
-        conditions.extend(matched.method.as_deref().map(|method| (Field::Method, exact(method))));
-        // An Ingress limits its wildcard to one label by this header, and the sample's host has one.
-        let is_wildcard = |name: &str| name == "host" && rule.path_rank().is_some();
-        let headers = matched.headers.iter().filter(|header| !is_wildcard(header.name.as_str()));
-        conditions.extend(headers.map(|it| (Field::Header(it.name.as_str()), it.value.clone())));
-        conditions.extend(matched.query.iter().map(|it| (Field::Query(&it.name), it.value.clone())));
-        conditions.extend(matched.cookies.iter().map(|it| (Field::Cookie(&it.name), it.value.clone())));
-        (!conditions.is_empty()).then_some(Requirement { conditions, is_selected: false })
+        if let Some(method) = &matched.method {
+            conditions.push((Field::Method, exact(method)));
+        }
+
+        for header in &matched.headers {
+            // An Ingress limits its wildcard to one label by this header, and the sample's host has one anyway.
+            let limits_wildcard = header.name.as_str() == "host" && rule.path_rank().is_some();
+            if !limits_wildcard {
+                conditions.push((Field::Header(header.name.as_str()), header.value.clone()));
+            }
+        }
+        for parameter in &matched.query {
+            conditions.push((Field::Query(&parameter.name), parameter.value.clone()));
+        }
+        for cookie in &matched.cookies {
+            conditions.push((Field::Cookie(&cookie.name), cookie.value.clone()));
+        }
+
+        if conditions.is_empty() {
+            return None;
+        }
+        Some(Requirement { conditions, is_selected: false })
     }
 
     pub(super) fn key(&self) -> RequirementKey<'m> {
@@ -87,20 +105,21 @@ impl<'m> Requirement<'m> {
     }
 }
 
-/// The fields that satisfy single requirements and pairs of them.
+/// Builds the requests, as sets of fields, that satisfy single requirements and pairs of them.
 pub(super) struct Combinations<'r, 'm> {
     requirements: &'r [&'r Requirement<'m>],
     /// For each field with a regular expression, a value for each combination of its conditions.
     values: BTreeMap<Field<'m>, Vec<String>>,
-    /// By the fields that they have, and with whether a selected match requires them.
+    /// The requests for single requirements, grouped by which fields they have. Each has whether a selected match requires it.
     singles: BTreeMap<Vec<Field<'m>>, BTreeMap<Fields<'m>, bool>>,
+    /// The requests that satisfy two requirements.
     pairs: Vec<Fields<'m>>,
     is_complete: bool,
 }
 
 impl<'r, 'm> Combinations<'r, 'm> {
-    /// Each has a method. One has nothing else, and satisfies no requirement.
-    pub(super) fn of(requirements: &'r [&'r Requirement<'m>]) -> Sampled<Fields<'m>> {
+    /// The requests to sample for these requirements. Each has a method. One has no other field, and satisfies no requirement.
+    pub(super) fn sample(requirements: &'r [&'r Requirement<'m>]) -> Sampled<Fields<'m>> {
         let mut combinations = Combinations {
             requirements,
             values: BTreeMap::new(),
@@ -112,36 +131,36 @@ impl<'r, 'm> Combinations<'r, 'm> {
             combinations.add_single(requirement);
         }
         combinations.add_pairs();
+
         let other_method = combinations.unmatched_method();
-        let Combinations { singles, pairs, is_complete, .. } = combinations;
-        let singles = singles.into_values().flat_map(BTreeMap::into_keys);
-        let samples = [Fields::new()].into_iter().chain(singles).chain(pairs).map(|mut fields| {
-            fields.entry(Field::Method).or_insert_with(|| other_method.to_owned());
-            fields
-        });
-        Sampled { samples: samples.collect(), is_complete }
+        let mut requests = vec![Fields::new()];
+        requests.extend(combinations.singles.into_values().flat_map(BTreeMap::into_keys));
+        requests.extend(combinations.pairs);
+        for request in &mut requests {
+            request.entry(Field::Method).or_insert_with(|| other_method.to_owned());
+        }
+        Sampled { samples: requests.into_iter().collect(), is_complete: combinations.is_complete }
     }
 
+    /// Adds a request for each combination of the values that satisfy one requirement's conditions.
     fn add_single(&mut self, requirement: &Requirement<'m>) {
         let mut requests = vec![Fields::new()];
         for (field, condition) in &requirement.conditions {
             let accepted = self.accepted_values(field, condition);
-            self.is_complete &= (1..=MAX_COMBINATIONS).contains(&(requests.len() * accepted.len()));
-            let with = |request: &Fields<'m>, value: &String| {
-                let mut request = request.clone();
-                request.insert(field.clone(), value.clone());
-                request
-            };
-            let product =
-                requests.iter().flat_map(|request| accepted.iter().map(move |value| with(request, value)));
-            requests = product.take(MAX_COMBINATIONS).collect();
+            let count = requests.len() * accepted.len();
+            if count == 0 || count > MAX_COMBINATIONS {
+                self.is_complete = false;
+            }
+            requests = with_each_value(&requests, field, &accepted);
         }
+
         for request in requests {
             let same_fields = self.singles.entry(request.keys().cloned().collect()).or_default();
             *same_fields.entry(request).or_default() |= requirement.is_selected;
         }
     }
 
+    /// The values to sample for a condition: one for each combination of this field's other conditions that can hold with it.
     /// Empty if the search for them is too costly.
     fn accepted_values(&mut self, field: &Field<'m>, condition: &ValueMatch) -> Vec<String> {
         if let ValueMatch::Exact(value) = condition {
@@ -155,27 +174,35 @@ impl<'r, 'm> Combinations<'r, 'm> {
         values.iter().filter(|value| condition.matches(value.as_bytes())).cloned().collect()
     }
 
-    /// Two requests with the same fields cannot be combined.
+    /// Combines each request of a selected match with each compatible request that has other fields. Two different requests
+    /// with the same fields always conflict.
     fn add_pairs(&mut self) {
         let mut tried = 0;
         for (fields, requests) in &self.singles {
             let other_requests = self.singles.iter().filter(|(other, _)| *other != fields);
             let others = other_requests.flat_map(|(_, others)| others.keys());
-            for (one, _) in requests.iter().filter(|(_, is_selected)| **is_selected) {
+            for (selected, _) in requests.iter().filter(|(_, is_selected)| **is_selected) {
                 for other in others.clone() {
                     tried += 1;
                     if tried > MAX_COMBINATIONS {
                         self.is_complete = false;
                         return;
                     }
-                    if other.iter().all(|(field, value)| one.get(field).is_none_or(|own| own == value)) {
-                        self.pairs.push(one.clone().into_iter().chain(other.clone()).collect());
+
+                    let is_compatible = other
+                        .iter()
+                        .all(|(field, value)| selected.get(field).is_none_or(|existing| existing == value));
+                    if is_compatible {
+                        let mut pair = selected.clone();
+                        pair.extend(other.clone());
+                        self.pairs.push(pair);
                     }
                 }
             }
         }
     }
 
+    /// A method that no requirement asks for, preferably a common one.
     fn unmatched_method(&self) -> &'static str {
         let matched: BTreeSet<&str> =
             conditions_on(&Field::Method, self.requirements).map(ValueMatch::as_str).collect();
@@ -184,6 +211,21 @@ impl<'r, 'm> Combinations<'r, 'm> {
     }
 }
 
+/// Each request with each of the values for a field, up to `MAX_COMBINATIONS` of them.
+fn with_each_value<'m>(requests: &[Fields<'m>], field: &Field<'m>, values: &[String]) -> Vec<Fields<'m>> {
+    let mut extended = Vec::new();
+    for request in requests {
+        for value in values {
+            if extended.len() == MAX_COMBINATIONS {
+                return extended;
+            }
+            let mut request = request.clone();
+            request.insert(field.clone(), value.clone());
+            extended.push(request);
+        }
+    }
+    extended
+}
 fn conditions_on<'r, 'm>(
     field: &'r Field<'m>,
     requirements: &'r [&'r Requirement<'m>],

@@ -1,4 +1,6 @@
-//! The items of one hostname, by the stems of their paths.
+//! An index of one hostname's items, which are matches of rules, by the stems of their paths.
+//!
+//! A stem is the literal text, in lower case, with which all paths of a match start.
 
 use std::cell::OnceCell;
 use std::collections::{BTreeMap, BTreeSet};
@@ -12,10 +14,10 @@ use super::fields::{Requirement, RequirementKey};
 
 /// What the index reads of an item.
 pub(crate) trait Indexed<'m> {
-    /// `None` stands for all requests.
+    /// The item's rule and match. `None` for an item that stands for all requests.
     fn matched(&self) -> Option<(&'m Rule, &'m Match)>;
 
-    /// Whether its requests are to be sampled.
+    /// Whether the item's requests are to be sampled.
     fn is_selected(&self) -> bool;
 }
 
@@ -28,11 +30,11 @@ pub(crate) struct PathIndex<'m, T> {
 /// The items with the same paths. There may be thousands, since each Ingress has a rule for its host's other paths.
 pub(crate) struct PathGroup<'m, T> {
     pub(crate) paths: Paths,
-    /// In the order of insertion.
+    /// The items, in the order of insertion.
     pub(crate) items: Vec<T>,
-    /// `None` stands for all paths.
+    /// The path match of the first item. `None` stands for all paths.
     matcher: Option<&'m PathMatch>,
-    /// Indexes into `items`.
+    /// The indexes of the selected items.
     selected: Vec<usize>,
     requirements: BTreeMap<RequirementKey<'m>, Requirement<'m>>,
     is_searchable: OnceCell<bool>,
@@ -49,7 +51,7 @@ impl<'m, T: Indexed<'m>> PathIndex<'m, T> {
         self.insert_unless(item, |_, _| false);
     }
 
-    /// Leaves out an item that `repeats` the last one with the same paths.
+    /// Inserts an item, unless it `repeats` the last one with the same paths.
     pub(crate) fn insert_unless(&mut self, item: T, repeats: impl Fn(&T, &T) -> bool) {
         let matcher = item.matched().map(|(_, matched)| &matched.path);
         let paths = matcher.map_or_else(Paths::all, Paths::of);
@@ -59,13 +61,16 @@ impl<'m, T: Indexed<'m>> PathIndex<'m, T> {
         if group.items.last().is_some_and(|last| repeats(&item, last)) {
             return;
         }
+
         if item.is_selected() {
             self.selected_stems.insert(stem);
             group.selected.push(group.items.len());
         }
-        if let Some(requirement) = item.matched().and_then(|(rule, matched)| Requirement::of(rule, matched)) {
-            group.requirements.entry(requirement.key()).or_insert(requirement).is_selected |=
-                item.is_selected();
+        if let Some(requirement) =
+            item.matched().and_then(|(rule, matched)| Requirement::for_match(rule, matched))
+        {
+            let stored = group.requirements.entry(requirement.key()).or_insert(requirement);
+            stored.is_selected |= item.is_selected();
         }
         group.items.push(item);
     }
@@ -80,6 +85,7 @@ impl<'m, T> PathIndex<'m, T> {
         self.by_stem.values().flat_map(BTreeMap::values)
     }
 
+    /// The groups with exactly this stem.
     pub(super) fn groups_of<'s>(
         &'s self,
         stem: &str,
@@ -96,6 +102,7 @@ impl<'m, T> PathIndex<'m, T> {
         by_paths.into_iter().flat_map(BTreeMap::values)
     }
 
+    /// Whether a selected item has a stem that `text` starts with.
     pub(super) fn has_selected_along(&self, text: &str) -> bool {
         prefixes(text).any(|stem| self.selected_stems.contains(stem))
     }
@@ -106,7 +113,7 @@ impl<'m, T> PathIndex<'m, T> {
         following.map(|(stem, _)| stem.as_str()).take_while(move |stem| stem.starts_with(text))
     }
 
-    /// Those of them that have a selected item.
+    /// The stems that start with `text` and have a selected item, in order.
     pub(super) fn selected_stems_from<'s>(&'s self, text: &str) -> impl Iterator<Item = &'s str> {
         let following = self.selected_stems.range::<str, _>((Bound::Included(text), Bound::Unbounded));
         following.map(String::as_str).take_while(move |stem| stem.starts_with(text))
@@ -133,14 +140,14 @@ impl<'m, T> PathGroup<'m, T> {
         self.matcher.is_none_or(|matcher| matcher.matches(path))
     }
 
-    /// Whether a sample can match it. None matches an expression that requires percent-encoding, for example.
+    /// Whether any sample can match the group. No sample matches an expression that requires percent-encoding, for example.
     pub(crate) fn is_searchable(&self) -> bool {
         let Paths::Regex(pattern) = &self.paths else { return true };
         let search = || representatives(&[PATHS, pattern], &BTreeSet::new(), None);
-        *self.is_searchable.get_or_init(|| search().is_some_and(|found| !found.is_empty()))
+        *self.is_searchable.get_or_init(|| search().is_some_and(|paths| !paths.is_empty()))
     }
 
-    /// Records that a sample matches it, which spares [`Self::is_searchable`] its search.
+    /// Records that a sample matches the group, which spares [`Self::is_searchable`] its search.
     pub(super) fn set_searchable(&self) {
         self.is_searchable.get_or_init(|| true);
     }
@@ -153,7 +160,7 @@ impl<'m, T> PathGroup<'m, T> {
         self.selected.iter().filter_map(|index| self.items.get(*index))
     }
 
-    /// What its items require besides the path, without repetitions.
+    /// What the group's items require besides the path, without repetitions.
     pub(super) fn requirements(&self) -> impl Iterator<Item = &Requirement<'m>> {
         self.requirements.values()
     }

@@ -119,7 +119,7 @@ impl<'m> Search<'_, 'm> {
             if !self.spend(contenders.len()) {
                 return false;
             }
-            self.judge_request(&Sample { host, path, parts: RequestParts::of(fields) }, &contenders);
+            self.judge_request(&Sample { host, path, parts: RequestParts::from_fields(fields) }, &contenders);
         }
         variants.is_complete
     }
