@@ -1,8 +1,8 @@
 //! BackendTrafficPolicy: its settings, and their effect on routes and clusters.
 //!
-//! Read in this order: [`combined_spec`] (how the policies of a rule combine), [`settings`] (what they mean), [`routes`] (how
-//! they change a route on each listener) and [`variants`] (the clusters that they call for). [`backend_targets`] has the
-//! policies that target a backend.
+//! Read in this order: [`combined_spec`] (how the policies of a rule combine), [`settings`] (what they mean), [`routes`]
+//! (how they change a route on each listener) and [`variants`] (the clusters that they call for). [`backend_targets`] has
+//! the policies that target a backend.
 
 mod applicability;
 mod backend_targets;

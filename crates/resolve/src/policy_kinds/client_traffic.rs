@@ -1,9 +1,10 @@
 //! ClientTrafficPolicy: how listeners treat their clients.
 //!
-//! Read in this order: [`settings`] (one policy on its own, with [`connections`], [`http`] and [`tls`]), [`listener`] (the
-//! policy as it applies to one listener), [`shared_ports`] (settings that listeners of one port must agree on).
+//! Read in this order: [`settings`] (one policy on its own, with [`connections`], [`http`] and [`tls`]), [`listener`]
+//! (the policy as it applies to one listener), [`shared_ports`] (settings that listeners of one port must agree on).
 //!
-//! An invalid policy blocks the listeners that it applies to: requests get 500, and if it has TLS settings, handshakes fail.
+//! An invalid policy blocks the listeners that it applies to: requests get 500, and if the policy has TLS settings,
+//! handshakes fail.
 
 mod connections;
 mod header_mutations;

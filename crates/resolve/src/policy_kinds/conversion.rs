@@ -1,8 +1,10 @@
-//! What the conversion of a SecurityPolicy's or EnvoyExtensionPolicy's settings to filters can ask about their origin
-//! and their place.
+//! The context in which the settings of a SecurityPolicy or an EnvoyExtensionPolicy are converted to filters.
 //!
-//! The context's further methods are in [`data_references`] (Secrets and ConfigMaps) and
-//! [`services`] (clusters).
+//! The settings may be merged from two policies, a more specific one and the one that it inherits from. The context
+//! tells which of them wrote a field (the field's *author*), and which Gateway and listener serve the filters. It also
+//! counts errors, to decide whether the policy fails closed.
+//!
+//! The context's further methods are in [`data_references`] (Secrets and ConfigMaps) and [`services`] (clusters).
 
 mod data_references;
 mod services;
@@ -29,6 +31,7 @@ const FAIL_OPEN_HINT: &str = "correct it, or remove failOpen to block its target
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub(crate) struct PolicyScope {
     pub(crate) stack: PolicyStack,
+    /// The Gateway that serves the filters. `None` if the policy is only checked, and no Gateway serves it.
     pub(crate) gateway: Option<ObjectKey>,
     /// The owner and name of the listener, if the filters depend on it.
     pub(crate) listener: Option<(ObjectKey, Arc<str>)>,
@@ -55,15 +58,24 @@ impl<'a> PolicyContext<'a> {
     pub(crate) fn author(&self, path: &FieldPath) -> ObjectKey {
         let stack = &self.scope.stack;
         let below_spec = path.steps().get(1..).unwrap_or_default();
-        let is_inherited = || !has_written(&settings(self.view, &stack.policy), &self.merged, below_spec);
-        stack.merged_into.as_ref().filter(|_| is_inherited()).unwrap_or(&stack.policy).clone()
+        if let Some(parent) = &stack.merged_into
+            && !has_written(&settings(self.view, &stack.policy), &self.merged, below_spec)
+        {
+            return parent.clone();
+        }
+
+        stack.policy.clone()
     }
 
-    /// The UID of the policy that wrote a field, or its `namespace/name` if it has none, as in files.
+    /// The UID of the policy that wrote the field at `path`. A policy from a file may have no UID, and then its
+    /// `namespace/name` stands in.
     pub(crate) fn uid(&self, path: &FieldPath) -> Arc<str> {
         let author = self.author(path);
         let uid = self.view.object(&author).and_then(|policy| policy.metadata().uid.as_deref());
-        uid.map_or_else(|| format!("{}/{}", author.namespace, author.name).into(), Arc::from)
+        match uid {
+            Some(uid) => Arc::from(uid),
+            None => format!("{}/{}", author.namespace, author.name).into(),
+        }
     }
 
     /// The Gateway that serves the filters.
@@ -71,10 +83,14 @@ impl<'a> PolicyContext<'a> {
         self.scope.gateway.as_ref()
     }
 
-    /// The Gateway's EnvoyProxy, merged over that of its class.
+    /// The Gateway's EnvoyProxy, merged over that of its class. `None` if there is no Gateway, or if the Gateway has no
+    /// valid EnvoyProxy.
     pub(crate) fn envoy_proxy(&self) -> Option<EnvoyProxySpec> {
         let config = self.view.get(&ProxyConfigOf { gateway: self.gateway()?.clone() });
-        Some(config.as_ref().as_ref().ok()?.as_ref()?.spec.clone())
+        match &*config {
+            Ok(Some(proxy)) => Some(proxy.spec.clone()),
+            Ok(None) | Err(_) => None,
+        }
     }
 
     /// The options that the listener has from its ClientTrafficPolicy. `None` unless the settings match clients by
@@ -83,42 +99,55 @@ impl<'a> PolicyContext<'a> {
         let (owner, name) = self.scope.listener.as_ref()?;
         let listeners = self.view.get(&DeclaredListeners { owner: owner.clone() });
         let index = listeners.iter().position(|listener| listener.name.as_str() == &**name)?;
-        Some(
-            client_policy(self.view, owner, index)
-                .map(|policy| Arc::clone(&policy.options))
-                .unwrap_or_default(),
-        )
+
+        let options = match client_policy(self.view, owner, index) {
+            Some(policy) => Arc::clone(&policy.options),
+            None => Arc::default(),
+        };
+        Some(options)
     }
 
-    /// Converts a part that has a `failOpen` field. Errors make the policy invalid in any case. But if `is_open`, its
-    /// rules are served without this part.
+    /// Converts a part of the policy that has a `failOpen` field, whose value is `is_open`. Returns `None` if `convert`
+    /// reports any error.
+    ///
+    /// Such an error always makes the policy invalid. With `is_open`, the policy's rules are still served, but without
+    /// this part.
     pub(crate) fn fail_open<T>(
         &mut self,
         is_open: bool,
         convert: impl FnOnce(&mut Self) -> Option<T>,
     ) -> Option<T> {
-        let (errors, tolerated) = (self.error_count(), self.tolerated_errors);
+        let errors_before = self.error_count();
+        let tolerated_before = self.tolerated_errors;
         let converted = convert(self);
-        let new_errors = self.error_count() - errors;
+        let new_errors = self.error_count() - errors_before;
+
         if is_open {
-            self.tolerated_errors = tolerated + new_errors;
+            self.tolerated_errors = tolerated_before + new_errors;
         }
-        converted.filter(|_| new_errors == 0)
+
+        if new_errors > 0 {
+            return None;
+        }
+        converted
     }
 
-    /// Whether the policy's rules must not be served.
+    /// Whether the policy's rules must not be served, because there is an error outside the parts that fail open.
     pub(crate) fn fails_closed(&self) -> bool {
         self.error_count() > self.tolerated_errors
     }
 
-    /// The clusters of the services that have `backendSettings`, and the findings.
+    /// Ends the conversion. Returns the clusters of the services that have `backendSettings`, and the findings.
     pub(crate) fn finish(self) -> (Vec<Arc<Cluster>>, Vec<Finding>) {
         let fails_open = !self.fails_closed();
         let mut findings = self.validator.finish();
-        // The cause's own words say that traffic is blocked.
-        for error in findings.iter_mut().filter(|finding| fails_open && finding.is_error()) {
-            error.message = format!("{}; with failOpen, requests pass unchecked", error.message).into();
-            error.hint = Some(FAIL_OPEN_HINT.into());
+
+        // The usual text of an error says that traffic is blocked, which is untrue if the policy fails open.
+        if fails_open {
+            for error in findings.iter_mut().filter(|finding| finding.is_error()) {
+                error.message = format!("{}; with failOpen, requests pass unchecked", error.message).into();
+                error.hint = Some(FAIL_OPEN_HINT.into());
+            }
         }
         (self.clusters, findings)
     }
@@ -134,18 +163,32 @@ impl<'a> PolicyContext<'a> {
     }
 }
 
-/// Whether the value at a path of the merged settings comes from `own`. A list is either replaced, or merged by the
-/// `name` of its entries.
-fn has_written(own: &Value, merged: &Value, path: &[Step]) -> bool {
-    let Some((step, rest)) = path.split_first().filter(|_| own != merged) else { return true };
-    let values = match step {
-        Step::Field(name) | Step::Key(name) => own.get(&**name).zip(merged.get(&**name)),
-        Step::Index(index) => merged.get(index).and_then(|entry| {
-            let own = own.as_array()?.iter().find(|own| own.get("name") == entry.get("name"))?;
-            Some((own, entry))
-        }),
+/// Whether the value at `path` of the `merged` settings comes from `written`, the settings of the more specific policy.
+fn has_written(written: &Value, merged: &Value, path: &[Step]) -> bool {
+    let Some((step, rest)) = path.split_first() else { return true };
+    if written == merged {
+        return true;
+    }
+
+    let children = match step {
+        Step::Field(name) | Step::Key(name) => written.get(&**name).zip(merged.get(&**name)),
+        Step::Index(index) => entries_with_same_name(written, merged, *index),
     };
-    values.is_some_and(|(own, merged)| has_written(own, merged, rest))
+    children.is_some_and(|(written, merged)| has_written(written, merged, rest))
+}
+
+/// The entry of the list `written` that corresponds to entry `index` of the list `merged`, and that merged entry.
+///
+/// A list is either replaced, or merged by the `name` of its entries, so an entry's index may differ between the two.
+fn entries_with_same_name<'a>(
+    written: &'a Value,
+    merged: &'a Value,
+    index: usize,
+) -> Option<(&'a Value, &'a Value)> {
+    let merged_entry = merged.get(index)?;
+    let written_entry =
+        written.as_array()?.iter().find(|entry| entry.get("name") == merged_entry.get("name"))?;
+    Some((written_entry, merged_entry))
 }
 
 impl<'a> Deref for PolicyContext<'a> {

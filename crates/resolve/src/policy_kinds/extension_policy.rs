@@ -12,7 +12,8 @@ use portcullis_model::Filter;
 
 use crate::policy_kinds::conversion::PolicyContext;
 
-/// The filters for HTTP and gRPC rules. Those of one kind run in this order, and the model orders the kinds.
+/// The filters for HTTP and gRPC rules. Filters of one kind run in the order of their list, and the model orders the
+/// kinds.
 pub(crate) fn filters(
     cx: &mut PolicyContext<'_>,
     path: &FieldPath,
@@ -20,13 +21,15 @@ pub(crate) fn filters(
 ) -> Vec<Filter> {
     let EnvoyExtensionPolicySpec { merge_type: _, backends, dynamic_module, ext_proc, lua, wasm, targets: _ } =
         spec;
-    // Envoy cannot restrict an extension to some clusters. One whose call fails might let the request pass.
+    // Envoy cannot restrict an extension to some clusters. Ignoring the field would be unsafe, because an extension
+    // whose call fails might let the request pass.
     if !backends.is_empty() {
         cx.invalid::<()>(
             &path.field("backends"),
             "extensions cannot call backends; use extProc, or a SecurityPolicy's extAuth",
         );
     }
+
     let mut filters = cx.each(&path.field("lua"), lua, lua::filter);
     filters.extend(cx.each(&path.field("extProc"), ext_proc, ext_proc::filter));
     filters.extend(cx.each(&path.field("wasm"), wasm, wasm::filter));

@@ -309,10 +309,10 @@ impl RoutePlace<'_> {
         }
 
         if let Some(backend_applier) = &mut backend_applier {
-            backend_applier.rule(&mut rule, traffic_policy.as_ref(), effects);
+            backend_applier.apply_to_rule(&mut rule, traffic_policy.as_ref(), effects);
         }
         if let Some(applied) = traffic_policy {
-            rule = TrafficApplier { place: self, effects }.rule(rule, applied);
+            rule = TrafficApplier { place: self, effects }.apply_to_rule(rule, applied);
         }
         if let Some(backend_applier) = backend_applier {
             backend_applier.record(&mut Arc::make_mut(rule.options.get_or_insert_default()).effective_policy);
@@ -357,7 +357,7 @@ impl RoutePlace<'_> {
         if let Some(backend_applier) = &mut backend_applier {
             let traffic_policy =
                 self.policies(Kind::BackendTrafficPolicy, rule_name.as_ref()).applied(self.view);
-            backend_applier.l4_route(Arc::make_mut(&mut route), traffic_policy.as_ref(), effects);
+            backend_applier.apply_to_l4(Arc::make_mut(&mut route), traffic_policy.as_ref(), effects);
         }
 
         for kind in kinds {
@@ -367,7 +367,7 @@ impl RoutePlace<'_> {
 
             let route = Arc::make_mut(&mut route);
             if *kind == Kind::BackendTrafficPolicy {
-                TrafficApplier { place: self, effects }.l4_route(route, applied);
+                TrafficApplier { place: self, effects }.apply_to_l4(route, applied);
             } else if self.parent.is_service() {
                 let failure = MeshAdapter { view: self.view, effects }.refuse(0, &applied.policy);
                 for backend in &mut route.backends {

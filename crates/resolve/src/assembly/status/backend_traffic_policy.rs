@@ -76,8 +76,8 @@ fn unused_fields(view: &View<'_>, policy: &ObjectKey, target: &Target) -> Vec<Fi
         None if target.is_backend() => None,
         None => l4_protocol(view, target),
     };
-    let Some((field_lists, reason)) = protocol.and_then(unused_by) else { return Vec::new() };
-    ignored_fields(view, policy, field_lists, reason)
+    let Some(unused) = protocol.and_then(unused_by) else { return Vec::new() };
+    ignored_fields(view, policy, unused.lists, unused.reason)
 }
 
 /// A warning with this `reason` for each field in `field_lists` that the policy sets.

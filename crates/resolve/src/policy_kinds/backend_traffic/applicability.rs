@@ -32,33 +32,50 @@ const HTTP_FIELDS: &[&str] = &[
 const TCP_FIELDS: &[&str] =
     &["circuitBreaker", "connection", "healthCheck", "proxyProtocol", "tcpKeepalive", "timeout.tcp"];
 
-/// The fields that mean nothing for a protocol, and why.
-pub(crate) fn unused_by(
-    protocol: RouteProtocol,
-) -> Option<(&'static [&'static [&'static str]], &'static str)> {
+/// The fields that mean nothing for a protocol.
+pub(crate) struct UnusedFields {
+    /// Lists of dotted paths below `spec`.
+    pub(crate) lists: &'static [&'static [&'static str]],
+    /// Why they mean nothing, for a warning.
+    pub(crate) reason: &'static str,
+}
+
+/// The fields that mean nothing for routes of this protocol. `None` if all fields apply.
+pub(crate) fn unused_by(protocol: RouteProtocol) -> Option<UnusedFields> {
     match protocol {
         RouteProtocol::Stream | RouteProtocol::Passthrough => {
-            Some((&[HTTP_FIELDS], "TLS and TCP routes carry no requests"))
+            Some(UnusedFields { lists: &[HTTP_FIELDS], reason: "TLS and TCP routes carry no requests" })
         }
-        RouteProtocol::Datagrams => {
-            Some((&[HTTP_FIELDS, TCP_FIELDS], "UDP routes carry neither requests nor connections"))
-        }
-        RouteProtocol::Grpc => Some((&[&["http1"]], "gRPC uses HTTP/2")),
+        RouteProtocol::Datagrams => Some(UnusedFields {
+            lists: &[HTTP_FIELDS, TCP_FIELDS],
+            reason: "UDP routes carry neither requests nor connections",
+        }),
+        RouteProtocol::Grpc => Some(UnusedFields { lists: &[&["http1"]], reason: "gRPC uses HTTP/2" }),
         RouteProtocol::Http => None,
     }
 }
 
 /// Removes the settings that mean nothing for a kind of route.
 pub(super) fn remove_unused_fields(settings: &mut Value, kind: Kind) {
-    let lists = unused_by(RouteProtocol::for_kind(kind)).map_or(&[][..], |(lists, _)| lists);
-    lists.iter().copied().flatten().for_each(|field| remove_field(settings, field));
+    let Some(unused) = unused_by(RouteProtocol::for_kind(kind)) else { return };
+    for field in unused.lists.iter().copied().flatten() {
+        remove_field(settings, field);
+    }
 }
 
-/// Removes a field by its dotted path, and the blocks that this leaves empty.
+/// Removes a field by its path, `name` or `block.name`. A block that this leaves empty is removed too.
 fn remove_field(block: &mut Value, path: &str) {
     let Some(fields) = block.as_object_mut() else { return };
-    let Some((name, rest)) = path.split_once('.') else { return drop(fields.remove(path)) };
-    let Some(inner) = fields.get_mut(name).filter(|inner| inner.get(rest).is_some()) else { return };
+    let Some((name, rest)) = path.split_once('.') else {
+        fields.remove(path);
+        return;
+    };
+
+    let Some(inner) = fields.get_mut(name) else { return };
+    // A block that was empty before stays.
+    if inner.get(rest).is_none() {
+        return;
+    }
     remove_field(inner, rest);
     if inner.as_object().is_some_and(Map::is_empty) {
         fields.remove(name);

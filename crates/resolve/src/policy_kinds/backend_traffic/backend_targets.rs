@@ -1,7 +1,8 @@
 //! Applies the BackendTrafficPolicies that target a Service or a Backend.
 //!
 //! Such a policy is merged over that of the whole Gateway, and configures one cluster for all rules that forward to the
-//! backend. A rule keeps its own cluster if a policy on it, its route, its listener or its ListenerSet has cluster settings.
+//! backend. A rule keeps its own cluster if a policy on the rule, its route, its listener or its ListenerSet has cluster
+//! settings.
 //!
 //! Source: Envoy Gateway's `mergeBackends`, which is always on here.
 
@@ -24,72 +25,86 @@ use crate::references::policy_targets::{self, winner};
 
 const KIND: Kind = Kind::BackendTrafficPolicy;
 
-/// Applies the policies of a rule's backends on one listener. It runs before the rule's own policy, which leaves those backends alone.
+/// Applies the policies of a rule's backends on one listener. It runs before the rule's own policy, which then leaves
+/// those backends alone.
 pub(crate) struct BackendPolicyApplier<'a> {
     place: &'a RoutePlace<'a>,
-    /// The policy of each backend that has one, by the backend's position.
+    /// The policy of each backend that has one, with the backend's index in the rule.
     policies: Vec<(usize, ObjectKey)>,
-    /// Those that are in effect.
+    /// The policies that have taken effect, each merged over the Gateway's.
     applied: Vec<PolicyStack>,
 }
 
 impl<'a> BackendPolicyApplier<'a> {
-    /// `None` if no backend has a policy.
+    /// The applier for a rule with these backends. `None` if no usable backend has a policy.
     pub(crate) fn new(place: &'a RoutePlace<'a>, backends: &[WeightedBackend]) -> Option<Self> {
-        let usable = backends.iter().enumerate().filter(|(_, backend)| backend.cluster().is_some());
-        let policies: Vec<_> = usable
-            .filter_map(|(index, backend)| Some((index, policy_of(place.view, &backend.origin)?)))
-            .collect();
-        (!policies.is_empty()).then_some(BackendPolicyApplier { place, policies, applied: Vec::new() })
+        let mut policies = Vec::new();
+        for (index, backend) in backends.iter().enumerate() {
+            if backend.cluster().is_some()
+                && let Some(policy) = backend_policy(place.view, &backend.origin)
+            {
+                policies.push((index, policy));
+            }
+        }
+        if policies.is_empty() {
+            return None;
+        }
+        Some(BackendPolicyApplier { place, policies, applied: Vec::new() })
     }
 
-    /// `of_rule` is the BackendTrafficPolicy of the rule itself.
-    pub(crate) fn rule(
+    /// Applies the policies to a rule's backends, if the rule still forwards. `rule_policy` is the BackendTrafficPolicy of
+    /// the rule itself.
+    pub(crate) fn apply_to_rule(
         &mut self,
         rule: &mut Rule,
-        of_rule: Option<&AppliedPolicy>,
+        rule_policy: Option<&AppliedPolicy>,
         effects: &mut PolicyEffects,
     ) {
         if let Action::Forward(forward) = &mut rule.action {
-            self.backends(&mut forward.backends, of_rule, effects);
+            self.apply(&mut forward.backends, rule_policy, effects);
         }
     }
 
-    pub(crate) fn l4_route(
+    /// Applies the policies to an L4 route's backends. `rule_policy` is the BackendTrafficPolicy of the route's rule.
+    pub(crate) fn apply_to_l4(
         &mut self,
         route: &mut L4Route,
-        of_rule: Option<&AppliedPolicy>,
+        rule_policy: Option<&AppliedPolicy>,
         effects: &mut PolicyEffects,
     ) {
-        self.backends(&mut route.backends, of_rule, effects);
+        self.apply(&mut route.backends, rule_policy, effects);
     }
 
-    fn backends(
+    /// Points each backend at the cluster that its policy configures, unless the rule has cluster settings of its own. A
+    /// backend whose policy is invalid fails.
+    fn apply(
         &mut self,
         backends: &mut [WeightedBackend],
-        of_rule: Option<&AppliedPolicy>,
+        rule_policy: Option<&AppliedPolicy>,
         effects: &mut PolicyEffects,
     ) {
         let view = self.place.view;
-        let of_gateway = gateway_policy(view, KIND, &self.place.gateway);
-        let in_effect = of_rule.into_iter().flat_map(|applied| PolicyStack::from_applied(applied).policies());
-        let mut more_specific = in_effect.filter(|policy| Some(policy) != of_gateway.as_ref());
-        let rule_has_clusters = more_specific.any(|policy| has_cluster_settings(view, &policy));
+        let gateway_policy = gateway_policy(view, KIND, &self.place.gateway);
+        let rule_overrides = rule_policy
+            .is_some_and(|applied| overrides_backend_policies(view, applied, gateway_policy.as_ref()));
         effects.has_applied = true;
+
         for (index, policy) in &self.policies {
             let Some(backend) = backends.get_mut(*index) else { continue };
-            let is_overridden =
-                rule_has_clusters || backend.cluster().is_some_and(|key| key.variant.is_some());
-            let backend_origin = backend.origin.clone();
-            effects.backend_policies.insert(BackendPolicyUse { backend: backend_origin, is_overridden });
+            // A backend that already has a variant of its cluster, such as one from an Ingress's annotations, keeps it.
+            let is_overridden = rule_overrides || backend.cluster().is_some_and(|key| key.variant.is_some());
+            effects
+                .backend_policies
+                .insert(BackendPolicyUse { backend: backend.origin.clone(), is_overridden });
             if is_overridden {
                 continue;
             }
-            let stack = PolicyStack::new(policy, of_gateway.as_ref());
+
+            let stack = PolicyStack::new(policy, gateway_policy.as_ref());
             let mut applier = TrafficApplier { place: self.place, effects };
             match applier.settings(&stack) {
                 Ok(settings) => {
-                    let variant = Variant::of_backend(&stack, &settings.traffic, self.place);
+                    let variant = Variant::for_backend(&stack, &settings.traffic, self.place);
                     applier.use_variant(backend, &variant, &settings);
                 }
                 Err(failure) => {
@@ -103,30 +118,32 @@ impl<'a> BackendPolicyApplier<'a> {
         }
     }
 
-    /// Adds the policies that were applied to the provenance of the rule's own.
+    /// Adds the policies that were applied, and their fields, to the rule's record of where its settings came from.
     pub(crate) fn record(self, provenance: &mut Option<Arc<EffectivePolicy>>) {
         for stack in self.applied {
-            let own = self.place.view.get(&BackendProvenance { stack });
-            let Some(all) = provenance.as_mut().map(Arc::make_mut) else {
-                *provenance = Some(own);
+            let from_backend = self.place.view.get(&BackendProvenance { stack });
+            let Some(combined) = provenance.as_mut().map(Arc::make_mut) else {
+                *provenance = Some(from_backend);
                 continue;
             };
-            for policy in &own.policies {
-                if !all.policies.contains(policy) {
-                    all.policies.push(policy.clone());
+
+            for policy in &from_backend.policies {
+                if !combined.policies.contains(policy) {
+                    combined.policies.push(policy.clone());
                 }
             }
-            all.fields.extend(own.fields.iter().cloned());
-            all.fields.sort_by_key(|field| Arc::clone(&field.path));
+            combined.fields.extend(from_backend.fields.iter().cloned());
+            combined.fields.sort_by_key(|field| Arc::clone(&field.path));
         }
     }
 }
 
-/// The policy on a backend. One that admission rejects has no effect: it cannot hold a protection.
-fn policy_of(view: &View<'_>, backend: &Origin) -> Option<ObjectKey> {
+/// The policy that applies to a backend. A policy that admission has rejected is ignored: it cannot hold a protection, so
+/// nothing has to fail closed.
+fn backend_policy(view: &View<'_>, backend: &Origin) -> Option<ObjectKey> {
     let kind = [Kind::Service, Kind::Backend].into_iter().find(|kind| kind.as_str() == &*backend.kind)?;
     let object = ObjectKey::new(kind, &backend.namespace, Arc::clone(&backend.name));
-    // Most backends have none, and need no query.
+    // Most backends have no policy, and need no query.
     if view.attached(KIND, &object).is_empty() {
         return None;
     }
@@ -134,15 +151,24 @@ fn policy_of(view: &View<'_>, backend: &Origin) -> Option<ObjectKey> {
         .filter(|policy| view.object(policy).is_some())
 }
 
-fn has_cluster_settings(view: &View<'_>, policy: &ObjectKey) -> bool {
-    let resolved = view.get(&SettingsOf { stack: PolicyStack::new(policy, None) });
-    resolved
-        .settings
-        .as_ref()
-        .is_ok_and(|settings| !settings.traffic.is_default() || settings.routing.is_some())
+/// Whether a rule's policy has cluster settings, apart from those that it inherits from the whole Gateway's policy.
+fn overrides_backend_policies(
+    view: &View<'_>,
+    rule_policy: &AppliedPolicy,
+    gateway_policy: Option<&ObjectKey>,
+) -> bool {
+    let policies = PolicyStack::from_applied(rule_policy).policies();
+    policies.iter().any(|policy| Some(policy) != gateway_policy && has_cluster_settings(view, policy))
 }
 
-/// Query: the fields that a backend's own policy sets.
+/// Whether a policy, taken by itself, is valid and sets anything about clusters.
+fn has_cluster_settings(view: &View<'_>, policy: &ObjectKey) -> bool {
+    let resolved = view.get(&SettingsOf { stack: PolicyStack::new(policy, None) });
+    let Ok(settings) = &resolved.settings else { return false };
+    !settings.traffic.is_default() || settings.routing.is_some()
+}
+
+/// Query: the fields that a backend's own policy sets, without those that it inherits from the Gateway's policy.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 struct BackendProvenance {
     stack: PolicyStack,
@@ -152,12 +178,12 @@ impl Query for BackendProvenance {
     type Value = EffectivePolicy;
 
     fn compute(&self, view: &View<'_>) -> EffectivePolicy {
-        let effective =
-            CombinedSpec::of(view, &self.stack).map(|combined| combined.spec.settings()).unwrap_or_default();
-        let mut all = provenance(view, &effective, &self.stack.policies(), &[]);
-        let own = origin(&self.stack.policy);
-        all.fields.retain(|field| field.origin == own);
-        all.policies = vec![own];
-        all
+        let effective = CombinedSpec::effective_settings(view, &self.stack);
+        let mut effective_policy = provenance(view, &effective, &self.stack.policies(), &[]);
+
+        let backend_policy = origin(&self.stack.policy);
+        effective_policy.fields.retain(|field| field.origin == backend_policy);
+        effective_policy.policies = vec![backend_policy];
+        effective_policy
     }
 }

@@ -1,4 +1,5 @@
-//! The spec that results from the BackendTrafficPolicies of a [`PolicyStack`].
+//! The spec that results from the BackendTrafficPolicies of a [`PolicyStack`]: the most specific policy, the parent that
+//! it is merged into, and for an L4 route the wider policies that it falls back on.
 
 use std::sync::Arc;
 
@@ -6,6 +7,7 @@ use portcullis_api::ObjectKey;
 use portcullis_api::backend_traffic_policy::BackendTrafficPolicySpec;
 use portcullis_api::cluster_settings::ClusterSettings;
 use portcullis_api::policy::BackendTrafficPolicy;
+use serde_json::Value;
 
 use crate::attachment::policy_attachment::{PolicyStack, merge_error};
 use crate::base::finding::Finding;
@@ -15,35 +17,61 @@ use crate::base::view::View;
 pub(super) struct CombinedSpec<'s> {
     pub(super) spec: BackendTrafficPolicySpec,
     /// The most specific policy.
-    pub(super) own: (&'s ObjectKey, Arc<BackendTrafficPolicy>),
+    pub(super) own: WrittenPolicy<'s>,
     /// The policy that `own` is merged into.
-    pub(super) parent: Option<(&'s ObjectKey, Arc<BackendTrafficPolicy>)>,
+    pub(super) parent: Option<WrittenPolicy<'s>>,
+}
+
+/// One policy of a stack, as it is written.
+pub(super) struct WrittenPolicy<'s> {
+    pub(super) key: &'s ObjectKey,
+    object: Arc<BackendTrafficPolicy>,
+}
+
+impl<'s> WrittenPolicy<'s> {
+    /// Reads a policy. It is an error if the store lacks it, as after admission has rejected it.
+    fn read(view: &View<'_>, key: &'s ObjectKey) -> Result<WrittenPolicy<'s>, Finding> {
+        match view.backend_traffic_policy(key) {
+            Some(object) => Ok(WrittenPolicy { key, object }),
+            None => Err(merge_error(format_args!("{key} is invalid"))),
+        }
+    }
+
+    pub(super) fn spec(&self) -> &BackendTrafficPolicySpec {
+        &self.object.spec
+    }
 }
 
 impl<'s> CombinedSpec<'s> {
-    pub(super) fn of(view: &View<'_>, stack: &'s PolicyStack) -> Result<CombinedSpec<'s>, Finding> {
-        let read = |key| {
-            let policy = view
-                .backend_traffic_policy(key)
-                .ok_or_else(|| merge_error(format_args!("{key} is invalid")))?;
-            Ok((key, policy))
+    /// Reads the policies of a stack, and merges them. It is an error if the policy or its parent is invalid, or if they
+    /// do not merge.
+    pub(super) fn for_stack(view: &View<'_>, stack: &'s PolicyStack) -> Result<CombinedSpec<'s>, Finding> {
+        let own = WrittenPolicy::read(view, &stack.policy)?;
+        let parent = match &stack.merged_into {
+            Some(key) => Some(WrittenPolicy::read(view, key)?),
+            None => None,
         };
-        let own = read(&stack.policy)?;
-        let parent = stack.merged_into.as_ref().map(read).transpose()?;
+
         let mut spec = match &parent {
-            Some((_, parent)) => own.1.spec.merged_over(&parent.spec).map_err(merge_error)?,
-            None => own.1.spec.clone(),
+            Some(parent) => own.spec().merged_over(parent.spec()).map_err(merge_error)?,
+            None => own.spec().clone(),
         };
         for wider in stack.fallbacks.iter().filter_map(|key| view.backend_traffic_policy(key)) {
-            fill(&mut spec.cluster, wider.spec.cluster.clone());
+            fill_missing_blocks(&mut spec.cluster, wider.spec.cluster.clone());
             spec.routing_type = spec.routing_type.or_else(|| wider.spec.routing_type.clone());
         }
         Ok(CombinedSpec { spec, own, parent })
     }
+
+    /// The settings of a stack as JSON. Null if its policies do not combine.
+    pub(super) fn effective_settings(view: &View<'_>, stack: &PolicyStack) -> Value {
+        CombinedSpec::for_stack(view, stack).map(|combined| combined.spec.settings()).unwrap_or_default()
+    }
 }
 
-/// Takes each block of settings that `own` lacks from a wider policy. Blocks for HTTP only are left out.
-fn fill(own: &mut ClusterSettings, wider: ClusterSettings) {
+/// Takes each block of settings that `own` lacks from a wider policy. Only L4 routes fall back like this, so the blocks
+/// for HTTP are left out.
+fn fill_missing_blocks(own: &mut ClusterSettings, wider: ClusterSettings) {
     own.circuit_breaker = own.circuit_breaker.take().or(wider.circuit_breaker);
     own.connection = own.connection.take().or(wider.connection);
     own.dns = own.dns.take().or(wider.dns);

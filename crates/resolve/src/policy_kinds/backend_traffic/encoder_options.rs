@@ -1,5 +1,6 @@
-//! Converts the settings of a compressor. Those that would give each response tens of MiB, or a proxy's thread for long, are
-//! lowered.
+//! Converts the settings of a compressor's encoder.
+//!
+//! The proxy is shared, so a setting is lowered if it would cost each response tens of MiB, or keep a thread busy for long.
 
 use portcullis_api::FieldPath;
 use portcullis_api::compressor::{
@@ -10,28 +11,34 @@ use portcullis_model::{ContentCoding, EncoderOptions, EncoderStrategy};
 
 use crate::base::validator::Validator;
 
-/// The settings that the entry at `path` has for its coding.
+/// The encoder settings that the entry at `path` has for its coding.
 pub(super) fn encoder_options(
     validator: &mut Validator<'_>,
     path: &FieldPath,
     coding: ContentCoding,
     entry: &Compression,
 ) -> EncoderOptions {
-    let options = match coding {
-        ContentCoding::Gzip => entry.gzip.as_ref().map(|it| gzip(validator, &path.field("gzip"), it)),
-        ContentCoding::Brotli => entry.brotli.as_ref().map(|it| brotli(validator, &path.field("brotli"), it)),
-        ContentCoding::Zstd => entry.zstd.as_ref().map(|it| zstd(validator, &path.field("zstd"), it)),
-    };
-    options.unwrap_or_default()
+    match (coding, entry) {
+        (ContentCoding::Gzip, Compression { gzip: Some(settings), .. }) => {
+            gzip(validator, &path.field("gzip"), settings)
+        }
+        (ContentCoding::Brotli, Compression { brotli: Some(settings), .. }) => {
+            brotli(validator, &path.field("brotli"), settings)
+        }
+        (ContentCoding::Zstd, Compression { zstd: Some(settings), .. }) => {
+            zstd(validator, &path.field("zstd"), settings)
+        }
+        _ => EncoderOptions::default(),
+    }
 }
 
-/// gzip's memory is small at any setting.
+/// Converts gzip's settings. None is lowered, because gzip needs little memory at any setting.
 fn gzip(validator: &mut Validator<'_>, path: &FieldPath, source: &GzipSettings) -> EncoderOptions {
-    let narrow = |value: Option<u32>| u8::try_from(value?).ok();
+    let to_u8 = |value: Option<u32>| u8::try_from(value?).ok();
     EncoderOptions {
-        level: narrow(source.compression_level),
-        window_bits: narrow(source.window_bits),
-        memory_level: narrow(source.memory_level),
+        level: to_u8(source.compression_level),
+        window_bits: to_u8(source.window_bits),
+        memory_level: to_u8(source.memory_level),
         chunk_bytes: source.chunk_size,
         strategy: match &source.compression_strategy {
             None | Some(GzipStrategy::Default) => None,
@@ -69,18 +76,21 @@ fn brotli(validator: &mut Validator<'_>, path: &FieldPath, source: &BrotliSettin
 
 fn zstd(validator: &mut Validator<'_>, path: &FieldPath, source: &ZstdSettings) -> EncoderOptions {
     let level_path = path.field("compressionLevel");
+    let level = at_most(validator, &level_path, source.compression_level, EncoderOptions::MAX_LEVEL);
+    let strategy = match &source.strategy {
+        Some(strategy) => zstd_strategy(validator, &path.field("strategy"), strategy),
+        None => None,
+    };
     EncoderOptions {
-        level: at_most(validator, &level_path, source.compression_level, EncoderOptions::MAX_LEVEL),
+        level,
+        strategy,
         chunk_bytes: source.chunk_size,
         has_checksum: source.enable_checksum == Some(true),
-        strategy: source
-            .strategy
-            .as_ref()
-            .and_then(|it| zstd_strategy(validator, &path.field("strategy"), it)),
         ..EncoderOptions::default()
     }
 }
 
+/// Converts a strategy of Zstandard, and lowers the slow ones. `None` is the encoder's default.
 fn zstd_strategy(
     validator: &mut Validator<'_>,
     path: &FieldPath,
@@ -101,6 +111,7 @@ fn zstd_strategy(
     }
 }
 
+/// An optional setting, lowered to `max` with a warning if it is higher.
 fn at_most(validator: &mut Validator<'_>, path: &FieldPath, value: Option<u32>, max: u8) -> Option<u8> {
     let value = u8::try_from(value?).unwrap_or(u8::MAX);
     if value > max {

@@ -8,14 +8,13 @@ use portcullis_api::backend_traffic_policy::BackendTrafficPolicySpec;
 use portcullis_api::backend_traffic_policy::rate_limit::{
     self as api, CostSource, RateLimitHeaders, RateLimitType,
 };
-use portcullis_api::policy::BackendTrafficPolicy;
 use portcullis_api::{FieldPath, ObjectKey};
 use portcullis_model::{
     Filter, GlobalRateLimit, GlobalRateLimitRule, LocalRateLimit, MetadataKey, RateLimitCost, RateLimitRule,
     RateLimitUnit,
 };
 
-use super::combined_spec::CombinedSpec;
+use super::combined_spec::{CombinedSpec, WrittenPolicy};
 use crate::base::causes::RATE_LIMIT_SERVICE_MISSING;
 use crate::base::origin::origin;
 use crate::base::validator::Validator;
@@ -32,37 +31,68 @@ struct WrittenRule<'s> {
     index: usize,
 }
 
-/// Both kinds of limits apply, unless the deprecated `type` selects one.
+/// The filters for `rateLimit`. Both the local and the global limit apply, unless the deprecated `type` selects one.
 pub(super) fn filters(
     validator: &mut Validator<'_>,
     path: &FieldPath,
     combined: &CombinedSpec<'_>,
 ) -> Vec<Filter> {
     let Some(source) = &combined.spec.rate_limit else { return Vec::new() };
-    let api::RateLimit { limit_type, local: local_limit, global: global_limit } = source;
-    let mut applies = |field, own_type, is_set: bool| match limit_type {
-        None => is_set,
-        Some(RateLimitType::Other(other)) => validator.unknown::<()>(&path.field("type"), other).is_some(),
-        Some(selected) if *selected == own_type => {
-            validator.required(&path.field(field), is_set.then_some(())).is_some()
-        }
-        Some(selected) => {
-            if is_set {
-                validator.ignored(&path.field(field), format_args!("type is {selected}"));
-            }
-            false
-        }
-    };
-    let has_local = applies("local", RateLimitType::Local, local_limit.is_some());
-    let has_global = applies("global", RateLimitType::Global, global_limit.is_some());
+    let api::RateLimit { limit_type, local, global } = source;
+    let local_block = Block { field: "local", limit_type: RateLimitType::Local, is_set: local.is_some() };
+    let global_block = Block { field: "global", limit_type: RateLimitType::Global, is_set: global.is_some() };
+    let has_local = local_block.applies(validator, path, limit_type.as_ref());
+    let has_global = global_block.applies(validator, path, limit_type.as_ref());
+
     let mut filters = Vec::new();
     if has_local {
-        filters.extend(local(validator, &path.fields("local.rules"), &written_rules(combined, local_rules)));
+        let rules = written_rules(combined, local_rules);
+        filters.extend(local_filter(validator, &path.fields("local.rules"), &rules));
     }
     if has_global {
-        filters.extend(global(validator, &path.field("global"), &written_rules(combined, global_rules)));
+        let rules = written_rules(combined, global_rules);
+        filters.extend(global_filters(validator, &path.field("global"), &rules));
     }
     filters
+}
+
+/// The block `local` or `global` of `rateLimit`.
+struct Block {
+    field: &'static str,
+    /// The value of `type` that selects the block.
+    limit_type: RateLimitType,
+    is_set: bool,
+}
+
+impl Block {
+    /// Whether the block is in effect, given the `selected` type. Reports a block that is selected but missing, or is set
+    /// but not selected.
+    fn applies(
+        &self,
+        validator: &mut Validator<'_>,
+        path: &FieldPath,
+        selected: Option<&RateLimitType>,
+    ) -> bool {
+        match selected {
+            None => self.is_set,
+            Some(RateLimitType::Other(other)) => {
+                validator.unknown::<()>(&path.field("type"), other);
+                false
+            }
+            Some(selected) if *selected == self.limit_type => {
+                if !self.is_set {
+                    validator.required::<()>(&path.field(self.field), None);
+                }
+                self.is_set
+            }
+            Some(selected) => {
+                if self.is_set {
+                    validator.ignored(&path.field(self.field), format_args!("type is {selected}"));
+                }
+                false
+            }
+        }
+    }
 }
 
 fn local_rules(spec: &BackendTrafficPolicySpec) -> &[api::RateLimitRule] {
@@ -73,67 +103,85 @@ fn global_rules(spec: &BackendTrafficPolicySpec) -> &[api::RateLimitRule] {
     spec.rate_limit.as_ref().and_then(|limit| limit.global.as_ref()).map_or(&[], |global| &global.rules)
 }
 
+/// Selects the local or the global rules of a spec.
+type RuleList = fn(&BackendTrafficPolicySpec) -> &[api::RateLimitRule];
+
 /// Traces each rule of the merged spec back to its policy. A merged list has some or all of the parent's rules in their
 /// order, and then all of the policy's own.
-fn written_rules<'s>(
-    combined: &'s CombinedSpec<'_>,
-    rules_of: fn(&BackendTrafficPolicySpec) -> &[api::RateLimitRule],
-) -> Vec<WrittenRule<'s>> {
-    let written = |(key, policy): &'s (&ObjectKey, Arc<BackendTrafficPolicy>)| {
-        let rules = rules_of(&policy.spec).iter().enumerate();
-        rules.map(move |(index, source)| WrittenRule { source, policy: key, index })
-    };
-    let merged = rules_of(&combined.spec);
-    let inherited = merged.len().saturating_sub(rules_of(&combined.own.1.spec).len());
-    let mut of_parent = combined.parent.iter().flat_map(written);
-    let inherited =
-        merged.iter().take(inherited).filter_map(|rule| of_parent.find(|other| other.source == rule));
-    inherited.chain(written(&combined.own)).collect()
+fn written_rules<'s>(combined: &'s CombinedSpec<'_>, list: RuleList) -> Vec<WrittenRule<'s>> {
+    let merged = list(&combined.spec);
+    let inherited_count = merged.len().saturating_sub(list(combined.own.spec()).len());
+    let mut rules = Vec::with_capacity(merged.len());
+
+    if let Some(parent) = &combined.parent {
+        // Each search goes on from the previous match, so that equal rules get different indexes.
+        let mut parent_rules = rules_as_written(parent, list);
+        for inherited in merged.iter().take(inherited_count) {
+            rules.extend(parent_rules.find(|written| written.source == inherited));
+        }
+    }
+    rules.extend(rules_as_written(&combined.own, list));
+    rules
 }
 
-fn local(validator: &mut Validator<'_>, path: &FieldPath, written: &[WrittenRule<'_>]) -> Option<Filter> {
-    let rules = validator.each(path, written, |validator, path, written| {
-        let source = written.source;
-        let global_only = [("cost", source.cost.is_some()), ("shared", source.shared == Some(true))];
-        for (field, _) in global_only.into_iter().filter(|(_, is_set)| *is_set) {
-            validator.ignored(&path.fields(field), "it applies to global rate limits only");
-        }
-        rule(validator, path, written)
-    });
+fn rules_as_written<'s>(
+    policy: &'s WrittenPolicy<'_>,
+    list: RuleList,
+) -> impl Iterator<Item = WrittenRule<'s>> {
+    let key = policy.key;
+    list(policy.spec()).iter().enumerate().map(move |(index, source)| WrittenRule {
+        source,
+        policy: key,
+        index,
+    })
+}
+
+/// The filter for the local rules. `None` if there are none, or they do not fit together.
+fn local_filter(
+    validator: &mut Validator<'_>,
+    path: &FieldPath,
+    written: &[WrittenRule<'_>],
+) -> Option<Filter> {
+    let rules = validator.each(path, written, local_rule);
+
     let mut defaults = rules.iter().filter(|rule| rule.selector.is_empty());
-    let default_unit = defaults.next().map_or(1, |rule| rule.unit.duration().as_secs());
+    let default_rule = defaults.next();
     if defaults.next().is_some() {
         return validator.invalid(path, "at most one rule may be without clientSelectors");
     }
-    if !rules.iter().all(|rule| rule.unit.duration().as_secs().is_multiple_of(default_unit)) {
+
+    let default_seconds = default_rule.map_or(1, |rule| rule.unit.duration().as_secs());
+    if !rules.iter().all(|rule| rule.unit.duration().as_secs().is_multiple_of(default_seconds)) {
         return validator
             .invalid(path, "each unit must be a multiple of that of the rule without clientSelectors");
     }
-    (!rules.is_empty()).then_some(Filter::LocalRateLimit(LocalRateLimit { rules }))
+
+    if rules.is_empty() { None } else { Some(Filter::LocalRateLimit(LocalRateLimit { rules })) }
 }
 
-/// One filter for each policy, the inherited first. As in Envoy Gateway, the `x-ratelimit-*` headers then describe the
-/// rules of one policy.
-fn global(validator: &mut Validator<'_>, path: &FieldPath, written: &[WrittenRule<'_>]) -> Vec<Filter> {
-    let rules = validator.each(&path.field("rules"), written, |validator, path, written| {
-        let source = written.source;
-        let mut cost_of = |field, source: Option<&api::CostSpecifier>| {
-            cost(validator, &path.field("cost").field(field), source?)
-        };
-        let request_cost = cost_of("request", source.cost.as_ref().and_then(|cost| cost.request.as_ref()));
-        let response_cost = cost_of("response", source.cost.as_ref().and_then(|cost| cost.response.as_ref()));
-        Some(GlobalRateLimitRule {
-            limit: rule(validator, path, written)?,
-            shared: source.shared == Some(true),
-            request_cost: request_cost.unwrap_or(RateLimitCost::Number(1)),
-            response_cost,
-            limit_metadata: source
-                .limit
-                .from_metadata
-                .as_ref()
-                .map(|entry| metadata_key(&entry.namespace, &entry.key)),
-        })
-    });
+fn local_rule(
+    validator: &mut Validator<'_>,
+    path: &FieldPath,
+    written: &WrittenRule<'_>,
+) -> Option<RateLimitRule> {
+    const GLOBAL_ONLY: &str = "it applies to global rate limits only";
+    if written.source.cost.is_some() {
+        validator.ignored(&path.fields("cost"), GLOBAL_ONLY);
+    }
+    if written.source.shared == Some(true) {
+        validator.ignored(&path.fields("shared"), GLOBAL_ONLY);
+    }
+    rule(validator, path, written)
+}
+
+/// The filters for the global rules: one for each policy, the inherited first. As in Envoy Gateway, the `x-ratelimit-*`
+/// headers then describe the rules of one policy.
+fn global_filters(
+    validator: &mut Validator<'_>,
+    path: &FieldPath,
+    written: &[WrittenRule<'_>],
+) -> Vec<Filter> {
+    let rules = validator.each(&path.field("rules"), written, global_rule);
     let Some(service) = &validator.view.engine().rate_limit_service else {
         validator.report(
             &RATE_LIMIT_SERVICE_MISSING,
@@ -142,17 +190,50 @@ fn global(validator: &mut Validator<'_>, path: &FieldPath, written: &[WrittenRul
         );
         return Vec::new();
     };
-    let (timeout, fail_closed) = (service.timeout, service.fail_closed);
-    let filter = |rules: &[GlobalRateLimitRule]| {
-        let (cluster, rules) = (rate_limit_cluster(), rules.to_vec());
-        Filter::GlobalRateLimit(Box::new(GlobalRateLimit { cluster, timeout, fail_closed, rules }))
-    };
-    rules.chunk_by(|one, next| one.limit.policy == next.limit.policy).map(filter).collect()
+
+    let mut filters = Vec::new();
+    for policy_rules in rules.chunk_by(|one, next| one.limit.policy == next.limit.policy) {
+        filters.push(Filter::GlobalRateLimit(Box::new(GlobalRateLimit {
+            cluster: rate_limit_cluster(),
+            timeout: service.timeout,
+            fail_closed: service.fail_closed,
+            rules: policy_rules.to_vec(),
+        })));
+    }
+    filters
 }
 
+fn global_rule(
+    validator: &mut Validator<'_>,
+    path: &FieldPath,
+    written: &WrittenRule<'_>,
+) -> Option<GlobalRateLimitRule> {
+    let source = written.source;
+    let mut request_cost = None;
+    let mut response_cost = None;
+    if let Some(costs) = &source.cost {
+        if let Some(request) = &costs.request {
+            request_cost = cost(validator, &path.field("cost").field("request"), request);
+        }
+        if let Some(response) = &costs.response {
+            response_cost = cost(validator, &path.field("cost").field("response"), response);
+        }
+    }
+
+    let limit_metadata = source.limit.from_metadata.as_ref();
+    Some(GlobalRateLimitRule {
+        limit: rule(validator, path, written)?,
+        shared: source.shared == Some(true),
+        request_cost: request_cost.unwrap_or(RateLimitCost::Number(1)),
+        response_cost,
+        limit_metadata: limit_metadata.map(|entry| metadata_key(&entry.namespace, &entry.key)),
+    })
+}
+
+/// Converts what local and global rules have in common.
 fn rule(validator: &mut Validator<'_>, path: &FieldPath, written: &WrittenRule<'_>) -> Option<RateLimitRule> {
     let WrittenRule { source, policy, index } = *written;
-    // `global` reads the skipped fields.
+    // `global_rule` reads the skipped fields.
     let api::RateLimitRule { client_selectors, limit, cost: _, shared: _, shadow_mode, rate_limit_headers } =
         source;
     Some(RateLimitRule {

@@ -15,48 +15,56 @@ use super::combined_spec::CombinedSpec;
 use crate::base::validator::Validator;
 use crate::references::custom_response::custom_response;
 
-/// An inherited list refers to ConfigMaps in the namespace of the policy that it is written in.
+/// The filter for `responseOverride`. `None` if it has no valid entry.
 pub(super) fn filter(
     validator: &mut Validator<'_>,
     path: &FieldPath,
     combined: &CombinedSpec<'_>,
 ) -> Option<Filter> {
-    let is_inherited = combined.own.1.spec.response_override.is_empty();
-    let (author, _) = combined.parent.as_ref().filter(|_| is_inherited).unwrap_or(&combined.own);
+    // An inherited list refers to ConfigMaps in the namespace of the policy that it is written in.
+    let is_inherited = combined.own.spec().response_override.is_empty();
+    let author = match &combined.parent {
+        Some(parent) if is_inherited => parent.key,
+        _ => combined.own.key,
+    };
+
     let rules = validator.each(path, &combined.spec.response_override, |validator, path, source| {
-        rule(validator, path, &author.namespace, source)
+        override_rule(validator, path, &author.namespace, source)
     });
-    (!rules.is_empty()).then_some(Filter::ResponseOverride(ResponseOverride { rules }))
+    if rules.is_empty() { None } else { Some(Filter::ResponseOverride(ResponseOverride { rules })) }
 }
 
-fn rule(
+/// Converts one entry. Its ConfigMaps are looked up in `namespace`.
+fn override_rule(
     validator: &mut Validator<'_>,
     path: &FieldPath,
     namespace: &Arc<str>,
     source: &api::ResponseOverride,
 ) -> Option<OverrideRule> {
     let api::ResponseMatch { status_codes, request_headers, response_headers } = &source.response_match;
-    let statuses = validator.each(&path.fields("match.statusCodes"), status_codes, statuses);
-    let request_headers = validator.each(&path.fields("match.requestHeaders"), request_headers, header);
-    let headers = validator.each(&path.fields("match.responseHeaders"), response_headers, header);
-    let action = match &source.redirect {
-        Some(source) => OverrideAction::Redirect(redirect(validator, &path.field("redirect"), source)?),
-        None => {
-            let path = path.field("response");
-            let response = validator.required(&path, source.response.as_ref())?;
-            OverrideAction::Respond(custom_response(validator, &path, namespace, response))
-        }
+    let statuses = validator.each(&path.fields("match.statusCodes"), status_codes, status_range);
+    let request_headers =
+        validator.each(&path.fields("match.requestHeaders"), request_headers, header_condition);
+    let headers = validator.each(&path.fields("match.responseHeaders"), response_headers, header_condition);
+
+    let action = if let Some(target) = &source.redirect {
+        OverrideAction::Redirect(redirect(validator, &path.field("redirect"), target)?)
+    } else {
+        let path = path.field("response");
+        let response = validator.required(&path, source.response.as_ref())?;
+        OverrideAction::Respond(custom_response(validator, &path, namespace, response))
     };
-    let source = match &source.source {
+
+    let response_source = match &source.source {
         None | Some(api::ResponseSource::All) => ResponseSource::All,
         Some(api::ResponseSource::Local) => ResponseSource::Local,
         Some(api::ResponseSource::Backend) => ResponseSource::Backend,
         Some(api::ResponseSource::Other(other)) => return validator.unknown(&path.field("source"), other),
     };
-    Some(OverrideRule { statuses, headers, request_headers, source, action })
+    Some(OverrideRule { statuses, headers, request_headers, source: response_source, action })
 }
 
-fn header(
+fn header_condition(
     validator: &mut Validator<'_>,
     path: &FieldPath,
     source: &api::ResponseHeaderMatch,
@@ -66,18 +74,22 @@ fn header(
 }
 
 /// Removes the overrides that test a header into which the rule puts a credential or a token. Whether they match would
-/// reveal it, byte by byte.
+/// reveal the secret, byte by byte.
 pub(super) fn hide_secret_headers(rule: &mut Rule) {
-    let secret: Vec<String> = rule.secret_headers().map(str::to_owned).collect();
-    let is_secret = |(name, _): &(HeaderName, StringMatch)| secret.iter().any(|it| it == name.as_str());
+    let secret_headers: Vec<String> = rule.secret_headers().map(str::to_owned).collect();
     for filter in &mut rule.filters {
         if let Filter::ResponseOverride(overrides) = filter {
-            overrides.rules.retain(|one| !one.request_headers.iter().any(is_secret));
+            overrides.rules.retain(|entry| !tests_any_header(entry, &secret_headers));
         }
     }
 }
 
-fn statuses(
+fn tests_any_header(entry: &OverrideRule, names: &[String]) -> bool {
+    entry.request_headers.iter().any(|(tested, _)| names.iter().any(|name| name == tested.as_str()))
+}
+
+/// Converts a single status, or a range of them.
+fn status_range(
     validator: &mut Validator<'_>,
     path: &FieldPath,
     source: &api::StatusCodeMatch,
@@ -89,8 +101,11 @@ fn statuses(
         }
         StatusMatchType::Other(other) => return validator.unknown(&path.field("type"), other),
     };
+
     let (start, end) = validator.required(&path, bounds)?;
-    Some(validator.integer(&path, start, 0..=999)?..=validator.integer(&path, end, 0..=999)?)
+    let first = validator.integer(&path, start, 0..=999)?;
+    let last = validator.integer(&path, end, 0..=999)?;
+    Some(first..=last)
 }
 
 fn redirect(
@@ -105,16 +120,23 @@ fn redirect(
     if let Some(Scheme::Other(other)) = &source.scheme {
         return validator.unknown(&path.field("scheme"), other);
     }
-    let full_path = full_path.and_then(|text| {
-        let path = path.fields("path.replaceFullPath");
-        ReplacementPath::new(text)
-            .or_else(|| validator.invalid(&path, format_args!("{text:?} is not a valid path")))
-    });
+
+    let mut replacement = None;
+    if let Some(text) = full_path {
+        replacement = ReplacementPath::new(text);
+        if replacement.is_none() {
+            validator.invalid::<()>(
+                &path.fields("path.replaceFullPath"),
+                format_args!("{text:?} is not a valid path"),
+            );
+        }
+    }
+
     Some(Redirect {
         scheme: source.scheme.as_ref().map(|scheme| scheme.as_str().into()),
         hostname: source.hostname.as_ref().and_then(|hostname| Hostname::new(hostname.as_str())),
         port: source.port.and_then(|port| validator.integer(&path.field("port"), port, 1..=u16::MAX)),
-        path: full_path.map(PathRewrite::Full),
+        path: replacement.map(PathRewrite::Full),
         status: source.status_code,
     })
 }

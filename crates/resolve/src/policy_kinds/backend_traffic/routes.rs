@@ -1,8 +1,8 @@
 //! Applies BackendTrafficPolicies to a route: adds their filters, timeouts and retries to its rules, and points its
 //! backends at cluster variants, which are clusters with the policy's connection and load balancing settings.
 //!
-//! A wider policy is one with a less specific target. Provenance records which policy set each field, for `explain` and
-//! `status`.
+//! A *wider* policy is one with a less specific target. *Provenance* is the record of which policy set each field, for
+//! `explain` and `status`.
 
 use std::sync::Arc;
 
@@ -34,6 +34,7 @@ pub(crate) struct TrafficApplier<'a> {
 }
 
 impl TrafficApplier<'_> {
+    /// The settings of a stack of policies on this Gateway. If they are invalid, the error is the response to give instead.
     pub(super) fn settings(&self, stack: &PolicyStack) -> Result<Arc<Settings>, Failure> {
         let settings = self.place.view.get(&SettingsOf { stack: stack.clone() }).settings.clone()?;
         match module_error(self.place.view, &settings.traffic, &self.place.gateway) {
@@ -44,23 +45,28 @@ impl TrafficApplier<'_> {
         }
     }
 
-    pub(crate) fn rule(&mut self, mut rule: Rule, applied: AppliedPolicy) -> Rule {
+    /// A rule with its policy applied. If the policy is invalid, the rule fails.
+    pub(crate) fn apply_to_rule(&mut self, mut rule: Rule, applied: AppliedPolicy) -> Rule {
         let stack = PolicyStack::from_applied(&applied);
         rule.options = Some(Arc::new(self.options(&rule, &stack, applied)));
         let settings = match self.settings(&stack) {
             Ok(settings) => settings,
+            // A rule that already fails keeps its own error.
             Err(_) if matches!(rule.action, Action::Fail(_)) => return rule,
             Err(failure) => {
                 self.effects.failed_policies.insert(stack.policy);
                 return Rule { filters: Vec::new(), action: Action::Fail(failure), ..rule };
             }
         };
-        // A rule may have only one, and that of an Ingress comes from its class's ConfigMap.
-        let is_compression = |filter: &Filter| matches!(filter, Filter::Compression(_));
-        rule.filters.retain(|own| !(is_compression(own) && settings.filters.iter().any(is_compression)));
-        rule.filters
-            .extend(settings.filters.iter().filter(|filter| applies_to(filter, &rule.action)).cloned());
+
+        // A rule may have only one compression filter. The policy's replaces the one that an Ingress has from its class.
+        if settings.filters.iter().any(is_compression) {
+            rule.filters.retain(|filter| !is_compression(filter));
+        }
+        let applicable = settings.filters.iter().filter(|filter| applies_to(filter, &rule.action));
+        rule.filters.extend(applicable.cloned());
         hide_secret_headers(&mut rule);
+
         if let Action::Forward(forward) = &mut rule.action {
             self.use_variants(&mut forward.backends, rule.id.index, &stack, &settings);
             self.set_timeouts_and_retry(&mut rule, &settings);
@@ -70,12 +76,10 @@ impl TrafficApplier<'_> {
 
     /// The options that the policy gives a rule, with the provenance of all of the rule's policies.
     fn options(&self, rule: &Rule, stack: &PolicyStack, applied: AppliedPolicy) -> RuleOptions {
-        let resolved = self.place.view.get(&SettingsOf { stack: stack.clone() });
-        let mut options = resolved
-            .settings
-            .as_ref()
-            .map(|settings| RuleOptions::clone(&settings.options))
-            .unwrap_or_default();
+        let mut options = match &self.place.view.get(&SettingsOf { stack: stack.clone() }).settings {
+            Ok(settings) => RuleOptions::clone(&settings.options),
+            Err(_) => RuleOptions::default(),
+        };
         options.effective_policy = Some(self.place.view.get(&Provenance { applied }));
         options.stat_name = options.stat_name.as_ref().map(|pattern| stat_name(pattern, &rule.id));
         if let Some(earlier) = &rule.options {
@@ -84,71 +88,91 @@ impl TrafficApplier<'_> {
         options
     }
 
-    /// A rule's own `timeouts` and `retry` beat the policy's, even a timeout of zero.
+    /// Gives a rule the policy's timeouts and retries, unless it has its own `timeouts` or `retry`.
     fn set_timeouts_and_retry(&self, rule: &mut Rule, settings: &Settings) {
+        // The route is read again, because a timeout of zero counts as set, and the model has none for it.
         let route = self.place.view.http_route(self.place.route);
         let written =
             route.as_ref().and_then(|route| route.spec.rules.get(rule.id.index)?.timeouts.as_deref());
-        if written.is_none_or(|written| written.request.is_none() && written.backend_request.is_none()) {
+        let has_request_timeout = written.is_some_and(|timeouts| timeouts.request.is_some());
+        let has_backend_timeout = written.is_some_and(|timeouts| timeouts.backend_request.is_some());
+
+        if !has_request_timeout && !has_backend_timeout {
             rule.timeouts.request = settings.request_timeout;
         }
-        if let Some(policy) = settings.retry.as_ref().filter(|_| rule.retry.is_none()) {
-            let retry = rule.retry.insert(Box::new(policy.retry.clone()));
-            if written.is_none_or(|written| written.backend_request.is_none()) {
-                rule.timeouts.backend_request = policy.timeout;
-                retry.options.times_only_response_head = policy.timeout.is_some();
+
+        if rule.retry.is_none()
+            && let Some(policy_retry) = &settings.retry
+        {
+            let mut retry = policy_retry.retry.clone();
+            if !has_backend_timeout {
+                rule.timeouts.backend_request = policy_retry.timeout;
+                retry.options.times_only_response_head = policy_retry.timeout.is_some();
             }
+            rule.retry = Some(Box::new(retry));
         }
     }
 
-    /// Settings that the winning policy leaves unset come from the wider policies that it overrides, if those are valid.
-    pub(crate) fn l4_route(&mut self, route: &mut L4Route, applied: AppliedPolicy) {
+    /// Applies a policy to an L4 route. Settings that it leaves unset come from the wider policies that it overrides, if
+    /// those are valid. If the policy itself is invalid, all backends fail.
+    pub(crate) fn apply_to_l4(&mut self, route: &mut L4Route, applied: AppliedPolicy) {
         let mut stack = PolicyStack::from_applied(&applied);
-        let is_valid = |policy: &ObjectKey| self.settings(&PolicyStack::new(policy, None)).is_ok();
-        let (fallbacks, invalid) = applied.overridden.into_iter().partition(is_valid);
+        let (fallbacks, invalid) = applied
+            .overridden
+            .into_iter()
+            .partition(|wider| self.settings(&PolicyStack::new(wider, None)).is_ok());
         stack.fallbacks = fallbacks;
-        let policy =
-            self.place.view.get(&L4Provenance { kind: self.place.route.kind, stack: stack.clone(), invalid });
-        route.effective_policy = Some(policy);
+
+        let provenance = L4Provenance { kind: self.place.route.kind, stack: stack.clone(), invalid };
+        route.effective_policy = Some(self.place.view.get(&provenance));
+
         match self.settings(&stack) {
+            // Only the first rule of an L4 route is served.
             Ok(settings) => self.use_variants(&mut route.backends, 0, &stack, &settings),
             Err(failure) => {
                 self.effects.failed_policies.insert(stack.policy);
-                route.backends.iter_mut().for_each(|backend| backend.target = Target::Fail(failure.clone()));
+                for backend in &mut route.backends {
+                    backend.target = Target::Fail(failure.clone());
+                }
             }
         }
     }
 
+    /// Points each backend of a rule at the variant of its cluster that has the policy's settings.
     fn use_variants(
         &mut self,
         backends: &mut [WeightedBackend],
-        index: usize,
+        rule_index: usize,
         stack: &PolicyStack,
         settings: &Settings,
     ) {
-        let variant = Variant::new(stack, &settings.traffic, self.place, index);
+        let variant = Variant::new(stack, &settings.traffic, self.place, rule_index);
         for backend in backends {
-            if self.use_variant(backend, &variant, settings).is_some_and(|cluster| cluster.policy.is_picked) {
-                self.report_picker_precedence(&backend.origin, index, stack, &settings.traffic);
+            let Some(cluster) = self.use_variant(backend, &variant, settings) else { continue };
+            if cluster.policy.is_picked {
+                self.report_picker_precedence(&backend.origin, rule_index, stack, &settings.traffic);
             }
         }
     }
 
-    /// Points a backend at the variant of its cluster, and returns that. `None` if the backend stays as it is.
+    /// Points a backend at the variant of its cluster, and returns that cluster. `None` if the backend stays as it is.
     pub(super) fn use_variant(
         &mut self,
         backend: &mut WeightedBackend,
         variant: &Variant,
         settings: &Settings,
     ) -> Option<Arc<Cluster>> {
-        // The variant of an Ingress stays, since it may have TLS, and so does that of a backend's own policy.
+        // A backend that already has a variant keeps it. That of an Ingress may have TLS, and that of a backend's own policy
+        // takes precedence.
         let plain = backend.cluster().filter(|key| key.variant.is_none())?;
         let cluster = variant.cluster(self.place.view, settings, plain)?;
+
         if settings.traffic.health_check.is_some()
             && may_reach_blocked_addresses(self.place.view, &cluster.key.endpoints)
         {
             self.effects.skipped_checks.extend(variant.policies());
         }
+
         backend.target = Target::Cluster(cluster.key.clone());
         self.effects.clusters.insert(cluster.key.clone(), Arc::clone(&cluster));
         Some(cluster)
@@ -158,7 +182,7 @@ impl TrafficApplier<'_> {
     fn report_picker_precedence(
         &mut self,
         pool: &Origin,
-        index: usize,
+        rule_index: usize,
         stack: &PolicyStack,
         traffic: &TrafficPolicy,
     ) {
@@ -167,9 +191,10 @@ impl TrafficApplier<'_> {
                 "loadBalancer.{field} of {} does not apply to {pool}, whose endpoint picker chooses the endpoint",
                 stack.policy
             );
-            let path = FieldPath::of("spec").field("rules").index(index);
+            let path = FieldPath::of("spec").field("rules").index(rule_index);
             self.effects.picker_findings.push(Finding::new(&PICKER_TAKES_PRECEDENCE, path, message));
         };
+
         if !traffic.endpoint_override.is_empty() {
             report("endpointOverride");
         }
@@ -179,6 +204,9 @@ impl TrafficApplier<'_> {
     }
 }
 
+fn is_compression(filter: &Filter) -> bool {
+    matches!(filter, Filter::Compression(_))
+}
 /// Whether a policy's filter runs on a rule with this action. As in Envoy Gateway, only forwarded requests are rate
 /// limited. An error response can only be overridden.
 fn applies_to(filter: &Filter, action: &Action) -> bool {
@@ -191,7 +219,7 @@ fn applies_to(filter: &Filter, action: &Action) -> bool {
     }
 }
 
-/// Query: the provenance of the settings of the rules under a policy. The rules share it.
+/// Query: which policy set each field that governs the rules under a policy. All these rules share the result.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 struct Provenance {
     applied: AppliedPolicy,
@@ -202,13 +230,13 @@ impl Query for Provenance {
 
     fn compute(&self, view: &View<'_>) -> EffectivePolicy {
         let stack = PolicyStack::from_applied(&self.applied);
-        let effective =
-            CombinedSpec::of(view, &stack).map(|combined| combined.spec.settings()).unwrap_or_default();
+        let effective = CombinedSpec::effective_settings(view, &stack);
         provenance(view, &effective, &stack.policies(), &self.applied.overridden)
     }
 }
 
-/// Query: the provenance of the settings of an L4 route. The routes of a kind under the same policies share it.
+/// Query: which policy set each field that governs an L4 route. The routes of a kind under the same policies share the
+/// result.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 struct L4Provenance {
     kind: Kind,
@@ -222,15 +250,18 @@ impl Query for L4Provenance {
 
     fn compute(&self, view: &View<'_>) -> EffectivePolicy {
         let L4Provenance { kind, stack, invalid } = self;
-        let mut effective =
-            CombinedSpec::of(view, stack).map(|combined| combined.spec.settings()).unwrap_or_default();
+        let mut effective = CombinedSpec::effective_settings(view, stack);
         remove_unused_fields(&mut effective, *kind);
+
         let merged = PolicyStack::new(&stack.policy, stack.merged_into.as_ref()).policies();
         let wider = [stack.fallbacks.as_slice(), invalid].concat();
-        let mut policy = provenance(view, &effective, &merged, &wider);
-        // A wider policy that supplies a field is in effect after all.
-        let EffectivePolicy { policies, fields, overridden } = &mut policy;
-        policies.extend(overridden.extract_if(.., |wider| fields.iter().any(|field| field.origin == *wider)));
-        policy
+        let mut effective_policy = provenance(view, &effective, &merged, &wider);
+
+        // A wider policy that supplies a field is in effect after all, and so moves from `overridden` to `policies`.
+        let EffectivePolicy { policies, fields, overridden } = &mut effective_policy;
+        let suppliers =
+            overridden.extract_if(.., |policy| fields.iter().any(|field| field.origin == *policy));
+        policies.extend(suppliers);
+        effective_policy
     }
 }

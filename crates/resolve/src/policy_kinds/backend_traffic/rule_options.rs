@@ -13,6 +13,7 @@ use super::filters;
 use crate::base::validator::Validator;
 use crate::references::envoy_proxy::{custom_tag, sampling_fraction_of};
 
+/// The options that a policy gives its rules. `stat_name` is still a pattern, which differs from rule to rule once expanded.
 pub(super) fn rule_options(
     validator: &mut Validator<'_>,
     path: &FieldPath,
@@ -21,17 +22,24 @@ pub(super) fn rule_options(
     let timeouts = spec.cluster.timeout.as_ref().and_then(|timeout| timeout.http.as_ref());
     let telemetry = spec.telemetry.as_ref();
     let stat_name = telemetry.and_then(|telemetry| telemetry.metrics.as_ref()?.route_stat_name.clone());
+
     let upgrades = validator.each(&path.field("httpUpgrade"), &spec.http_upgrade, upgrade);
+    let body_buffer_bytes = match &spec.request_buffer {
+        Some(source) => filters::limit_only(validator, &path.field("requestBuffer"), source),
+        None => None,
+    };
     let tracing_source = telemetry.and_then(|telemetry| telemetry.tracing.as_ref());
+    let tracing = tracing_source.map(|source| tracing(validator, &path.fields("telemetry.tracing"), source));
+
     RuleOptions {
-        expands_header_operators: false,
-        body_buffer_bytes: (spec.request_buffer.as_ref())
-            .and_then(|source| filters::limit_only(validator, &path.field("requestBuffer"), source)),
+        body_buffer_bytes,
         stream_idle_timeout: timeouts.and_then(|timeouts| timeouts.stream_idle_timeout).map(ApiDuration::get),
         max_stream_duration: timeouts.and_then(|timeouts| timeouts.max_stream_duration).map(ApiDuration::get),
-        upgrades: (!upgrades.is_empty()).then(|| without_duplicates(upgrades)),
-        tracing: tracing_source.map(|source| tracing(validator, &path.fields("telemetry.tracing"), source)),
+        upgrades: if upgrades.is_empty() { None } else { Some(without_duplicates(upgrades)) },
+        tracing,
         stat_name: stat_name.filter(|name| !name.is_empty()),
+        // The rest does not come from a policy's settings.
+        expands_header_operators: false,
         effective_policy: None,
         filter_policies: Vec::new(),
         path_rank: None,
@@ -45,18 +53,19 @@ pub(super) fn rule_options(
     }
 }
 
-/// The name of a rule's statistics. A rule without a name is `-`.
+/// The name of a rule's statistics: the policy's pattern, with its operators replaced. A rule without a name is `-`.
 pub(super) fn stat_name(pattern: &str, RuleId { route, name, .. }: &RuleId) -> Arc<str> {
-    expand(pattern, [&route.kind, &route.namespace, &route.name, name.as_deref().unwrap_or("-")]).into()
+    // In the order of `ROUTE_STAT_OPERATORS`.
+    let values: [&str; 4] = [&route.kind, &route.namespace, &route.name, name.as_deref().unwrap_or("-")];
+
+    let mut expanded = pattern.to_owned();
+    for (operator, value) in ROUTE_STAT_OPERATORS.iter().zip(values) {
+        expanded = expanded.replace(operator, value);
+    }
+    expanded.into()
 }
 
-fn expand(pattern: &str, values: [&str; 4]) -> String {
-    ROUTE_STAT_OPERATORS
-        .iter()
-        .zip(values)
-        .fold(pattern.to_owned(), |text, (operator, value)| text.replace(operator, value))
-}
-
+/// Converts an entry of `httpUpgrade`, whose type is `CONNECT` or the name of a protocol, in any letter case.
 fn upgrade(validator: &mut Validator<'_>, path: &FieldPath, source: &HttpUpgrade) -> Option<Upgrade> {
     let protocol = source.upgrade_type.to_ascii_lowercase();
     if protocol == "connect" {
@@ -70,22 +79,25 @@ fn upgrade(validator: &mut Validator<'_>, path: &FieldPath, source: &HttpUpgrade
     Some(Upgrade::Protocol(protocol.into()))
 }
 
-/// Envoy rejects a route that lists an upgrade twice.
+/// Keeps the first entry for each type, because Envoy rejects a route that lists an upgrade twice.
 fn without_duplicates(upgrades: Vec<Upgrade>) -> Vec<Upgrade> {
     let mut distinct: Vec<Upgrade> = Vec::new();
     for upgrade in upgrades {
-        let is_same = |other: &Upgrade| {
-            *other == upgrade
-                || matches!((other, &upgrade), (Upgrade::Connect { .. }, Upgrade::Connect { .. }))
-        };
-        if !distinct.iter().any(is_same) {
+        if !distinct.iter().any(|earlier| have_same_type(earlier, &upgrade)) {
             distinct.push(upgrade);
         }
     }
     distinct
 }
 
-/// `tags` override `customTags` of the same name.
+fn have_same_type(one: &Upgrade, other: &Upgrade) -> bool {
+    match (one, other) {
+        (Upgrade::Connect { .. }, Upgrade::Connect { .. }) => true,
+        _ => one == other,
+    }
+}
+
+/// Converts a policy's overrides of tracing. `tags` override `customTags` of the same name.
 fn tracing(validator: &mut Validator<'_>, path: &FieldPath, source: &BackendTracing) -> RuleTracing {
     let mut tracing = RuleTracing {
         client_share: sampling_fraction_of(source.client_sampling_fraction.as_ref()),
@@ -93,22 +105,26 @@ fn tracing(validator: &mut Validator<'_>, path: &FieldPath, source: &BackendTrac
         overall_share: sampling_fraction_of(source.overall_sampling_fraction.as_ref()),
         ..RuleTracing::default()
     };
-    for (name, tag) in &source.custom_tags {
-        let tag = custom_tag(tag).or_else(|| {
-            validator.invalid(&path.field("customTags").field(name), "its source is missing or invalid")
-        });
-        tracing.tags.extend(tag.map(|tag| (Arc::clone(name), tag)));
+
+    for (name, written) in &source.custom_tags {
+        if let Some(tag) = custom_tag(written) {
+            tracing.tags.insert(Arc::clone(name), tag);
+        } else {
+            validator
+                .invalid::<()>(&path.field("customTags").field(name), "its source is missing or invalid");
+        }
     }
     for (name, text) in &source.tags {
-        let format = validator.format_string(&path.field("tags").field(name), text);
-        tracing.tags.extend(format.map(|format| (Arc::clone(name), Tag::Formatted(format))));
+        if let Some(format) = validator.format_string(&path.field("tags").field(name), text) {
+            tracing.tags.insert(Arc::clone(name), Tag::Formatted(format));
+        }
     }
-    tracing.span_names = source.span_name.as_ref().and_then(|names| {
-        let request = validator.format_string(&path.fields("spanName.client"), &names.client)?;
-        Some(SpanNames {
-            request,
-            attempt: validator.format_string(&path.fields("spanName.server"), &names.server)?,
-        })
-    });
+
+    if let Some(names) = &source.span_name
+        && let Some(request) = validator.format_string(&path.fields("spanName.client"), &names.client)
+        && let Some(attempt) = validator.format_string(&path.fields("spanName.server"), &names.server)
+    {
+        tracing.span_names = Some(SpanNames { request, attempt });
+    }
     tracing
 }

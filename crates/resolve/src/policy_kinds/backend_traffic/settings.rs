@@ -1,4 +1,4 @@
-//! Converts the spec of a [`PolicyStack`] to the model's terms, independently of routes.
+//! Converts the spec of a stack of BackendTrafficPolicies (a [`PolicyStack`]) to the model's terms, independently of routes.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -27,21 +27,25 @@ pub(crate) struct SettingsOf {
     pub(crate) stack: PolicyStack,
 }
 
+/// What a stack of policies converts to.
 #[derive(Debug, PartialEq, Eq)]
 pub(crate) struct ResolvedSettings {
-    /// If the policy is invalid, the response of the rules that it governs.
+    /// The settings or, if the policy is invalid, the error response of the rules that it governs.
     pub(crate) settings: Result<Arc<Settings>, Failure>,
     pub(crate) findings: Vec<Finding>,
 }
 
+/// The settings of a valid stack of policies.
 #[derive(Debug, PartialEq, Eq)]
 pub(crate) struct Settings {
     pub(super) filters: Vec<Filter>,
-    /// Without provenance, and with the operators of `stat_name` not yet expanded.
+    /// The options for rules, without provenance, and with the operators of `stat_name` not yet expanded.
     pub(super) options: Arc<RuleOptions>,
     pub(super) request_timeout: Option<Duration>,
     pub(super) retry: Option<PolicyRetry>,
+    /// The settings for clusters.
     pub(crate) traffic: Arc<TrafficPolicy>,
+    /// Whether a Service is reached at its cluster IP or at its endpoints. `None` keeps the default.
     pub(super) routing: Option<Routing>,
 }
 
@@ -49,21 +53,26 @@ impl Query for SettingsOf {
     type Value = ResolvedSettings;
 
     fn compute(&self, view: &View<'_>) -> ResolvedSettings {
-        let failure = || self.stack.failure();
-        let combined = match CombinedSpec::of(view, &self.stack) {
+        let combined = match CombinedSpec::for_stack(view, &self.stack) {
             Ok(combined) => combined,
-            Err(finding) => return ResolvedSettings { settings: Err(failure()), findings: vec![finding] },
+            Err(finding) => {
+                return ResolvedSettings { settings: Err(self.stack.failure()), findings: vec![finding] };
+            }
         };
+
         let policies = self.stack.policies();
         let mut validator = Validator::for_objects(view, &policies);
-        let settings = convert(&mut validator, &combined);
-        let settings = if validator.has_errors() { Err(failure()) } else { Ok(Arc::new(settings)) };
+        let converted = convert(&mut validator, &combined);
+        let settings =
+            if validator.has_errors() { Err(self.stack.failure()) } else { Ok(Arc::new(converted)) };
         ResolvedSettings { settings, findings: validator.finish() }
     }
 }
 
+/// Converts all settings of a spec, and reports their problems to `validator`.
 fn convert(validator: &mut Validator<'_>, combined: &CombinedSpec<'_>) -> Settings {
-    let (path, spec) = (FieldPath::of("spec"), &combined.spec);
+    let path = FieldPath::of("spec");
+    let spec = &combined.spec;
     // `rule_options` reads upgrades and telemetry, and `all_filters` the other skipped settings.
     let BackendTrafficPolicySpec {
         merge_type,
@@ -82,9 +91,11 @@ fn convert(validator: &mut Validator<'_>, combined: &CombinedSpec<'_>) -> Settin
         targets: _,
         cluster,
     } = spec;
+
     if let Some(PolicyMergeType::Other(other)) = merge_type {
         validator.unknown::<()>(&path.field("mergeType"), other);
     }
+
     let request_timeout = cluster.timeout.as_ref().and_then(|timeout| timeout.http.as_ref()?.request_timeout);
     Settings {
         filters: all_filters(validator, &path, combined),
@@ -104,33 +115,31 @@ fn convert(validator: &mut Validator<'_>, combined: &CombinedSpec<'_>) -> Settin
     }
 }
 
+/// The filters that a spec calls for. Reports those that the engine lacks.
 fn all_filters(validator: &mut Validator<'_>, path: &FieldPath, combined: &CombinedSpec<'_>) -> Vec<Filter> {
     let spec = &combined.spec;
     let mut all = Vec::new();
+
     all.extend(response_override::filter(validator, &path.field("responseOverride"), combined));
-    all.extend(
-        spec.fault_injection
-            .as_ref()
-            .map(|source| filters::fault(validator, &path.field("faultInjection"), source)),
-    );
-    all.extend(
-        spec.request_buffer
-            .as_ref()
-            .and_then(|source| filters::request_buffer(validator, &path.field("requestBuffer"), source)),
-    );
+    if let Some(source) = &spec.fault_injection {
+        all.push(filters::fault(validator, &path.field("faultInjection"), source));
+    }
+    if let Some(source) = &spec.request_buffer {
+        all.extend(filters::request_buffer(validator, &path.field("requestBuffer"), source));
+    }
     all.extend(rate_limits::filters(validator, &path.field("rateLimit"), combined));
-    all.extend(
-        spec.bandwidth_limit
-            .as_ref()
-            .map(|source| filters::bandwidth_limit(validator, &path.field("bandwidthLimit"), source)),
-    );
+    if let Some(source) = &spec.bandwidth_limit {
+        all.push(filters::bandwidth_limit(validator, &path.field("bandwidthLimit"), source));
+    }
     all.extend(filters::compression(validator, path, combined));
+
     validator.require_filters(path, &all);
     all.shrink_to_fit();
     all
 }
 
-/// Policies that differ only in their filters, or only in their targets, share their cluster settings.
+/// Shares the allocation of recent cluster settings that are equal. Many policies differ only in their filters, or only in
+/// their targets.
 pub(super) fn intern_traffic(traffic: TrafficPolicy) -> Arc<TrafficPolicy> {
     thread_local! {
         static RECENT: Recent<TrafficPolicy> = const { Recent::new() };
@@ -138,7 +147,7 @@ pub(super) fn intern_traffic(traffic: TrafficPolicy) -> Arc<TrafficPolicy> {
     RECENT.with(|recent| recent.intern(Arc::new(traffic)))
 }
 
-/// Most policies set none of a rule's options.
+/// Shares the allocation of recent options that are equal, because most policies set none of a rule's options.
 fn intern_options(options: RuleOptions) -> Arc<RuleOptions> {
     thread_local! {
         static RECENT: Recent<RuleOptions> = const { Recent::new() };

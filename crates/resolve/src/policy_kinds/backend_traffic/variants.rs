@@ -23,7 +23,7 @@ use crate::references::cluster_settings::{for_protocol, health_check_log, set_de
 use crate::references::endpoints::{may_reach_blocked_addresses, with_routing};
 use crate::references::envoy_proxy::ProxyConfigOf;
 
-/// What the traffic policy of a cluster depends on.
+/// Identifies a variant by all that its traffic policy depends on.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub(super) struct Variant {
     stack: PolicyStack,
@@ -36,30 +36,35 @@ pub(super) struct Variant {
 }
 
 impl Variant {
-    /// The variant for the rule with this index.
+    /// The variant for the rule with this index. It records only what these settings depend on, so that as many rules as
+    /// possible share it.
     pub(super) fn new(
         stack: &PolicyStack,
         traffic: &TrafficPolicy,
         place: &RoutePlace<'_>,
-        index: usize,
+        rule_index: usize,
     ) -> Variant {
         let counts_per_rule = traffic.circuit_breaker.is_some() || traffic.admission_control.is_some();
+
         let check = traffic.health_check.as_ref();
         let needs_host =
             check.is_some_and(|check| matches!(&check.probe, Probe::Http(probe) if probe.host.is_none()));
-        let needs_gateway = matches!(traffic.load_balancer, LoadBalancer::DynamicModule(_))
-            || (check.is_some_and(|check| check.log.is_none())
-                && default_log(place.view, &place.gateway).is_some());
+
+        let uses_module = matches!(traffic.load_balancer, LoadBalancer::DynamicModule(_));
+        let check_lacks_log = check.is_some_and(|check| check.log.is_none());
+        let needs_gateway =
+            uses_module || (check_lacks_log && default_log(place.view, &place.gateway).is_some());
+
         Variant {
             stack: stack.clone(),
-            rule: counts_per_rule.then(|| (place.route.clone(), index)),
+            rule: counts_per_rule.then(|| (place.route.clone(), rule_index)),
             host: if needs_host { place.host() } else { None },
             gateway: needs_gateway.then(|| place.gateway.clone()),
         }
     }
 
     /// The variant for a backend's own policy. All rules share it, and so its limits.
-    pub(super) fn of_backend(
+    pub(super) fn for_backend(
         stack: &PolicyStack,
         traffic: &TrafficPolicy,
         place: &RoutePlace<'_>,
@@ -67,6 +72,7 @@ impl Variant {
         Variant { rule: None, ..Variant::new(stack, traffic, place, 0) }
     }
 
+    /// The policies whose settings the variant has.
     pub(super) fn policies(&self) -> Vec<ObjectKey> {
         self.stack.policies()
     }
@@ -78,18 +84,26 @@ impl Variant {
         settings: &Settings,
         plain: &ClusterKey,
     ) -> Option<Arc<Cluster>> {
-        let endpoints = settings
-            .routing
-            .map_or_else(|| plain.endpoints.clone(), |routing| with_routing(view, &plain.endpoints, routing));
+        let endpoints = match settings.routing {
+            Some(routing) => with_routing(view, &plain.endpoints, routing),
+            None => plain.endpoints.clone(),
+        };
         let key = ClusterKey { endpoints, ..plain.clone() };
-        if !for_protocol(&settings.traffic, key.protocol).is_default() {
+
+        let has_cluster_settings = !for_protocol(&settings.traffic, key.protocol).is_default();
+        if has_cluster_settings {
             return Some(Arc::clone(&view.get(&VariantCluster { base: key, variant: self.clone() })));
         }
-        (key != *plain).then(|| Arc::clone(&*view.get(&ClusterOf { key })))
+
+        // A change of the routing alone needs no variant, only the plain cluster of other endpoints.
+        if key == *plain {
+            return None;
+        }
+        Some(Arc::clone(&*view.get(&ClusterOf { key })))
     }
 }
 
-/// For example `shop/limits;rule=HTTPRoute/shop/cart/0`.
+/// Writes the variant's name, such as `shop/limits;rule=HTTPRoute/shop/cart/0`.
 impl fmt::Display for Variant {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         self.stack.fmt(f)?;
@@ -99,9 +113,10 @@ impl fmt::Display for Variant {
         if let Some(host) = &self.host {
             write!(f, ";host={host}")?;
         }
-        self.gateway
-            .iter()
-            .try_for_each(|gateway| write!(f, ";gateway={}/{}", gateway.namespace, gateway.name))
+        if let Some(gateway) = &self.gateway {
+            write!(f, ";gateway={}/{}", gateway.namespace, gateway.name)?;
+        }
+        Ok(())
     }
 }
 
@@ -121,27 +136,31 @@ impl Query for VariantCluster {
         let resolved = view.get(&SettingsOf { stack: variant.stack.clone() });
         let Ok(settings) = &resolved.settings else { return Arc::clone(&plain) };
         let mut policy = for_protocol(&settings.traffic, base.protocol);
+
+        // A dynamic resolver has no endpoints to balance or check.
         if plain.is_dynamic_resolver {
-            (policy.load_balancer, policy.zones, policy.slow_start, policy.health_check) = Default::default();
+            policy.load_balancer = LoadBalancer::default();
+            policy.zones = None;
+            policy.slow_start = None;
+            policy.health_check = None;
         }
         if plain.policy.is_picked {
             policy.is_picked = true;
-            policy.endpoint_override.clear(); // it would let a client choose
+            // An override would let a client choose the endpoint in place of the picker.
+            policy.endpoint_override.clear();
         }
-        policy.health_check.take_if(|_| may_reach_blocked_addresses(view, &base.endpoints));
+        if policy.health_check.is_some() && may_reach_blocked_addresses(view, &base.endpoints) {
+            policy.health_check = None;
+        }
+        // The retry budget belongs to the backend, and not to these policies.
         policy.retry_budget = plain.policy.retry_budget;
-        set_default_host(
-            &mut policy,
-            Arc::clone(variant.host.as_ref().unwrap_or(&base.endpoints.origin.name)),
-        );
+
+        let default_host = variant.host.as_ref().unwrap_or(&base.endpoints.origin.name);
+        set_default_host(&mut policy, Arc::clone(default_host));
         if let Some(gateway) = &variant.gateway {
-            if let Some(check) = policy.health_check.as_mut().filter(|check| check.log.is_none()) {
-                check.log = default_log(view, gateway);
-            }
-            if let LoadBalancer::DynamicModule(module) = &mut policy.load_balancer {
-                module.path = module_path(view, gateway, &module.name);
-            }
+            add_gateway_settings(view, gateway, &mut policy);
         }
+
         let key = ClusterKey { variant: Some(variant.to_string().into()), ..base.clone() };
         let policy =
             if policy == *settings.traffic { Arc::clone(&settings.traffic) } else { intern_traffic(policy) };
@@ -149,31 +168,43 @@ impl Query for VariantCluster {
     }
 }
 
+/// Fills in what a Gateway's EnvoyProxy supplies: the log of health checks, and the file of a load balancer's module.
+fn add_gateway_settings(view: &View<'_>, gateway: &ObjectKey, policy: &mut TrafficPolicy) {
+    if let Some(check) = &mut policy.health_check
+        && check.log.is_none()
+    {
+        check.log = default_log(view, gateway);
+    }
+    if let LoadBalancer::DynamicModule(module) = &mut policy.load_balancer {
+        module.path = module_path(view, gateway, &module.name);
+    }
+}
+
 /// The `telemetry.healthCheckLog` of a Gateway's EnvoyProxy.
 fn default_log(view: &View<'_>, gateway: &ObjectKey) -> Option<HealthCheckLog> {
-    let config = view.get(&ProxyConfigOf { gateway: gateway.clone() });
-    let config = config.as_ref().as_ref().ok()?.as_ref()?;
+    let Ok(Some(config)) = &*view.get(&ProxyConfigOf { gateway: gateway.clone() }) else { return None };
     config.spec.telemetry.as_ref()?.health_check_log.as_ref().map(health_check_log)
 }
 
 /// The file of a module in the `dynamicModules` of a Gateway's EnvoyProxy.
 fn module_path(view: &View<'_>, gateway: &ObjectKey, name: &str) -> Option<Arc<str>> {
-    let config = view.get(&ProxyConfigOf { gateway: gateway.clone() });
-    let config = config.as_ref().as_ref().ok()?.as_ref()?;
+    let Ok(Some(config)) = &*view.get(&ProxyConfigOf { gateway: gateway.clone() }) else { return None };
     let module = config.spec.dynamic_modules.iter().find(|module| module.name.as_str() == name)?;
     module.source.local.as_ref().map(|local| Arc::clone(&local.path))
 }
 
-/// Envoy may only load the modules that the Gateway's EnvoyProxy lists. The native proxy loads none.
+/// An error if the load balancer is a module that the Gateway's EnvoyProxy does not list, because Envoy may load only
+/// those. The native proxy loads no module, and so has no such error.
 pub(crate) fn module_error(view: &View<'_>, traffic: &TrafficPolicy, gateway: &ObjectKey) -> Option<Finding> {
     let LoadBalancer::DynamicModule(module) = &traffic.load_balancer else { return None };
-    (view.engine().has(Capability::LoadBalancerModules) && module_path(view, gateway, &module.name).is_none())
-        .then(|| {
-            let path = FieldPath::of("spec").fields("loadBalancer.dynamicModule.name");
-            let message = format!(
-                "{path}: the Gateway's EnvoyProxy has no local module {} in dynamicModules",
-                module.name
-            );
-            Finding::new(&POLICY_INVALID, path, message)
-        })
+    if !view.engine().has(Capability::LoadBalancerModules)
+        || module_path(view, gateway, &module.name).is_some()
+    {
+        return None;
+    }
+
+    let path = FieldPath::of("spec").fields("loadBalancer.dynamicModule.name");
+    let message =
+        format!("{path}: the Gateway's EnvoyProxy has no local module {} in dynamicModules", module.name);
+    Some(Finding::new(&POLICY_INVALID, path, message))
 }

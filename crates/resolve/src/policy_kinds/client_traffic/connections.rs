@@ -15,33 +15,27 @@ use crate::references::cluster_settings::tcp_keepalive;
 /// The range of `maxRequestHeaderLimit` in bytes. The upper end is Envoy's.
 const HEAD_SIZES: std::ops::RangeInclusive<u32> = 1024..=8192 * 1024;
 
+/// The settings that apply to every connection of a port. `root` is the path of `spec`.
 pub(super) fn socket(
     validator: &mut Validator<'_>,
     root: &FieldPath,
     spec: &ClientTrafficPolicySpec,
 ) -> SocketOptions {
-    if spec.enable_proxy_protocol.is_some() {
-        validator.deprecated(&root.field("enableProxyProtocol"), "proxyProtocol");
-    }
-    let proxy_protocol = match &spec.proxy_protocol {
-        Some(settings) if settings.optional == Some(true) => {
-            let path = root.fields("proxyProtocol.optional");
-            validator.report(&PROXY_PROTOCOL_OPTIONAL, &path, "clients can forge their address");
-            Some(ProxyProtocolMode::Optional)
-        }
-        Some(_) => Some(ProxyProtocolMode::Required),
-        None => (spec.enable_proxy_protocol == Some(true)).then_some(ProxyProtocolMode::Required),
-    };
-    let (path, connection) = (root.field("connection"), spec.connection.as_ref());
-    let mut size = |field, size| validator.bytes(&path.field(field), size, 0..=u32::MAX);
-    let buffer_bytes =
-        size("bufferLimit", connection.and_then(|connection| connection.buffer_limit.as_ref()));
+    let proxy_protocol = proxy_protocol(validator, root, spec);
+
+    let path = root.field("connection");
+    let connection = spec.connection.as_ref();
+    let buffer_limit = connection.and_then(|connection| connection.buffer_limit.as_ref());
+    let buffer_bytes = validator.bytes(&path.field("bufferLimit"), buffer_limit, 0..=u32::MAX);
+    let socket_buffer_limit = connection.and_then(|connection| connection.socket_buffer_limit.as_ref());
     let socket_buffer_bytes =
-        size("socketBufferLimit", connection.and_then(|connection| connection.socket_buffer_limit.as_ref()));
+        validator.bytes(&path.field("socketBufferLimit"), socket_buffer_limit, 0..=u32::MAX);
+
     // Admission fills in 1. That must not make every `connection` block a setting of the whole port.
     let max_accepts =
         connection.and_then(|connection| connection.max_accept_per_socket_event).filter(|count| *count != 1);
     let tcp_timeouts = spec.timeout.as_ref().and_then(|timeouts| timeouts.tcp.as_ref());
+
     SocketOptions {
         proxy_protocol,
         tcp_keepalive: spec
@@ -57,6 +51,28 @@ pub(super) fn socket(
     }
 }
 
+/// Converts `proxyProtocol`, or else the deprecated `enableProxyProtocol`. `None` if the PROXY protocol is off.
+fn proxy_protocol(
+    validator: &mut Validator<'_>,
+    root: &FieldPath,
+    spec: &ClientTrafficPolicySpec,
+) -> Option<ProxyProtocolMode> {
+    if spec.enable_proxy_protocol.is_some() {
+        validator.deprecated(&root.field("enableProxyProtocol"), "proxyProtocol");
+    }
+    match &spec.proxy_protocol {
+        Some(settings) if settings.optional == Some(true) => {
+            let path = root.fields("proxyProtocol.optional");
+            validator.report(&PROXY_PROTOCOL_OPTIONAL, &path, "clients can forge their address");
+            Some(ProxyProtocolMode::Optional)
+        }
+        Some(_) => Some(ProxyProtocolMode::Required),
+        None if spec.enable_proxy_protocol == Some(true) => Some(ProxyProtocolMode::Required),
+        None => None,
+    }
+}
+
+/// The destination ports in a PROXY header that stand for a scheme.
 pub(super) fn scheme_ports(spec: &ClientTrafficPolicySpec) -> Option<SchemePorts> {
     let source = spec.proxy_protocol.as_ref()?.forward_proto_config.as_ref()?;
     // Admission has checked their range.
@@ -67,6 +83,7 @@ pub(super) fn scheme_ports(spec: &ClientTrafficPolicySpec) -> Option<SchemePorts
     })
 }
 
+/// Converts `connection.connectionLimit`, and the limit on the size of request heads.
 pub(super) fn limits(
     validator: &mut Validator<'_>,
     root: &FieldPath,
@@ -75,10 +92,12 @@ pub(super) fn limits(
     let head_limit = spec.headers.as_ref().and_then(|headers| headers.max_request_header_limit.as_ref());
     let max_head_bytes =
         validator.bytes(&root.fields("headers.maxRequestHeaderLimit"), head_limit, HEAD_SIZES);
+
     let Some(limit) = spec.connection.as_ref().and_then(|connection| connection.connection_limit.as_ref())
     else {
         return ClientConnectionOptions { max_head_bytes, ..ClientConnectionOptions::default() };
     };
+
     let path = root.fields("connection.connectionLimit.maxRequestsPerConnection");
     ClientConnectionOptions {
         max_connections: limit.value,
@@ -104,6 +123,7 @@ pub(super) fn timeouts(spec: &ClientTrafficPolicySpec) -> ClientTimeouts {
     }
 }
 
+/// Converts `clientIPDetection`, in which `customHeader` takes precedence over `xForwardedFor`.
 pub(super) fn client_ip(
     validator: &mut Validator<'_>,
     path: &FieldPath,
@@ -126,6 +146,7 @@ pub(super) fn client_ip(
     }
 }
 
+/// Converts `xForwardedFor`, in which `trustedCIDRs` takes precedence over `numTrustedHops`. `None` if it trusts no proxy.
 fn forwarded_for(
     validator: &mut Validator<'_>,
     path: &FieldPath,
@@ -135,12 +156,14 @@ fn forwarded_for(
         let hops = validator.count(&path.field("numTrustedHops"), source.num_trusted_hops)?;
         return (hops > 0).then_some(ClientIpSource::TrustedHops(hops));
     }
-    let networks =
-        validator.each(&path.field("trustedCIDRs"), &source.trusted_cidrs, |validator, path, text| {
-            text.as_str()
-                .parse()
-                .ok()
-                .or_else(|| validator.invalid(path, format_args!("{text} is not a CIDR")))
-        });
+
+    let networks = validator.each(
+        &path.field("trustedCIDRs"),
+        &source.trusted_cidrs,
+        |validator, path, text| match text.as_str().parse() {
+            Ok(network) => Some(network),
+            Err(_) => validator.invalid(path, format_args!("{text} is not a CIDR")),
+        },
+    );
     Some(ClientIpSource::TrustedCidrs(networks))
 }

@@ -17,6 +17,7 @@ use crate::base::validator::Validator;
 const FIXED_HEADERS: [&str; 7] =
     ["host", ":authority", ":method", ":path", ":protocol", ":scheme", ":status"];
 
+/// Converts `earlyRequestHeaders` or `lateResponseHeaders`.
 pub(super) fn mutations(
     validator: &mut Validator<'_>,
     path: &FieldPath,
@@ -34,6 +35,7 @@ pub(super) fn mutations(
     }
 }
 
+/// Converts an entry of the ordered list `mutations`, which has one of `write`, `remove` and `removeOnMatch`.
 fn mutation(
     validator: &mut Validator<'_>,
     path: &FieldPath,
@@ -58,21 +60,25 @@ fn write(validator: &mut Validator<'_>, path: &FieldPath, source: &api::HeaderWr
         api::HeaderWriteAction::SetIfExists => HeaderWriteAction::SetIfExists,
         api::HeaderWriteAction::Other(other) => return validator.unknown(&path.field("action"), other),
     };
+
+    // By default, a value that is written as empty is kept, and one that only expands to nothing is not.
     let keeps_empty = source.keep_empty_value.unwrap_or(value.as_str().is_empty());
     Some(HeaderWrite { name, value, action, keeps_empty })
 }
 
+/// The name and value of a header to write. `None`, with a finding, if it is invalid or cannot be changed.
 fn header(
     validator: &mut Validator<'_>,
     path: &FieldPath,
     source: &SinkHeader,
 ) -> Option<(HeaderName, FormatString)> {
-    let name = changeable(validator, path, source.name.as_str())?;
+    let name = changeable_name(validator, path, source.name.as_str())?;
     validator.header(path, name, &source.value)
 }
 
+/// The name of a header to remove. `None`, with a finding, if it is invalid or cannot be changed.
 fn removed_name(validator: &mut Validator<'_>, path: &FieldPath, name: &str) -> Option<HeaderName> {
-    let name = changeable(validator, path, name)?;
+    let name = changeable_name(validator, path, name)?;
     let name = validator.header_name(path, name)?;
     if name.is_hop_by_hop_or_framing() && !validator.view.engine().has(Capability::HopByHopRemoval) {
         validator.ignored(path, format_args!("the native proxy manages {} itself", name.as_str()));
@@ -80,6 +86,7 @@ fn removed_name(validator: &mut Validator<'_>, path: &FieldPath, name: &str) -> 
     Some(name)
 }
 
+/// The condition on the names of headers to remove. It is invalid if it also matches one of the fixed headers.
 fn removed_names(
     validator: &mut Validator<'_>,
     path: &FieldPath,
@@ -94,8 +101,8 @@ fn removed_names(
     }
 }
 
-/// The name, unless it is one of [`FIXED_HEADERS`], which is reported.
-fn changeable<'n>(validator: &mut Validator<'_>, path: &FieldPath, name: &'n str) -> Option<&'n str> {
+/// The name, if the header may be changed. One of [`FIXED_HEADERS`] is reported, and gives `None`.
+fn changeable_name<'n>(validator: &mut Validator<'_>, path: &FieldPath, name: &'n str) -> Option<&'n str> {
     if FIXED_HEADERS.iter().any(|fixed| fixed.eq_ignore_ascii_case(name)) {
         validator.ignored(path, format_args!("{name} cannot be changed here"));
         return None;
@@ -103,7 +110,8 @@ fn changeable<'n>(validator: &mut Validator<'_>, path: &FieldPath, name: &'n str
     Some(name)
 }
 
-/// Header names are compared in lower case.
+/// The condition with its text in lower case, as header names are when they are compared. A regular expression stays as
+/// it is written.
 fn lower_case(matcher: StringMatch) -> StringMatch {
     let lower = |text: Arc<str>| text.to_ascii_lowercase().into();
     match matcher {

@@ -17,31 +17,13 @@ use portcullis_model::{
 use super::header_mutations::mutations;
 use crate::base::validator::Validator;
 
+/// Converts the block `headers`.
 pub(super) fn headers(
     validator: &mut Validator<'_>,
     path: &FieldPath,
     source: &api::HeaderSettings,
 ) -> ClientHeaderOptions {
-    let mut mutations_in = |field, filter: &Option<api::HeaderFilter>| {
-        filter.as_ref().map(|filter| mutations(validator, &path.field(field), filter)).unwrap_or_default()
-    };
-    let early_request = mutations_in("earlyRequestHeaders", &source.early_request_headers);
-    let late_response = mutations_in("lateResponseHeaders", &source.late_response_headers);
-    let underscores = match &source.with_underscores_action {
-        None | Some(UnderscoresAction::Allow) => Some(UnderscoreAction::Allow),
-        Some(UnderscoresAction::RejectRequest) => Some(UnderscoreAction::RejectRequest),
-        Some(UnderscoresAction::DropHeader) => Some(UnderscoreAction::DropHeader),
-        Some(UnderscoresAction::Other(other)) => {
-            validator.unknown(&path.field("withUnderscoresAction"), other)
-        }
-    };
-    let client_cert = source.x_forwarded_client_cert.as_ref();
-    ClientHeaderOptions {
-        early_request,
-        late_response,
-        request_id: request_id(validator, path, source),
-        underscores: underscores.unwrap_or_default(),
-        xfcc: client_cert.and_then(|source| xfcc(validator, &path.field("xForwardedClientCert"), source)),
+    let mut options = ClientHeaderOptions {
         envoy_headers: source.enable_envoy_headers == Some(true),
         omit_rate_limit_headers: source.disable_rate_limit_headers == Some(true),
         omit_retry_after: source.disable_retry_after_header == Some(true),
@@ -49,9 +31,32 @@ pub(super) fn headers(
             .host
             .as_ref()
             .is_some_and(|host| host.strip_trailing_host_dot == Some(true)),
+        ..ClientHeaderOptions::default()
+    };
+
+    if let Some(filter) = &source.early_request_headers {
+        options.early_request = mutations(validator, &path.field("earlyRequestHeaders"), filter);
     }
+    if let Some(filter) = &source.late_response_headers {
+        options.late_response = mutations(validator, &path.field("lateResponseHeaders"), filter);
+    }
+
+    options.underscores = match &source.with_underscores_action {
+        None | Some(UnderscoresAction::Allow) => UnderscoreAction::Allow,
+        Some(UnderscoresAction::RejectRequest) => UnderscoreAction::RejectRequest,
+        Some(UnderscoresAction::DropHeader) => UnderscoreAction::DropHeader,
+        Some(UnderscoresAction::Other(other)) => {
+            validator.unknown(&path.field("withUnderscoresAction"), other).unwrap_or_default()
+        }
+    };
+    options.request_id = request_id(validator, path, source);
+    if let Some(client_cert) = &source.x_forwarded_client_cert {
+        options.xfcc = xfcc(validator, &path.field("xForwardedClientCert"), client_cert);
+    }
+    options
 }
 
+/// Converts `requestID`, or else the deprecated `preserveXRequestID`. `None` keeps the engine's default.
 fn request_id(
     validator: &mut Validator<'_>,
     path: &FieldPath,
@@ -70,6 +75,7 @@ fn request_id(
     }
 }
 
+/// Converts the handling of X-Forwarded-Client-Cert (XFCC).
 fn xfcc(
     validator: &mut Validator<'_>,
     path: &FieldPath,
@@ -83,6 +89,7 @@ fn xfcc(
         Some(api::XfccMode::AlwaysForwardOnly) => XfccMode::AlwaysForwardOnly,
         Some(api::XfccMode::Other(other)) => return validator.unknown(&path.field("mode"), other),
     };
+
     let details = validator.each(
         &path.field("certDetailsToAdd"),
         &source.cert_details_to_add,
@@ -99,7 +106,8 @@ fn xfcc(
     Some(XfccOptions { mode, details })
 }
 
-/// With a `path` block, its documented defaults apply: slashes are merged, and escaped slashes are redirected.
+/// Converts the block `path`. Once a policy has that block, its documented defaults apply: slashes are merged, and paths
+/// with escaped slashes are redirected.
 pub(super) fn path(validator: &mut Validator<'_>, path: &FieldPath, source: &PathSettings) -> PathOptions {
     let escaped_slashes = match &source.escaped_slashes_action {
         None | Some(EscapedSlashesAction::UnescapeAndRedirect) => Some(EscapedSlashes::UnescapeAndRedirect),
@@ -130,6 +138,7 @@ pub(super) fn http1(validator: &mut Validator<'_>, path: &FieldPath, source: &Ht
     }
 }
 
+/// The path at which the listener responds to health checks. A path that no request can have is reported, and gives `None`.
 pub(super) fn health_check_path(
     validator: &mut Validator<'_>,
     path: &FieldPath,

@@ -18,25 +18,25 @@ use crate::base::tls_options::{self, of_backend};
 use crate::base::validator::Validator;
 use crate::base::view::View;
 
-/// The policy that applies to a listener.
+/// The ClientTrafficPolicy that applies to a listener, and its effect there.
 #[derive(Debug, PartialEq)]
 pub(crate) struct ListenerClientPolicy {
     pub(crate) policy: ObjectKey,
-    /// The listener's options. If it is blocked they are those of its Gateway, because they may govern a shared port.
+    /// The listener's options. Those of a blocked listener are its Gateway's, because they may govern a shared port.
     pub(crate) options: Arc<ClientOptions>,
-    /// Replaces the listener's own TLS options.
+    /// The TLS options that replace the listener's own, if any.
     pub(crate) tls_options: Option<TlsOptions>,
     /// The validation of client certificates.
     pub(crate) clients: Option<Arc<ClientValidation>>,
-    /// Set if the policy is invalid, in itself or for this listener.
+    /// What blocks the listener, if the policy is invalid in itself or for this listener.
     pub(crate) block: Option<PolicyBlock>,
-    /// Whether HTTP/1.0 requests without a host get a default. It depends on routes, so `options` lacks it.
+    /// Whether HTTP/1.0 requests without a host get a default host. That host depends on routes, so `options` lacks it.
     pub(crate) uses_default_host: bool,
-    /// Whether it has a `path` block, which replaces the defaults of the listener's class.
+    /// Whether the policy has a `path` block, which replaces the defaults of the listener's class.
     pub(crate) sets_path: bool,
     /// The findings that depend on this listener.
     pub(crate) findings: Vec<Finding>,
-    /// The finding that depends on the other listeners of its port.
+    /// The finding that depends on the other listeners of the port.
     pub(crate) port_finding: Option<Finding>,
 }
 
@@ -46,23 +46,28 @@ pub(crate) fn client_policy(
     owner: &ObjectKey,
     index: usize,
 ) -> Option<Arc<ListenerClientPolicy>> {
-    let query = any_exists(view, Kind::ClientTrafficPolicy)
-        .then(|| ClientPolicyOf { owner: owner.clone(), index })?;
-    Option::clone(&view.get(&query))
+    // While there is no such policy at all, listeners need no query of their own.
+    if !any_exists(view, Kind::ClientTrafficPolicy) {
+        return None;
+    }
+    Option::clone(&view.get(&ClientPolicyOf { owner: owner.clone(), index }))
 }
 
-/// The options of a policy that do not depend on the listener. An invalid policy has none.
+/// The options of a policy that do not depend on the listener. Without a policy, or with an invalid one, they are the
+/// defaults.
 pub(super) fn valid_options(view: &View<'_>, attached: Option<&AttachedPolicy>) -> ClientOptions {
-    let settings = attached.map(|attached| view.get(&ClientSettingsOf { policy: attached.policy.clone() }));
-    let settings = settings.as_deref().and_then(Option::as_ref).filter(|settings| settings.is_valid());
-    settings.map(|settings| settings.options.clone()).unwrap_or_default()
+    let Some(attached) = attached else { return ClientOptions::default() };
+    match &*view.get(&ClientSettingsOf { policy: attached.policy.clone() }) {
+        Some(settings) if settings.is_valid() => settings.options.clone(),
+        _ => ClientOptions::default(),
+    }
 }
 
-/// Of a listener's policies, the one on its whole Gateway.
+/// Among a listener's policies, which are ordered from the most specific, the one that targets its whole Gateway.
 pub(super) fn gateway_policy(policies: &[AttachedPolicy]) -> Option<&AttachedPolicy> {
-    policies
-        .last()
-        .filter(|widest| widest.target.object.kind == Kind::Gateway && widest.target.section.is_none())
+    let widest = policies.last()?;
+    let targets_whole_gateway = widest.target.object.kind == Kind::Gateway && widest.target.section.is_none();
+    targets_whole_gateway.then_some(widest)
 }
 
 /// Whether a policy is valid for a listener, regardless of the other listeners of its port.
@@ -74,6 +79,7 @@ pub(super) fn is_valid_on(
 ) -> bool {
     let settings = view.get(&ClientSettingsOf { policy: policy.clone() });
     let Some(settings) = settings.as_ref() else { return false };
+
     let mut validator = Validator::new(view);
     if let Some(tls) = &settings.tls {
         listener_tls(&mut validator, owner, listener, tls);
@@ -93,32 +99,40 @@ impl Query for ClientPolicyOf {
 
     fn compute(&self, view: &View<'_>) -> Self::Value {
         let listeners = view.get(&DeclaredListeners { owner: self.owner.clone() });
+        let listener = listeners.get(self.index)?;
         // Datagrams have no connection that a policy could configure.
-        let listener =
-            listeners.get(self.index).filter(|listener| listener.protocol != Some(Protocol::Udp))?;
+        if listener.protocol == Some(Protocol::Udp) {
+            return None;
+        }
+
         let policies =
             listener_policies(view, Kind::ClientTrafficPolicy, &self.owner, &listener.name.shared());
-        let precedence = AppliedPolicy::choose(view, &[], &policies)?;
-        let settings = view.get(&ClientSettingsOf { policy: precedence.policy.clone() });
+        let winner = AppliedPolicy::choose(view, &[], &policies)?;
+        let resolved = view.get(&ClientSettingsOf { policy: winner.policy.clone() });
+        // `None` if admission has rejected the policy.
+        let settings = Option::as_ref(&resolved);
+
         let mut applied = ListenerClientPolicy {
-            policy: precedence.policy.clone(),
+            policy: winner.policy.clone(),
             options: Arc::default(),
             tls_options: None,
             clients: None,
             block: None,
             uses_default_host: false,
-            sets_path: settings.iter().any(|settings| settings.sets_path),
+            sets_path: settings.is_some_and(|settings| settings.sets_path),
             findings: Vec::new(),
             port_finding: None,
         };
-        if let Some(settings) = settings.as_ref() {
-            self.apply(view, listener, settings, &precedence, &mut applied);
+        if let Some(settings) = settings {
+            self.apply(view, listener, settings, &winner, &mut applied);
         }
-        let has_errors = applied.findings.iter().chain(&applied.port_finding).any(Finding::is_error);
-        if !settings.iter().any(ClientSettings::is_valid) || has_errors {
+
+        let is_valid_in_itself = settings.is_some_and(ClientSettings::is_valid);
+        let has_errors_here = applied.findings.iter().chain(&applied.port_finding).any(Finding::is_error);
+        if !is_valid_in_itself || has_errors_here {
             // The settings of a rejected policy are unknown, so it may have TLS settings.
-            let fails_handshakes =
-                listener.tls.is_some() && settings.iter().all(|settings| settings.tls.is_some());
+            let may_set_tls = settings.is_none_or(|settings| settings.tls.is_some());
+            let fails_handshakes = listener.tls.is_some() && may_set_tls;
             let is_inherited =
                 self.owner.kind == Kind::ListenerSet && policies.first()?.target.object != self.owner;
             applied.block = Some(PolicyBlock::for_invalid(&applied.policy, is_inherited, fails_handshakes));
@@ -129,33 +143,39 @@ impl Query for ClientPolicyOf {
 }
 
 impl ClientPolicyOf {
+    /// Fills `applied` with the effect of the `winner`'s settings on the listener, and with the findings that depend on it.
     fn apply(
         &self,
         view: &View<'_>,
         listener: &DeclaredListener,
         settings: &ClientSettings,
-        precedence: &AppliedPolicy,
+        winner: &AppliedPolicy,
         applied: &mut ListenerClientPolicy,
     ) {
         let mut validator = Validator::new(view);
         if let Some(tls) = &settings.tls {
             applied.tls_options = listener_tls(&mut validator, &self.owner, listener, tls);
-            applied.clients = tls.clients.clone().filter(|_| listener.tls.is_some());
+            if listener.tls.is_some() {
+                applied.clients.clone_from(&tls.clients);
+            }
         }
+
         let mut options = settings.options.clone();
-        applied.uses_default_host = settings.uses_default_host;
-        if let Some(Object::ClientTrafficPolicy(policy)) = view.object(&precedence.policy) {
-            let in_effect = std::slice::from_ref(&precedence.policy);
+        if let Some(Object::ClientTrafficPolicy(policy)) = view.object(&winner.policy) {
+            let in_effect = std::slice::from_ref(&winner.policy);
             options.effective_policy =
-                Some(Arc::new(provenance(view, &policy.spec.settings(), in_effect, &precedence.overridden)));
+                Some(Arc::new(provenance(view, &policy.spec.settings(), in_effect, &winner.overridden)));
         }
         applied.options = Arc::new(options);
+        applied.uses_default_host = settings.uses_default_host;
+
         applied.findings = validator.finish();
         applied.port_finding = shared_port_finding(view, &self.owner, self.index, listener.port);
     }
 }
 
-/// Checks a policy's TLS settings against a listener. Returns the listener's new TLS options, if it terminates TLS.
+/// Checks a policy's TLS settings against a listener. Returns the listener's new TLS options. `None` if the listener does
+/// not terminate TLS, or if the options are invalid.
 fn listener_tls(
     validator: &mut Validator<'_>,
     owner: &ObjectKey,
@@ -174,7 +194,9 @@ fn listener_tls(
             format_args!("listener {name} passes TLS through, so it cannot check certificates"),
         );
     }
-    let options = merged_tls_options(validator, listener, listener.tls.as_ref()?, tls);
+
+    let termination = listener.tls.as_ref()?;
+    let options = merged_tls_options(validator, listener, termination, tls);
     if tls.clients.is_some() && required_validation(validator.view, owner, listener).is_some() {
         validator.invalid::<()>(
             &path,
@@ -184,7 +206,8 @@ fn listener_tls(
     options
 }
 
-/// The listener's own TLS options, with those that the policy sets replaced. The minimum version is the higher of the two.
+/// The listener's own TLS options, with those that the policy sets replaced. If the listener sets a minimum version, the
+/// higher of the two applies. `None` if the result is invalid.
 fn merged_tls_options(
     validator: &mut Validator<'_>,
     listener: &DeclaredListener,
@@ -192,22 +215,29 @@ fn merged_tls_options(
     tls: &TlsSettings,
 ) -> Option<TlsOptions> {
     let root = FieldPath::of("spec").field("tls");
-    let path_of =
+    // The policy's field for one of the options of `tls.options`.
+    let field_path =
         |option: &str| of_backend::field_of(option).map_or_else(|| root.clone(), |field| root.field(field));
+
     let raw = of_backend::overridden(&termination.raw_options, &tls.raw_options);
     let parsed = match tls_options::parse(&raw, listener.protocol?, &validator.view.engine().capabilities) {
         Ok(parsed) => parsed,
         Err(errors) => {
             for error in errors {
-                validator.invalid::<()>(&path_of(&error.key), error.why);
+                validator.invalid::<()>(&field_path(&error.key), error.why);
             }
             return None;
         }
     };
+
+    // The listener reports its own unsupported values.
     for dropped in parsed.dropped.iter().filter(|dropped| tls.raw_options.contains_key(&dropped.key)) {
-        validator
-            .ignored(&path_of(&dropped.key), format_args!("the engine does not support {}", dropped.value));
+        validator.ignored(
+            &field_path(&dropped.key),
+            format_args!("the engine does not support {}", dropped.value),
+        );
     }
+
     let mut options = parsed.options;
     if termination.raw_options.keys().any(|key| tls_options::is_min_version(key)) {
         options.min_version = options.min_version.max(termination.options.min_version);
@@ -218,20 +248,22 @@ fn merged_tls_options(
             format_args!("it is below the minimum version of listener {}", listener.name),
         );
     }
+
     if let Some(names) = &tls.alpn {
         options.alpn = http_protocols(validator, listener, names);
     }
     Some(options)
 }
 
-/// The application protocols of HTTP in a policy's list. A TLS listener offers the others too.
+/// The HTTP protocols in a policy's `alpnProtocols`. Reports the other names, except on a TLS listener, which offers any
+/// valid name.
 fn http_protocols(
     validator: &mut Validator<'_>,
     listener: &DeclaredListener,
     names: &[Arc<str>],
 ) -> Vec<Alpn> {
     let path = FieldPath::of("spec").fields("tls.alpnProtocols");
-    let (of_http, others) = of_backend::protocols(names);
+    let (http_protocols, others) = of_backend::protocols(names);
     for name in others {
         if listener.protocol != Some(Protocol::Tls) {
             validator.ignored(&path, format_args!("{name} is not offered, only h2 and http/1.1 can be"));
@@ -239,5 +271,5 @@ fn http_protocols(
             validator.ignored(&path, format_args!("{name:?} is not the name of a protocol"));
         }
     }
-    of_http
+    http_protocols
 }

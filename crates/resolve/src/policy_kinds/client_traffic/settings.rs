@@ -12,12 +12,13 @@ use crate::base::validator::Validator;
 use crate::base::view::View;
 use crate::references::cluster_settings;
 
-/// Query: the validated settings of a policy. `None` if admission rejects it.
+/// Query: the validated settings of a policy. `None` if admission has rejected it.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub(crate) struct ClientSettingsOf {
     pub(crate) policy: ObjectKey,
 }
 
+/// What one policy converts to.
 #[derive(Debug, PartialEq)]
 pub(crate) struct ClientSettings {
     /// The options that do not depend on the listener.
@@ -25,7 +26,7 @@ pub(crate) struct ClientSettings {
     pub(super) tls: Option<TlsSettings>,
     /// Whether HTTP/1.0 requests without a host get the listener's.
     pub(super) uses_default_host: bool,
-    /// Whether it has a `path` block.
+    /// Whether the policy has a `path` block.
     pub(super) sets_path: bool,
     pub(crate) findings: Vec<Finding>,
 }
@@ -41,7 +42,7 @@ impl Query for ClientSettingsOf {
 
     fn compute(&self, view: &View<'_>) -> Option<ClientSettings> {
         let Some(Object::ClientTrafficPolicy(policy)) = view.object(&self.policy) else { return None };
-        let (spec, root) = (&policy.spec, FieldPath::of("spec"));
+        let spec = &policy.spec;
         // `connections` reads the skipped settings.
         let ClientTrafficPolicySpec {
             client_ip_detection,
@@ -61,8 +62,10 @@ impl Query for ClientSettingsOf {
             tls,
             targets: _,
         } = spec;
+
         let mut validator = Validator::for_objects(view, std::slice::from_ref(&self.policy));
         let v = &mut validator;
+        let root = FieldPath::of("spec");
         let advertised_port = http3.as_ref().and_then(|http3| http3.advertised_port);
         let options = ClientOptions {
             socket: connections::socket(v, &root, spec),
@@ -71,28 +74,19 @@ impl Query for ClientSettingsOf {
             scheme_ports: connections::scheme_ports(spec),
             connection: connections::limits(v, &root, spec),
             timeouts: connections::timeouts(spec),
-            client_ip: convert(
-                v,
-                &root.field("clientIPDetection"),
-                client_ip_detection.as_ref(),
-                connections::client_ip,
-            ),
-            tls: convert(v, &root.field("tls"), tls.as_ref(), tls::options),
-            headers: convert(v, &root.field("headers"), headers.as_ref(), http::headers),
-            path: convert(v, &root.field("path"), path.as_ref(), http::path),
-            http1: convert(v, &root.field("http1"), http1.as_ref(), http::http1),
-            http2: convert(v, &root.field("http2"), http2.as_ref(), cluster_settings::http2),
+            client_ip: convert(v, "clientIPDetection", client_ip_detection.as_ref(), connections::client_ip),
+            tls: convert(v, "tls", tls.as_ref(), tls::options),
+            headers: convert(v, "headers", headers.as_ref(), http::headers),
+            path: convert(v, "path", path.as_ref(), http::path),
+            http1: convert(v, "http1", http1.as_ref(), http::http1),
+            http2: convert(v, "http2", http2.as_ref(), cluster_settings::http2),
             http3_advertised_port: advertised_port.and_then(|port| u16::try_from(port).ok()),
-            health_check_path: convert(
-                v,
-                &root.field("healthCheck"),
-                health_check.as_ref(),
-                http::health_check_path,
-            ),
+            health_check_path: convert(v, "healthCheck", health_check.as_ref(), http::health_check_path),
             grpc_web: grpc.as_ref().is_some_and(|grpc| grpc.enable_web == Some(true)),
             scheme_matches_backend: *scheme == Some(SchemeMode::MatchBackend),
             effective_policy: None,
         };
+
         let http10 = http1.as_ref().and_then(|http1| http1.http10.as_ref());
         Some(ClientSettings {
             options,
@@ -104,12 +98,13 @@ impl Query for ClientSettingsOf {
     }
 }
 
-/// Converts a block of the policy. An absent block gives the defaults.
+/// Converts the block `spec.FIELD` of the policy. An absent block gives the defaults.
 fn convert<'a, S, T: Default>(
     validator: &mut Validator<'a>,
-    path: &FieldPath,
+    field: &'static str,
     source: Option<&S>,
     convert_block: impl FnOnce(&mut Validator<'a>, &FieldPath, &S) -> T,
 ) -> T {
-    source.map(|source| convert_block(validator, path, source)).unwrap_or_default()
+    let Some(source) = source else { return T::default() };
+    convert_block(validator, &FieldPath::of("spec").field(field), source)
 }

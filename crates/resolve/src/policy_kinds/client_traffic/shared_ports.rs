@@ -1,12 +1,14 @@
 //! Settings that the listeners of one port must agree on, because they apply before the listener is known.
 //!
-//! Socket settings, such as the PROXY protocol, govern the whole port. All other settings of a plaintext HTTP listener
-//! govern the port's plaintext connections. Engines take both from the first listener, in order of precedence.
+//! There are two *scopes*. Socket settings, such as the PROXY protocol, govern the whole port. All other settings of a
+//! plaintext HTTP listener govern the port's plaintext connections. Engines take both from the port's first listener, in
+//! order of precedence.
+//!
 //! Disagreements are settled in two steps, so that whatever came last is rejected, be it a policy or a ListenerSet:
 //!
-//! 1. The *oldest* listeners are those of the first listener's Gateway, or of all ListenerSets that are as old as its own
-//!    or as its policy. If they disagree, the policies that cause it are invalid, and their listeners fall back to the
-//!    Gateway's settings.
+//! 1. The *oldest* listeners must agree with each other. They are the first listener and the others of its owner. If
+//!    that owner is a ListenerSet, they include the ListenerSets that existed when the first listener got its settings.
+//!    If they disagree, the policies that cause it are invalid, and their listeners fall back to the Gateway's settings.
 //! 2. That fixes the port's settings. Each listener that differs from them is judged alone ([`Scope::judge`]).
 
 use std::collections::BTreeMap;
@@ -30,11 +32,11 @@ use crate::references::policy_targets::creation_order;
 /// What follows when a listener's settings differ from those of its port.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Disagreement {
-    /// Its policy is invalid for it.
+    /// The listener's policy is invalid for it, because of its settings in this scope.
     InvalidPolicy(Scope),
-    /// It is not served, since an older ListenerSet's policy would change it.
+    /// The listener is not served, since an older ListenerSet's policy would change its settings.
     Displaced,
-    /// It is served, with the port's socket settings in place of those of its Gateway's policy.
+    /// The listener is served, with the port's socket settings in place of those of its Gateway's policy.
     SocketIgnored,
 }
 
@@ -45,21 +47,25 @@ pub(super) fn shared_port_finding(
     index: usize,
     port: u16,
 ) -> Option<Finding> {
-    let socket =
+    let socket_settings =
         "proxyProtocol, tcpKeepalive, the buffer limits and connectionInspectionTimeout apply to all of port";
     let (cause, message) = match disagreement(view, owner, index)? {
-        Disagreement::InvalidPolicy(Scope::Socket) => {
-            (&POLICY_INVALID, format!("{socket} {port}, which the ListenerSet shares with other listeners"))
-        }
+        Disagreement::InvalidPolicy(Scope::Socket) => (
+            &POLICY_INVALID,
+            format!("{socket_settings} {port}, which the ListenerSet shares with other listeners"),
+        ),
         Disagreement::InvalidPolicy(Scope::Plaintext) => (
             &POLICY_INVALID,
             format!(
                 "the HTTP listeners of port {port} share their connections, so they need the same settings"
             ),
         ),
-        Disagreement::SocketIgnored => {
-            (&POLICY_FIELD_IGNORED, format!("{socket} {port}, so those of its first listener are used"))
-        }
+        Disagreement::SocketIgnored => (
+            &POLICY_FIELD_IGNORED,
+            format!("{socket_settings} {port}, so those of its first listener are used"),
+        ),
+
+        // The listener's own status reports this.
         Disagreement::Displaced => return None,
     };
     Some(Finding::new(cause, FieldPath::of("spec"), message))
@@ -72,15 +78,22 @@ pub(crate) fn is_displaced(view: &View<'_>, owner: &ObjectKey, index: usize) -> 
         && disagreement(view, owner, index) == Some(Disagreement::Displaced)
 }
 
+/// What follows for the listener with this index. `None` if it agrees with its port.
 fn disagreement(view: &View<'_>, owner: &ObjectKey, index: usize) -> Option<Disagreement> {
     let gateway = parent_of(view, owner)?;
     let group = view.get(&GroupOf { gateway: gateway.clone() });
-    let own = group.members.iter().position(|member| member.gateway == gateway)?;
+    let own_index = group.members.iter().position(|member| member.gateway == gateway)?;
+
     // Gateways that are not merged never share a port.
-    let members = group.members.iter().enumerate();
-    let merged =
-        members.filter(|(other, _)| *other == own || group.relation(own, *other) == Relation::Merged);
-    let gateways = merged.map(|(_, member)| member.gateway.clone()).collect();
+    let gateways = group
+        .members
+        .iter()
+        .enumerate()
+        .filter(|(other_index, _)| {
+            *other_index == own_index || group.relation(own_index, *other_index) == Relation::Merged
+        })
+        .map(|(_, member)| member.gateway.clone())
+        .collect();
     view.get(&Disagreements { gateways }).get(&(owner.clone(), index)).copied()
 }
 
@@ -92,7 +105,8 @@ struct SharedSettings {
     plaintext: ClientOptions,
 }
 
-/// Query: the shared settings of a policy, or the defaults. All of its listeners use one allocation.
+/// Query: the shared settings of a policy, or the defaults if there is no valid policy. All listeners under the policy use
+/// one allocation.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 struct SharedSettingsOf {
     policy: Option<AttachedPolicy>,
@@ -103,10 +117,14 @@ impl Query for SharedSettingsOf {
 
     fn compute(&self, view: &View<'_>) -> SharedSettings {
         let mut options = valid_options(view, self.policy.as_ref());
+
+        // These settings apply only with TLS, where the handshake has already selected the listener.
         options.tls = ClientTlsOptions::default();
         options.timeouts.tls_handshake = None;
         options.http3_advertised_port = None;
-        SharedSettings { socket: std::mem::take(&mut options.socket), plaintext: options }
+
+        let socket = std::mem::take(&mut options.socket);
+        SharedSettings { socket, plaintext: options }
     }
 }
 
@@ -114,29 +132,44 @@ impl Query for SharedSettingsOf {
 #[derive(PartialEq)]
 struct PortMember {
     owner: ObjectKey,
+    /// When the listener's owner was created.
     age: Age,
+    /// The listener's index in its owner.
     index: usize,
     port: u16,
     is_plaintext: bool,
-    /// The kind of object that its policy targets. `None` if it has no valid policy.
+    /// The kind of object that the listener's policy targets. `None` if it has no valid policy.
     policy_target: Option<Kind>,
+    /// When that policy was created.
     policy_age: Option<Age>,
     settings: Arc<SharedSettings>,
-    /// The settings of its Gateway's policy, which it falls back to if its own policy is invalid.
+    /// The settings of the Gateway's policy, which the listener falls back to if its own policy is invalid.
     fallback: Arc<SharedSettings>,
 }
 
 impl PortMember {
+    fn key(&self) -> (ObjectKey, usize) {
+        (self.owner.clone(), self.index)
+    }
+
+    /// Whether the listener's policy is valid, and targets its ListenerSet.
     fn has_set_policy(&self) -> bool {
         self.policy_target == Some(Kind::ListenerSet)
     }
 
-    /// Whether it already shared the port when the port's `first` listener got its settings.
+    /// Whether this listener already shared the port when the port's `first` listener got its settings.
     fn is_as_old_as(&self, first: &PortMember) -> bool {
-        let are_sets = self.owner.kind == Kind::ListenerSet && first.owner.kind == Kind::ListenerSet;
-        let policy_age = first.policy_age.filter(|_| first.has_set_policy());
-        let configured = policy_age.map_or(first.age, |policy_age| policy_age.max(first.age));
-        self.owner == first.owner || (are_sets && self.age <= configured)
+        if self.owner == first.owner {
+            return true;
+        }
+
+        // A greater `Age` is a later creation.
+        let configured_at = match first.policy_age {
+            Some(policy_age) if first.has_set_policy() => policy_age.max(first.age),
+            _ => first.age,
+        };
+        let both_are_sets = self.owner.kind == Kind::ListenerSet && first.owner.kind == Kind::ListenerSet;
+        both_are_sets && self.age <= configured_at
     }
 }
 
@@ -155,38 +188,41 @@ impl Query for PortMembersOf {
         let Some(rank) = rank.as_ref() else { return Vec::new() };
         let listeners = view.get(&DeclaredListeners { owner: owner.clone() });
         let decisions = view.get(&Decisions { owner: owner.clone() });
-        let settings =
-            |policy: Option<&AttachedPolicy>| view.get(&SharedSettingsOf { policy: policy.cloned() });
+
         let mut members = Vec::new();
         for (index, (listener, decision)) in listeners.iter().zip(decisions.iter()).enumerate() {
             if !decision.holds_port() || listener.protocol == Some(Protocol::Udp) {
                 continue;
             }
             let policies = listener_policies(view, Kind::ClientTrafficPolicy, owner, &listener.name.shared());
-            let valid = policies.first().filter(|winner| is_valid_on(view, &winner.policy, owner, listener));
+            let valid_policy =
+                policies.first().filter(|winner| is_valid_on(view, &winner.policy, owner, listener));
+            let fallback_policy = gateway_policy(&policies);
+
             members.push(PortMember {
                 owner: owner.clone(),
                 age: rank.creation_order.age,
                 index,
                 port: listener.port,
                 is_plaintext: listener.protocol == Some(Protocol::Http),
-                policy_target: valid.map(|winner| winner.target.object.kind),
-                policy_age: valid.map(|winner| creation_order(view, &winner.policy).age),
-                settings: settings(valid.or(gateway_policy(&policies))),
-                fallback: settings(gateway_policy(&policies)),
+                policy_target: valid_policy.map(|winner| winner.target.object.kind),
+                policy_age: valid_policy.map(|winner| creation_order(view, &winner.policy).age),
+                settings: view.get(&SharedSettingsOf { policy: valid_policy.or(fallback_policy).cloned() }),
+                fallback: view.get(&SharedSettingsOf { policy: fallback_policy.cloned() }),
             });
         }
         members
     }
 }
 
-/// Query: the listeners that disagree with their port, by owner and index, among Gateways that share their ports. Only
-/// those are listed, so that most changes invalidate nothing else.
+/// Query: the listeners that disagree with their port, among Gateways that share their ports. Only those listeners are
+/// listed, so that most changes leave the result as it is, and invalidate nothing else.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 struct Disagreements {
     gateways: Arc<[ObjectKey]>,
 }
 
+/// Disagreements by the listener's owner and index.
 type ByListener = BTreeMap<(ObjectKey, usize), Disagreement>;
 
 impl Query for Disagreements {
@@ -197,107 +233,138 @@ impl Query for Disagreements {
     }
 
     fn compute(&self, view: &View<'_>) -> ByListener {
+        // An owner without a rank is not served.
         let sets = self.gateways.iter().flat_map(|gateway| view.attached(Kind::ListenerSet, gateway));
-        let ranked =
-            |owner: ObjectKey| Some((Option::clone(&view.get(&RankOf { owner: owner.clone() }))?, owner));
-        let owners: BTreeMap<_, _> = self.gateways.iter().cloned().chain(sets).filter_map(ranked).collect();
-        let members: Vec<_> = owners.into_values().map(|owner| view.get(&PortMembersOf { owner })).collect();
+        let mut owners_by_rank = BTreeMap::new();
+        for owner in self.gateways.iter().cloned().chain(sets) {
+            if let Some(rank) = Option::clone(&view.get(&RankOf { owner: owner.clone() })) {
+                owners_by_rank.insert(rank, owner);
+            }
+        }
+
+        let members: Vec<_> =
+            owners_by_rank.into_values().map(|owner| view.get(&PortMembersOf { owner })).collect();
         let mut by_port: BTreeMap<u16, Vec<&PortMember>> = BTreeMap::new();
         for member in members.iter().flat_map(|members| members.iter()) {
             by_port.entry(member.port).or_default().push(member);
         }
-        let mut found = ByListener::new();
+
+        let mut disagreements = ByListener::new();
         for members in by_port.values() {
             let plaintext: Vec<&PortMember> =
                 members.iter().copied().filter(|member| member.is_plaintext).collect();
             // A policy that is invalid in one scope falls back in both, so step 1 is complete before step 2.
-            Scope::Socket.settle_oldest(members, &mut found);
-            Scope::Plaintext.settle_oldest(&plaintext, &mut found);
-            Scope::Socket.settle_others(members, &mut found);
-            Scope::Plaintext.settle_others(&plaintext, &mut found);
+            Scope::Socket.settle_oldest(members, &mut disagreements);
+            Scope::Plaintext.settle_oldest(&plaintext, &mut disagreements);
+            Scope::Socket.settle_others(members, &mut disagreements);
+            Scope::Plaintext.settle_others(&plaintext, &mut disagreements);
         }
-        found
+        disagreements
     }
 }
 
 /// The connections that a setting governs.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Scope {
-    /// All of the port's.
+    /// All connections of the port.
     Socket,
-    /// Those of its plaintext HTTP listeners.
+    /// The connections of the port's plaintext HTTP listeners.
     Plaintext,
 }
 
 impl Scope {
+    /// Whether two sets of settings are equal in this scope.
     fn agree(self, one: &SharedSettings, other: &SharedSettings) -> bool {
-        std::ptr::eq(one, other)
-            || match self {
-                Scope::Socket => one.socket == other.socket,
-                Scope::Plaintext => one.plaintext == other.plaintext,
-            }
+        if std::ptr::eq(one, other) {
+            return true;
+        }
+        match self {
+            Scope::Socket => one.socket == other.socket,
+            Scope::Plaintext => one.plaintext == other.plaintext,
+        }
     }
 
+    /// Whether the settings are the defaults in this scope.
     fn is_unset(self, settings: &SharedSettings) -> bool {
         self.agree(settings, &SharedSettings::default())
     }
 
-    /// Whether a listener's ListenerSet has a policy that would impose its own settings on other listeners. A policy
-    /// without socket settings takes those that the port has.
-    fn imposes_settings(self, member: &PortMember) -> bool {
-        member.has_set_policy()
-            && !self.agree(&member.settings, &member.fallback)
-            && (self == Scope::Plaintext || !self.is_unset(&member.settings))
+    /// Whether a listener has a valid policy that sets anything in this scope.
+    fn has_settings(self, member: &PortMember) -> bool {
+        member.policy_target.is_some() && !self.is_unset(&member.settings)
     }
 
-    /// Step 1. `members` are in order of precedence.
-    fn settle_oldest(self, members: &[&PortMember], found: &mut ByListener) {
+    /// Whether a listener's ListenerSet has a policy that would impose other settings than the Gateway's on its port.
+    fn imposes_settings(self, member: &PortMember) -> bool {
+        if !member.has_set_policy() || self.agree(&member.settings, &member.fallback) {
+            return false;
+        }
+        match self {
+            // A policy without socket settings takes those that the port has.
+            Scope::Socket => !self.is_unset(&member.settings),
+            Scope::Plaintext => true,
+        }
+    }
+
+    /// Step 1: if the oldest listeners disagree, marks the policies that cause it as invalid. `members` are in order of
+    /// precedence.
+    fn settle_oldest(self, members: &[&PortMember], disagreements: &mut ByListener) {
         let Some(first) = members.first() else { return };
-        let oldest = || members.iter().take_while(|member| member.is_as_old_as(first));
-        if oldest().all(|member| self.agree(&member.settings, &first.settings)) {
+        let oldest = members.iter().take_while(|member| member.is_as_old_as(first));
+        if oldest.clone().all(|member| self.agree(&member.settings, &first.settings)) {
             return;
         }
-        for member in oldest() {
-            let is_invalid = match member.owner.kind {
-                Kind::ListenerSet => self.imposes_settings(member),
-                _ => {
-                    self == Scope::Plaintext
-                        && member.policy_target.is_some()
-                        && !self.is_unset(&member.settings)
-                }
+
+        for member in oldest {
+            let is_invalid = if member.owner.kind == Kind::ListenerSet {
+                self.imposes_settings(member)
+            } else {
+                // Among a Gateway's own listeners, differing socket settings are only ignored, in step 2.
+                self == Scope::Plaintext && self.has_settings(member)
             };
             if is_invalid {
-                found.insert((member.owner.clone(), member.index), Disagreement::InvalidPolicy(self));
+                disagreements.insert(member.key(), Disagreement::InvalidPolicy(self));
             }
         }
     }
 
-    /// Step 2. `members` are in order of precedence.
-    fn settle_others(self, members: &[&PortMember], found: &mut ByListener) {
+    /// Step 2: judges each listener that differs from the settings which the port now has. `members` are in order of
+    /// precedence.
+    fn settle_others(self, members: &[&PortMember], disagreements: &mut ByListener) {
         let Some((first, others)) = members.split_first() else { return };
-        let key = |member: &PortMember| (member.owner.clone(), member.index);
-        let falls_back = matches!(found.get(&key(first)), Some(Disagreement::InvalidPolicy(_)));
-        let of_port = if falls_back { &first.fallback } else { &first.settings };
-        let is_imposed = !falls_back && self.imposes_settings(first);
-        for member in others.iter().filter(|member| !self.agree(&member.settings, of_port)) {
+        let first_falls_back =
+            matches!(disagreements.get(&first.key()), Some(Disagreement::InvalidPolicy(_)));
+        let port_settings = if first_falls_back { &first.fallback } else { &first.settings };
+        let is_imposed = !first_falls_back && self.imposes_settings(first);
+
+        for member in others.iter().filter(|member| !self.agree(&member.settings, port_settings)) {
             // The first reason that blocks a listener stands.
-            if matches!(found.get(&key(member)), None | Some(Disagreement::SocketIgnored)) {
-                found.extend(self.judge(member, is_imposed).map(|disagreement| (key(member), disagreement)));
+            let is_blocked =
+                !matches!(disagreements.get(&member.key()), None | Some(Disagreement::SocketIgnored));
+            if !is_blocked && let Some(disagreement) = self.judge(member, is_imposed) {
+                disagreements.insert(member.key(), disagreement);
             }
         }
     }
 
-    /// What follows for a listener that differs from its port. `is_imposed` says that the port's settings are those of an
-    /// older ListenerSet's policy. Otherwise they are the Gateway's, which ListenerSets must accept.
+    /// What follows for a listener that differs from its port. `None` if it silently takes the port's settings.
+    ///
+    /// `is_imposed` says that the port's settings are those of an older ListenerSet's policy. Otherwise they are the
+    /// Gateway's, which ListenerSets must accept.
     fn judge(self, member: &PortMember, is_imposed: bool) -> Option<Disagreement> {
-        let has_settings = member.policy_target.is_some() && !self.is_unset(&member.settings);
-        match self {
-            _ if member.has_set_policy() && (has_settings || self == Scope::Plaintext) => {
-                Some(Disagreement::InvalidPolicy(self))
-            }
-            _ if is_imposed => Some(Disagreement::Displaced),
-            Scope::Socket => has_settings.then_some(Disagreement::SocketIgnored),
-            Scope::Plaintext => has_settings.then_some(Disagreement::InvalidPolicy(self)),
+        let has_settings = self.has_settings(member);
+        if member.has_set_policy() && (has_settings || self == Scope::Plaintext) {
+            return Some(Disagreement::InvalidPolicy(self));
         }
+        if is_imposed {
+            return Some(Disagreement::Displaced);
+        }
+        if !has_settings {
+            return None;
+        }
+        Some(match self {
+            Scope::Socket => Disagreement::SocketIgnored,
+            Scope::Plaintext => Disagreement::InvalidPolicy(self),
+        })
     }
 }

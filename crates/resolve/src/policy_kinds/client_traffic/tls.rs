@@ -29,24 +29,28 @@ use crate::references::grants::{Referrer, permits};
 pub(super) struct TlsSettings {
     /// Versions, ciphers, curves and signature schemes, as the equivalent `tls.options` of a listener.
     pub(super) raw_options: RawOptions,
-    /// The ALPN protocols, possibly none.
+    /// The ALPN protocols. `None` keeps the listener's default, and an empty list turns ALPN off.
     pub(super) alpn: Option<Vec<Arc<str>>>,
+    /// How client certificates are validated. `None` if the policy does not ask for them.
     pub(super) clients: Option<Arc<ClientValidation>>,
 }
 
+/// The TLS options that belong to a listener's client options: session resumption and fingerprints.
 pub(super) fn options(_: &mut Validator<'_>, _: &FieldPath, source: &ClientTls) -> ClientTlsOptions {
     // The CRD's default is no resumption, and it applies once `tls` is present.
-    let kinds = source.session.as_ref().and_then(|session| session.resumption.as_ref());
+    let resumption = source.session.as_ref().and_then(|session| session.resumption.as_ref());
+
     ClientTlsOptions {
         resumption: Some(SessionResumption {
-            stateful: kinds.is_some_and(|kinds| kinds.stateful.is_some()),
-            stateless: kinds.is_some_and(|kinds| kinds.stateless.is_some()),
+            stateful: resumption.is_some_and(|resumption| resumption.stateful.is_some()),
+            stateless: resumption.is_some_and(|resumption| resumption.stateless.is_some()),
         }),
         ja3: source.fingerprints.contains(&TlsFingerprint::Ja3),
         ja4: source.fingerprints.contains(&TlsFingerprint::Ja4),
     }
 }
 
+/// Converts the `tls` at `path` of the ClientTrafficPolicy `policy`.
 pub(super) fn settings(
     validator: &mut Validator<'_>,
     path: &FieldPath,
@@ -65,16 +69,19 @@ pub(super) fn settings(
         client_validation,
         session: _,
     } = source;
-    let validation = client_validation.as_ref();
-    TlsSettings {
-        raw_options: of_backend::from_client_policy(source),
-        alpn: alpn_protocols.clone(),
-        clients: validation.and_then(|source| {
-            self::client_validation(validator, &path.field("clientValidation"), policy, source)
-        }),
-    }
+
+    let raw_options = of_backend::from_client_policy(source);
+    let clients = match client_validation {
+        Some(validation) => {
+            self::client_validation(validator, &path.field("clientValidation"), policy, validation)
+        }
+        None => None,
+    };
+
+    TlsSettings { raw_options, alpn: alpn_protocols.clone(), clients }
 }
 
+/// Converts `tls.clientValidation`. Returns `None` after reporting an error that leaves nothing to validate with.
 fn client_validation(
     validator: &mut Validator<'_>,
     path: &FieldPath,
@@ -84,6 +91,7 @@ fn client_validation(
     if source.optional == Some(true) {
         validator.deprecated(&path.field("optional"), "mode");
     }
+
     let mode = match &source.mode {
         None if source.optional == Some(true) => ClientMode::VerifyIfGiven,
         None | Some(ClientCertificateMode::RequireAndVerify) => ClientMode::AllowValidOnly,
@@ -92,16 +100,21 @@ fn client_validation(
         Some(ClientCertificateMode::Request) => ClientMode::AllowInsecureFallback,
         Some(ClientCertificateMode::Other(other)) => return validator.unknown(&path.field("mode"), other),
     };
-    let references = path.field("caCertificateRefs");
-    let bundles = validator.each(&references, &source.ca_certificate_refs, |validator, path, reference| {
-        let object = referent(validator, path, policy, reference)?;
-        Result::clone(&validator.view.get(&CaBundleOf { object }))
-            .map_or_else(|why| validator.invalid(path, why), Some)
-    });
-    let checks = checks(validator, path, policy, source);
+
+    let references_path = path.field("caCertificateRefs");
+    let bundles =
+        validator.each(&references_path, &source.ca_certificate_refs, |validator, path, reference| {
+            let object = referent(validator, path, policy, reference)?;
+            match Result::clone(&validator.view.get(&CaBundleOf { object })) {
+                Ok(bundle) => Some(bundle),
+                Err(why) => validator.invalid(path, why),
+            }
+        });
+    let checks = certificate_checks(validator, path, policy, source);
+
     let verifies = matches!(mode, ClientMode::AllowValidOnly | ClientMode::VerifyIfGiven);
     if verifies && source.ca_certificate_refs.is_empty() {
-        return validator.invalid(&references, "a CA is required to verify client certificates");
+        return validator.invalid(&references_path, "a CA is required to verify client certificates");
     }
     if !verifies && checks != CertificateChecks::default() {
         return validator.invalid(
@@ -109,11 +122,12 @@ fn client_validation(
             "it accepts any certificate, so names, hashes and CRLs could not be enforced",
         );
     }
-    let names_certificates = !(checks.subject_alt_names.is_empty()
-        && checks.certificate_hashes.is_empty()
-        && checks.spki_hashes.is_empty());
+
+    let has_names_or_hashes = !checks.subject_alt_names.is_empty()
+        || !checks.certificate_hashes.is_empty()
+        || !checks.spki_hashes.is_empty();
     if mode == ClientMode::VerifyIfGiven
-        && names_certificates
+        && has_names_or_hashes
         && !validator.view.engine().has(Capability::OptionalNamedCertificates)
     {
         validator.ignored(
@@ -121,30 +135,39 @@ fn client_validation(
             "with names or hashes, Envoy also rejects clients without a certificate",
         );
     }
+
     let authorities = Arc::new(CaSet::new(bundles).unwrap_or_else(CaSet::empty));
     Some(Arc::new(ClientValidation { mode, authorities, checks: Arc::new(checks) }))
 }
 
-/// The object that a reference names. The grant is checked first, so that a reference without one reveals nothing.
+/// The object that a reference to a CA or a revocation list names. Returns `None` after reporting an error.
+///
+/// The ReferenceGrant is checked first, so that a reference without one reveals nothing about its target.
 fn referent(
     validator: &mut Validator<'_>,
     path: &FieldPath,
     policy: &ObjectKey,
     reference: &SecretObjectRef,
 ) -> Option<ObjectKey> {
-    let (group, kind, name) = (reference.group.as_str(), reference.kind.as_str(), reference.name.as_str());
+    let group = reference.group.as_str();
+    let kind = reference.kind.as_str();
+    let name = reference.name.as_str();
     let namespace = namespace_or(reference.namespace.as_ref(), &policy.namespace);
-    let known = ca_bundles::kind_of(validator.view, group, kind);
-    if known.is_none_or(Kind::is_namespaced)
-        && !permits(validator.view, &Referrer::from_key(policy), group, kind, &namespace, name)
-    {
+    let supported_kind = ca_bundles::kind_of(validator.view, group, kind);
+
+    let needs_grant = supported_kind.is_none_or(Kind::is_namespaced);
+    if needs_grant && !permits(validator.view, &Referrer::from_key(policy), group, kind, &namespace, name) {
         return validator.not_permitted(path, format_args!("{kind} {namespace}/{name}"), &namespace);
     }
-    let known = known.or_else(|| validator.invalid(path, format_args!("{kind} is not a supported kind")))?;
-    Some(ObjectKey::new(known, namespace, reference.name.shared()))
+
+    let Some(supported_kind) = supported_kind else {
+        return validator.invalid(path, format_args!("{kind} is not a supported kind"));
+    };
+    Some(ObjectKey::new(supported_kind, namespace, reference.name.shared()))
 }
 
-fn checks(
+/// What a client's certificate is checked for besides its CA: names, hashes, revocation and expiry.
+fn certificate_checks(
     validator: &mut Validator<'_>,
     path: &FieldPath,
     policy: &ObjectKey,
@@ -161,26 +184,35 @@ fn checks(
         subject_alt_names,
         crl,
     } = source;
-    let mut hashes = |field, texts: &[Arc<str>], encoding, decode: fn(&str) -> Option<Vec<u8>>| {
-        validator.each(&path.field(field), texts, |validator, path, text| {
-            let hash = decode(text).and_then(|bytes| bytes.try_into().ok());
-            hash.or_else(|| validator.invalid(path, format_args!("it is not a SHA-256 hash in {encoding}")))
-        })
+
+    let certificate_hashes = sha256_hashes(
+        validator,
+        &path.field("certificateHashes"),
+        certificate_hashes,
+        "hexadecimal",
+        from_hex,
+    );
+    let spki_hashes = sha256_hashes(validator, &path.field("spkiHashes"), spki_hashes, "base64", from_base64);
+
+    let crl_references = match crl {
+        Some(RevocationLists { refs, only_verify_leaf_certificate: _ }) => refs.as_slice(),
+        None => &[],
     };
-    let certificate_hashes = hashes("certificateHashes", certificate_hashes, "hexadecimal", from_hex);
-    let spki_hashes = hashes("spkiHashes", spki_hashes, "base64", |text| BASE64.decode(text).ok());
-    let crl_references =
-        crl.as_ref().map_or(&[][..], |RevocationLists { refs, only_verify_leaf_certificate: _ }| refs);
     let crls = validator.each(&path.fields("crl.refs"), crl_references, |validator, path, reference| {
         let object = referent(validator, path, policy, reference)?;
-        let lists = ca_bundles::revocation_lists(validator.view, &object);
-        lists.map_or_else(|why| validator.invalid(path, why), Some)
+        match ca_bundles::revocation_lists(validator.view, &object) {
+            Ok(lists) => Some(lists),
+            Err(why) => validator.invalid(path, why),
+        }
     });
-    let names = subject_alt_names.as_ref();
+
+    let subject_alt_names = match subject_alt_names {
+        Some(names) => san_matches(validator, &path.field("subjectAltNames"), names),
+        None => Vec::new(),
+    };
+
     CertificateChecks {
-        subject_alt_names: names
-            .map(|names| san_matches(validator, &path.field("subjectAltNames"), names))
-            .unwrap_or_default(),
+        subject_alt_names,
         certificate_hashes,
         spki_hashes,
         crls: crls.concat(),
@@ -189,16 +221,41 @@ fn checks(
     }
 }
 
+/// Decodes a list of SHA-256 hashes, and reports the malformed ones. `encoding` names what `decode` reads.
+fn sha256_hashes(
+    validator: &mut Validator<'_>,
+    path: &FieldPath,
+    texts: &[Arc<str>],
+    encoding: &str,
+    decode: fn(&str) -> Option<Vec<u8>>,
+) -> Vec<[u8; 32]> {
+    validator.each(path, texts, |validator, path, text| {
+        let hash = decode(text).and_then(|bytes| bytes.try_into().ok());
+        if hash.is_none() {
+            return validator.invalid(path, format_args!("it is not a SHA-256 hash in {encoding}"));
+        }
+        hash
+    })
+}
+
+fn from_base64(text: &str) -> Option<Vec<u8>> {
+    BASE64.decode(text).ok()
+}
 /// Decodes hexadecimal digits, with or without the colons that `openssl x509 -fingerprint` prints.
 fn from_hex(text: &str) -> Option<Vec<u8>> {
     let digits: Vec<u32> =
         text.chars().filter(|c| *c != ':').map(|c| c.to_digit(16)).collect::<Option<_>>()?;
-    let (pairs, []) = digits.as_chunks::<2>() else { return None };
+    let (pairs, unpaired) = digits.as_chunks::<2>();
+    if !unpaired.is_empty() {
+        return None;
+    }
     pairs.iter().map(|[high, low]| u8::try_from(high * 16 + low).ok()).collect()
 }
 
+/// Converts `subjectAltNames` to one list of matches, without the invalid entries.
 fn san_matches(validator: &mut Validator<'_>, path: &FieldPath, source: &SubjectAltNames) -> Vec<SanMatch> {
     let SubjectAltNames { dns_names, email_addresses, ip_addresses, uris, other_names } = source;
+
     let mut matches = Vec::new();
     for (field, kind, names) in [
         ("dnsNames", SanKind::Dns, dns_names),
@@ -209,19 +266,24 @@ fn san_matches(validator: &mut Validator<'_>, path: &FieldPath, source: &Subject
         let values = validator.each(&path.field(field), names, Validator::string_match);
         matches.extend(values.into_iter().map(|value| SanMatch { kind: kind.clone(), value }));
     }
-    matches.extend(validator.each(
-        &path.field("otherNames"),
-        other_names,
-        |validator, path, OtherNameMatch { oid, match_type, value }| {
-            if !oid.contains('.') || oid.split('.').any(|arc| arc.parse::<u64>().is_err()) {
-                return validator.invalid(&path.field("oid"), "it is not an OID in dotted form");
-            }
-            let condition = ApiStringMatch { match_type: match_type.clone(), value: Arc::clone(value) };
-            Some(SanMatch {
-                kind: SanKind::Other(Arc::clone(oid)),
-                value: validator.string_match(path, &condition)?,
-            })
-        },
-    ));
+
+    matches.extend(validator.each(&path.field("otherNames"), other_names, other_name_match));
     matches
+}
+
+/// Converts a match for a subject alternative name of the type `otherName`, which an OID identifies.
+fn other_name_match(
+    validator: &mut Validator<'_>,
+    path: &FieldPath,
+    source: &OtherNameMatch,
+) -> Option<SanMatch> {
+    let OtherNameMatch { oid, match_type, value } = source;
+    let is_dotted_oid = oid.contains('.') && oid.split('.').all(|arc| arc.parse::<u64>().is_ok());
+    if !is_dotted_oid {
+        return validator.invalid(&path.field("oid"), "it is not an OID in dotted form");
+    }
+
+    let condition = ApiStringMatch { match_type: match_type.clone(), value: Arc::clone(value) };
+    let value = validator.string_match(path, &condition)?;
+    Some(SanMatch { kind: SanKind::Other(Arc::clone(oid)), value })
 }

@@ -1,6 +1,7 @@
 //! Reads the Secrets and ConfigMaps that a SecurityPolicy or EnvoyExtensionPolicy refers to.
 //!
-//! The ReferenceGrant is checked first, so that an unpermitted reference reveals nothing about its target.
+//! The ReferenceGrant is checked first, so that an unpermitted reference reveals nothing about its target. A method
+//! that returns `None` has reported why.
 
 use portcullis_api::kind::canonical_group;
 use portcullis_api::names::{Namespace, ObjectName};
@@ -22,7 +23,7 @@ impl PolicyContext<'_> {
         path: &FieldPath,
         reference: &SecretObjectRef,
     ) -> Option<ObjectKey> {
-        self.referenced(path, reference, &[Kind::Secret])
+        self.permitted_object(path, reference, &[Kind::Secret])
     }
 
     /// All values of a Secret.
@@ -48,11 +49,11 @@ impl PolicyContext<'_> {
         path: &FieldPath,
         reference: &SecretObjectRef,
     ) -> Option<ObjectData> {
-        let object = self.referenced(path, reference, SECRET_OR_CONFIG_MAP)?;
+        let object = self.permitted_object(path, reference, SECRET_OR_CONFIG_MAP)?;
         object_data::read(self, path, &object)
     }
 
-    /// The text under a key of a ConfigMap, or else under its first key.
+    /// The text under `key` in a ConfigMap. If the ConfigMap lacks that key, the text under its first key.
     pub(crate) fn config_map_text(
         &mut self,
         path: &FieldPath,
@@ -61,27 +62,35 @@ impl PolicyContext<'_> {
     ) -> Option<String> {
         let LocalObjectRef { group, kind, name } = reference.clone();
         let reference = SecretObjectRef { group, kind, name, namespace: None };
-        let object = self.referenced(path, &reference, &[Kind::ConfigMap])?;
+        let object = self.permitted_object(path, &reference, &[Kind::ConfigMap])?;
         let mut data = object_data::read(self, path, &object)?;
+
         let value = data.remove(key).or_else(|| data.into_values().next());
-        value
-            .and_then(|value| String::from_utf8(value).ok())
-            .or_else(|| missing_key(self, path, &object, key))
+        let text = value.and_then(|value| String::from_utf8(value).ok());
+        if text.is_none() {
+            return missing_key(self, path, &object, key);
+        }
+        text
     }
 
-    /// The value of a key of a Secret or ConfigMap, to be sent to a service. A policy that inherits the reference also
-    /// chooses that service, so it must be permitted to read the Secret itself.
+    /// The value of a key of a Secret or ConfigMap, to be sent to the external authorization service.
     pub(crate) fn key_value(&mut self, path: &FieldPath, reference: &LocalObjectKeyRef) -> Option<Vec<u8>> {
         let LocalObjectKeyRef { group, kind, name, key } = reference.clone();
         let reference = SecretObjectRef { group, kind, name, namespace: None };
-        let object = self.referenced(path, &reference, SECRET_OR_CONFIG_MAP)?;
+        let object = self.permitted_object(path, &reference, SECRET_OR_CONFIG_MAP)?;
+
+        // A policy can inherit the reference and choose a service of its own, which would then receive the value. So
+        // the policy that chooses the service must be permitted to read the Secret too.
         if object.kind == Kind::Secret {
-            let chooses_service = self.author(&FieldPath::of("spec").field("extAuth"));
-            self.require_grant(path, &chooses_service, &object)?;
+            let service_author = self.author(&FieldPath::of("spec").field("extAuth"));
+            self.require_grant(path, &service_author, &object)?;
         }
-        object_data::read(self, path, &object)?
-            .remove(&*key)
-            .or_else(|| missing_key(self, path, &object, &key))
+
+        let mut data = object_data::read(self, path, &object)?;
+        match data.remove(&*key) {
+            Some(value) => Some(value),
+            None => missing_key(self, path, &object, &key),
+        }
     }
 
     /// The Secret that the reference at `path` names, whether or not it may be read.
@@ -91,15 +100,12 @@ impl PolicyContext<'_> {
         namespace: Option<&Namespace>,
         name: &ObjectName,
     ) -> Origin {
-        origin(&ObjectKey::new(
-            Kind::Secret,
-            namespace_or(namespace, &self.author(path).namespace),
-            name.shared(),
-        ))
+        let namespace = namespace_or(namespace, &self.author(path).namespace);
+        origin(&ObjectKey::new(Kind::Secret, namespace, name.shared()))
     }
 
     /// The object that a reference names, if it has one of these kinds and the policy may read it.
-    fn referenced(
+    fn permitted_object(
         &mut self,
         path: &FieldPath,
         reference: &SecretObjectRef,
@@ -110,23 +116,22 @@ impl PolicyContext<'_> {
             let names: Vec<&str> = kinds.iter().map(|kind| kind.as_str()).collect();
             return self.invalid(path, format_args!("must refer to a {}", names.join(" or ")));
         };
+
         let author = self.author(path);
         let namespace = namespace_or(reference.namespace.as_ref(), &author.namespace);
         let object = ObjectKey::new(kind, namespace, reference.name.shared());
-        self.require_grant(path, &author, &object).map(|()| object)
+        self.require_grant(path, &author, &object)?;
+        Some(object)
     }
 
+    /// Reports an error and returns `None` unless `policy` may refer to `object`, a Secret or ConfigMap.
     fn require_grant(&mut self, path: &FieldPath, policy: &ObjectKey, object: &ObjectKey) -> Option<()> {
-        if permits(
-            self.view,
-            &Referrer::from_key(policy),
-            "",
-            object.kind.as_str(),
-            &object.namespace,
-            &object.name,
-        ) {
+        let core_group = "";
+        let referrer = Referrer::from_key(policy);
+        if permits(self.view, &referrer, core_group, object.kind.as_str(), &object.namespace, &object.name) {
             return Some(());
         }
+
         self.not_permitted(path, object, &object.namespace)
     }
 }

@@ -17,9 +17,18 @@ use crate::references::endpoints::may_reach_blocked_addresses;
 const ROUTE_FIELDS: &[&str] =
     &["timeout.http.streamIdleTimeout", "timeout.http.maxStreamDuration", "loadBalancer.dynamicModule"];
 
+/// An entry of `backendRefs`, or the deprecated `backendRef`.
+struct BackendEntry {
+    path: FieldPath,
+    reference: BackendRef,
+    is_fallback: bool,
+}
+
 impl PolicyContext<'_> {
-    /// The service in the `backendRefs` of the block at `path`. All references must resolve. Their endpoints share the
-    /// calls, except those of a backend that is a fallback or is connected to differently than the first.
+    /// The service in the `backendRefs` of the block at `path`. Returns `None` after reporting an error.
+    ///
+    /// All references must resolve. Their endpoints form one cluster and share the calls equally. A backend is left out
+    /// if its weight is 0, if it is a fallback for other backends, or if it is connected to differently than the first.
     pub(crate) fn service(
         &mut self,
         path: &FieldPath,
@@ -27,37 +36,47 @@ impl PolicyContext<'_> {
         protocol: RouteProtocol,
     ) -> Option<ServiceCluster> {
         let mut backends = Vec::new();
-        for (path, reference, is_fallback) in self.backend_references(path, source) {
-            let author = self.author(&path);
-            let service = ServiceCluster::from_reference(self, &path, &author, &reference, protocol)?;
-            backends.extend((reference.weight > 0).then_some((is_fallback, reference.weight, path, service)));
+        for entry in self.backend_entries(path, source) {
+            let author = self.author(&entry.path);
+            let service =
+                ServiceCluster::from_reference(self, &entry.path, &author, &entry.reference, protocol)?;
+            if entry.reference.weight > 0 {
+                backends.push((entry, service));
+            }
         }
-        backends.sort_by_key(|(is_fallback, ..)| *is_fallback);
+
+        // Fallbacks go last, so the first backend is a fallback only if all are.
+        backends.sort_by_key(|(entry, _)| entry.is_fallback);
         let mut backends = backends.into_iter();
-        let Some((has_only_fallbacks, first_weight, first_path, first)) = backends.next() else {
+        let Some((first_entry, first)) = backends.next() else {
             return self.invalid(&path.field("backendRefs"), "needs a backend with a weight above 0");
         };
+        let has_only_fallbacks = first_entry.is_fallback;
+        let first_path = &first_entry.path;
+
         let mut others = Vec::new();
-        for (is_fallback, weight, path, service) in backends {
-            if is_fallback && !has_only_fallbacks {
-                self.ignored(&path, "a service that a filter calls has no fallback");
+        for (entry, service) in backends {
+            if entry.is_fallback && !has_only_fallbacks {
+                self.ignored(&entry.path, "a service that a filter calls has no fallback");
             } else if !backends::can_group(self.view, &first.cluster, &service.cluster) {
                 self.ignored(
-                    &path,
+                    &entry.path,
                     format_args!("its protocol or TLS settings differ from those of {first_path}"),
                 );
             } else {
-                if weight != first_weight {
-                    self.ignored(&path.field("weight"), "all endpoints share the calls equally");
+                if entry.reference.weight != first_entry.reference.weight {
+                    self.ignored(&entry.path.field("weight"), "all endpoints share the calls equally");
                 }
                 others.push(service.cluster);
             }
         }
+
         let cluster = backends::group_cluster(&first.cluster, &others);
         Some(self.with_settings(path, source, ServiceCluster { cluster, ..first }))
     }
 
-    /// Like [`Self::service`] over HTTP. Without `backendRefs` it is the host of the URL.
+    /// The HTTP service that serves `url`. With `backendRefs` it is the one that [`Self::service`] returns, and without
+    /// them it is the host of the URL.
     pub(crate) fn url_service(
         &mut self,
         path: &FieldPath,
@@ -68,6 +87,7 @@ impl PolicyContext<'_> {
         if !source.backend_refs.is_empty() {
             return self.service(path, source, RouteProtocol::Http);
         }
+
         let service = ServiceCluster::from_url(self, url_path, url)?;
         Some(self.with_settings(path, source, service))
     }
@@ -78,27 +98,34 @@ impl PolicyContext<'_> {
         Some(self.view.get(&ClusterOf { key }).tls.as_ref()?.trust.clone())
     }
 
-    /// Each reference with its path, and whether it is a fallback.
-    fn backend_references(
-        &mut self,
-        path: &FieldPath,
-        source: &BackendCluster,
-    ) -> Vec<(FieldPath, BackendRef, bool)> {
+    /// The backends that a block lists, whether in `backendRefs` or in the deprecated `backendRef`.
+    fn backend_entries(&mut self, path: &FieldPath, source: &BackendCluster) -> Vec<BackendEntry> {
         // `with_settings` reads the settings.
         let BackendCluster { backend_ref, backend_refs, backend_settings: _ } = source;
+
         if let Some(single) = backend_ref {
             let path = path.field("backendRef");
             if backend_refs.is_empty() {
                 self.deprecated(&path, "backendRefs");
-                return vec![(path, single.into(), false)];
+                return vec![BackendEntry { path, reference: single.into(), is_fallback: false }];
             }
             self.ignored(&path, "backendRefs takes precedence");
         }
-        let (path, references) = (path.field("backendRefs"), backend_refs.iter().enumerate());
-        references.map(|(index, one)| (path.index(index), one.into(), one.fallback == Some(true))).collect()
+
+        let list_path = path.field("backendRefs");
+        backend_refs
+            .iter()
+            .enumerate()
+            .map(|(index, reference)| BackendEntry {
+                path: list_path.index(index),
+                reference: reference.into(),
+                is_fallback: reference.fallback == Some(true),
+            })
+            .collect()
     }
 
-    /// The service with the cluster variant that its `backendSettings` call for.
+    /// The service with the cluster variant that its `backendSettings` call for. The variant's cluster is added to the
+    /// context. Without `backendSettings`, the service is returned unchanged.
     fn with_settings(
         &mut self,
         path: &FieldPath,
@@ -108,9 +135,12 @@ impl PolicyContext<'_> {
         let Some(mut settings): Option<ClusterSettings> = source.backend_settings.clone() else {
             return service;
         };
+
         let path = path.field("backendSettings");
         service_settings::validate(self, &path, &settings, ROUTE_FIELDS);
-        if let Some(check) = settings.health_check.as_mut().filter(|check| check.active.is_some())
+
+        if let Some(check) = &mut settings.health_check
+            && check.active.is_some()
             && may_reach_blocked_addresses(self.view, &service.cluster.endpoints)
         {
             check.active = None;
@@ -119,6 +149,7 @@ impl PolicyContext<'_> {
                 "in a cluster, Envoy checks only the DNS names of a Backend",
             );
         }
+
         let variant = Some(service_settings::variant(&self.author(&path), &settings));
         let cluster = ClusterKey { variant, ..service.cluster };
         self.clusters.push(service_settings::cluster(self.view, &cluster, &settings));

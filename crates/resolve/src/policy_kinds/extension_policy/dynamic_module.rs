@@ -14,27 +14,33 @@ use portcullis_store::{DownloadRequest, DownloadSource};
 use crate::policy_kinds::conversion::PolicyContext;
 use crate::references::downloads::{self, checked_url, module_code};
 
+/// Converts one entry of `dynamicModule`. `None` after an error, or if no Gateway serves the policy.
 pub(super) fn filter(
     cx: &mut PolicyContext<'_>,
     path: &FieldPath,
     source: &api::DynamicModule,
 ) -> Option<Filter> {
     let api::DynamicModule { name, filter_name, config, terminal_filter } = source;
+
     if !cx.view.engine().capabilities.filters.contains(FilterKind::DynamicModule) {
         return cx.invalid(path, "only the Envoy engine loads dynamic modules");
     }
     // Without a Gateway there is nothing to check, and no rule that would get the filter.
     let namespace = Arc::clone(&cx.gateway()?.namespace);
-    let (name_path, name) = (path.field("name"), name.as_str());
+
+    let name_path = path.field("name");
+    let name = name.as_str();
     let proxy = cx.envoy_proxy();
-    let registered =
-        proxy.iter().flat_map(|proxy| &proxy.dynamic_modules).find(|module| module.name.as_str() == name);
+    let registered = proxy
+        .as_ref()
+        .and_then(|proxy| proxy.dynamic_modules.iter().find(|module| module.name.as_str() == name));
     let Some(registered) = registered else {
         return cx.invalid(
             &name_path,
             format_args!("the Gateway's EnvoyProxy has no module {name} in dynamicModules"),
         );
     };
+
     Some(Filter::DynamicModule(Arc::new(DynamicModuleFilter {
         name: name.into(),
         library: library(cx, &name_path, &registered.source, namespace)?,
@@ -46,7 +52,9 @@ pub(super) fn filter(
     })))
 }
 
-/// A download counts against the Gateway's `namespace`, since its EnvoyProxy chooses it.
+/// The shared library of a registered module: a file on the proxy, or a download.
+///
+/// `namespace` is that of the Gateway. A download counts against it, since the Gateway's EnvoyProxy chooses it.
 fn library(
     cx: &mut PolicyContext<'_>,
     path: &FieldPath,
@@ -54,10 +62,10 @@ fn library(
     namespace: Arc<str>,
 ) -> Option<SharedLibrary> {
     let Some(remote) = &source.remote else {
-        return cx
-            .required(path, source.local.as_ref())
-            .map(|local| SharedLibrary::File(Arc::clone(&local.path)));
+        let local = cx.required(path, source.local.as_ref())?;
+        return Some(SharedLibrary::File(Arc::clone(&local.path)));
     };
+
     let source = DownloadSource::Library(checked_url(cx, path, remote.url.as_str())?);
     let sha256 = Some(remote.sha256.as_str().into());
     let request = DownloadRequest { sha256, ..downloads::request(namespace, source, &Trust::System) };

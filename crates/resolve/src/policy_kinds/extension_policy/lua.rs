@@ -1,4 +1,4 @@
-//! `lua`: a script, validated as the Gateway's EnvoyProxy says.
+//! Converts `spec.lua` of an EnvoyExtensionPolicy. The Gateway's EnvoyProxy says how the scripts are validated.
 
 use std::hash::{Hash, Hasher};
 use std::sync::Arc;
@@ -20,27 +20,35 @@ use crate::policy_kinds::conversion::PolicyContext;
 /// The key of a ConfigMap that holds the script.
 const CONFIG_MAP_KEY: &str = "lua";
 
+/// Converts one entry of `lua`. Returns `None` after reporting an error.
 pub(super) fn filter(cx: &mut PolicyContext<'_>, path: &FieldPath, lua: &Lua) -> Option<Filter> {
     // Admission has checked that the type agrees with the field that is set.
     let Lua { source_type: _, inline, value_ref, filter_context } = lua;
     super::check_code_is_allowed(cx, path)?;
+
     let source_path = path.field(if value_ref.is_some() { "valueRef" } else { "inline" });
     let source = match value_ref {
         Some(reference) => cx.config_map_text(&source_path, reference, CONFIG_MAP_KEY)?.into(),
         None => cx.required(&source_path, inline.clone())?,
     };
+
     let context = match filter_context {
         None => None,
         Some(context @ Value::Object(_)) => Some(context.to_string().into()),
         Some(_) => return cx.invalid(&path.field("filterContext"), "it must be an object"),
     };
-    let (validation, access) = settings(cx.envoy_proxy().as_ref());
+
+    let (validation, access) = validation_and_access(cx.envoy_proxy().as_ref());
+
     let author = cx.author(path);
     let Some(Step::Index(index)) = path.steps().last() else {
         return cx.invalid(path, "it is not in a list");
     };
+
+    // The name identifies the script by its policy and its position in the list.
     let name = format!("{}/{}/{index}", author.namespace, author.name).into();
     let script = LuaScript { name, source, context, access };
+
     let check = match validation {
         // Without a Gateway, nothing says what the script may do.
         _ if cx.gateway().is_none() => ScriptCheck::Syntax,
@@ -48,6 +56,8 @@ pub(super) fn filter(cx: &mut PolicyContext<'_>, path: &FieldPath, lua: &Lua) ->
         LuaValidation::InsecureSyntax => ScriptCheck::Syntax,
         LuaValidation::Strict | LuaValidation::Other(_) => ScriptCheck::Run,
     };
+
+    // Without its name, a script is validated once, however many policies have it.
     let unnamed = LuaScript { name: Arc::default(), ..script.clone() };
     match &*cx.view.get(&ScriptValidation { script: unnamed, check }) {
         Ok(Coverage::Complete) => {}
@@ -60,19 +70,24 @@ pub(super) fn filter(cx: &mut PolicyContext<'_>, path: &FieldPath, lua: &Lua) ->
         }
         Err(error) => return cx.invalid(&source_path, error),
     }
+
     Some(Filter::Lua(Arc::new(script)))
 }
 
-/// Validates a script. It reads no object, so it runs once for as long as any policy has that script.
+/// The query that validates a script. It reads no object, so its result is kept for as long as any policy has that
+/// script.
 #[derive(Clone, Debug, PartialEq, Eq)]
 struct ScriptValidation {
     script: LuaScript,
     check: ScriptCheck,
 }
 
+/// How thoroughly a script is validated.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum ScriptCheck {
+    /// The script is only parsed.
     Syntax,
+    /// The script is run on trial.
     Run,
 }
 
@@ -97,12 +112,15 @@ impl Query for ScriptValidation {
     }
 }
 
-/// How scripts are validated, and what they may access on Envoy.
-fn settings(envoy_proxy: Option<&EnvoyProxySpec>) -> (LuaValidation, ScriptAccess) {
+/// How the EnvoyProxy has scripts validated, and what it lets them access on Envoy.
+fn validation_and_access(envoy_proxy: Option<&EnvoyProxySpec>) -> (LuaValidation, ScriptAccess) {
     let lua = envoy_proxy.and_then(|spec| spec.lua.as_ref());
-    let validation = lua.and_then(|lua| lua.validation_type.clone());
-    let validation =
-        validation.or_else(|| envoy_proxy?.lua_validation.clone()).unwrap_or(LuaValidation::Strict);
+
+    // `lua.validationType` takes precedence over `luaValidation`.
+    let validation = lua
+        .and_then(|lua| lua.validation_type.clone())
+        .or_else(|| envoy_proxy?.lua_validation.clone())
+        .unwrap_or(LuaValidation::Strict);
     let access = match (&validation, lua.and_then(|lua| lua.strict_validation.as_ref())) {
         (LuaValidation::InsecureSyntax | LuaValidation::Disabled, _) => ScriptAccess::Unrestricted,
         (_, Some(allowed)) => ScriptAccess::Sandboxed {

@@ -15,6 +15,7 @@ use crate::base::origin::origin;
 use crate::policy_kinds::conversion::PolicyContext;
 use crate::references::downloads::module_code;
 
+/// Converts one entry of `wasm`. `None` after an error, if the module is skipped, or if no Gateway serves the policy.
 pub(super) fn filter(cx: &mut PolicyContext<'_>, path: &FieldPath, source: &api::Wasm) -> Option<Filter> {
     let fail_open = source.fail_open.unwrap_or_default();
     if !cx.view.engine().capabilities.filters.contains(FilterKind::Wasm) {
@@ -25,18 +26,22 @@ pub(super) fn filter(cx: &mut PolicyContext<'_>, path: &FieldPath, source: &api:
         }
         return cx.invalid(path, REASON);
     }
-    cx.fail_open(fail_open, |cx| module(cx, path, source)).map(|module| Filter::Wasm(Arc::new(module)))
+
+    let module = cx.fail_open(fail_open, |cx| module(cx, path, source))?;
+    Some(Filter::Wasm(Arc::new(module)))
 }
 
 fn module(cx: &mut PolicyContext<'_>, path: &FieldPath, source: &api::Wasm) -> Option<WasmModule> {
     let api::Wasm { name, vm_sharing_scope, root_id, code, config, fail_open, env } = source;
     super::check_code_is_allowed(cx, path)?;
+
     let is_isolated = cx.view.engine().source != Source::Files;
     let mut host_env_keys =
         env.as_ref().map(|api::WasmEnv { host_keys }| host_keys.clone()).unwrap_or_default();
     if is_isolated && !host_env_keys.is_empty() {
         check_environment_access(cx, &path.fields("env.hostKeys"))?;
     }
+
     let shares_vm = match vm_sharing_scope {
         None | Some(api::VmSharingScope::Policy) => false,
         Some(api::VmSharingScope::Namespace) => true,
@@ -47,12 +52,15 @@ fn module(cx: &mut PolicyContext<'_>, path: &FieldPath, source: &api::Wasm) -> O
         host_env_keys.sort();
         host_env_keys.dedup();
     }
-    let (code, file) = match code {
-        Some(code) => (download(cx, &path.field("code"), source, code)?, None),
-        None => {
-            (ModuleCode::not_downloaded(), Some(registered_file(cx, &path.field("name"), name.as_deref())?))
-        }
+
+    // A module without `code` is a file that the EnvoyProxy registers under the module's name.
+    let (code, file) = if let Some(code) = code {
+        (download(cx, &path.field("code"), source, code)?, None)
+    } else {
+        let file = registered_file(cx, &path.field("name"), name.as_deref())?;
+        (ModuleCode::not_downloaded(), Some(file))
     };
+
     let policy = origin(&cx.author(path));
     Some(WasmModule {
         name: name.clone().unwrap_or_else(|| format!("{}/{}/{path}", policy.namespace, policy.name).into()),
@@ -68,6 +76,7 @@ fn module(cx: &mut PolicyContext<'_>, path: &FieldPath, source: &api::Wasm) -> O
     })
 }
 
+/// The code of a module that is downloaded from a URL or a registry.
 fn download(
     cx: &mut PolicyContext<'_>,
     path: &FieldPath,
@@ -85,6 +94,7 @@ fn registered_file(cx: &mut PolicyContext<'_>, path: &FieldPath, name: Option<&s
     let name = cx.required(path, name)?;
     // Without a Gateway there is nothing to check, and no rule that would get the filter.
     cx.gateway()?;
+
     let modules = cx.envoy_proxy().map(|proxy| proxy.wasm_modules).unwrap_or_default();
     let registered = modules.iter().find(|module| module.name.as_str() == name);
     match registered.and_then(|module| module.source.local.as_ref()) {
@@ -95,12 +105,16 @@ fn registered_file(cx: &mut PolicyContext<'_>, path: &FieldPath, name: Option<&s
     }
 }
 
+/// Reports an error and returns `None` unless the policy may read the environment variables of the Gateway's proxies.
+///
 /// A proxy's environment can hold the Secrets of its pod's namespace, so only a policy of that namespace may read it.
 fn check_environment_access(cx: &mut PolicyContext<'_>, path: &FieldPath) -> Option<()> {
     let Some(gateway) = cx.gateway().cloned() else { return Some(()) };
+
     let is_merged = cx.envoy_proxy().is_some_and(|proxy| proxy.merge_gateways == Some(true));
     if !is_merged && cx.author(path).namespace == gateway.namespace {
         return Some(());
     }
+
     cx.invalid(path, "in a cluster, only a policy in the namespace of an unmerged Gateway may read its proxies' environment")
 }

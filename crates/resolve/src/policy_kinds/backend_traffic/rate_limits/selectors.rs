@@ -11,51 +11,66 @@ use portcullis_model::{ClientSelector, Invertible, PathMatch, SourceSelector, Va
 
 use crate::base::validator::Validator;
 
-/// All selectors of a rule as one. As in Envoy Gateway, only the last `path` and the last `sourceCIDR` count.
+/// Combines all selectors of a rule into one. As in Envoy Gateway, only the last `path` and the last `sourceCIDR` count.
 pub(super) fn selector(
     validator: &mut Validator<'_>,
     path: &FieldPath,
     sources: &[api::ClientSelector],
 ) -> Option<ClientSelector> {
-    let mut all = ClientSelector::default();
+    // The selectors are visited from the last, which has precedence.
+    let mut combined = ClientSelector::default();
     for (index, source) in sources.iter().enumerate().rev() {
-        let path = path.index(index);
-        let headers = validator.each(&path.field("headers"), &source.headers, |validator, path, header| {
-            Some((validator.header_name(&path.field("name"), &header.name)?, value(validator, path, header)?))
-        });
-        let query =
-            validator.each(&path.field("queryParams"), &source.query_params, |validator, path, parameter| {
-                Some((Arc::clone(&parameter.name), value(validator, path, parameter)?))
-            });
-        let methods = source
-            .methods
-            .iter()
-            .map(|method| Invertible { condition: method.value.as_str().into(), invert: method.invert });
-        all.headers.splice(..0, headers);
-        all.query.splice(..0, query);
-        all.methods.splice(..0, methods);
-        match (&source.path, &all.path) {
-            (Some(_), Some(_)) => validator.ignored(&path.field("path"), "a later selector has a path"),
-            (Some(source), None) => all.path = path_selector(validator, &path.field("path"), source),
-            (None, _) => {}
-        }
-        match (&source.source_cidr, &all.source) {
-            (Some(_), Some(_)) => {
-                validator.ignored(&path.field("sourceCIDR"), "a later selector has a sourceCIDR");
-            }
-            (Some(source), None) => {
-                all.source = source_selector(validator, &path.field("sourceCIDR"), source);
-            }
-            (None, _) => {}
-        }
+        prepend_selector(validator, &path.index(index), source, &mut combined);
     }
-    if all.is_empty() && !sources.is_empty() {
+
+    // Without a condition, the rule would select every request.
+    if combined.is_empty() && !sources.is_empty() {
         return validator.invalid(path, "no selector has a valid condition");
     }
-    Some(all)
+    Some(combined)
 }
 
-fn value(
+/// Puts the conditions of one selector before those of the later selectors, which are in `combined`.
+fn prepend_selector(
+    validator: &mut Validator<'_>,
+    path: &FieldPath,
+    source: &api::ClientSelector,
+    combined: &mut ClientSelector,
+) {
+    let headers = validator.each(&path.field("headers"), &source.headers, |validator, path, header| {
+        let name = validator.header_name(&path.field("name"), &header.name)?;
+        Some((name, value_selector(validator, path, header)?))
+    });
+    let query =
+        validator.each(&path.field("queryParams"), &source.query_params, |validator, path, parameter| {
+            Some((Arc::clone(&parameter.name), value_selector(validator, path, parameter)?))
+        });
+    let methods = source
+        .methods
+        .iter()
+        .map(|method| Invertible { condition: method.value.as_str().into(), invert: method.invert });
+    combined.headers.splice(..0, headers);
+    combined.query.splice(..0, query);
+    combined.methods.splice(..0, methods);
+
+    if let Some(path_condition) = &source.path {
+        if combined.path.is_some() {
+            validator.ignored(&path.field("path"), "a later selector has a path");
+        } else {
+            combined.path = path_selector(validator, &path.field("path"), path_condition);
+        }
+    }
+    if let Some(cidr) = &source.source_cidr {
+        if combined.source.is_some() {
+            validator.ignored(&path.field("sourceCIDR"), "a later selector has a sourceCIDR");
+        } else {
+            combined.source = source_selector(validator, &path.field("sourceCIDR"), cidr);
+        }
+    }
+}
+
+/// Converts the condition on the value of a header or query parameter.
+fn value_selector(
     validator: &mut Validator<'_>,
     path: &FieldPath,
     source: &api::ValueSelector,

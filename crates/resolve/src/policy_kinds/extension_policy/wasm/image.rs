@@ -10,26 +10,44 @@ pub(super) const DEFAULT_TAG: &str = "latest";
 /// The host that serves Docker Hub's API.
 const DOCKER_HUB: &str = "registry-1.docker.io";
 
-/// Parses a reference. Its parts have no character that would change the meaning of a URL.
+/// Parses a reference, or returns `None` if it is malformed.
+///
+/// The parts of the result have no character that would change the meaning of a URL.
 pub(super) fn parse(text: &str) -> Option<ImageReference> {
     let text = text.strip_prefix("oci://").unwrap_or(text);
-    let (name, digest) = text.split_once('@').map_or((text, None), |(name, digest)| (name, Some(digest)));
-    let is_host = |(first, _): &(&str, &str)| first.contains(['.', ':']) || *first == "localhost";
-    let (registry, name) = name.split_once('/').filter(is_host).unwrap_or((DOCKER_HUB, name));
+    let (name, digest) = match text.split_once('@') {
+        Some((name, digest)) => (name, Some(digest)),
+        None => (text, None),
+    };
+    let (registry, name) = match name.split_once('/') {
+        Some((first, rest)) if is_registry_host(first) => (first, rest),
+        _ => (DOCKER_HUB, name),
+    };
     let (repository, tag) = name.split_once(':').unwrap_or((name, DEFAULT_TAG));
-    let is_valid = registry.chars().all(|c| c.is_ascii_alphanumeric() || ".-:[]".contains(c))
-        && repository.split('/').chain([tag]).all(is_component)
-        && digest.is_none_or(|digest| digest.strip_prefix("sha256:").is_some_and(is_sha256));
+
+    let has_valid_registry = registry.chars().all(|c| c.is_ascii_alphanumeric() || ".-:[]".contains(c));
+    let has_valid_name = repository.split('/').all(is_component) && is_component(tag);
+    let has_valid_digest = digest.is_none_or(|digest| digest.strip_prefix("sha256:").is_some_and(is_sha256));
+    if !(has_valid_registry && has_valid_name && has_valid_digest) {
+        return None;
+    }
+
+    // Docker Hub keeps its official images, such as `nginx`, under `library/`.
     let registry = canonical_registry(registry);
     let prefix = if registry == DOCKER_HUB && !repository.contains('/') { "library/" } else { "" };
-    is_valid.then(|| ImageReference {
+    Some(ImageReference {
         registry: registry.into(),
         repository: format!("{prefix}{repository}").into(),
         version: digest.unwrap_or(tag).into(),
     })
 }
 
-/// Docker Hub has several names.
+/// Whether the first segment of an image's name is a registry, and not the start of a repository on Docker Hub.
+fn is_registry_host(segment: &str) -> bool {
+    segment.contains(['.', ':']) || segment == "localhost"
+}
+
+/// The host that serves a registry's API. It differs from `host` only for the other names of Docker Hub.
 pub(super) fn canonical_registry(host: &str) -> &str {
     if matches!(host, "docker.io" | "index.docker.io") { DOCKER_HUB } else { host }
 }
@@ -39,6 +57,7 @@ pub(super) fn is_sha256(text: &str) -> bool {
     text.len() == 64 && text.bytes().all(|byte| matches!(byte, b'0'..=b'9' | b'a'..=b'f'))
 }
 
+/// Whether the text is valid as a tag, or as a segment of a repository.
 fn is_component(text: &str) -> bool {
     text.starts_with(|c: char| c.is_ascii_alphanumeric() || c == '_')
         && text.chars().all(|c| c.is_ascii_alphanumeric() || "._-".contains(c))

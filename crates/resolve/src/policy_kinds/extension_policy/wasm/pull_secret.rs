@@ -12,17 +12,21 @@ use crate::policy_kinds::conversion::PolicyContext;
 
 const CONFIG_KEY: &str = ".dockerconfigjson";
 
-/// The credentials for an image. `Some(None)` if the Secret is valid but has none for it.
+/// The credentials for an image. Returns `Some(None)` if the Secret is valid but has none for that image, and `None`
+/// after reporting an error.
 pub(super) fn login(
     cx: &mut PolicyContext<'_>,
     path: &FieldPath,
     reference: &SecretObjectRef,
     image: &ImageReference,
 ) -> Option<Option<RegistryLogin>> {
-    // A parser's message could quote a password.
-    let Ok(config) = serde_json::from_slice(&cx.secret_value(path, reference, CONFIG_KEY)?) else {
+    let json = cx.secret_value(path, reference, CONFIG_KEY)?;
+
+    // The parser's error is not reported, because it could quote a password.
+    let Ok(config) = serde_json::from_slice(&json) else {
         return cx.invalid(path, format_args!("the Secret's {CONFIG_KEY} is not JSON"));
     };
+
     let login = find(&config, image);
     if login.is_none() {
         cx.ignored(path, format_args!("the Secret has no password or registry token for {}", image.registry));
@@ -30,31 +34,38 @@ pub(super) fn login(
     Some(login)
 }
 
-/// Like the kubelet, takes the entry whose key is the longest prefix of the image's name.
+/// The credentials that a Docker config has for an image. Like the kubelet, this takes the entry whose key is the
+/// longest prefix of the image's name.
 fn find(config: &Value, image: &ImageReference) -> Option<RegistryLogin> {
     let entries = config.get("auths")?.as_object()?.iter();
     let matching = entries.filter_map(|(key, entry)| Some((matched_length(key, image)?, entry)));
     let (_, entry) = matching.max_by_key(|(length, _)| *length)?;
+
     let field = |name: &str| entry.get(name)?.as_str().filter(|value| !value.is_empty());
-    let from_password = || Some(STANDARD.encode(format!("{}:{}", field("username")?, field("password")?)));
-    match field("registrytoken") {
-        Some(token) => Some(RegistryLogin::Bearer(token.into())),
-        None => field("auth")
-            .map(str::to_owned)
-            .or_else(from_password)
-            .map(|basic| RegistryLogin::Basic(basic.into())),
+    if let Some(token) = field("registrytoken") {
+        return Some(RegistryLogin::Bearer(token.into()));
     }
+
+    // `auth` is the user name and the password, already encoded.
+    let basic = match field("auth") {
+        Some(encoded) => encoded.to_owned(),
+        None => STANDARD.encode(format!("{}:{}", field("username")?, field("password")?)),
+    };
+    Some(RegistryLogin::Basic(basic.into()))
 }
 
-/// How much of the image's repository a key names, if it is for this image. A key may be the URL of the registry's API.
+/// The length of the prefix of the image's repository that a key of `auths` names. `None` if the key is not for this
+/// image.
 fn matched_length(key: &str, image: &ImageReference) -> Option<usize> {
+    // A key may be the URL of the registry's API, such as `https://index.docker.io/v1/`.
     let key = key.split_once("://").map_or(key, |(_, rest)| rest).trim_end_matches('/');
     let (host, prefix) = key.split_once('/').unwrap_or((key, ""));
     let prefix = if matches!(prefix, "v1" | "v2") { "" } else { prefix };
+
     let rest = image.repository.strip_prefix(prefix)?;
     let is_whole_segment = prefix.is_empty() || rest.is_empty() || rest.starts_with('/');
-    (is_whole_segment && canonical_registry(host).eq_ignore_ascii_case(&image.registry))
-        .then_some(prefix.len())
+    let is_same_registry = canonical_registry(host).eq_ignore_ascii_case(&image.registry);
+    (is_whole_segment && is_same_registry).then_some(prefix.len())
 }
 
 #[cfg(test)]

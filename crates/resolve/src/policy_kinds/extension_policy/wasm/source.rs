@@ -16,7 +16,8 @@ use crate::policy_kinds::conversion::PolicyContext;
 use crate::references::ca_bundles::{self, CA_KEY};
 use crate::references::downloads::{self, checked_url};
 
-/// The download of a module. `code` is that of `wasm`, and is at `path`.
+/// The request that downloads the module `wasm`. `code` is the module's `code` field, which is at `path`. Returns
+/// `None` after reporting an error.
 pub(super) fn request(
     cx: &mut PolicyContext<'_>,
     path: &FieldPath,
@@ -37,15 +38,20 @@ pub(super) fn request(
         }
         WasmCodeSourceType::Other(other) => return cx.unknown(&path.field("type"), other),
     };
+
     let pulls_always = match pull_policy {
         Some(ImagePullPolicy::Always) => true,
         Some(ImagePullPolicy::IfNotPresent) => false,
         Some(ImagePullPolicy::Other(other)) => return cx.unknown(&path.field("pullPolicy"), other),
+        // As in Kubernetes, only the tag `latest` is always pulled by default.
         None => {
             matches!(&request.source, DownloadSource::WasmImage(image) if &*image.version == image::DEFAULT_TAG)
         }
     };
-    let revision = (pulls_always && request.sha256.is_none()).then(|| revision(cx, path, wasm));
+
+    // A new revision makes the module be downloaded again. That is pointless if a checksum pins its content.
+    let may_change = pulls_always && request.sha256.is_none();
+    let revision = may_change.then(|| revision(cx, path, wasm));
     Some(DownloadRequest { revision, ..request })
 }
 
@@ -56,7 +62,7 @@ fn from_url(
 ) -> Option<DownloadRequest> {
     let HttpWasmCodeSource { url, sha256, tls } = http;
     let url = checked_url(cx, &path.field("url"), url.as_str())?;
-    verified(cx, path, DownloadSource::WasmFile(url), sha256.as_deref(), tls.as_ref())
+    request_with_checks(cx, path, DownloadSource::WasmFile(url), sha256.as_deref(), tls.as_ref())
 }
 
 fn from_registry(
@@ -66,20 +72,23 @@ fn from_registry(
 ) -> Option<DownloadRequest> {
     let ImageWasmCodeSource { url, sha256, pull_secret_ref, tls } = source;
     let url_path = path.field("url");
-    let image = image::parse(url).or_else(|| {
-        cx.invalid(&url_path, "must be an image reference, such as registry.example.com/filter:v1")
-    })?;
+    let Some(image) = image::parse(url) else {
+        return cx.invalid(&url_path, "must be an image reference, such as registry.example.com/filter:v1");
+    };
     checked_url(cx, &url_path, &format!("https://{}", image.registry))?;
+
     let login = match pull_secret_ref {
         Some(reference) => pull_secret::login(cx, &path.field("pullSecretRef"), reference, &image)?,
         None => None,
     };
-    let request = verified(cx, path, DownloadSource::WasmImage(image), sha256.as_deref(), tls.as_ref())?;
+
+    let request =
+        request_with_checks(cx, path, DownloadSource::WasmImage(image), sha256.as_deref(), tls.as_ref())?;
     Some(DownloadRequest { login, ..request })
 }
 
-/// A request with the fields that both kinds of source have.
-fn verified(
+/// A request for `source`, with the checksum and the trusted CAs that both a URL and an image can have.
+fn request_with_checks(
     cx: &mut PolicyContext<'_>,
     path: &FieldPath,
     source: DownloadSource,
@@ -89,14 +98,17 @@ fn verified(
     if sha256.is_some_and(|digest| !image::is_sha256(digest)) {
         return cx.invalid(&path.field("sha256"), "must be 64 hexadecimal digits in lower case");
     }
+
     let trust = match tls {
         Some(tls) => given_authorities(cx, &path.fields("tls.caCertificateRef"), tls)?,
         None => Trust::System,
     };
+
     let request = downloads::request(Arc::clone(&cx.author(path).namespace), source, &trust);
     Some(DownloadRequest { sha256: sha256.map(Arc::from), ..request })
 }
 
+/// The CAs in `tls.caCertificateRef`, which verify the server that the module is downloaded from.
 fn given_authorities(cx: &mut PolicyContext<'_>, path: &FieldPath, tls: &WasmCodeSourceTls) -> Option<Trust> {
     let WasmCodeSourceTls { ca_certificate_ref: reference } = tls;
     let name = reference.name.as_str();
@@ -104,19 +116,25 @@ fn given_authorities(cx: &mut PolicyContext<'_>, path: &FieldPath, tls: &WasmCod
         Some(kind @ Kind::ClusterTrustBundle) => {
             ca_bundles::entry(cx.view, &ObjectKey::new(kind, "", name), CA_KEY)
         }
-        _ => cx.object_data(path, reference)?.remove(CA_KEY).ok_or_else(|| format!("{name} has no {CA_KEY}")),
+        _ => {
+            let mut data = cx.object_data(path, reference)?;
+            data.remove(CA_KEY).ok_or_else(|| format!("{name} has no {CA_KEY}"))
+        }
     };
-    let parse = |pem: Vec<u8>| {
-        CaBundle::parse(origin(&cx.author(path)), &pem).map_err(|error| format!("{name} {error}"))
+    let pem = match pem {
+        Ok(pem) => pem,
+        Err(error) => return cx.invalid(path, error),
     };
-    match pem.and_then(parse) {
+
+    match CaBundle::parse(origin(&cx.author(path)), &pem) {
         Ok(bundle) => CaSet::new(vec![Arc::new(bundle)]).map(|set| Trust::Given(Arc::new(set))),
-        Err(error) => cx.invalid(path, error),
+        Err(error) => cx.invalid(path, format_args!("{name} {error}")),
     }
 }
 
-/// A value that changes when the policy is edited, but not when its status is written. Objects from files have no
-/// generation that counts, so the module's settings are part of it.
+/// A value that changes when the policy is edited, but not when its status is written.
+///
+/// The generation of an object from a file does not count edits, so the module's settings are hashed too.
 fn revision(cx: &PolicyContext<'_>, path: &FieldPath, wasm: &Wasm) -> Arc<str> {
     let policy = cx.author(path);
     let metadata = cx.view.object(&policy).map(Object::metadata);
