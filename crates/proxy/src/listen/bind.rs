@@ -160,7 +160,7 @@ mod tests {
 
     #[test]
     fn a_port_held_with_reuseport_by_another_socket_is_in_use() {
-        let other_socket = open(loopback()).unwrap();
+        let other_socket = open_stream(loopback()).unwrap();
         other_socket.set_reuse_port(true).unwrap();
         other_socket.bind(&loopback().into()).unwrap();
         other_socket.listen(1).unwrap();

@@ -225,14 +225,14 @@ mod tests {
             ip: IpAddr, port: u16, dst_ip: Option<IpAddr>, ecn in 0_u8..4, len in 0_usize..100_000, stride: u32,
         ) {
             let meta = meta(SocketAddr::new(ip, port), dst_ip, ecn, (len, usize::try_from(stride).unwrap()));
-            prop_assert_eq!(metadata(&parse(&header(&meta), len).unwrap()), metadata(&meta));
+            prop_assert_eq!(metadata(&decode_header(&encode_header(&meta), len).unwrap()), metadata(&meta));
         }
 
         /// Another release may write a different header, which must not cause a panic.
         #[test]
         fn any_header_is_parsed_without_a_panic(header: [u8; 32], rest: [u8; HEADER_BYTES - 32], len: usize) {
             let header: [u8; HEADER_BYTES] = [&header[..], &rest].concat().try_into().unwrap();
-            let _ = parse(&header, len);
+            let _ = decode_header(&header, len);
         }
     }
 
