@@ -46,10 +46,12 @@ pub(crate) struct CelRule {
     pub(crate) holds: fn(Node<'_>) -> bool,
 }
 
-/// CEL's `all(a, exists_one(b, same(a, b)))`, for a reflexive relation.
+/// Whether no two items are the `same`. This is CEL's `all(a, exists_one(b, same(a, b)))`, so `same` must be true for an
+/// item and itself.
 fn all_distinct<'a>(
     items: &(impl Iterator<Item = Node<'a>> + Clone),
     same: impl Fn(Node<'a>, Node<'a>) -> bool,
 ) -> bool {
-    items.clone().all(|one| items.clone().filter(|other| same(one, *other)).count() == 1)
+    let count_same = |item| items.clone().filter(|other| same(item, *other)).count();
+    items.clone().all(|item| count_same(item) == 1)
 }

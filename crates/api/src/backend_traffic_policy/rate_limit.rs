@@ -75,7 +75,7 @@ open_enum! {
     pub enum RateLimitHeaders {
         /// No headers.
         Off = "Off",
-        /// Those of draft-polli-ratelimit-headers-03.
+        /// The headers of draft-polli-ratelimit-headers-03.
         DraftVersion03 = "DraftVersion03",
     }
 }
@@ -117,9 +117,9 @@ object! {
     /// The dynamic metadata that holds a limit.
     #[derive(Eq)]
     pub struct LimitMetadata {
-        /// Its namespace.
+        /// The namespace of the metadata.
         pub namespace: Arc<str> [.min_length(1)],
-        /// Its key.
+        /// The key within that namespace.
         pub key: Arc<str> [.min_length(1)],
     }
 }
@@ -163,9 +163,9 @@ object! {
     /// The dynamic metadata that holds a cost.
     #[derive(Eq)]
     pub struct CostMetadata {
-        /// Its namespace.
+        /// The namespace of the metadata.
         pub namespace: Arc<str>,
-        /// Its key.
+        /// The key within that namespace.
         pub key: Arc<str>,
     }
 }
@@ -201,7 +201,7 @@ object! {
         /// Whether the condition is negated.
         pub invert: bool = json!(false),
     }
-    patterns |this| this.value.as_deref().filter(|_| this.match_type == ValueSelectorType::RegularExpression);
+    patterns |this| if this.match_type == ValueSelectorType::RegularExpression { this.value.as_deref() } else { None };
 }
 
 open_enum! {

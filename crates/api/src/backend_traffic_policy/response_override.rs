@@ -94,9 +94,9 @@ object! {
     /// A condition on a header of the response or its request.
     #[derive(Eq)]
     pub struct ResponseHeaderMatch {
-        /// Its name.
+        /// The header's name.
         pub name: HeaderName,
-        /// The condition on its value.
+        /// The condition on the header's value.
         pub value: StringMatch,
     }
 }

@@ -5,12 +5,15 @@
 use super::{CelRule, backend_traffic::NOT_ALLOWED_HERE, node::Node};
 use crate::admission::rules::REQUIRED_TOGETHER;
 
+/// Whether `field` has one of the `allowed` values in each of the service's `backendRefs`.
 fn all_backends(service: Node<'_>, field: &str, allowed: [&str; 3]) -> bool {
     service.items_of("backendRefs").all(|backend| allowed.contains(&backend.text_of(field)))
 }
 
+/// Whether the service sets `backendSettings.retry.<block>.<field>`.
 fn retry_has(service: Node<'_>, block: &str, field: &str) -> bool {
-    let block = service.get("backendSettings").and_then(|settings| settings.get("retry")?.get(block));
+    let retry = service.get("backendSettings").and_then(|settings| settings.get("retry"));
+    let block = retry.and_then(|retry| retry.get(block));
     block.is_some_and(|block| block.has(field))
 }
 

@@ -20,10 +20,12 @@ fn is_backend(target: Node<'_>) -> bool {
     BACKEND_KINDS.contains(&target.text_of("kind"))
 }
 
+/// Whether `targetRef` or any of `targetRefs` is a backend.
 fn targets_backend(spec: Node<'_>) -> bool {
-    spec.get("targetRef").into_iter().chain(spec.items_of("targetRefs")).any(is_backend)
+    spec.get("targetRef").is_some_and(is_backend) || spec.items_of("targetRefs").any(is_backend)
 }
 
+/// Whether a BackendTrafficPolicy can target this group and kind.
 fn is_supported(target: Node<'_>) -> bool {
     match (target.text_of("group"), target.text_of("kind")) {
         (GATEWAY_API, kind) => ALL_KINDS.contains(&kind),
@@ -69,13 +71,16 @@ pub(super) static ADMISSION_CONTROL_NEEDS_HTTP: CelRule = CelRule {
     message: "admissionControl needs all targets to be Gateways, ListenerSets, HTTPRoutes, GRPCRoutes or named backends",
     expression_hash: "29841905",
     holds: |spec| {
-        !spec.has("admissionControl")
-            || (kinds_within(spec, &["targetRef", "targetRefs"], &[HTTP_KINDS, BACKEND_KINDS].concat())
-                && kinds_within(spec, &["targetSelectors"], HTTP_KINDS))
+        if !spec.has("admissionControl") {
+            return true;
+        }
+        kinds_within(spec, &["targetRef", "targetRefs"], &[HTTP_KINDS, BACKEND_KINDS].concat())
+            && kinds_within(spec, &["targetSelectors"], HTTP_KINDS)
     },
 };
 
-/// Defines the rule that a field belongs to routes. Arguments: the field, and the rule's name with its `expression_hash`.
+/// Defines the rule that a policy which targets a backend cannot have a field. Arguments: the field, and the rule's name
+/// with its `expression_hash`.
 macro_rules! not_for_backends {
     ($field:literal, $name:ident $hash:literal) => {
         pub(super) static $name: CelRule = CelRule {
@@ -104,9 +109,9 @@ pub(super) static NO_CONSISTENT_HASH: CelRule = CelRule {
     message: "a policy that targets a backend cannot have a load balancer of type ConsistentHash",
     expression_hash: "798b692f",
     holds: |spec| {
-        let hashes =
+        let uses_consistent_hash =
             spec.get("loadBalancer").is_some_and(|balancer| balancer.text_of("type") == "ConsistentHash");
-        !(hashes && targets_backend(spec))
+        !(uses_consistent_hash && targets_backend(spec))
     },
 };
 
@@ -116,9 +121,9 @@ pub(super) static NO_REQUEST_TIMEOUTS: CelRule = CelRule {
     expression_hash: "5924acbc",
     holds: |spec| {
         let http = spec.get("timeout").and_then(|timeout| timeout.get("http"));
-        let times_requests =
+        let has_request_timeout =
             http.is_some_and(|http| http.has("requestTimeout") || http.has("streamIdleTimeout"));
-        !(times_requests && targets_backend(spec))
+        !(has_request_timeout && targets_backend(spec))
     },
 };
 

@@ -59,8 +59,9 @@ static BUFFER_OR_UPGRADE: CelRule = CelRule {
     message: "requestBuffer and httpUpgrade are mutually exclusive, unless the mode is LimitOnly",
     expression_hash: "25e8a128",
     holds: |spec| {
-        let streams = spec.get("requestBuffer").is_none_or(|buffer| buffer.text_of("mode") == "LimitOnly");
-        streams || spec.size_of("httpUpgrade") == 0
+        let is_unbuffered =
+            spec.get("requestBuffer").is_none_or(|buffer| buffer.text_of("mode") == "LimitOnly");
+        is_unbuffered || spec.size_of("httpUpgrade") == 0
     },
 };
 
@@ -106,12 +107,19 @@ pub(crate) static STAT_NAME_OPERATORS: CelRule = CelRule {
     rule: &OUT_OF_RANGE,
     message: "the operators are %ROUTE_KIND%, %ROUTE_NAMESPACE%, %ROUTE_NAME% and %ROUTE_RULE_NAME%",
     expression_hash: "0dd384ff",
-    holds: |name| {
-        let is_operator = |word| ROUTE_STAT_OPERATORS.iter().any(|known| known.trim_matches('%') == word);
-        let is_terminated = name.text().matches('%').count().is_multiple_of(2);
-        is_terminated && name.text().split('%').skip(1).step_by(2).all(is_operator)
-    },
+    holds: |name| has_only_known_operators(name.text()),
 };
+
+fn has_only_known_operators(name: &str) -> bool {
+    let has_unclosed_operator = !name.matches('%').count().is_multiple_of(2);
+    if has_unclosed_operator {
+        return false;
+    }
+
+    // Every second part lies between a pair of `%`.
+    let mut operators = name.split('%').skip(1).step_by(2);
+    operators.all(|operator| ROUTE_STAT_OPERATORS.iter().any(|known| known.trim_matches('%') == operator))
+}
 
 /// Replacing is expressed by the absence of `mergeType`.
 pub(crate) static NOT_REPLACE: CelRule = CelRule {
@@ -269,7 +277,7 @@ pub(crate) static RANGE_ASCENDS: CelRule = CelRule {
     holds: |range| range.integer_of("end") > range.integer_of("start"),
 };
 
-/// A response has no matched prefix to replace.
+/// A redirect that replaces a response can only set the full path, because it has no matched prefix to replace.
 pub(crate) static FULL_PATH_ONLY: CelRule = CelRule {
     rule: &NOT_ALLOWED_HERE,
     message: "the type must be ReplaceFullPath",

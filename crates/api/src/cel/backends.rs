@@ -41,14 +41,20 @@ static DYNAMIC_WITHOUT_ENDPOINT_SNI: CelRule = CelRule {
     holds: |spec| !is_dynamic(spec) || !takes_sni_from_endpoint(spec),
 };
 
+/// Whether an endpoint has a name to send as SNI. An `fqdn` is one, and an `ip` or `unix` endpoint needs a `hostname`.
+fn has_name_for_sni(endpoint: Node<'_>) -> bool {
+    let needs_hostname = endpoint.has("ip") || endpoint.has("unix");
+    !needs_hostname || endpoint.has("hostname")
+}
 static ENDPOINT_SNI_HAS_HOSTNAMES: CelRule = CelRule {
     rule: &TLS,
     message: "autoSNIFromEndpointHostname needs endpoints, those by ip and unix with a hostname",
     expression_hash: "9f8a9d1d",
     holds: |spec| {
-        !takes_sni_from_endpoint(spec)
-            || spec.has("endpoints")
-                && spec.items_of("endpoints").all(|e| !e.has("ip") && !e.has("unix") || e.has("hostname"))
+        if !takes_sni_from_endpoint(spec) {
+            return true;
+        }
+        spec.has("endpoints") && spec.items_of("endpoints").all(has_name_for_sni)
     },
 };
 
@@ -96,9 +102,13 @@ pub(crate) static FQDN_UNMIXED: CelRule = CelRule {
     rule: &ENDPOINTS,
     message: "endpoints by fqdn cannot be mixed with others",
     expression_hash: "182722a5",
-    holds: |endpoints| endpoints.items().all(|e| e.has("fqdn")) || !endpoints.items().any(|e| e.has("fqdn")),
+    holds: |endpoints| {
+        let is_fqdn = |endpoint: Node<'_>| endpoint.has("fqdn");
+        endpoints.items().all(is_fqdn) || !endpoints.items().any(is_fqdn)
+    },
 };
 
+/// How many of `fqdn`, `ip` and `unix` the endpoint sets.
 fn address_kinds(endpoint: Node<'_>) -> usize {
     ["fqdn", "ip", "unix"].iter().filter(|field| endpoint.has(field)).count()
 }
@@ -120,7 +130,7 @@ static ONE_ADDRESS: CelRule = CelRule {
 /// The rules of an endpoint.
 pub(crate) static ENDPOINT: &[&CelRule] = &[&SOME_ADDRESS, &ONE_ADDRESS];
 
-/// The kernel's limit on socket paths.
+/// The path of a Unix socket is within the kernel's limit.
 pub(crate) static SOCKET_PATH: CelRule = CelRule {
     rule: &ENDPOINTS,
     message: "the path of a socket has at most 108 characters",
@@ -147,7 +157,10 @@ static NO_CA_WITH_SKIP_VERIFY: CelRule = CelRule {
     rule: &TLS,
     message: "insecureSkipVerify cannot be combined with CA certificates",
     expression_hash: "aef388bc",
-    holds: |tls| !tls.is_set("insecureSkipVerify") || !has_ca_refs(tls) && !has_well_known_ca(tls),
+    holds: |tls| {
+        let has_ca = has_ca_refs(tls) || has_well_known_ca(tls);
+        !(tls.is_set("insecureSkipVerify") && has_ca)
+    },
 };
 
 static ONE_SNI: CelRule = CelRule {
@@ -164,7 +177,12 @@ pub(super) static CIPHERS_NEED_TLS_1_2: CelRule = CelRule {
     holds: |tls| tls.text_of("minVersion") != "1.3" || !tls.has("ciphers"),
 };
 
-/// The sort order of a TLS version. `Auto` is the lowest minimum and the highest maximum.
+/// The rank of `Auto` as a minimum version, which is below all versions.
+const AUTO_MIN_RANK: u8 = 0;
+/// The rank of `Auto` as a maximum version, which is above all versions.
+const AUTO_MAX_RANK: u8 = 5;
+
+/// The sort order of a TLS version. Anything that is not a version number, such as `Auto`, has the rank `auto`.
 fn rank(version: &str, auto: u8) -> u8 {
     match version {
         "1.0" => 1,
@@ -180,8 +198,9 @@ pub(super) static VERSIONS_ORDERED: CelRule = CelRule {
     message: "minVersion (1.2 by default) must not be above maxVersion",
     expression_hash: "7d6a9b40",
     holds: |tls| {
-        let min = tls.get("minVersion").map_or(3, |version| rank(version.text(), 0));
-        tls.get("maxVersion").is_none_or(|version| min <= rank(version.text(), 5))
+        let Some(max_version) = tls.get("maxVersion") else { return true };
+        let min_version = tls.get("minVersion").map_or("1.2", Node::text);
+        rank(min_version, AUTO_MIN_RANK) <= rank(max_version.text(), AUTO_MAX_RANK)
     },
 };
 

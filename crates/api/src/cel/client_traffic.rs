@@ -75,7 +75,7 @@ pub(crate) static PORT_RANGE: CelRule = CelRule {
     holds: |port| port.integer().is_some_and(|port| (1..=65_535).contains(&port)),
 };
 
-/// Some port stands for a scheme.
+/// At least one destination port is mapped to a scheme.
 pub(crate) static SOME_DESTINATION_PORT: CelRule = CelRule {
     rule: &REQUIRED_TOGETHER,
     message: "one of httpsDestinationPorts and httpDestinationPorts is required",
@@ -83,15 +83,15 @@ pub(crate) static SOME_DESTINATION_PORT: CelRule = CelRule {
     holds: |ports| ports.size_of("httpsDestinationPorts") + ports.size_of("httpDestinationPorts") > 0,
 };
 
-/// No port stands for both schemes.
+/// No destination port is mapped to both schemes.
 pub(crate) static ONE_SCHEME_PER_PORT: CelRule = CelRule {
     rule: &DUPLICATE,
     message: "a port is in both httpsDestinationPorts and httpDestinationPorts",
     expression_hash: "fd9b45e4",
     holds: |ports| {
         let numbers = |list| ports.items_of(list).map(Node::integer);
-        numbers("httpsDestinationPorts")
-            .all(|port| numbers("httpDestinationPorts").all(|other| other != port))
+        let is_http_port = |port| numbers("httpDestinationPorts").any(|http_port| http_port == port);
+        !numbers("httpsDestinationPorts").any(is_http_port)
     },
 };
 

@@ -44,6 +44,7 @@ macro_rules! field_iff_type {
 }
 pub(crate) use field_iff_type;
 
+/// Whether the node's `type` is one of `types`.
 fn is_one_of(node: Node<'_>, types: &[&str]) -> bool {
     types.contains(&node.text_of("type"))
 }
@@ -54,11 +55,10 @@ pub(super) static PRECONNECT_NEEDS_PREDICTABLE_BALANCER: CelRule = CelRule {
     expression_hash: "4128f8f3",
     holds: |settings| {
         let preconnect = settings.get("connection").and_then(|connection| connection.get("preconnect"));
-        let predicts = preconnect.is_some_and(|preconnect| preconnect.has("predictivePercent"));
-        !predicts
-            || settings
-                .get("loadBalancer")
-                .is_some_and(|balancer| is_one_of(balancer, &["Random", "RoundRobin"]))
+        if !preconnect.is_some_and(|preconnect| preconnect.has("predictivePercent")) {
+            return true;
+        }
+        settings.get("loadBalancer").is_some_and(|balancer| is_one_of(balancer, &["Random", "RoundRobin"]))
     },
 };
 
@@ -120,8 +120,8 @@ field_iff_type!("file", "File", FILE_SINK "611aea3d");
 /// The rules of a health check log's sink.
 pub(crate) static HEALTH_CHECK_LOG_SINK: &[&CelRule] = &[&FILE_SINK];
 
-/// CEL's `duration()`, in seconds. It accepts Go's syntax, which is more than these fields' pattern does: a sign,
-/// fractions and more digits.
+/// Parses a duration as CEL's `duration()` does, in seconds, or `None` if it is invalid. That is Go's syntax, which
+/// allows more than these fields' pattern does: a sign, fractions and more digits.
 pub(super) fn duration(node: Node<'_>) -> Option<f64> {
     const UNITS: [(&str, f64); 8] = [
         ("ns", 1e-9),
@@ -133,33 +133,45 @@ pub(super) fn duration(node: Node<'_>) -> Option<f64> {
         ("m", 60.0),
         ("h", 3600.0),
     ];
+
     let text = node.text();
     let mut rest = text.strip_prefix(['+', '-']).unwrap_or(text);
     let sign = if text.starts_with('-') { -1.0 } else { 1.0 };
     if rest == "0" {
         return Some(0.0);
     }
-    let is_number = |c: char| c.is_ascii_digit() || c == '.';
-    let mut seconds = None;
-    while !rest.is_empty() {
-        let (number, tail) = rest.split_at(rest.find(|c| !is_number(c))?);
-        let (unit, tail) = tail.split_at(tail.find(is_number).unwrap_or(tail.len()));
-        let (_, size) = UNITS.iter().find(|(name, _)| *name == unit)?;
-        seconds = Some(seconds.unwrap_or(0.0) + number.parse::<f64>().ok()? * size);
-        rest = tail;
+    if rest.is_empty() {
+        return None;
     }
-    seconds.map(|seconds| sign * seconds)
+
+    // The text is a sequence of numbers, each followed by its unit.
+    let is_in_number = |c: char| c.is_ascii_digit() || c == '.';
+    let mut seconds = 0.0;
+    while !rest.is_empty() {
+        let number_len = rest.find(|c| !is_in_number(c))?;
+        let (number, after_number) = rest.split_at(number_len);
+        let unit_len = after_number.find(is_in_number).unwrap_or(after_number.len());
+        let (unit, after_unit) = after_number.split_at(unit_len);
+
+        let (_, unit_seconds) = UNITS.iter().find(|(name, _)| *name == unit)?;
+        seconds += number.parse::<f64>().ok()? * unit_seconds;
+        rest = after_unit;
+    }
+    Some(sign * seconds)
 }
 
 static TIMEOUT_BELOW_INTERVAL: CelRule = CelRule {
     rule: &DURATIONS,
     message: "timeout must be shorter than interval",
     expression_hash: "804e8327",
-    holds: |keepalive| match (keepalive.get("timeout"), keepalive.get("interval")) {
-        (Some(timeout), Some(interval)) => {
-            matches!((duration(timeout), duration(interval)), (Some(t), Some(i)) if t < i)
+    holds: |keepalive| {
+        let (Some(timeout), Some(interval)) = (keepalive.get("timeout"), keepalive.get("interval")) else {
+            return true;
+        };
+        match (duration(timeout), duration(interval)) {
+            (Some(timeout), Some(interval)) => timeout < interval,
+            _ => false,
         }
-        _ => true,
     },
 };
 

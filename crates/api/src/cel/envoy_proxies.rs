@@ -127,7 +127,7 @@ static SANDBOX_NEEDS_STRICT: CelRule = CelRule {
     holds: |lua| !lua.has("strictValidation") || matches!(lua.text_of("validationType"), "" | "Strict"),
 };
 
-/// No entry may be blank.
+/// No name of an environment variable may be blank.
 pub(crate) static NO_BLANK_ENVIRONMENT: CelRule = CelRule {
     rule: &PATTERN,
     message: "no entry may be blank",
@@ -142,11 +142,15 @@ static NO_BLANK_PATH: CelRule = CelRule {
     holds: |paths| paths.items().all(|path| !path.text().trim().is_empty()),
 };
 
+/// Whether the path consists only of slashes.
+fn is_root(path: &str) -> bool {
+    !path.is_empty() && path.chars().all(|c| c == '/')
+}
 static NO_ROOT: CelRule = CelRule {
     rule: &PATTERN,
     message: "no entry may be the root of the file system",
     expression_hash: "41ef4c21",
-    holds: |paths| paths.items().all(|path| path.text().is_empty() || path.text().contains(|c| c != '/')),
+    holds: |paths| !paths.items().any(|path| is_root(path.text())),
 };
 
 /// The rules of the paths that scripts may access.
@@ -191,6 +195,7 @@ static REPLICAS_ORDERED: CelRule = CelRule {
     },
 };
 
+/// The replica count in `field`, or 0 if it is absent.
 fn replicas(scaling: Node<'_>, field: &str) -> i64 {
     scaling.integer_of(field).unwrap_or_default()
 }
@@ -245,7 +250,7 @@ pub(crate) static IPV4_ADDRESS: CelRule = CelRule {
     holds: |address| address.text().parse::<Ipv4Addr>().is_ok(),
 };
 
-/// The same until Envoy Gateway v1.9, which allows leading zeros.
+/// An IPv4 address as Envoy Gateway checked it until v1.9, which allows leading zeros.
 pub(crate) static IPV4_ADDRESS_OF_ANY_RELEASE: CelRule = CelRule {
     rule: &PATTERN,
     message: "must be an IPv4 address",

@@ -17,10 +17,15 @@ use crate::{admission::rules::REQUIRED_TOGETHER, cluster_settings::load_balancer
 pub(crate) static EXTENSION_POLICY: &[&CelRule] =
     &[&SOME_TARGET, &CLIENT_REF_GROUP, &REF_KIND, &BACKEND_REFS_GROUP, &REFS_KIND, &ONLY_ROUTES_MERGE];
 
-/// The body modes of an external processor, for the request and the response.
+/// The body modes that an external processor sets, for the request and the response.
 fn body_modes(processor: Node<'_>) -> impl Iterator<Item = &str> {
-    let mode = move |direction| Some(processor.get("processingMode")?.get(direction)?.get("body")?.text());
-    ["request", "response"].into_iter().filter_map(mode)
+    ["request", "response"].into_iter().filter_map(move |direction| body_mode(processor, direction))
+}
+
+/// The value of `processingMode.<direction>.body`.
+fn body_mode<'a>(processor: Node<'a>, direction: &str) -> Option<&'a str> {
+    let body = processor.get("processingMode")?.get(direction)?.get("body")?;
+    Some(body.text())
 }
 
 static FULL_DUPLEX_FAILS_CLOSED: CelRule = CelRule {
