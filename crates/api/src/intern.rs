@@ -20,7 +20,7 @@ pub fn intern(text: &str) -> Arc<str> {
     }
     let hash = text.bytes().fold(0_usize, |hash, byte| hash.wrapping_mul(31).wrapping_add(byte.into()));
     CACHE.with_borrow_mut(|cache| match cache.get_mut(hash % SLOTS) {
-        Some(Some(known)) if **known == *text => Arc::clone(known),
+        Some(Some(cached)) if **cached == *text => Arc::clone(cached),
         Some(slot) => Arc::clone(slot.insert(text.into())),
         None => text.into(),
     })

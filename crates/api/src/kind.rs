@@ -23,7 +23,7 @@ pub fn canonical_group(group: &str) -> &str {
 pub struct FormerKind {
     /// The API group.
     pub group: &'static str,
-    /// Its only version, which the current kind does not have.
+    /// The kind's only version in that group, which the current kind does not have.
     pub version: &'static str,
     /// The name in `kind:`.
     pub name: &'static str,
@@ -161,9 +161,10 @@ kinds! {
 impl Kind {
     /// The kind that has or [had](Kind::former) this group and name, if we know it.
     pub fn of(group: &str, kind: &str) -> Option<Self> {
-        Self::ALL.iter().copied().find(|known| known.as_str() == kind && known.group() == group).or_else(
-            || (kind == X_LISTENER_SET.name && group == X_LISTENER_SET.group).then_some(Self::ListenerSet),
-        )
+        if kind == X_LISTENER_SET.name && group == X_LISTENER_SET.group {
+            return Some(Self::ListenerSet);
+        }
+        Self::ALL.iter().copied().find(|known| known.as_str() == kind && known.group() == group)
     }
 
     /// The names under which an earlier release had this kind, with the same schema.
@@ -184,12 +185,12 @@ impl Kind {
         }
     }
 
-    /// Whether objects of this kind become routes of listeners: it [is a route](Kind::is_route) or Ingress.
+    /// Whether objects of this kind become routes of listeners: the kind [is a route](Kind::is_route) or Ingress.
     pub const fn has_rules(self) -> bool {
         self.is_route() || matches!(self, Self::Ingress)
     }
 
-    /// Whether it is one of the Gateway API's routes, which name their parents.
+    /// Whether this is one of the Gateway API's routes, which name their parents.
     pub const fn is_route(self) -> bool {
         matches!(self, Self::HttpRoute | Self::GrpcRoute | Self::TlsRoute | Self::TcpRoute | Self::UdpRoute)
     }

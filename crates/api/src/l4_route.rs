@@ -31,13 +31,13 @@ object! {
     /// The spec of a TCPRoute or UDPRoute.
     #[derive(Eq)]
     pub struct L4RouteSpec {
-        /// The Gateways, ListenerSets or Services it attaches to.
+        /// The Gateways, ListenerSets or Services that the route attaches to.
         pub parent_refs as "parentRefs": Vec<ParentRef> [
             .route_scope().max_items(MAX_PARENTS).rules(references::PARENTS)
         ] => parents,
-        /// Whether it also attaches to default Gateways.
+        /// Whether the route also attaches to default Gateways.
         pub use_default_gateways as "useDefaultGateways": Option<DefaultScope>,
-        /// Its rule. Only v1alpha2 has several.
+        /// The route's rule. Only v1alpha2 allows several.
         pub rules: Vec<L4RouteRule> [.items(1, 1)] = RequiredField,
     }
 }
@@ -46,7 +46,7 @@ object! {
     /// A rule, which sends all traffic to its backends.
     #[derive(Eq)]
     pub struct L4RouteRule {
-        /// Its name, unique within the route.
+        /// The rule's name, unique within the route.
         pub name: Option<SectionName>,
         /// The backends.
         pub backend_refs as "backendRefs": Vec<BackendRef> [.items(1, MAX_BACKENDS)] = RequiredField,

@@ -61,25 +61,27 @@ pub enum InvalidSelector {
 }
 
 impl LabelSelector {
-    /// Whether it selects an object with these labels.
+    /// Whether the selector selects an object with these labels.
     ///
     /// # Errors
     /// If a requirement is invalid, whatever the labels are.
     pub fn matches(&self, labels: &BTreeMap<String, String>) -> Result<bool, InvalidSelector> {
-        let mut all = self
+        let mut is_selected = self
             .match_labels
             .iter()
             .all(|(key, value)| labels.get(&**key).is_some_and(|label| **label == **value));
+
+        // Every requirement is evaluated, so that an invalid one is an error whatever the labels are.
         for requirement in &self.match_expressions {
-            all &= requirement.matches(labels)?;
+            is_selected &= requirement.matches(labels)?;
         }
-        Ok(all)
+        Ok(is_selected)
     }
 
     /// Checks that every requirement is valid.
     ///
     /// # Errors
-    /// The first invalid one.
+    /// The error of the first invalid requirement.
     pub fn validate(&self) -> Result<(), InvalidSelector> {
         self.matches(&BTreeMap::new()).map(|_| ())
     }
@@ -88,7 +90,7 @@ impl LabelSelector {
 impl LabelRequirement {
     fn matches(&self, labels: &BTreeMap<String, String>) -> Result<bool, InvalidSelector> {
         let label = labels.get(&*self.key);
-        let listed = label.is_some_and(|label| self.values.iter().any(|value| **value == **label));
+        let is_listed = label.is_some_and(|label| self.values.iter().any(|value| **value == **label));
         match &self.operator {
             LabelOperator::In | LabelOperator::NotIn if self.values.is_empty() => {
                 Err(InvalidSelector::NoValues(self.operator.clone()))
@@ -96,8 +98,8 @@ impl LabelRequirement {
             LabelOperator::Exists | LabelOperator::DoesNotExist if !self.values.is_empty() => {
                 Err(InvalidSelector::Values(self.operator.clone()))
             }
-            LabelOperator::In => Ok(listed),
-            LabelOperator::NotIn => Ok(!listed),
+            LabelOperator::In => Ok(is_listed),
+            LabelOperator::NotIn => Ok(!is_listed),
             LabelOperator::Exists => Ok(label.is_some()),
             LabelOperator::DoesNotExist => Ok(label.is_none()),
             LabelOperator::Other(operator) => Err(InvalidSelector::Operator(operator.clone())),

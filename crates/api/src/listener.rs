@@ -27,17 +27,17 @@ object! {
     /// Source: `Gateway.spec.listeners`, `ListenerSet.spec.listeners`.
     #[derive(Eq)]
     pub struct Listener {
-        /// Its name, unique within the object.
+        /// The listener's name, unique within the object.
         pub name: SectionName,
-        /// The hosts it serves; all if absent.
+        /// The hosts that the listener serves; all if absent.
         pub hostname: Option<Hostname>,
-        /// The port it accepts connections on.
+        /// The port on which the listener accepts connections.
         pub port: PortNumber,
-        /// Its protocol.
+        /// The listener's protocol.
         pub protocol: Protocol,
-        /// Its TLS settings, if the protocol uses TLS.
+        /// The TLS settings, if the protocol uses TLS.
         pub tls: Option<ListenerTls> [.security_block()],
-        /// Which routes may attach; by default those of its own namespace.
+        /// Which routes may attach; by default those of the listener's own namespace.
         pub allowed_routes as "allowedRoutes": AllowedRoutes = json!({"namespaces": {"from": "Same"}}),
         /// Filters for all requests.
         pub filters: Option<ListenerFilters> [.security_block()],
@@ -170,11 +170,11 @@ object! {
     pub struct ListenerStatus {
         /// The listener.
         pub name: SectionName,
-        /// The kinds of routes that may attach, among those it names.
+        /// The kinds of routes that may attach, among those that the listener names.
         pub supported_kinds as "supportedKinds": Vec<RouteGroupKind> [.max_items(8)],
         /// How many routes are attached.
         pub attached_routes as "attachedRoutes": i32,
-        /// Its conditions.
+        /// The listener's conditions.
         pub conditions: Vec<Condition> [.max_items(MAX_CONDITIONS).unique_by(&["type"])] = RequiredField,
     }
 }

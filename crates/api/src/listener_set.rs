@@ -25,7 +25,7 @@ object! {
     pub struct ListenerSetSpec {
         /// The Gateway.
         pub parent_ref as "parentRef": ParentGatewayRef => parents,
-        /// Its listeners.
+        /// The listeners that are added to the Gateway.
         pub listeners: Vec<Listener> [
             .items(1, MAX_LISTENERS)
             .unique_by(&["name"])
@@ -38,13 +38,13 @@ object! {
     /// The status of a ListenerSet.
     #[derive(Eq, Default)]
     pub struct ListenerSetStatus {
-        /// Its conditions.
+        /// The ListenerSet's conditions.
         pub conditions: Vec<Condition> [
             .max_items(MAX_CONDITIONS)
             .unique_by(&["type"])
 
         ] = pending_conditions(&["Accepted", "Programmed"]),
-        /// Its listeners.
+        /// The status of each listener.
         pub listeners: Vec<ListenerStatus> [.max_items(MAX_LISTENERS).unique_by(&["name"])],
     }
 }

@@ -24,7 +24,8 @@ pub(crate) enum MergeKey {
 /// The lists that are merged, by field name. All other lists are replaced.
 pub(crate) type MergeKeys = &'static [(&'static str, MergeKey)];
 
-/// `tolerations`, `envFrom`, `metrics`, `claims` and `sysctls` are absent on purpose: they are atomic.
+/// The merged lists of built-in Kubernetes objects. `tolerations`, `envFrom`, `metrics`, `claims` and `sysctls` are
+/// absent on purpose: they are atomic.
 const KUBERNETES_KEYS: MergeKeys = &[
     ("containers", MergeKey::Field("name")),
     ("env", MergeKey::Field("name")),
@@ -129,6 +130,7 @@ impl Merge {
             merged.extend(new);
             return Ok(merged);
         }
+
         let actions: Vec<Action> = patch.iter().map(|entry| self.action(entry)).collect::<Result<_, _>>()?;
         if actions.contains(&Action::Replace) {
             merged.clear();
@@ -152,17 +154,20 @@ impl Merge {
             (Action::Merge, Value::Object(fields)) => fields,
             (Action::Merge | Action::Replace, _) => Map::new(),
         };
+
         let has_directives = self.syntax == Syntax::StrategicPatch;
         if has_directives && let Some(kept) = changes.get("$retainKeys") {
             let kept = directive_list("$retainKeys", kept)?;
             fields.retain(|name, _| kept.iter().any(|kept| kept == name));
         }
+
         for (name, value) in changes {
             if has_directives && name.starts_with('$') {
                 apply_directive(&mut fields, name, value)?;
             } else {
-                let merged = self.merge_field(name, fields.remove(name), value)?;
-                fields.extend(merged.map(|merged| (name.clone(), merged)));
+                if let Some(merged) = self.merge_field(name, fields.remove(name), value)? {
+                    fields.insert(name.clone(), merged);
+                }
             }
         }
         Ok(Some(Value::Object(fields)))
@@ -180,6 +185,7 @@ impl Merge {
                 Ok(Some(self.list(name, target, patch)?.into()))
             }
             (Some(target @ Value::Object(_)), Value::Object(_)) => self.merge_value(target, patch),
+            // The remaining cases have nothing to merge into. A patch may still have instructions in the new value.
             _ if self.syntax == Syntax::Spec => Ok(Some(patch.clone())),
             (_, Value::Null) => Ok(None),
             (_, Value::Array(patch)) => Ok(Some(self.list(name, Vec::new(), patch)?.into())),
@@ -204,11 +210,15 @@ impl Merge {
         if id.is_none() && self.syntax != Syntax::Spec {
             return Err(MergeError::MissingKey { list: list.to_owned(), key: field });
         }
-        let is_same = |other: &Value| {
+
+        let has_same_key = |other: &Value| {
             id.is_some() && other.get(field) == id && (key != MergeKey::Port || same_protocol(other, entry))
         };
-        let index = merged.iter().position(is_same);
-        let before = index.map(|index| merged.remove(index)).unwrap_or_default();
+        let index = merged.iter().position(has_same_key);
+        let before = match index {
+            Some(index) => merged.remove(index),
+            None => Value::Null,
+        };
         if let Some(after) = self.merge_value(before, entry)? {
             merged.insert(index.unwrap_or(merged.len()), after);
         }
@@ -219,8 +229,9 @@ impl Merge {
         self.keys.iter().find(|(name, _)| *name == list).map(|(_, key)| *key)
     }
 
+    /// What the `$patch` directive of a value asks for. Only a strategic merge patch has directives.
     fn action(self, patch: &Value) -> Result<Action, MergeError> {
-        let directive = patch.get("$patch").filter(|_| self.syntax == Syntax::StrategicPatch);
+        let directive = if self.syntax == Syntax::StrategicPatch { patch.get("$patch") } else { None };
         match directive.map(|value| value.as_str().unwrap_or_default()) {
             None | Some("merge") => Ok(Action::Merge),
             Some("replace") => Ok(Action::Replace),

@@ -144,7 +144,7 @@ objects! {
 }
 
 impl Object {
-    /// Its key.
+    /// The object's key.
     pub fn key(&self) -> ObjectKey {
         let metadata = self.metadata();
         ObjectKey::new(
@@ -154,7 +154,7 @@ impl Object {
         )
     }
 
-    /// Its `metadata.generation`, or 1 if that is absent.
+    /// The object's `metadata.generation`, or 1 if that is absent.
     pub fn generation(&self) -> i64 {
         self.metadata().generation.unwrap_or(1)
     }

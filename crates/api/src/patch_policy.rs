@@ -37,7 +37,7 @@ object! {
     pub struct ResourcePatch {
         /// The resource's type.
         pub resource_type as "type": ResourceType,
-        /// Its name.
+        /// The resource's name.
         pub name: Arc<str>,
         /// The operation. `add` without a path adds the resource.
         pub operation: JsonPatch,

@@ -11,7 +11,7 @@ pub struct Secret {
     pub metadata: ObjectMeta,
     /// The type, such as `kubernetes.io/tls`; `Opaque` if it names none.
     pub secret_type: Arc<str>,
-    /// Its contents.
+    /// The values, by key.
     pub data: BTreeMap<Arc<str>, SecretBytes>,
 }
 

@@ -18,11 +18,13 @@ use crate::{
     schema::object,
 };
 
-/// On a SecurityPolicy: with `true`, the HTTP service of its `extAuth` is checked with GET, and any 2xx allows the request.
+/// The annotation of a SecurityPolicy that, if `true`, has the HTTP service of its `extAuth` checked with GET. Any 2xx
+/// then allows the request.
 #[doc(hidden)]
 pub const FORWARD_AUTH_ANNOTATION: &str = "portcullis.dev/forward-auth";
 
-/// The annotation of a SecurityPolicy that lets requests skip its authentication: `all`, or a list of addresses and networks.
+/// The annotation of a SecurityPolicy that lets requests skip its authentication: `all`, or a list of addresses and
+/// networks.
 pub const SKIP_AUTHENTICATION_ANNOTATION: &str = "portcullis.dev/skip-authentication";
 
 object! {
@@ -54,6 +56,8 @@ object! {
     rules rules::SECURITY_POLICY
 }
 
+/// The lists that a strategic merge combines entry by entry.
+///
 /// Source: the `patchMergeKey` tags of the Go types.
 const STRATEGIC_KEYS: MergeKeys = &[("contextExtensions", MergeKey::Field("name"))];
 

@@ -12,8 +12,8 @@ pub fn cluster_ips(service: &Service) -> impl Iterator<Item = IpAddr> {
     written.filter_map(|text| text.parse().ok())
 }
 
-/// Whether Kubernetes fills this EndpointSlice of a Service with the pods that it selects. Anyone can write the label, but
-/// Kubernetes then corrects the slice.
+/// Whether Kubernetes fills this EndpointSlice of a Service with the pods that the Service selects. Anyone can write
+/// the label that says so, but Kubernetes then corrects the slice.
 #[must_use]
 pub fn lists_selected_pods(service: &Service, slice: &EndpointSlice) -> bool {
     let selector = service.spec.as_ref().and_then(|spec| spec.selector.as_ref());

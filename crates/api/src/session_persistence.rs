@@ -15,9 +15,9 @@ object! {
     /// How a session is identified and how long it lasts.
     #[derive(Eq)]
     pub struct SessionPersistence {
-        /// What identifies it.
+        /// What identifies a session.
         pub persistence_type as "type": SessionPersistenceType = json!("Cookie"),
-        /// Its maximum lifetime.
+        /// The maximum lifetime of a session.
         pub absolute_timeout as "absoluteTimeout": Option<Duration>,
         /// The cookie.
         pub cookie: Option<SessionCookie>,
@@ -41,11 +41,11 @@ object! {
     /// The cookie of a session.
     #[derive(Eq)]
     pub struct SessionCookie {
-        /// Its name. If absent, the gateway chooses one.
+        /// The name of the cookie. If absent, the gateway chooses one.
         pub name: Option<HeaderName>,
-        /// Its path.
+        /// The `Path` of the cookie.
         pub path: Arc<str> [.max_length(1024)] = json!("/"),
-        /// How long the browser keeps it.
+        /// How long the browser keeps the cookie.
         pub lifetime_type as "lifetimeType": CookieLifetime = json!("Session"),
     }
 }
@@ -64,7 +64,7 @@ object! {
     /// The header of a session.
     #[derive(Eq)]
     pub struct SessionHeader {
-        /// Its name.
+        /// The name of the header.
         pub name: HeaderName,
     }
 }

@@ -33,11 +33,11 @@ text! {
 open_enum! {
     /// Whether a condition holds.
     pub enum ConditionStatus {
-        /// It holds.
+        /// The condition holds.
         True = "True",
-        /// It does not.
+        /// The condition does not hold.
         False = "False",
-        /// It is not known yet.
+        /// It is not known yet whether the condition holds.
         Unknown = "Unknown",
     }
 }
@@ -46,11 +46,11 @@ object! {
     /// A condition of an object or of a part of it.
     #[derive(Eq)]
     pub struct Condition {
-        /// What it is about.
+        /// What the condition is about.
         pub condition_type as "type": ConditionType,
-        /// Whether it holds.
+        /// Whether the condition holds.
         pub status: ConditionStatus,
-        /// The generation of the object that it was computed from.
+        /// The generation of the object that the condition was computed from.
         pub observed_generation as "observedGeneration": Option<i64> [.min(0)],
         /// When `status` last changed. The API requires it; resolution leaves it empty and the status writer fills
         /// it in.
@@ -100,7 +100,7 @@ object! {
         pub parent_ref as "parentRef": ParentRef,
         /// The controller that wrote this entry.
         pub controller_name as "controllerName": ControllerName,
-        /// Its conditions.
+        /// The route's conditions for this parent.
         pub conditions: Vec<Condition> [.items(1, MAX_CONDITIONS).unique_by(&["type"])] = RequiredField,
     }
 }
@@ -125,7 +125,7 @@ object! {
         pub ancestor_ref as "ancestorRef": ParentRef,
         /// The controller that wrote this entry.
         pub controller_name as "controllerName": ControllerName,
-        /// Its conditions.
+        /// The policy's conditions for this ancestor.
         pub conditions: Vec<Condition> [.items(1, MAX_CONDITIONS).unique_by(&["type"])] = RequiredField,
     }
 }

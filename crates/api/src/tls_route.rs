@@ -27,17 +27,17 @@ object! {
     /// The spec of a TLSRoute.
     #[derive(Eq)]
     pub struct TlsRouteSpec {
-        /// The Gateways, ListenerSets or Services it attaches to.
+        /// The Gateways, ListenerSets or Services that the route attaches to.
         pub parent_refs as "parentRefs": Vec<ParentRef> [
             .route_scope().max_items(MAX_PARENTS).rules(references::PARENTS)
         ] => parents,
-        /// Whether it also attaches to default Gateways.
+        /// Whether the route also attaches to default Gateways.
         pub use_default_gateways as "useDefaultGateways": Option<DefaultScope>,
-        /// The server names it serves. Only v1alpha2 may leave them out.
+        /// The server names that the route serves. Only v1alpha2 may leave them out.
         pub hostnames: Vec<Hostname> [
             .route_scope().items(1, MAX_SERVER_NAMES).rules(routes::TLS_HOSTNAMES)
         ] = RequiredField,
-        /// Its rule. Only v1alpha2 has several.
+        /// The route's rule. Only v1alpha2 allows several.
         pub rules: Vec<L4RouteRule> [.items(1, 1)] = RequiredField,
     }
 }

@@ -1,8 +1,8 @@
 //! Objects of unsupported kinds, and what they target.
 //!
 //! Another implementation's policy may secure what it targets, so ignoring it deserves a warning and not just a
-//! note. Admission sees one object at a time and warns about every such
-//! policy. [`check_targets`] then keeps the warning only if a target exists.
+//! note. Admission sees one object at a time and warns about every such policy. [`check_targets`] then keeps the
+//! warning only if a target exists.
 
 use std::{collections::BTreeMap, fmt};
 
@@ -30,9 +30,9 @@ pub enum Target {
     Named(ObjectKey),
     /// The objects of a kind that have certain labels.
     Selected {
-        /// Their kind.
+        /// The kind of the objects.
         kind: Kind,
-        /// Their namespace, or `None` for any.
+        /// The namespace of the objects, or `None` for any.
         namespace: Option<String>,
         /// The label selector, as JSON.
         selector: String,
@@ -81,15 +81,18 @@ fn reference(entry: &Value, default_kind: Option<&str>, namespace: &str) -> Opti
     if !is_own_group || !carries_traffic(kind) {
         return None;
     }
+
     let namespace = text(entry, "namespace").unwrap_or(namespace);
-    Some(match text(entry, "name") {
-        Some(name) => Target::Named(ObjectKey::new(kind, namespace, name)),
-        None => Target::Selected {
-            kind,
-            namespace: (kind.is_namespaced() && entry.get("namespaces").is_none())
-                .then(|| namespace.to_owned()),
-            selector: entry.get("selector").unwrap_or(entry).to_string(),
-        },
+    if let Some(name) = text(entry, "name") {
+        return Some(Target::Named(ObjectKey::new(kind, namespace, name)));
+    }
+
+    // An entry that selects namespaces is taken to reach all of them.
+    let is_in_one_namespace = kind.is_namespaced() && entry.get("namespaces").is_none();
+    Some(Target::Selected {
+        kind,
+        namespace: is_in_one_namespace.then(|| namespace.to_owned()),
+        selector: entry.get("selector").unwrap_or(entry).to_string(),
     })
 }
 
@@ -98,6 +101,7 @@ fn carries_traffic(kind: Kind) -> bool {
     kind.is_route() || matches!(kind, GatewayClass | Gateway | ListenerSet | Service | Backend | Namespace)
 }
 
+/// The Gateway whose pods a workload selector selects, if it does so by the Gateway's name.
 fn gateway_of_pods(selector: &Value, namespace: &str) -> Option<Target> {
     let labels = selector.get("matchLabels").or_else(|| selector.get("labels"))?;
     let name = GATEWAY_LABELS.iter().find_map(|label| text(labels, label))?;
@@ -116,6 +120,7 @@ pub(crate) fn with_targets(diagnostic: Diagnostic, object: &Value) -> Diagnostic
 
 const NO_EFFECT_ON: &str = ", so it has no effect on ";
 
+/// Extends the message that a kind is not read by the first few targets.
 fn no_effect_on(not_read: &str, targets: &[impl ToString]) -> String {
     let names: Vec<String> = targets.iter().take(NAMED_TARGETS).map(ToString::to_string).collect();
     let more = if targets.len() > NAMED_TARGETS { " and others" } else { "" };
@@ -129,49 +134,53 @@ pub fn check_targets<'a>(
     objects: impl Iterator<Item = (&'a ObjectKey, &'a Object)>,
 ) {
     // An "and N more" entry does not record its policies' targets, so it stays a warning.
-    let is_policy = |found: &&mut Diagnostic| found.rule == &POLICY_NOT_READ && found.omitted == 0;
+    let is_policy =
+        |diagnostic: &&mut Diagnostic| diagnostic.rule == &POLICY_NOT_READ && diagnostic.omitted == 0;
     let mut policies = diagnostics.iter_mut().filter(is_policy).peekable();
     if policies.peek().is_none() {
         return;
     }
+
     let mut index = Index::new();
     for (key, object) in objects {
         index.entry(key.kind).or_default().insert(key, object);
     }
+
     for policy in policies {
         let targets = policy.document.iter().flat_map(|document| &document.targets);
-        let mut found: Vec<&ObjectKey> = targets.flat_map(|target| find(target, &index)).collect();
-        found.sort();
-        found.dedup();
+        let mut existing: Vec<&ObjectKey> = targets.flat_map(|target| find(target, &index)).collect();
+        existing.sort();
+        existing.dedup();
+
         let not_read = policy.message.split(NO_EFFECT_ON).next().unwrap_or_default().to_owned();
-        (policy.rule, policy.message) = match found.is_empty() {
-            true => (&KIND_NOT_READ, not_read),
-            false => (&POLICY_NOT_READ, no_effect_on(&not_read, &found)),
-        };
+        if existing.is_empty() {
+            policy.rule = &KIND_NOT_READ;
+            policy.message = not_read;
+        } else {
+            policy.message = no_effect_on(&not_read, &existing);
+        }
     }
 }
 
 type Index<'a> = BTreeMap<Kind, BTreeMap<&'a ObjectKey, &'a Object>>;
 
-/// The first objects that a target matches. An unreadable selector matches all.
+/// The first objects that a target matches: one more than a message names, so that it can tell of others. An unreadable
+/// or invalid selector matches all.
 fn find<'a>(target: &Target, index: &Index<'a>) -> Vec<&'a ObjectKey> {
     match target {
-        Target::Named(key) => index
-            .get(&key.kind)
-            .and_then(|objects| objects.get_key_value(key))
-            .map(|(key, _)| *key)
-            .into_iter()
-            .collect(),
+        Target::Named(key) => match index.get(&key.kind).and_then(|objects| objects.get_key_value(key)) {
+            Some((key, _)) => vec![*key],
+            None => Vec::new(),
+        },
         Target::Selected { kind, namespace, selector } => {
-            let selector = serde_json::from_str::<Value>(selector).ok();
-            let selector =
-                selector.and_then(|json| LabelSelector::deserialize(json).ok()).unwrap_or_default();
+            let json = serde_json::from_str::<Value>(selector).ok();
+            let selector = json.and_then(|json| LabelSelector::deserialize(json).ok()).unwrap_or_default();
             let no_labels = BTreeMap::new();
             let selected = index.get(kind).into_iter().flatten().filter(|(key, object)| {
-                namespace.as_deref().is_none_or(|namespace| *key.namespace == *namespace)
-                    && selector
-                        .matches(object.metadata().labels.as_ref().unwrap_or(&no_labels))
-                        .unwrap_or(true)
+                let is_in_namespace =
+                    namespace.as_deref().is_none_or(|namespace| *key.namespace == *namespace);
+                let labels = object.metadata().labels.as_ref().unwrap_or(&no_labels);
+                is_in_namespace && selector.matches(labels).unwrap_or(true)
             });
             selected.map(|(key, _)| *key).take(NAMED_TARGETS + 1).collect()
         }

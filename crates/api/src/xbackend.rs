@@ -62,7 +62,7 @@ object! {
     /// A host outside the cluster.
     #[derive(Eq)]
     pub struct ExternalHostname {
-        /// Its name.
+        /// The name of the host.
         pub hostname: PreciseHostname [.rules(&[&rules::NOT_CLUSTER_LOCAL])],
     }
 }
@@ -81,7 +81,7 @@ object! {
     /// The port of an XBackend's endpoints.
     #[derive(Eq)]
     pub struct XBackendPort {
-        /// Its number. Admission requires it, as the only field.
+        /// The port number. Admission requires it, as the only field.
         pub number: Option<PortNumber>,
     }
 }
@@ -154,7 +154,7 @@ object! {
         pub ancestor_ref as "ancestorRef": ParentRef,
         /// The controller that wrote this entry.
         pub controller_name as "controllerName": ControllerName,
-        /// Its conditions.
+        /// The XBackend's conditions for this ancestor.
         pub conditions: Vec<Condition> [.unique_by(&["type"])],
     }
 }

@@ -84,7 +84,7 @@ object! {
     /// An OTLP collector.
     #[derive(Eq)]
     pub struct TraceCollector {
-        /// Its backend.
+        /// The collector's backend.
         pub backend_ref as "backendRef": BackendObjectRef,
         /// Additional request headers.
         pub headers: Vec<HttpHeader> [.max_items(16).unique_by(&["name"])],
@@ -117,9 +117,9 @@ object! {
     /// A span attribute.
     #[derive(Eq)]
     pub struct SpanAttribute {
-        /// Its name.
+        /// The name of the attribute.
         pub name: AttributeName,
-        /// Which of the fields gives its value.
+        /// Which of the fields gives the attribute's value.
         pub source_type as "sourceType": AttributeSource,
         /// A request header.
         pub header_name as "headerName": Option<HeaderName>,

@@ -11,19 +11,19 @@ use crate::Kind;
 /// A row of a table.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Definition {
-    /// Without a prefix.
+    /// The setting's name, without a prefix.
     pub name: &'static str,
-    /// What its value is.
+    /// The type of the setting's value.
     pub value: ValueType,
-    /// What it applies to.
+    /// What the setting applies to.
     pub scope: Scope,
-    /// Whether it protects.
+    /// How much the setting matters to access control.
     pub role: Role,
-    /// The lowest `annotations-risk-level` that allows it.
+    /// The lowest `annotations-risk-level` that allows the setting.
     pub risk: Risk,
-    /// What each engine does with it.
+    /// What each engine does with the setting.
     pub support: Support,
-    /// What its group of settings does, or what to use in their place.
+    /// What the settings of this row's group do, or what to use in their place.
     pub note: &'static str,
 }
 
@@ -40,7 +40,7 @@ pub enum ValueType {
     Size,
     /// Addresses and CIDRs, separated by commas.
     Networks,
-    /// Other items, separated by commas.
+    /// Items other than addresses, separated by commas.
     List,
     /// A URL, which may have variables.
     Url,
@@ -52,7 +52,7 @@ pub enum ValueType {
     ConfigMap,
     /// The name of a Service.
     Service,
-    /// Any other.
+    /// Any other text.
     Text,
 }
 
@@ -72,9 +72,9 @@ impl ValueType {
 /// What a setting applies to.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Scope {
-    /// The paths of its Ingress.
+    /// The paths of the annotated Ingress.
     Paths,
-    /// The hosts of its Ingress, and so the paths of other Ingresses too.
+    /// The hosts of the annotated Ingress, and so the paths of other Ingresses too.
     Host,
     /// All Ingresses of the class.
     Class,
@@ -85,11 +85,11 @@ pub enum Scope {
 /// How much a setting matters to access control.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Role {
-    /// Its absence opens a path, so a misspelt or misplaced one is an error.
+    /// Without the setting a path is open, so a misspelt or misplaced one is an error.
     Protection,
-    /// It may be part of a protection, or decide which rule a request gets.
+    /// The setting may be part of a protection, or decide which rule a request gets.
     Relevant,
-    /// It does neither.
+    /// The setting has no part in protection or routing.
     Neutral,
 }
 
@@ -109,10 +109,10 @@ pub enum Risk {
 }
 
 impl Risk {
-    /// In ascending order.
+    /// All levels, in ascending order.
     pub const ALL: [Risk; 4] = [Risk::Low, Risk::Medium, Risk::High, Risk::Critical];
 
-    /// As `annotations-risk-level` spells it.
+    /// The level as `annotations-risk-level` spells it.
     #[must_use]
     pub const fn name(self) -> &'static str {
         match self {
@@ -127,23 +127,23 @@ impl Risk {
 /// What the engines do with a setting.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Support {
-    /// Both have it.
+    /// Both engines implement the setting.
     Both,
-    /// Only the native engine has it, and Envoy fails closed.
+    /// Only the native engine implements the setting. With Envoy, its paths fail closed.
     Native,
-    /// Only the native engine has it, and with Envoy it is a warning.
+    /// Only the native engine implements the setting. With Envoy, it is ignored with a warning.
     NativeOrIgnored,
-    /// It may protect, so its paths fail closed unless it is off.
+    /// The setting is not implemented but may protect, so its paths fail closed unless it is off.
     Closes,
-    /// As `Closes`, but a warning if the class says that a WAF stands in front.
+    /// As `Closes`, but only a warning if the class says that a WAF stands in front.
     NeedsWaf,
-    /// A warning.
+    /// The setting is ignored with a warning.
     Ignored,
-    /// A warning if it is off.
+    /// The engines always behave as if the setting were on. Turning it off gets a warning.
     AlwaysOn,
-    /// A warning that ingress-nginx no longer has it.
+    /// The setting is ignored with a warning that ingress-nginx no longer has it.
     Removed,
-    /// A note.
+    /// The setting only tunes nginx, and is ignored with a note.
     Tuning,
 }
 
@@ -156,21 +156,21 @@ impl Support {
 }
 
 impl Definition {
-    /// The kind of object that an engine reads for it.
+    /// The kind of object that an engine reads for this setting. `None` if it names none, or is not implemented.
     #[must_use]
     pub fn referent(&self) -> Option<Kind> {
-        self.value.referent().filter(|_| self.support.is_implemented())
+        if self.support.is_implemented() { self.value.referent() } else { None }
     }
 }
 
 impl Annotation {
-    /// The ConfigMap key that is its default.
+    /// The ConfigMap key that holds the default of this annotation, if there is one.
     #[must_use]
     pub fn default_key(self) -> Option<ConfigKey> {
         ConfigKey::from_name(self.name())
     }
 
-    /// Whether it is a protection that covers the other Ingresses of its hosts too.
+    /// Whether the annotation is a protection that covers the other Ingresses of its hosts too.
     #[must_use]
     pub fn protects_host(self) -> bool {
         let Definition { role, scope, .. } = self.definition();
@@ -178,8 +178,9 @@ impl Annotation {
     }
 }
 
-/// Defines an enum from a table. A group is `support, note => { rows }`, and a row is `Variant = name, type, scope, role;`.
-/// A risk above `Low` follows the role.
+/// Defines an enum from a table of settings. The table has groups, each written as `support, note => { rows }`.
+///
+/// A row is `Variant = name, type, scope, role;`. A risk above `Low` follows the role as a fifth column.
 macro_rules! settings {
     (@risk) => { super::Risk::Low };
     (@risk $risk:ident) => { super::Risk::$risk };
@@ -197,10 +198,10 @@ macro_rules! settings {
         }
 
         impl $enum {
-            /// In the order of the table.
+            /// All settings, in the order of the table.
             pub const ALL: &[$enum] = &[$($($enum::$variant,)+)+];
 
-            /// Its row of the table.
+            /// The setting's row of the table.
             #[must_use]
             pub const fn definition(self) -> &'static super::Definition {
                 match self {
@@ -216,13 +217,13 @@ macro_rules! settings {
                 }
             }
 
-            /// Its name, without a prefix.
+            /// The setting's name, without a prefix.
             #[must_use]
             pub const fn name(self) -> &'static str {
                 self.definition().name
             }
 
-            /// The one with this name.
+            /// The setting with this name.
             #[must_use]
             pub fn from_name(name: &str) -> Option<$enum> {
                 match name {
@@ -231,9 +232,9 @@ macro_rules! settings {
                 }
             }
 
-            /// Those with the role [`Protection`](super::Role::Protection).
+            /// The settings with the role [`Protection`](super::Role::Protection).
             pub fn protections() -> impl Iterator<Item = $enum> + Clone {
-                $enum::ALL.iter().copied().filter(|one| one.definition().role == super::Role::Protection)
+                $enum::ALL.iter().copied().filter(|setting| setting.definition().role == super::Role::Protection)
             }
         }
 

@@ -14,16 +14,16 @@ pub const PROTECTING_DIRECTIVES: [&str; 7] =
 /// A name and its arguments, which end with a semicolon or a block.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Directive {
-    /// Without quotes and escapes. Never empty.
+    /// The name and the arguments, without quotes and escapes. Never empty.
     pub words: Vec<String>,
-    /// What is between its braces.
+    /// The directives between the braces, if this one has a block.
     pub block: Option<Vec<Directive>>,
 }
 
 /// Why a snippet cannot be read.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum SnippetError {
-    /// It exceeds a limit.
+    /// The snippet exceeds a limit.
     #[error("it is longer than {MAX_SNIPPET_BYTES} bytes, or nested more than {MAX_DEPTH} deep")]
     TooLarge,
     /// A character is out of place.
@@ -35,7 +35,7 @@ pub enum SnippetError {
     /// A directive has swallowed a protection on the next line.
     #[error("a line lacks its semicolon")]
     Unterminated,
-    /// It ends without this character.
+    /// The snippet ends without this character.
     #[error("{0:?} is missing at its end")]
     Missing(char),
 }
@@ -43,7 +43,7 @@ pub enum SnippetError {
 /// Reads the directives of a snippet.
 ///
 /// # Errors
-/// If nginx would not read it as whole directives, or it exceeds a limit.
+/// If nginx would not read the text as whole directives, or it exceeds a limit.
 pub fn parse(text: &str) -> Result<Vec<Directive>, SnippetError> {
     if text.len() > MAX_SNIPPET_BYTES {
         return Err(SnippetError::TooLarge);
@@ -51,64 +51,104 @@ pub fn parse(text: &str) -> Result<Vec<Directive>, SnippetError> {
     block(&mut text.chars().peekable(), 0)
 }
 
+/// Reads the directives of a block, including its closing brace. At depth 0, reads to the end of the input instead.
 fn block(input: &mut Peekable<Chars<'_>>, depth: usize) -> Result<Vec<Directive>, SnippetError> {
-    let (mut directives, mut words, mut starts_line) = (Vec::new(), Vec::new(), false);
+    let mut directives = Vec::new();
+    // The words of the directive that is being read.
+    let mut words: Vec<String> = Vec::new();
+    // Whether a line has ended since the last word.
+    let mut starts_line = false;
+
     while let Some(&next) = input.peek() {
-        starts_line |= matches!(next, '\n' | '#');
-        if next == '#' {
-            input.find(|c| *c == '\n');
-        } else if input.next_if(|c| c.is_ascii_whitespace() || ";{}".contains(*c)).is_none() {
-            let word = word(input)?;
-            let is_continuation =
-                std::mem::take(&mut starts_line) && !words.is_empty() && next.is_alphabetic();
-            if is_continuation && PROTECTING_DIRECTIVES.contains(&&*word) {
-                return Err(SnippetError::Unterminated);
+        match next {
+            '#' => {
+                starts_line = true;
+                input.find(|c| *c == '\n');
             }
-            words.push(word);
-        } else if !next.is_ascii_whitespace() {
-            let block = match (next, words.is_empty()) {
-                ('}', true) if depth > 0 => return Ok(directives),
-                (';', false) => None,
-                ('{', false)
-                    if words.first().is_some_and(|name: &String| name.ends_with("_by_lua_block")) =>
-                {
-                    return Err(SnippetError::Lua);
+            _ if next.is_ascii_whitespace() => {
+                starts_line |= next == '\n';
+                input.next();
+            }
+            '}' if words.is_empty() && depth > 0 => {
+                input.next();
+                return Ok(directives);
+            }
+            ';' | '{' if !words.is_empty() => {
+                input.next();
+                let block = if next == '{' { Some(nested_block(input, &words, depth)?) } else { None };
+                directives.push(Directive { words: std::mem::take(&mut words), block });
+            }
+            ';' | '{' | '}' => return Err(SnippetError::Unexpected(next)),
+            _ => {
+                let word = word(input)?;
+                // A quoted word is an argument, whatever its text.
+                let is_continuation = starts_line && !words.is_empty() && next.is_alphabetic();
+                if is_continuation && PROTECTING_DIRECTIVES.contains(&&*word) {
+                    return Err(SnippetError::Unterminated);
                 }
-                ('{', false) if depth == MAX_DEPTH => return Err(SnippetError::TooLarge),
-                ('{', false) => Some(block(input, depth + 1)?),
-                _ => return Err(SnippetError::Unexpected(next)),
-            };
-            directives.push(Directive { words: std::mem::take(&mut words), block });
+                starts_line = false;
+                words.push(word);
+            }
         }
     }
-    match (words.is_empty(), depth) {
-        (true, 0) => Ok(directives),
-        (true, _) => Err(SnippetError::Missing('}')),
-        (false, _) => Err(SnippetError::Missing(';')),
+
+    if !words.is_empty() {
+        Err(SnippetError::Missing(';'))
+    } else if depth > 0 {
+        Err(SnippetError::Missing('}'))
+    } else {
+        Ok(directives)
     }
 }
 
+/// Reads the block of the directive with these words, after its opening brace. `depth` is that of the directive.
+fn nested_block(
+    input: &mut Peekable<Chars<'_>>,
+    words: &[String],
+    depth: usize,
+) -> Result<Vec<Directive>, SnippetError> {
+    if words.first().is_some_and(|name| name.ends_with("_by_lua_block")) {
+        return Err(SnippetError::Lua);
+    }
+    if depth == MAX_DEPTH {
+        return Err(SnippetError::TooLarge);
+    }
+    block(input, depth + 1)
+}
+
+/// Reads one word, and removes its quotes and escapes.
 fn word(input: &mut Peekable<Chars<'_>>) -> Result<String, SnippetError> {
     let quote = input.next_if(|c| matches!(c, '"' | '\''));
     let mut word = String::new();
-    // The brace of `${name}` opens no block.
-    let is_end =
-        |c: char, word: &str| c.is_ascii_whitespace() || c == ';' || (c == '{' && !word.ends_with('$'));
-    while let Some(next) = input.next_if(|c| quote.is_some() || !is_end(*c, &word)) {
+    while let Some(next) = input.next_if(|c| quote.is_some() || !ends_word(*c, &word)) {
         if Some(next) == quote {
-            let stray = input.peek().filter(|c| !is_end(**c, "") && **c != ')');
-            return stray.map_or(Ok(word), |c| Err(SnippetError::Unexpected(*c)));
+            // The word must end with its quote, except before the parenthesis that closes the condition of an `if`.
+            return match input.peek() {
+                Some(&stray) if !ends_word(stray, "") && stray != ')' => Err(SnippetError::Unexpected(stray)),
+                _ => Ok(word),
+            };
         }
-        match input.next_if(|_| next == '\\') {
+
+        let escaped = if next == '\\' { input.next() } else { None };
+        match escaped {
             None => word.push(next),
-            Some(escaped @ ('"' | '\'' | '\\')) => word.push(escaped),
+            Some(literal @ ('"' | '\'' | '\\')) => word.push(literal),
             Some('n') => word.push('\n'),
             Some('r') => word.push('\r'),
             Some('t') => word.push('\t'),
             Some(other) => word.extend([next, other]),
         }
     }
-    quote.map_or(Ok(word), |quote| Err(SnippetError::Missing(quote)))
+
+    match quote {
+        Some(quote) => Err(SnippetError::Missing(quote)),
+        None => Ok(word),
+    }
+}
+
+/// Whether a character ends an unquoted word that is `word` so far. The brace of `${name}` opens no block.
+fn ends_word(c: char, word: &str) -> bool {
+    c.is_ascii_whitespace() || c == ';' || (c == '{' && !word.ends_with('$'))
 }
 
 #[cfg(test)]

@@ -17,7 +17,7 @@ use crate::{
 
 /// A type with a schema, convertible from and to JSON.
 pub(crate) trait SchemaType: Sized {
-    /// Whether it can hold an [`IndexedValue`]. For other types, no code is generated to look for one.
+    /// Whether the type can hold an [`IndexedValue`]. For other types, no code is generated to look for one.
     const IS_INDEXED: bool = false;
 
     fn schema() -> Schema;
@@ -38,7 +38,7 @@ pub(crate) trait SchemaType: Sized {
         self.write()
     }
 
-    /// Calls `visit` with each [`IndexedValue`] that it holds.
+    /// Calls `visit` with each [`IndexedValue`] that the value holds.
     fn visit_indexed<'a>(&'a self, _visit: &mut dyn FnMut(IndexedValue<'a>)) {}
 }
 
@@ -53,7 +53,7 @@ pub(crate) trait ObjectType: Sized {
 pub struct ReadError {
     /// The path of the offending value.
     pub path: FieldPath,
-    /// What is wrong with it.
+    /// What is wrong with the value.
     pub message: String,
 }
 
@@ -102,11 +102,11 @@ pub(crate) fn read_field<T: SchemaType>(
     fields: &mut Map<String, Value>,
     name: &'static str,
 ) -> Result<T, ReadError> {
-    match fields.remove(name) {
+    let decoded = match fields.remove(name) {
         Some(Value::Null) | None => T::absent().ok_or_else(|| ReadError::new("is required")),
         Some(value) => T::read(value),
-    }
-    .map_err(|error| error.under(Step::Field(Arc::from(name))))
+    };
+    decoded.map_err(|error| error.under(Step::Field(Arc::from(name))))
 }
 
 /// Inserts a field into an object, unless it is to be omitted.
@@ -423,11 +423,12 @@ impl ReadError {
                 Segment::Unknown => {}
             }
         }
-        let found = path.steps().iter().try_fold(value, |value, step| match step {
+
+        let offending = path.steps().iter().try_fold(value, |value, step| match step {
             Step::Field(name) | Step::Key(name) => value.get(&**name),
             Step::Index(index) => value.get(index),
         });
-        let message = type_error_message(&error.inner().to_string(), found.unwrap_or(&Value::Null));
+        let message = type_error_message(&error.inner().to_string(), offending.unwrap_or(&Value::Null));
         Self { path, message }
     }
 }

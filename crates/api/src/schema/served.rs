@@ -61,7 +61,7 @@ pub(crate) fn served(kind: Kind, version: &str) -> Option<&'static ServedVersion
 }
 
 impl ServedVersion {
-    pub(crate) fn of<T: SchemaType + Into<Object>>(kind: Kind, version: &'static str) -> ServedVersion {
+    pub(crate) fn new<T: SchemaType + Into<Object>>(kind: Kind, version: &'static str) -> ServedVersion {
         let mut schema = T::schema();
         if version == "v1alpha2" {
             relax_to_v1alpha2(&mut schema);
@@ -73,28 +73,28 @@ impl ServedVersion {
 
 fn build_served_version(kind: Kind, version: &'static str) -> Option<ServedVersion> {
     let build = match kind {
-        Kind::GatewayClass => ServedVersion::of::<GatewayClass>,
-        Kind::Gateway => ServedVersion::of::<Gateway>,
-        Kind::ListenerSet => ServedVersion::of::<ListenerSet>,
-        Kind::HttpRoute => ServedVersion::of::<HttpRoute>,
-        Kind::GrpcRoute => ServedVersion::of::<GrpcRoute>,
-        Kind::TlsRoute => ServedVersion::of::<TlsRoute>,
-        Kind::TcpRoute => ServedVersion::of::<TcpRoute>,
-        Kind::UdpRoute => ServedVersion::of::<UdpRoute>,
-        Kind::ReferenceGrant => ServedVersion::of::<ReferenceGrant>,
-        Kind::BackendTlsPolicy => ServedVersion::of::<BackendTlsPolicy>,
-        Kind::Backend => ServedVersion::of::<Backend>,
-        Kind::EnvoyProxy => ServedVersion::of::<EnvoyProxy>,
-        Kind::ClientTrafficPolicy => ServedVersion::of::<ClientTrafficPolicy>,
-        Kind::BackendTrafficPolicy => ServedVersion::of::<BackendTrafficPolicy>,
-        Kind::HttpRouteFilter => ServedVersion::of::<HttpRouteFilter>,
-        Kind::XBackend => ServedVersion::of::<XBackend>,
-        Kind::XBackendTrafficPolicy => ServedVersion::of::<XBackendTrafficPolicy>,
-        Kind::XTelemetryPolicy => ServedVersion::of::<XTelemetryPolicy>,
-        Kind::SecurityPolicy => ServedVersion::of::<SecurityPolicy>,
-        Kind::EnvoyExtensionPolicy => ServedVersion::of::<EnvoyExtensionPolicy>,
-        Kind::EnvoyPatchPolicy => ServedVersion::of::<EnvoyPatchPolicy>,
-        Kind::InferencePool => ServedVersion::of::<InferencePool>,
+        Kind::GatewayClass => ServedVersion::new::<GatewayClass>,
+        Kind::Gateway => ServedVersion::new::<Gateway>,
+        Kind::ListenerSet => ServedVersion::new::<ListenerSet>,
+        Kind::HttpRoute => ServedVersion::new::<HttpRoute>,
+        Kind::GrpcRoute => ServedVersion::new::<GrpcRoute>,
+        Kind::TlsRoute => ServedVersion::new::<TlsRoute>,
+        Kind::TcpRoute => ServedVersion::new::<TcpRoute>,
+        Kind::UdpRoute => ServedVersion::new::<UdpRoute>,
+        Kind::ReferenceGrant => ServedVersion::new::<ReferenceGrant>,
+        Kind::BackendTlsPolicy => ServedVersion::new::<BackendTlsPolicy>,
+        Kind::Backend => ServedVersion::new::<Backend>,
+        Kind::EnvoyProxy => ServedVersion::new::<EnvoyProxy>,
+        Kind::ClientTrafficPolicy => ServedVersion::new::<ClientTrafficPolicy>,
+        Kind::BackendTrafficPolicy => ServedVersion::new::<BackendTrafficPolicy>,
+        Kind::HttpRouteFilter => ServedVersion::new::<HttpRouteFilter>,
+        Kind::XBackend => ServedVersion::new::<XBackend>,
+        Kind::XBackendTrafficPolicy => ServedVersion::new::<XBackendTrafficPolicy>,
+        Kind::XTelemetryPolicy => ServedVersion::new::<XTelemetryPolicy>,
+        Kind::SecurityPolicy => ServedVersion::new::<SecurityPolicy>,
+        Kind::EnvoyExtensionPolicy => ServedVersion::new::<EnvoyExtensionPolicy>,
+        Kind::EnvoyPatchPolicy => ServedVersion::new::<EnvoyPatchPolicy>,
+        Kind::InferencePool => ServedVersion::new::<InferencePool>,
         Kind::Service
         | Kind::Pod
         | Kind::EndpointSlice

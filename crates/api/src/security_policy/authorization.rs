@@ -28,13 +28,13 @@ object! {
     /// A rule. It matches if all of `operation`, `principal` and `cel` that are set match.
     #[derive(Eq)]
     pub struct AuthorizationRule {
-        /// Its name.
+        /// The rule's name.
         pub name: Option<Arc<str>> [.lengths(1, 253)],
         /// What happens to a request that matches.
         pub action: AuthorizationAction,
         /// What the request asks for.
         pub operation: Option<Operation>,
-        /// Who sends it.
+        /// Who sends the request.
         pub principal: Option<Principal>,
         /// A CEL expression over Envoy's request attributes.
         pub cel: Option<Arc<str>> [.sensitive().lengths(1, 4096)],
@@ -46,9 +46,9 @@ object! {
 open_enum! {
     /// What happens to a request.
     pub enum AuthorizationAction {
-        /// It passes.
+        /// The request passes.
         Allow = "Allow",
-        /// It gets 403.
+        /// The request gets 403.
         Deny = "Deny",
     }
 }
@@ -59,7 +59,7 @@ object! {
     pub struct Operation {
         /// Any one of these methods.
         pub methods: Vec<HttpMethod> [.items(1, 16)],
-        /// Its path.
+        /// A match of the request's path.
         pub path: Option<PathMatch>,
     }
     rules &[&rules::SOME_OPERATION]
@@ -69,7 +69,7 @@ object! {
     /// A match of the request path.
     #[derive(Eq)]
     pub struct PathMatch {
-        /// How it is compared.
+        /// How the path is compared.
         pub match_type as "type": PathMatchType = json!("PathPrefix"),
         /// The path, prefix or regular expression.
         pub value: Arc<str> [.max_length(1024)] = json!("/"),
@@ -85,7 +85,7 @@ object! {
     pub struct Principal {
         /// The client's address is in any one of these.
         pub client_cidrs as "clientCIDRs": Vec<CidrText> [.min_items(1)],
-        /// The claims of its verified token.
+        /// A match of the client's verified token.
         pub jwt: Option<JwtPrincipal>,
         /// All of these headers match.
         pub headers: Vec<AuthorizationHeaderMatch> [.items(1, 256)],
@@ -99,9 +99,9 @@ object! {
     /// A match of a request header.
     #[derive(Eq)]
     pub struct AuthorizationHeaderMatch {
-        /// Its name.
+        /// The name of the header.
         pub name: Arc<str> [.lengths(1, 256)],
-        /// Its value is any one of these.
+        /// The header's value must be one of these.
         pub values: Vec<Arc<str>> [.sensitive().items(1, 256)] = RequiredField,
     }
 }
@@ -110,11 +110,11 @@ object! {
     /// A match of a verified token.
     #[derive(Eq)]
     pub struct JwtPrincipal {
-        /// The name of the JWT provider that verified it.
+        /// The name of the JWT provider that verified the token.
         pub provider: Arc<str> [.lengths(1, 253)],
         /// All of these claims match.
         pub claims: Vec<JwtClaim> [.items(1, 16)],
-        /// It has all of these scopes.
+        /// The token must have all of these scopes.
         pub scopes: Vec<Arc<str>> [.items(1, 16).lengths(1, 253)],
     }
     rules &[&rules::CLAIMS_OR_SCOPES]
@@ -124,11 +124,11 @@ object! {
     /// A match of a claim.
     #[derive(Eq)]
     pub struct JwtClaim {
-        /// Its name. Dots separate the names of nested claims.
+        /// The name of the claim. Dots separate the names of nested claims.
         pub name: Arc<str> [.lengths(1, 253)],
-        /// Its type.
+        /// The type of the claim.
         pub value_type as "valueType": Option<JwtClaimValueType> = json!("String"),
-        /// It is, or contains, any one of these.
+        /// The claim must be, or contain, one of these.
         pub values: Vec<Arc<str>> [.items(1, 128)] = RequiredField,
     }
 }
@@ -147,17 +147,17 @@ object! {
     /// What GeoIP databases say about an address. All fields that are set must match.
     #[derive(Eq)]
     pub struct ClientIpGeoLocation {
-        /// Its country.
+        /// The country of the address.
         pub country: Option<CountryCode>,
-        /// Its region within the country.
+        /// The region within the country.
         pub region: Option<RegionCode>,
-        /// Its city.
+        /// The city of the address.
         pub city: Option<Arc<str>> [.lengths(1, 128)],
-        /// Its autonomous system number.
+        /// The autonomous system number of the address.
         pub asn: Option<u32> [.min(1)],
-        /// Its internet service provider.
+        /// The internet service provider of the address.
         pub isp: Option<Arc<str>> [.lengths(1, 256)],
-        /// Whether it hides its user.
+        /// Whether the address belongs to a network that hides its users.
         pub anonymous: Option<AnonymousMatch>,
     }
     rules &[&rules::SOME_LOCATION]
@@ -177,15 +177,15 @@ object! {
     /// Whether an address belongs to an anonymizing network.
     #[derive(Eq)]
     pub struct AnonymousMatch {
-        /// To any such network.
+        /// Whether the address belongs to any anonymizing network.
         pub is_anonymous as "isAnonymous": Option<bool>,
-        /// To a VPN.
+        /// Whether the address belongs to a VPN.
         pub is_vpn as "isVPN": Option<bool>,
-        /// To a hosting provider.
+        /// Whether the address belongs to a hosting provider.
         pub is_hosting as "isHosting": Option<bool>,
-        /// To a Tor exit node.
+        /// Whether the address belongs to a Tor exit node.
         pub is_tor as "isTor": Option<bool>,
-        /// To a public proxy.
+        /// Whether the address belongs to a public proxy.
         pub is_proxy as "isProxy": Option<bool>,
     }
     rules &[&rules::SOME_ANONYMITY]

@@ -81,13 +81,13 @@ object! {
     /// A named value in every check request.
     #[derive(Eq)]
     pub struct ContextExtension {
-        /// Its name.
+        /// The name of the value.
         pub name: Arc<str>,
         /// Which of the fields applies.
         pub value_type as "type": ContextExtensionValueType = json!("Value"),
         /// The value itself.
         pub value: Option<Arc<str>> [.sensitive()],
-        /// The key of a ConfigMap or Secret that holds it.
+        /// The key of a ConfigMap or Secret that holds the value.
         pub value_ref as "valueRef": Option<LocalObjectKeyRef> [.rules(&[&rules::CONFIG_MAP_OR_SECRET])],
     }
     rules &[&rules::VALUE_OR_REFERENCE]

@@ -52,7 +52,7 @@ object! {
 object! {
     /// A JSON Web Key Set that is fetched over HTTP.
     pub struct RemoteJwks {
-        /// Its URL.
+        /// The URL of the key set.
         pub uri: Arc<str> [.sensitive().lengths(1, 253)],
         /// The time between fetches.
         pub cache_duration as "cacheDuration": Option<Duration> = json!("300s"),
@@ -74,7 +74,7 @@ object! {
         pub source_type as "type": ValueSource = json!("Inline"),
         /// The key set itself.
         pub inline: Option<Arc<str>> [.sensitive()],
-        /// The ConfigMap that holds it, under the key `jwks` or else its first key.
+        /// The ConfigMap that holds the key set, under the key `jwks` or else its first key.
         pub value_ref as "valueRef": Option<LocalObjectRef>,
     }
     rules &[&rules::INLINE_OR_REFERENCE]
@@ -111,7 +111,7 @@ object! {
     /// A header that carries a token.
     #[derive(Eq)]
     pub struct JwtHeaderExtractor {
-        /// Its name.
+        /// The name of the header.
         pub name: Arc<str>,
         /// The text before the token, such as `Bearer `.
         pub value_prefix as "valuePrefix": Option<Arc<str>>,

@@ -70,13 +70,13 @@ object! {
 object! {
     /// An OpenID Connect provider. Endpoints that are not given are discovered from the issuer.
     pub struct OidcProvider {
-        /// Its issuer URL.
+        /// The provider's issuer URL.
         pub issuer: IssuerUrl,
-        /// The URL of its login page.
+        /// The URL of the provider's login page.
         pub authorization_endpoint as "authorizationEndpoint": Option<Arc<str>>,
         /// The URL that issues tokens.
         pub token_endpoint as "tokenEndpoint": Option<Arc<str>>,
-        /// The URL that ends its session.
+        /// The URL that ends the session at the provider.
         pub end_session_endpoint as "endSessionEndpoint": Option<Arc<str>>,
     }
     inline {
@@ -102,19 +102,19 @@ object! {
     pub struct OidcCookieNames {
         /// What the default names end in; a hash of the policy's UID if absent.
         pub suffix: Option<CookieSuffix>,
-        /// That of the access token.
+        /// The name of the cookie with the access token.
         pub access_token as "accessToken": Option<Arc<str>> [.lengths(1, 256)],
-        /// That of the ID token.
+        /// The name of the cookie with the ID token.
         pub id_token as "idToken": Option<Arc<str>> [.lengths(1, 256)],
-        /// That of the refresh token.
+        /// The name of the cookie with the refresh token.
         pub refresh_token as "refreshToken": Option<Arc<str>> [.lengths(1, 256)],
-        /// That of the session's expiry.
+        /// The name of the cookie with the session's expiry.
         pub oauth_expires as "oauthExpires": Option<Arc<str>> [.lengths(1, 256)],
-        /// That of the session's signature.
+        /// The name of the cookie with the session's signature.
         pub oauth_hmac as "oauthHmac": Option<Arc<str>> [.lengths(1, 256)],
-        /// That of a login's nonce.
+        /// The name of the cookie with a login's nonce.
         pub oauth_nonce as "oauthNonce": Option<Arc<str>> [.lengths(1, 256)],
-        /// That of a login's PKCE code verifier.
+        /// The name of the cookie with a login's PKCE code verifier.
         pub code_verifier as "codeVerifier": Option<Arc<str>> [.lengths(1, 256)],
     }
     rules &[&rules::DISTINCT_COOKIE_NAMES]
@@ -129,9 +129,9 @@ object! {
     /// The parameter `post_logout_redirect_uri` for the provider's end-session endpoint.
     #[derive(Eq)]
     pub struct OidcPostLogoutRedirect {
-        /// Its value, which may have `%REQ()%` operators.
+        /// The parameter's value, which may have `%REQ()%` operators.
         pub uri: Option<Arc<str>> [.lengths(1, 2048)],
-        /// Whether it is left out.
+        /// Whether the parameter is left out.
         pub disabled: Option<bool>,
     }
     rules rules::POST_LOGOUT_REDIRECT
@@ -151,9 +151,9 @@ open_enum! {
     pub enum SameSite {
         /// Top-level navigations only.
         Lax = "Lax",
-        /// None.
+        /// No cross-site requests.
         Strict = "Strict",
-        /// All.
+        /// All cross-site requests.
         None = "None",
     }
 }
@@ -171,9 +171,9 @@ object! {
     /// A match of a request header.
     #[derive(Eq)]
     pub struct OidcDenyRedirectHeader {
-        /// Its name.
+        /// The name of the header.
         pub name: Arc<str> [.min_length(1)],
-        /// How its value is compared.
+        /// How the header's value is compared.
         pub match_type as "type": Option<StringMatchType> = json!("Exact"),
         /// The string, prefix, suffix or regular expression.
         pub value: Arc<str> [.lengths(1, 1024)],

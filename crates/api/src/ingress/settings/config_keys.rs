@@ -1,4 +1,4 @@
-//! The table of ConfigMap keys.
+//! The table of ConfigMap keys. The `settings!` macro in the parent module describes its groups and columns.
 
 use super::settings;
 
