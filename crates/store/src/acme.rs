@@ -27,7 +27,8 @@ pub struct AcmeRequest {
     pub email: Option<Arc<str>>,
     /// The account at the CA that a new ACME account is bound to.
     pub external_account: Option<ExternalAccount>,
-    /// `None` if no listener responds to it. A stored certificate is then used, and one is ordered only with a [`DnsChallenge`].
+    /// The challenge that the Gateway's listeners respond to. `None` if no listener can. A stored certificate is then
+    /// used, and one is ordered only with a [`DnsChallenge`].
     pub challenge: Option<AcmeChallenge>,
 }
 
@@ -94,11 +95,11 @@ pub enum DnsProvider {
     Rfc2136 {
         /// The name or IP address of the primary server.
         host: String,
-        /// Its TCP port.
+        /// The server's TCP port.
         port: u16,
         /// The name of the key.
         key_name: String,
-        /// Such as `hmac-sha256`.
+        /// The key's algorithm, such as `hmac-sha256`.
         algorithm: String,
         /// The key, decoded.
         key: Vec<u8>,
@@ -137,7 +138,7 @@ impl fmt::Debug for KeyedChain {
 /// A pending HTTP-01 challenge.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct HttpChallenge {
-    /// The Gateway whose HTTP listeners respond to it.
+    /// The Gateway whose HTTP listeners respond to the challenge.
     pub gateway: ObjectKey,
     /// The host that the CA sends its request to.
     pub hostname: Arc<str>,

@@ -11,24 +11,24 @@ use std::sync::Arc;
 pub struct Bucket {
     /// The kind of the members.
     pub kind: Kind,
-    /// What they have in common.
+    /// What the members have in common.
     pub by: By,
 }
 
 /// What the members of a [`Bucket`] have in common.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum By {
-    /// Only their kind.
+    /// The members have only their kind in common.
     Kind,
-    /// They are in this namespace.
+    /// Objects in this namespace.
     Namespace(Arc<str>),
     /// Gateways that name this GatewayClass.
     Class(Arc<str>),
-    /// They attach to this object: routes by `parentRefs`, ListenerSets by `parentRef`, policies by `targetRefs`,
+    /// Objects that attach to this one: routes by `parentRefs`, ListenerSets by `parentRef`, policies by `targetRefs`,
     /// EndpointSlices by their `kubernetes.io/service-name` label.
     Parent(ObjectKey),
-    /// They refer to this object in another way: by `backendRefs`, `certificateRefs`, `caCertificateRefs`,
-    /// `parametersRef`, or a reference in a filter.
+    /// Objects that refer to this one without attaching to it: by `backendRefs`, `certificateRefs`,
+    /// `caCertificateRefs`, `parametersRef`, or a reference in a filter.
     Reference(ObjectKey),
     /// Objects with a regular expression that may have a counted repetition: it contains a `{`, or is in CEL.
     Repetitions,
@@ -36,7 +36,7 @@ pub enum By {
     Selecting(Kind),
     /// Ingresses that have this name in `server-alias`.
     Alias(Arc<str>),
-    /// Ingresses, HTTPRoutes and GRPCRoutes that have this host, as it is written. The empty one stands for none.
+    /// Ingresses, HTTPRoutes and GRPCRoutes that have this host, as it is written. The empty host stands for none.
     Host(Arc<str>),
     /// Pods that have a label, as `namespace:name=value`.
     Label(Arc<str>),

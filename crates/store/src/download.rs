@@ -21,7 +21,7 @@ pub struct DownloadRequest {
     pub trust: ServerTrust,
     /// The credentials for an image's registry.
     pub login: Option<RegistryLogin>,
-    /// Has no meaning, except that a new value downloads the source again.
+    /// An arbitrary value. A new one makes the controller download the source again.
     pub revision: Option<Arc<str>>,
 }
 

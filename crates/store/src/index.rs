@@ -9,6 +9,7 @@ use portcullis_api::{Object, ObjectKey};
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
+type Buckets = HashSet<Bucket, foldhash::fast::RandomState>;
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Index {
     /// Empty buckets are removed.
@@ -31,7 +32,8 @@ impl Index {
 
     /// Reindexes an object. Returns the buckets that it entered or left.
     pub(crate) fn replace(&mut self, key: &ObjectKey, old: Versions<'_>, new: Versions<'_>) -> Vec<Bucket> {
-        let (before, after) = (old.buckets(key), new.buckets(key));
+        let before = old.buckets(key);
+        let after = new.buckets(key);
         for bucket in before.difference(&after) {
             self.remove_member(bucket, key);
         }
@@ -63,6 +65,7 @@ pub(crate) struct Versions<'a> {
 #[derive(Clone, Debug)]
 pub(crate) struct RejectedObject {
     pub(crate) salvaged: Option<Object>,
+    /// The targets of a policy whose salvaged form does not list them.
     targets: Vec<ObjectKey>,
 }
 
@@ -75,10 +78,13 @@ impl RejectedObject {
 }
 
 impl Versions<'_> {
-    fn buckets(self, key: &ObjectKey) -> HashSet<Bucket, foldhash::fast::RandomState> {
+    /// Every bucket that either version belongs to.
+    fn buckets(self, key: &ObjectKey) -> Buckets {
         let mut all = self.admitted.map(|object| buckets(key, object)).unwrap_or_default();
         if let Some(RejectedObject { salvaged, targets }) = self.rejected {
-            all.extend(salvaged.iter().flat_map(|object| buckets(key, object)));
+            if let Some(salvaged) = salvaged {
+                all.extend(buckets(key, salvaged));
+            }
             all.extend(targets.iter().map(|target| Bucket::attached(key.kind, target.clone())));
         }
         all
@@ -86,52 +92,78 @@ impl Versions<'_> {
 }
 
 /// Every bucket that an object belongs to.
-fn buckets(key: &ObjectKey, object: &Object) -> HashSet<Bucket, foldhash::fast::RandomState> {
+fn buckets(key: &ObjectKey, object: &Object) -> Buckets {
     let kind = key.kind;
-    let mut buckets: HashSet<Bucket, _> = [Bucket::all(kind)].into_iter().collect();
+    let mut buckets: Buckets = [Bucket::all(kind)].into_iter().collect();
     if kind.is_namespaced() {
         buckets.insert(Bucket { kind, by: By::Namespace(Arc::clone(&key.namespace)) });
     }
-    if let Object::Gateway(gateway) = object {
-        buckets.insert(Bucket::gateways_of(gateway.spec.gateway_class_name.as_str()));
-    }
-    if let Object::Ingress(ingress) = object {
-        buckets.extend(ingress.hosts().into_iter().map(|host| Bucket { kind, by: By::Host(host) }));
-        let aliases: BTreeSet<_> = ingress.aliases().take(portcullis_api::ingress::MAX_ALIASES).collect();
-        buckets.extend(aliases.into_iter().map(|name| Bucket { kind, by: By::Alias(name) }));
-    }
-    if let Object::Pod(pod) = object {
-        let labels = pod.metadata.labels.iter().flatten();
-        buckets.extend(labels.map(|(name, value)| Bucket::pods_with_label(&key.namespace, name, value)));
-    }
-    if matches!(object, Object::HttpRoute(_) | Object::GrpcRoute(_)) {
-        let hostnames = object.route_hostnames();
-        buckets.extend(hostnames.iter().map(|host| Bucket { kind, by: By::Host(host.shared()) }));
-        if hostnames.is_empty() {
-            buckets.insert(Bucket { kind, by: By::Host(Arc::default()) });
+    add_kind_specific_buckets(key, object, &mut buckets);
+    add_relation_buckets(key, object, &mut buckets);
+    buckets
+}
+
+/// Adds the buckets that only some kinds have: by class, host, alias or label.
+fn add_kind_specific_buckets(key: &ObjectKey, object: &Object, buckets: &mut Buckets) {
+    let kind = key.kind;
+    match object {
+        Object::Gateway(gateway) => {
+            buckets.insert(Bucket::gateways_of(gateway.spec.gateway_class_name.as_str()));
         }
+        Object::Ingress(ingress) => {
+            buckets.extend(ingress.hosts().into_iter().map(|host| Bucket { kind, by: By::Host(host) }));
+            let aliases: BTreeSet<_> = ingress.aliases().take(portcullis_api::ingress::MAX_ALIASES).collect();
+            buckets.extend(aliases.into_iter().map(|name| Bucket { kind, by: By::Alias(name) }));
+        }
+        Object::Pod(pod) => {
+            let labels = pod.metadata.labels.iter().flatten();
+            buckets.extend(labels.map(|(name, value)| Bucket::pods_with_label(&key.namespace, name, value)));
+        }
+        Object::HttpRoute(_) | Object::GrpcRoute(_) => {
+            let hostnames = object.route_hostnames();
+            buckets.extend(hostnames.iter().map(|host| Bucket { kind, by: By::Host(host.shared()) }));
+            if hostnames.is_empty() {
+                buckets.insert(Bucket { kind, by: By::Host(Arc::default()) });
+            }
+        }
+        _ => {}
     }
+}
+
+/// Adds the buckets for what an object refers to, selects or attaches to, and for its regular expressions.
+fn add_relation_buckets(key: &ObjectKey, object: &Object, buckets: &mut Buckets) {
+    let kind = key.kind;
     references::visit_references_by_kind(object, &mut |target| {
         buckets.insert(Bucket::referring(kind, target));
     });
-    for selector in object.policy().into_iter().flat_map(|policy| &policy.target_selectors) {
-        let target = kind.intended_target(selector.group.as_str(), selector.kind.as_str());
-        buckets.extend(target.map(|target| Bucket::selecting(kind, target)));
+
+    if let Some(policy) = object.policy() {
+        for selector in &policy.target_selectors {
+            if let Some(target) = kind.intended_target(selector.group.as_str(), selector.kind.as_str()) {
+                buckets.insert(Bucket::selecting(kind, target));
+            }
+        }
     }
+
     if object.uses_default_gateways() {
         buckets.insert(Bucket::attached(kind, references::any_default_gateway()));
     }
     references::visit_parents_by_kind(object, &key.namespace, &mut |parent| {
         buckets.insert(Bucket::attached(kind, parent));
     });
+
     let namespace = references::default_namespace(key);
     object.visit_indexed(&mut |value| {
-        buckets.extend(match value {
+        let bucket = match value {
             IndexedValue::Parent(parent) => parent.target(namespace).map(|key| Bucket::attached(kind, key)),
-            IndexedValue::Reference(to) => to.target(namespace).map(|key| Bucket::referring(kind, key)),
+            IndexedValue::Reference(reference) => {
+                reference.target(namespace).map(|key| Bucket::referring(kind, key))
+            }
             IndexedValue::Pattern(text) => text.contains('{').then_some(Bucket { kind, by: By::Repetitions }),
             IndexedValue::Condition(_) => Some(Bucket { kind, by: By::Repetitions }),
-        });
+        };
+        if let Some(bucket) = bucket {
+            buckets.insert(bucket);
+        }
     });
-    buckets
 }

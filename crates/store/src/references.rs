@@ -70,10 +70,15 @@ pub(crate) fn default_namespace(referrer: &ObjectKey) -> &str {
     if referrer.kind == Kind::GatewayClass { PARAMETERS_NAMESPACE } else { &referrer.namespace }
 }
 
-/// The references that are not an [`IndexedValue`], because annotations and Kubernetes' own kinds have no schema here, or they name no kind.
+/// Calls `visit` with the references that are not an [`IndexedValue`]. Those are in annotations or in Kubernetes' own
+/// kinds, which have no schema here, or they name no kind.
 pub(crate) fn visit_references_by_kind(object: &Object, visit: &mut dyn FnMut(ObjectKey)) {
     match object {
-        Object::Gateway(gateway) => gateway.host_owners().into_iter().for_each(visit),
+        Object::Gateway(gateway) => {
+            if let Some(config_map) = gateway.host_owners() {
+                visit(config_map);
+            }
+        }
         Object::Backend(backend) => {
             if let Some(service) = &backend.spec.kubernetes_service {
                 visit(ObjectKey::new(Kind::Service, &object.key().namespace, service.name.shared()));
@@ -81,18 +86,27 @@ pub(crate) fn visit_references_by_kind(object: &Object, visit: &mut dyn FnMut(Ob
         }
         Object::Ingress(ingress) => ingress.references().for_each(visit),
         Object::IngressClass(class) => {
-            class_config_map(class).into_iter().chain(class_default_backend(class)).for_each(visit);
+            for target in [class_config_map(class), class_default_backend(class)].into_iter().flatten() {
+                visit(target);
+            }
         }
+        // The ConfigMap of ingress-nginx may name further ConfigMaps.
         Object::ConfigMap(map) => {
-            let named = |key| qualified_object(Kind::ConfigMap, map.data.as_ref()?.get(key)?);
-            let keys = ConfigKey::ALL.iter().filter(|key| key.definition().referent().is_some());
-            keys.map(|key| key.name()).filter_map(named).for_each(visit);
+            let Some(data) = &map.data else { return };
+            for key in ConfigKey::ALL.iter().filter(|key| key.definition().referent().is_some()) {
+                if let Some(target) =
+                    data.get(key.name()).and_then(|name| qualified_object(Kind::ConfigMap, name))
+                {
+                    visit(target);
+                }
+            }
         }
         _ => {}
     }
 }
 
-/// The parents that are not an [`IndexedValue`]: a policy's targets, and those of Kubernetes' own kinds.
+/// Calls `visit` with the parents that are not an [`IndexedValue`]: a policy's targets, and the parents of Kubernetes'
+/// own kinds.
 pub(crate) fn visit_parents_by_kind(object: &Object, namespace: &str, visit: &mut dyn FnMut(ObjectKey)) {
     // A policy is indexed under its intended target, even if the target's kind or group is misspelt.
     let intended = |target: &PolicyTargetRef| {
@@ -110,7 +124,11 @@ pub(crate) fn visit_parents_by_kind(object: &Object, namespace: &str, visit: &mu
             }
         }
         Object::Ingress(ingress) => visit(ingress.class_key()),
-        Object::IngressClass(class) => named_gateway(class).into_iter().for_each(visit),
+        Object::IngressClass(class) => {
+            if let Some(gateway) = named_gateway(class) {
+                visit(gateway);
+            }
+        }
         other => {
             if let Some(policy) = other.policy() {
                 policy.references().filter_map(intended).for_each(visit);

@@ -183,18 +183,19 @@ impl AncestorEntry {
     /// Source: `PolicyAncestorStatus` field documentation.
     pub fn read(status: &Value, namespace: &Arc<str>) -> Arc<[Self]> {
         let entries = status.get("ancestors").and_then(Value::as_array);
-        let read = |entry: &Value| {
-            let text = |field: &str| entry.pointer(field).and_then(Value::as_str);
-            let group = text("/ancestorRef/group").unwrap_or(GATEWAY_API);
-            let kind = Kind::of(group, text("/ancestorRef/kind").unwrap_or("Gateway"));
-            let namespace = text("/ancestorRef/namespace").map_or_else(|| Arc::clone(namespace), Arc::from);
-            let ancestor = kind.zip(text("/ancestorRef/name"));
-            Self {
-                controller: text("/controllerName").unwrap_or_default().into(),
-                ancestor: ancestor.map(|(kind, name)| ObjectKey::new(kind, namespace, name)),
-            }
+        entries.into_iter().flatten().map(|entry| Self::read_entry(entry, namespace)).collect()
+    }
+
+    fn read_entry(entry: &Value, policy_namespace: &str) -> Self {
+        let text = |field: &str| entry.pointer(field).and_then(Value::as_str);
+        let group = text("/ancestorRef/group").unwrap_or(GATEWAY_API);
+        let kind = Kind::of(group, text("/ancestorRef/kind").unwrap_or("Gateway"));
+        let namespace = text("/ancestorRef/namespace").unwrap_or(policy_namespace);
+        let ancestor = match (kind, text("/ancestorRef/name")) {
+            (Some(kind), Some(name)) => Some(ObjectKey::new(kind, namespace, name)),
+            _ => None,
         };
-        entries.into_iter().flatten().map(read).collect()
+        Self { controller: text("/controllerName").unwrap_or_default().into(), ancestor }
     }
 }
 

@@ -295,6 +295,7 @@ impl Store {
         self.rejected.keys()
     }
 
+    /// Sets or removes an object, without reindexing it yet.
     fn replace(&mut self, key: ObjectKey, new: Option<Object>, previous: &mut PreviousValues) {
         let old = match new {
             Some(object) => self.objects.insert(key.clone(), object),
@@ -324,12 +325,13 @@ impl Store {
             };
             if !is_equivalent {
                 let rejected = self.rejected.get(&key);
-                let (old, new) =
-                    (Versions { admitted: old.as_ref(), rejected }, Versions { admitted: new, rejected });
+                let old = Versions { admitted: old.as_ref(), rejected };
+                let new = Versions { admitted: new, rejected };
                 record_buckets(&mut set, &key, self.index.replace(&key, old, new));
                 set.objects.insert(key);
             }
         }
+
         for (key, old) in previous.reports {
             if self.reports.get(&key) != old.as_ref() {
                 if let ReportKey::Refused(object) = &key {
@@ -347,6 +349,7 @@ impl Store {
             Some(new) => self.rejected.insert(key.clone(), new),
             None => self.rejected.remove(key),
         };
+
         let admitted = self.objects.get(key);
         let new = Versions { admitted, rejected: self.rejected.get(key) };
         self.index.replace(key, Versions { admitted, rejected: old.as_ref() }, new)
