@@ -1,4 +1,5 @@
-//! The CRDs' patterns, verbatim. Where one lacks an anchor and accepts more than it seems to, so do we.
+//! The regular expressions of the CRDs, copied verbatim. Where one lacks an anchor and so accepts more than it seems
+//! to, our validation accepts that too.
 
 use std::sync::OnceLock;
 
@@ -18,10 +19,14 @@ impl Pattern {
         Self { source, description, compiled: OnceLock::new() }
     }
 
+    /// Returns the compiled expression, or `None` if the source does not compile.
     fn regex(&self) -> Option<&Regex> {
-        // In Go, these classes have only ASCII characters.
-        let source = || self.source.replace(r"\w", "[0-9A-Za-z_]").replace(r"\d", "[0-9]");
-        self.compiled.get_or_init(|| Regex::new(&source()).ok()).as_ref()
+        let compiled = self.compiled.get_or_init(|| {
+            // In Go, which the API server is written in, these classes have only ASCII characters.
+            let ascii_source = self.source.replace(r"\w", "[0-9A-Za-z_]").replace(r"\d", "[0-9]");
+            Regex::new(&ascii_source).ok()
+        });
+        compiled.as_ref()
     }
 
     /// Whether the pattern occurs in `text`; as in Go, it is anchored only where it says so.

@@ -1,7 +1,7 @@
 //! [`Pod`]: what an InferencePool needs to know of a Pod.
 //!
-//! Pods do not pass admission, and reading one never fails: they concern nothing but pools, so a mistake in one must not be an
-//! error of the configuration.
+//! Pods are not validated by admission, and reading one never fails. They concern nothing but pools, so a mistake in
+//! one must not be an error of the configuration.
 
 use std::net::IpAddr;
 
@@ -11,29 +11,35 @@ use serde_json::Value;
 /// A possible member of an InferencePool.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Pod {
-    /// Only its name, namespace and labels.
+    /// Only the name, namespace and labels of the Pod.
     pub metadata: ObjectMeta,
-    /// Its primary address, which is the one that endpoint pickers name.
+    /// The Pod's primary address, which is the one that endpoint pickers name.
     pub address: Option<IpAddr>,
-    /// Whether it runs and passes its readiness probes.
+    /// Whether the Pod runs and passes its readiness probes.
     pub is_ready: bool,
-    /// Whether it is being deleted.
+    /// Whether the Pod is being deleted.
     pub is_terminating: bool,
 }
 
 impl Pod {
-    /// Reads a manifest. `None` unless it is that of a Pod with a name, and an IP address in `status.podIP`.
+    /// Reads a manifest. Returns `None` unless it describes a Pod that has a name and an IP address.
     pub fn from_manifest(manifest: &Value) -> Option<Pod> {
         let is_pod = text(manifest, "/kind") == Some("Pod") && text(manifest, "/apiVersion") == Some("v1");
-        let pod = is_pod.then(|| Pod::read(manifest))?;
+        if !is_pod {
+            return None;
+        }
+        let pod = Pod::read(manifest);
         (pod.address.is_some() && pod.metadata.name.is_some()).then_some(pod)
     }
 
-    /// Reads an object that is known to be a Pod. One without any conditions counts as ready, as in a hand-written file.
+    /// Reads an object that is known to be a Pod. A Pod without `status.conditions` counts as ready, so that a
+    /// hand-written file need not list them.
     pub fn read(pod: &Value) -> Pod {
-        let labels = pod.pointer("/metadata/labels").and_then(Value::as_object).into_iter().flatten();
-        let labels = labels.filter_map(|(name, value)| Some((name.clone(), value.as_str()?.to_owned())));
+        let label_entries = pod.pointer("/metadata/labels").and_then(Value::as_object).into_iter().flatten();
+        let labels =
+            label_entries.filter_map(|(name, value)| Some((name.clone(), value.as_str()?.to_owned())));
         let has_ended = matches!(text(pod, "/status/phase"), Some("Succeeded" | "Failed"));
+
         Pod {
             metadata: ObjectMeta {
                 name: text(pod, "/metadata/name").map(str::to_owned),
@@ -47,12 +53,17 @@ impl Pod {
         }
     }
 
-    /// Whether it has a label with this value.
+    /// Whether the Pod has the label `name` with this value.
     pub fn has_label(&self, name: &str, value: &str) -> bool {
-        self.metadata.labels.as_ref().and_then(|labels| labels.get(name)).is_some_and(|own| own == value)
+        self.metadata
+            .labels
+            .as_ref()
+            .and_then(|labels| labels.get(name))
+            .is_some_and(|actual| actual == value)
     }
 }
 
+/// Returns the string at a JSON pointer, or `None` if it is missing, empty or of another type.
 fn text<'a>(object: &'a Value, pointer: &str) -> Option<&'a str> {
     object.pointer(pointer)?.as_str().filter(|text| !text.is_empty())
 }
@@ -61,6 +72,7 @@ fn primary_address(pod: &Value) -> Option<&str> {
     text(pod, "/status/podIP").or_else(|| text(pod, "/status/podIPs/0/ip"))
 }
 
+/// Whether the Pod's `Ready` condition is true, or it has no list of conditions.
 fn passes_probes(pod: &Value) -> bool {
     let Some(conditions) = pod.pointer("/status/conditions").and_then(Value::as_array) else { return true };
     // YAML reads an unquoted `True` as a boolean.

@@ -85,13 +85,13 @@ object! {
     pub struct TargetSelector {
         /// The group of the targets.
         pub group: Group = json!(GATEWAY_API),
-        /// Their kind.
+        /// The kind of the targets.
         pub kind: KindName,
-        /// Where to look; another namespace needs a ReferenceGrant. Absent: the policy's own.
+        /// The namespaces to look in; by default only the policy's own. Another namespace needs a ReferenceGrant.
         pub namespaces: Option<RouteNamespaces> [.rules(&[&rules::NAMESPACE_SELECTOR])],
         /// Labels that a target must have.
         pub match_labels as "matchLabels": BTreeMap<Arc<str>, Arc<str>>,
-        /// Further requirements on its labels.
+        /// Further requirements on a target's labels.
         pub match_expressions as "matchExpressions": Vec<LabelRequirement>,
     }
     rules &[&rules::SELECTOR_GROUP]
@@ -123,7 +123,8 @@ impl PolicySpec {
     }
 }
 
-/// A route's spec merged over its parent's. The targets are those of `own`.
+/// Merges the spec of a route's policy (`own`) over that of its parent's policy. The result has the targets of `own`.
+/// Without a `merge_type`, nothing is merged and the result is `own`.
 pub(crate) fn merge_specs<T: SchemaType + Clone>(
     own: &T,
     parent: &T,
@@ -139,8 +140,11 @@ pub(crate) fn merge_specs<T: SchemaType + Clone>(
             return Err(ReadError::new(message));
         }
     };
-    let merged = Merge::specs(keys).apply(PolicySpec::settings_of(parent), &own.write().unwrap_or_default());
-    T::read(merged.map_err(ReadError::new)?)
+
+    let parent_settings = PolicySpec::settings_of(parent);
+    let own_fields = own.write().unwrap_or_default();
+    let merged = Merge::specs(keys).apply(parent_settings, &own_fields).map_err(ReadError::new)?;
+    T::read(merged)
 }
 
 impl ObjectType for PolicySpec {
@@ -171,16 +175,22 @@ impl SchemaType for PolicySpec {
     fn write(&self) -> Option<Value> {
         let mut fields = Map::new();
         write_field(&mut fields, "targetRef", self.target_ref.write());
-        // A policy without any target is valid only with an empty list.
-        let has_no_target = self.target_ref.is_none() && self.target_selectors.is_empty();
-        write_field(&mut fields, "targetRefs", self.target_refs.write().or(has_no_target.then(|| json!([]))));
+
+        // An empty list is normally left out, but a policy without any target is valid only with `targetRefs: []`.
+        let mut target_refs = self.target_refs.write();
+        if target_refs.is_none() && self.target_ref.is_none() && self.target_selectors.is_empty() {
+            target_refs = Some(json!([]));
+        }
+        write_field(&mut fields, "targetRefs", target_refs);
+
         write_field(&mut fields, "targetSelectors", self.target_selectors.write());
         Some(Value::Object(fields))
     }
 }
 
 impl Object {
-    /// The targets, if this is one of Envoy Gateway's policies other than EnvoyPatchPolicy, which has just one.
+    /// Returns the targets of one of Envoy Gateway's policies. Returns `None` for any other object, and for an
+    /// EnvoyPatchPolicy, which has only a single `targetRef`.
     pub fn policy(&self) -> Option<&PolicySpec> {
         match self {
             Self::SecurityPolicy(policy) => Some(&policy.spec.targets),
@@ -245,20 +255,30 @@ impl Kind {
         }
     }
 
-    /// The target kind that a policy of this kind intends by `group` and `kind`, even if one of them is misspelt: a
-    /// typo must not leave the target unprotected. Another project's group matches nothing.
+    /// Returns the kind of target that a policy of this kind means by `group` and `kind`, even if one of them is
+    /// misspelt: a typo must not leave the target unprotected. Returns `None` if no target kind is close, or the group is
+    /// another project's.
     pub fn intended_target(self, group: &str, kind: &str) -> Option<Self> {
+        // The largest edit distances that still count as typos.
+        const MAX_KIND_EDITS: usize = 2;
+        const MAX_GROUP_EDITS: usize = 8;
+
         let kinds = self.target_kinds();
-        if let Some(exact) = kinds.iter().find(|known| known.as_str() == kind && known.group() == group) {
+        if let Some(exact) = kinds.iter().find(|target| target.as_str() == kind && target.group() == group) {
             return Some(*exact);
         }
-        // The numbers are maximum edit distances.
-        let name = crate::spelling::nearest_within(2, kind, kinds.iter().map(|kind| kind.as_str()))?;
-        let intended = kinds.iter().copied().find(|kind| kind.as_str() == name)?;
+
+        let name = crate::spelling::nearest_within(
+            MAX_KIND_EDITS,
+            kind,
+            kinds.iter().map(|target| target.as_str()),
+        )?;
+        let intended = kinds.iter().copied().find(|target| target.as_str() == name)?;
+
         let known_groups = [intended.group(), GATEWAY_API].into_iter();
         // A group without a dot (empty, or `core`) is not that of another project.
-        let is_known_group =
-            !group.contains('.') || crate::spelling::nearest_within(8, group, known_groups).is_some();
+        let is_known_group = !group.contains('.')
+            || crate::spelling::nearest_within(MAX_GROUP_EDITS, group, known_groups).is_some();
         is_known_group.then_some(intended)
     }
 }

@@ -35,7 +35,7 @@ impl ByteQuantity {
     }
 }
 
-/// The number of bytes of a text in the form of a [`ByteQuantity`]. `None` if it has another form, or overflows.
+/// Parses a text in the form of a [`ByteQuantity`] to bytes. Returns `None` if it has another form, or overflows.
 pub fn parse_bytes(text: &str) -> Option<u64> {
     let end = text.find(|c: char| !c.is_ascii_digit()).unwrap_or(text.len());
     let (number, unit) = text.split_at(end);

@@ -25,14 +25,14 @@ object! {
 }
 
 object! {
-    /// Objects that may refer.
+    /// The objects that a grant allows to hold references.
     #[derive(Eq, PartialOrd, Ord, Hash)]
     pub struct ReferenceGrantFrom {
-        /// Their group.
+        /// The group of the referring objects.
         pub group: Group,
-        /// Their kind.
+        /// The kind of the referring objects.
         pub kind: KindName,
-        /// Their namespace.
+        /// The namespace of the referring objects.
         pub namespace: Namespace,
     }
 }
@@ -41,9 +41,9 @@ object! {
     /// Objects that may be referred to.
     #[derive(Eq, PartialOrd, Ord, Hash)]
     pub struct ReferenceGrantTo {
-        /// Their group.
+        /// The group of the objects.
         pub group: Group,
-        /// Their kind.
+        /// The kind of the objects.
         pub kind: KindName,
         /// The name of one object; all if absent.
         pub name: Option<ObjectName>,

@@ -79,7 +79,7 @@ object! {
         pub namespace: Option<Namespace>,
         /// The port of the backend: for a Service that of the Service, not of its pods.
         pub port: Option<PortNumber>,
-        /// Its weight within the rule: 0 to 1,000,000, and 1 by default.
+        /// The backend's weight within the rule: 0 to 1,000,000, and 1 by default.
         pub weight: u32 [.range(0, 1_000_000)] = json!(1),
     }
     reference namespaced;
@@ -164,7 +164,7 @@ object! {
 }
 
 impl From<&BackendObjectRef> for BackendRef {
-    /// As the only backend, with weight 1.
+    /// Gives the backend the default weight of 1.
     fn from(backend: &BackendObjectRef) -> Self {
         Self {
             group: backend.group.clone(),

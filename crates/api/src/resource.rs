@@ -6,10 +6,10 @@ use crate::kind::Kind;
 
 /// An object of one of our kinds.
 pub trait Resource {
-    /// Its kind.
+    /// The kind of the object.
     const KIND: Kind;
 
-    /// Its metadata.
+    /// The metadata of the object.
     fn metadata(&self) -> &ObjectMeta;
 }
 

@@ -28,7 +28,7 @@ impl Object {
         }
     }
 
-    /// Whether it is a route with `useDefaultGateways: All`.
+    /// Whether the object is a route with `useDefaultGateways: All`.
     pub fn uses_default_gateways(&self) -> bool {
         let scope = match self {
             Self::HttpRoute(route) => &route.spec.use_default_gateways,

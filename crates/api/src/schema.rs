@@ -67,6 +67,7 @@ pub(crate) enum Shape {
     Metadata,
 }
 
+/// The constraints on a list and its items.
 #[derive(Clone, Debug)]
 pub(crate) struct List {
     pub(crate) items: Box<Schema>,
@@ -86,9 +87,11 @@ pub(crate) enum Unique {
     By(&'static [&'static str]),
 }
 
+/// The constraints on a string.
 #[derive(Clone, Debug)]
 pub(crate) struct Text {
     pub(crate) limits: TextLimits,
+    /// The values of an enumeration. `None` allows any string within the limits.
     pub(crate) values: Option<Vec<&'static str>>,
     pub(crate) format: Option<TextFormat>,
 }
@@ -114,12 +117,14 @@ impl TextFormat {
     }
 }
 
+/// The constraints on an integer.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Integer {
     pub(crate) min: Option<i64>,
     pub(crate) max: Option<i64>,
+    /// The values of an enumeration. `None` allows any integer within the limits.
     pub(crate) values: Option<Vec<i64>>,
-    /// `int32` rather than `int64` or no format.
+    /// Whether the CRD's format is `int32`, rather than `int64` or none.
     pub(crate) int32: bool,
 }
 
@@ -131,6 +136,7 @@ pub(crate) struct Field {
     pub(crate) step: Step,
     pub(crate) required: bool,
     pub(crate) default: Option<Value>,
+    /// What the field means for security, if anything.
     pub(crate) role: Option<FieldRole>,
     pub(crate) schema: Schema,
 }
@@ -161,6 +167,7 @@ impl From<Value> for IfAbsent {
 }
 
 impl Schema {
+    /// Makes a schema that has no constraints beyond those of its shape.
     pub(crate) fn of(shape: Shape) -> Self {
         Self {
             shape,
@@ -192,7 +199,7 @@ impl Schema {
         self
     }
 
-    /// The field at a path of field names, descending through lists.
+    /// Finds the field at a path of field names. A list on the way stands for its items.
     pub(crate) fn field_mut(&mut self, path: &[&str]) -> Option<&mut Field> {
         let (first, rest) = path.split_first()?;
         match &mut self.shape {
@@ -252,7 +259,8 @@ impl Field {
         self
     }
 
-    /// Changes the constraints of a field of this object, where its type is shared with a kind that lacks them.
+    /// Changes the constraints of the member `name` of this field's object. This is for a member whose type is shared
+    /// with a kind that lacks those constraints.
     pub(crate) fn with_field(mut self, name: &str, change: impl FnOnce(Self) -> Self) -> Self {
         let field = self.schema.field_mut(&[name]);
         debug_assert!(field.is_some(), "{name}");
@@ -267,7 +275,7 @@ impl Field {
         self.list(|list| list.items.rules.extend_from_slice(rules))
     }
 
-    /// The list's items are addresses whose value must fit their type.
+    /// Requires the list's items to be addresses whose value fits their type.
     pub(crate) fn addresses(self) -> Self {
         self.list(|list| list.items.address = true)
     }

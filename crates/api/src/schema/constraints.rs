@@ -16,8 +16,8 @@ pub struct Constraint {
     /// `minimum`, `maximum`, `oneOf`, `x-kubernetes-int-or-string`, `x-kubernetes-list-type`,
     /// `x-kubernetes-list-map-keys`, `x-kubernetes-preserve-unknown-fields` or `x-kubernetes-validations`.
     pub keyword: &'static str,
-    /// Its value. For `oneOf` it is `true`, and for `x-kubernetes-validations` the first eight hexadecimal digits
-    /// of the SHA-256 of the rule's expression. A property may have several validations and several patterns.
+    /// The keyword's value. For `oneOf` it is `true`. For `x-kubernetes-validations` it is the first eight hexadecimal
+    /// digits of the SHA-256 of the rule's expression. A property may have several validations and several patterns.
     pub value: Value,
 }
 
@@ -31,6 +31,7 @@ pub fn constraints(kind: Kind, version: &str) -> Vec<Constraint> {
     listing.0
 }
 
+/// Collects constraints while it walks a schema. Each method adds those of one part, which is at `path`.
 #[derive(Default)]
 struct Listing(Vec<Constraint>);
 
@@ -45,6 +46,12 @@ impl Listing {
         }
     }
 
+    /// Adds a lower limit on a count, unless it is 0, which CRDs leave out.
+    fn push_minimum(&mut self, path: &str, keyword: &'static str, min: usize) {
+        if min > 0 {
+            self.push(path, keyword, min);
+        }
+    }
     fn schema(&mut self, path: &str, schema: &Schema) {
         for rule in &schema.rules {
             self.push(path, "x-kubernetes-validations", rule.expression_hash);
@@ -52,8 +59,9 @@ impl Listing {
         if schema.address {
             self.push(path, "oneOf", true);
         }
-        self.push_some(path, "minProperties", Some(schema.min_properties).filter(|min| *min > 0));
+        self.push_minimum(path, "minProperties", schema.min_properties);
         self.push_some(path, "maxProperties", schema.max_properties);
+
         match &schema.shape {
             Shape::Object(fields) => {
                 self.push(path, "type", "object");
@@ -93,7 +101,7 @@ impl Listing {
 
     fn list(&mut self, path: &str, list: &List) {
         self.push(path, "type", "array");
-        self.push_some(path, "minItems", Some(list.min_items).filter(|min| *min > 0));
+        self.push_minimum(path, "minItems", list.min_items);
         self.push_some(path, "maxItems", list.max_items);
         match list.unique {
             Unique::Nothing => {}
@@ -108,8 +116,7 @@ impl Listing {
 
     fn text(&mut self, path: &str, text: &Text) {
         self.push(path, "type", "string");
-        let min = Some(text.limits.min_length).filter(|min| *min > 0);
-        self.push_some(path, "minLength", min);
+        self.push_minimum(path, "minLength", text.limits.min_length);
         self.push_some(path, "maxLength", text.limits.max_length);
         self.push_some(path, "pattern", text.limits.pattern.map(|pattern| pattern.source));
         self.push_some(path, "enum", text.values.clone());
@@ -121,6 +128,8 @@ impl Listing {
         self.push_some(path, "minimum", integer.min);
         self.push_some(path, "maximum", integer.max);
         self.push_some(path, "enum", integer.values.clone());
-        self.push_some(path, "format", integer.int32.then_some("int32"));
+        if integer.int32 {
+            self.push(path, "format", "int32");
+        }
     }
 }

@@ -21,22 +21,34 @@ pub(super) fn relaxed(kind: Kind, current: &Schema) -> Option<Schema> {
         Kind::HttpRoute => http_route,
         Kind::GrpcRoute => route,
         Kind::BackendTlsPolicy => backend_tls_policy,
-        Kind::Backend => |schema| warn_only(schema, &crate::cel::backends::SOME_ENDPOINTS),
+        Kind::Backend => backend,
         Kind::BackendTrafficPolicy => backend_traffic_policy,
-        Kind::ClientTrafficPolicy => |schema| warn_only(schema, &client_traffic::NAMES_NEED_CERTIFICATE),
+        Kind::ClientTrafficPolicy => client_traffic_policy,
         Kind::EnvoyProxy => envoy_proxy,
         Kind::SecurityPolicy => security_policy,
         Kind::EnvoyExtensionPolicy => extension_policy,
-        Kind::XBackendTrafficPolicy => {
-            |schema| change(schema, &["spec", "sessionPersistence"], session_persistence)
-        }
+        Kind::XBackendTrafficPolicy => xbackend_traffic_policy,
         _ => return None,
     };
+
     let mut schema = current.clone();
     relax(&mut schema);
     Some(schema)
 }
 
+fn backend(schema: &mut Schema) {
+    warn_only(schema, &crate::cel::backends::SOME_ENDPOINTS);
+}
+
+fn client_traffic_policy(schema: &mut Schema) {
+    warn_only(schema, &client_traffic::NAMES_NEED_CERTIFICATE);
+}
+
+fn xbackend_traffic_policy(schema: &mut Schema) {
+    change(schema, &["spec", "sessionPersistence"], session_persistence);
+}
+
+/// Relaxes what HTTPRoute and GRPCRoute have in common.
 fn route(schema: &mut Schema) {
     relax_patterns(schema);
     change(schema, &["spec", "rules", "sessionPersistence"], session_persistence);
@@ -44,13 +56,18 @@ fn route(schema: &mut Schema) {
 
 fn http_route(schema: &mut Schema) {
     route(schema);
+
     // v1.4 admits `rules: []`, which matches no request.
     change(schema, &["spec", "rules"], |rules| rules.items(0, MAX_RULES));
+
     // Until v1.5 a code may be repeated.
     change(schema, &["spec", "rules", "retry", "codes"], |codes| codes.unique(Unique::Nothing));
+
     // v1.4 admits `*` beside other headers.
-    for filters in [&["spec", "rules", "filters"][..], &["spec", "rules", "backendRefs", "filters"]] {
-        change(schema, &[filters, &["cors", "allowHeaders"]].concat(), |mut headers| {
+    let on_rules = ["spec", "rules", "filters", "cors", "allowHeaders"];
+    let on_backends = ["spec", "rules", "backendRefs", "filters", "cors", "allowHeaders"];
+    for path in [on_rules.as_slice(), on_backends.as_slice()] {
+        change(schema, path, |mut headers| {
             headers.schema.rules.clear();
             headers
         });
@@ -103,27 +120,31 @@ fn extension_policy(schema: &mut Schema) {
     change(schema, &["spec", "wasm", "name"], |name| name.max_length(usize::MAX));
 }
 
-/// What Envoy Gateway v1.10 began to reject.
+/// Admits in an EnvoyProxy what Envoy Gateway v1.10 began to reject.
 fn envoy_proxy(schema: &mut Schema) {
     const SERVICE: &[&str] = &["spec", "provider", "kubernetes", "envoyService"];
     compressors(schema);
+
     warn_only(schema, &envoy_proxies::IPV4_ADDRESS);
     change(schema, &[SERVICE, &["loadBalancerIP"]].concat(), |address| {
         address.rules(&[&envoy_proxies::IPV4_ADDRESS_OF_ANY_RELEASE])
     });
+
     change(schema, &[SERVICE, &["loadBalancerSourceRanges"]].concat(), |ranges| {
         Field::of::<Vec<Arc<str>>>(ranges.name)
     });
+
     change(schema, &["spec", "dynamicModules", "source", "local", "path"], |path| {
         path.text(|text| text.limits.pattern = None)
     });
+
     warn_only(schema, &telemetry::CLUSTER_STAT_OPERATORS);
     change(schema, &["spec", "telemetry", "metrics", "clusterStatName"], |name| {
         name.text(|text| text.limits.max_length = None)
     });
 }
 
-/// `sessionName` and `cookieConfig` exist until v1.6, `idleTimeout` until v1.5.
+/// Adds the fields that were removed: `sessionName` and `cookieConfig` exist until v1.6, `idleTimeout` until v1.5.
 fn session_persistence(mut session: Field) -> Field {
     if let Shape::Object(fields) = &mut session.schema.shape {
         let cookie_config = Schema::object(vec![Field::of::<Option<CookieLifetime>>("lifetimeType")], &[]);
@@ -137,6 +158,7 @@ fn session_persistence(mut session: Field) -> Field {
     session
 }
 
+/// Replaces the limits of the strings in a schema with those that cover every release.
 fn relax_patterns(schema: &mut Schema) {
     match &mut schema.shape {
         Shape::Object(fields) => fields.iter_mut().for_each(|field| relax_patterns(&mut field.schema)),
@@ -148,8 +170,8 @@ fn relax_patterns(schema: &mut Schema) {
 
 /// Makes a violation of `rule` a warning, wherever the schema has that rule.
 fn warn_only(schema: &mut Schema, rule: &CelRule) {
-    let found = schema.rules.extract_if(.., |known| std::ptr::eq(*known, rule));
-    schema.warnings.extend(found);
+    let occurrences = schema.rules.extract_if(.., |candidate| std::ptr::eq(*candidate, rule));
+    schema.warnings.extend(occurrences);
     match &mut schema.shape {
         Shape::Object(fields) => fields.iter_mut().for_each(|field| warn_only(&mut field.schema, rule)),
         Shape::List(list) => warn_only(&mut list.items, rule),

@@ -10,18 +10,18 @@ use crate::kind::Kind;
 pub(crate) enum FieldRole {
     /// A policy's field whose value may be secret or long, and so is not shown.
     Sensitive,
-    /// It holds security settings, so any unknown field below it is an error.
+    /// The field holds security settings, so any unknown field below it is an error.
     SecurityBlock,
-    /// It is a security setting, or refers to parameters that hold one.
+    /// The field is a security setting, or refers to parameters that hold one.
     SecuritySetting,
-    /// It configures a filter that protects a rule.
+    /// The field configures a filter that protects a rule.
     SecurityFilter,
-    /// It decides which requests a route matches.
+    /// The field decides which requests a route matches.
     RouteScope,
 }
 
 impl Field {
-    /// Whether it is a security block that has a field of this name.
+    /// Whether this field is a security block that contains a field called `name`.
     pub(crate) fn is_security_block_with(&self, name: &str) -> bool {
         self.role == Some(FieldRole::SecurityBlock)
             && fields(&self.schema).iter().any(|field| field.name == name)
@@ -48,15 +48,23 @@ impl Field {
     }
 }
 
-/// Whether the value of a policy's field may be secret or long, and so must not be shown. `path` begins below `spec`, and
-/// has `[]` for the items of a list, as in `lua[].inline`.
+/// Whether the value of a policy's field may be secret or long, and so must not be shown. `path` begins below `spec`,
+/// and has `[]` for the items of a list, as in `lua[].inline`.
 pub fn is_sensitive(kind: Kind, path: &str) -> bool {
-    let child = |schema: &'static Schema, name: &str| fields(schema).iter().find(|field| field.name == name);
-    let field = schema_of(kind).and_then(|schema| {
-        let mut names = path.split('.').map(|name| name.trim_end_matches("[]"));
-        names.try_fold(child(schema, "spec")?, |parent, name| child(&parent.schema, name))
-    });
-    field.is_some_and(|field| field.role == Some(FieldRole::Sensitive))
+    spec_field(kind, path).is_some_and(|field| field.role == Some(FieldRole::Sensitive))
+}
+
+/// Finds the field at `path` below a kind's `spec`.
+fn spec_field(kind: Kind, path: &str) -> Option<&'static Field> {
+    let mut field = child(schema_of(kind)?, "spec")?;
+    for name in path.split('.') {
+        field = child(&field.schema, name.trim_end_matches("[]"))?;
+    }
+    Some(field)
+}
+
+fn child<'s>(schema: &'s Schema, name: &str) -> Option<&'s Field> {
+    fields(schema).iter().find(|field| field.name == name)
 }
 
 /// The sorted names of the fields that have one of these roles, in any kind.
@@ -74,8 +82,9 @@ pub(crate) fn field_names(roles: &[FieldRole]) -> Vec<&'static str> {
 
 /// The names of the fields of a kind's `spec`.
 pub(crate) fn spec_field_names(kind: Kind) -> impl Iterator<Item = &'static str> {
-    let spec = schema_of(kind).into_iter().flat_map(fields).filter(|field| field.name == "spec");
-    spec.flat_map(|spec| fields(&spec.schema)).map(|field| field.name)
+    let spec = schema_of(kind).and_then(|schema| child(schema, "spec"));
+    let spec_fields = spec.map(|spec| fields(&spec.schema)).unwrap_or_default();
+    spec_fields.iter().map(|field| field.name)
 }
 
 /// The schema of a kind's preferred version.

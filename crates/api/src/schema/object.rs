@@ -15,17 +15,18 @@
 /// - `=> parents`, at the end: its references name what the object attaches to.
 /// - `=> unindexed`, at the end: the control plane does not use its references and regular expressions.
 ///
-/// A field with `=` is encoded even if it is an empty list. CEL rules for the whole object follow the struct, after
-/// the keyword `rules`.
+/// A field with `=` is encoded even if it is an empty list.
 ///
-/// Between the two, `inline { pub name: Type, }` adds members whose fields appear directly in this object's JSON,
-/// like Go's embedded structs. Their own rules do not apply.
+/// These optional parts follow the struct, in this order:
 ///
-/// Right before the rules, a type declares the [`IndexedValue`](crate::indexed::IndexedValue)s that it is made of:
-///
-/// - `reference namespaced;` or `reference local;`: it names another object, with or without a `namespace` field.
-/// - `patterns |this| ..;`: its regular expressions, as an `IntoIterator` of `&str`.
+/// - `inline { pub name: Type, }`: members whose fields appear directly in this object's JSON, like Go's embedded
+///   structs. Their own rules do not apply.
+/// - `reference namespaced;` or `reference local;`: the object names another one, with or without a `namespace` field.
+/// - `patterns |this| ..;`: the object's regular expressions, as an `IntoIterator` of `&str`.
 /// - `conditions |this| ..;`: likewise, its CEL expressions that may have regular expressions.
+/// - `rules ..`: the CEL rules for the whole object.
+///
+/// `reference`, `patterns` and `conditions` declare the [`IndexedValue`](crate::indexed::IndexedValue)s of the type.
 macro_rules! object {
     (
         $(#[$meta:meta])*
@@ -121,12 +122,15 @@ macro_rules! object {
 
         $crate::schema::serde_by_value!($name);
     };
+    // The remaining rules are helpers of the one above.
+    // `@write`: encodes one field. A field with `=` is written even if it is empty.
     (@write $fields:ident, $value:expr, $name:expr) => {
         $crate::schema::write_field(&mut $fields, $name, $value.write())
     };
     (@write $fields:ident, $value:expr, $name:expr, $if_absent:expr) => {
         $crate::schema::write_field(&mut $fields, $name, $value.write_present())
     };
+    // `@visit`: visits the indexed values of one field, as its `=>` says.
     (@visit $visit:ident, $value:expr, $type:ty) => {
         if <$type as $crate::schema::SchemaType>::IS_INDEXED {
             $value.visit_indexed($visit);
@@ -134,12 +138,15 @@ macro_rules! object {
     };
     (@visit $visit:ident, $value:expr, $type:ty, parents) => { $crate::indexed::visit_parents(&$value, $visit) };
     (@visit $visit:ident, $value:expr, $type:ty, unindexed) => {};
+    // `@namespace`: the namespace that a reference names, if it can name one.
     (@namespace $reference:ident namespaced) => { $reference.namespace.as_ref() };
     (@namespace $reference:ident local) => { None };
+    // `@any`: whether any of the optional parts is present.
     (@any) => { false };
     (@any $($token:tt)+) => { true };
     (@rules) => { &[] };
     (@rules $rules:expr) => { $rules };
+    // `@name`: a field's name in JSON.
     (@name $field:ident) => { stringify!($field) };
     (@name $field:ident $json:literal) => { $json };
 }
