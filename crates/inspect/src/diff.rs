@@ -199,7 +199,7 @@ impl Diff {
 
         for entry in entries::paired(configurations) {
             changed_services.extend(restrictions::backends_of_changed_routes(&entry, configurations));
-            let matches = Matches::of(&entry.models, &changed_services);
+            let matches = Matches::new(&entry.models, &changed_services);
 
             // Differences that concern a whole port, or whole hosts, need no sample.
             if let Some(difference) = ports::difference(&entry, configurations, &dns_challenges) {

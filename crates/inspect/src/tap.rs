@@ -35,7 +35,7 @@ pub enum TapEvent {
     Request(Box<TappedRequest>),
     /// Lines were dropped here, because the client read too slowly.
     Dropped {
-        /// How many.
+        /// How many lines were dropped.
         count: u64,
     },
     /// The last line.
@@ -49,10 +49,10 @@ pub enum TapEvent {
 }
 
 impl TapClient {
-    /// Opens a tap with these parameters of a [`TapFilter`]. It gets the requests that start after this returns.
+    /// Opens a tap with these parameters of a [`TapFilter`]. The tap gets the requests that start after this function returns.
     ///
     /// # Errors
-    /// If a parameter is invalid, no native proxy is at that address, or it refuses.
+    /// If a parameter is invalid, no native proxy is at that address, or the proxy refuses.
     pub fn open<'p>(
         admin: SocketAddr,
         parameters: impl IntoIterator<Item = (&'p str, &'p String)>,
@@ -62,6 +62,7 @@ impl TapClient {
         TapClient::get(admin, &format!("/tap?{query}"))
     }
 
+    /// Requests a stream of JSON lines.
     fn get(admin: SocketAddr, target: &str) -> Result<TapClient, FatalError> {
         let response = AdminResponse::get(admin, target).map_err(|error| {
             let message = match error.kind() {
@@ -85,7 +86,8 @@ impl TapClient {
     }
 
     fn next_line<T: DeserializeOwned>(&mut self) -> Result<(T, String), FatalError> {
-        let (admin, mut line) = (self.admin, String::new());
+        let admin = self.admin;
+        let mut line = String::new();
         if self.lines.read_line(&mut line).is_err() || !line.ends_with('\n') {
             return Err(FatalError::new(format!("the connection to the proxy at {admin} was lost")));
         }
@@ -104,13 +106,14 @@ fn query<'p>(parameters: impl IntoIterator<Item = (&'p str, &'p String)>) -> Str
 
 /// The error for a response that is not a tap. Portcullis gives its reason in one line of text.
 fn refusal(admin: SocketAddr, response: AdminResponse) -> FatalError {
-    let (status, mut reason) = (response.status(), String::new());
-    let has_reason = matches!(status, 400 | 403 | 429 | 501)
-        && response.has_media_type("text/plain")
-        && response.take(MAX_ERROR_BYTES).read_to_string(&mut reason).is_ok();
-    if has_reason {
-        return FatalError::new(format!("cannot tap {admin}: {}", reason.trim_end()));
+    let status = response.status();
+    if matches!(status, 400 | 403 | 429 | 501) && response.has_media_type("text/plain") {
+        let mut reason = String::new();
+        if response.take(MAX_ERROR_BYTES).read_to_string(&mut reason).is_ok() {
+            return FatalError::new(format!("cannot tap {admin}: {}", reason.trim_end()));
+        }
     }
+
     let servers = "it is Envoy, an older Portcullis or another server";
     FatalError::new(format!("{admin} has no tap (status {status}): {servers}")).hint(ADDRESS_HINT)
 }

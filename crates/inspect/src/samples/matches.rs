@@ -1,4 +1,4 @@
-//! The matches of an entry in both configurations, by host and path, and which of them have changed.
+//! The matches of one port in both configurations of a comparison, by host and path, and which of them have changed.
 //!
 //! A match is unchanged if its listener, its rule and all that ranks it are equal in both. So a request whose old and new rules
 //! are both unchanged has the same rule, and the same effect.
@@ -17,6 +17,7 @@ use super::{Both, ByHost, Indexed, PathIndex, Side};
 pub(crate) struct Item<'m> {
     pub(crate) side: Side,
     pub(crate) listener: &'m Listener,
+    /// `None` for the listener's own item, which stands for all requests.
     pub(crate) matched: Option<(&'m Rule, &'m Match)>,
     pub(crate) has_changed: bool,
 }
@@ -34,29 +35,26 @@ impl<'m> Indexed<'m> for Item<'m> {
 /// The items of one hostname.
 pub(crate) type HostItems<'m> = PathIndex<'m, Item<'m>>;
 
-/// An unchanged match is there once.
+/// The items of both sides. An unchanged one is listed only once, for the old side.
 pub(crate) struct Matches<'m> {
     pub(crate) by_host: ByHost<'m, Item<'m>>,
-    /// Those of URLs that reach the entry's listeners.
+    /// The URL schemes that reach the port's listeners.
     pub(crate) schemes: BTreeSet<&'static str>,
 }
 
 impl<'m> Matches<'m> {
-    /// `changed_backends` have changed in a way that the models do not show.
-    pub(crate) fn of(models: &'m Both<Model>, changed_backends: &BTreeSet<EndpointsKey>) -> Matches<'m> {
+    /// Indexes the matches of two models. `changed_backends` have changed in a way that the models do not show.
+    pub(crate) fn new(models: &'m Both<Model>, changed_backends: &BTreeSet<EndpointsKey>) -> Matches<'m> {
         let backends = Backends { models, changed: changed_backends };
         let listeners: Both<BTreeMap<_, &Listener>> = models.map(|model| {
-            model
-                .ports
-                .values()
-                .flat_map(|port| &port.listeners)
-                .map(|listener| (&listener.id, &**listener))
-                .collect()
+            let listeners = model.ports.values().flat_map(|port| &port.listeners);
+            listeners.map(|listener| (&listener.id, &**listener)).collect()
         });
+
         let mut matches = Matches { by_host: BTreeMap::new(), schemes: BTreeSet::new() };
-        for (side, own) in listeners.sides() {
+        for (side, side_listeners) in listeners.sides() {
             let others = listeners.get(side.other());
-            for (id, listener) in own {
+            for (id, listener) in side_listeners {
                 let twin =
                     others.get(id).copied().filter(|twin| has_same_settings(listener, twin, &backends));
                 matches.add_listener(side, listener, twin, &backends);
@@ -69,7 +67,8 @@ impl<'m> Matches<'m> {
         self.by_host.values().flat_map(HostItems::iter).any(|item| item.has_changed)
     }
 
-    /// `twin` is the listener in the other configuration, if it has the same settings there.
+    /// Adds the items of a listener. `twin` is the same listener in the other configuration, if it has the same settings there.
+    /// Without a twin, all items count as changed.
     fn add_listener(
         &mut self,
         side: Side,
@@ -81,15 +80,21 @@ impl<'m> Matches<'m> {
         for host in listener_hosts(listener) {
             self.add(host, Item { side, listener, matched: None, has_changed: twin.is_none() });
         }
-        let twin_routes = twin.iter().flat_map(|twin| twin.routes.iter().chain(&twin.grpc_routes));
-        let twin_routes: HashMap<_, &Arc<Route>> = twin_routes.map(|route| (route.key(), route)).collect();
+
+        let twin_routes: HashMap<_, &Arc<Route>> = match twin {
+            Some(twin) => {
+                twin.routes.iter().chain(&twin.grpc_routes).map(|route| (route.key(), route)).collect()
+            }
+            None => HashMap::new(),
+        };
         for route in listener.routes.iter().chain(&listener.grpc_routes) {
-            let twin = twin_routes
+            // A route's age and hostnames decide the precedence of its rules.
+            let twin_route = twin_routes
                 .get(&route.key())
-                .filter(|twin| (&twin.age, &twin.hostnames) == (&route.age, &route.hostnames));
+                .filter(|twin| twin.age == route.age && twin.hostnames == route.hostnames);
             for (index, rule) in route.rules.iter().enumerate() {
-                let has_changed = twin.and_then(|twin| twin.rules.get(index)) != Some(rule)
-                    || !backends.are_same(rule.clusters());
+                let twin_rule = twin_route.and_then(|twin| twin.rules.get(index));
+                let has_changed = twin_rule != Some(rule) || !backends.are_same(rule.clusters());
                 for host in route.hostnames.iter().filter_map(|hostname| hostname.meet(&listener.hostname)) {
                     for matched in &rule.matches {
                         self.add(
@@ -109,34 +114,40 @@ impl<'m> Matches<'m> {
     }
 }
 
-/// Its own hostname, and those at which its certificate or its L4 route may differ.
+/// The hostnames for which a listener may behave differently: its own, and those of its certificates and L4 routes.
 fn listener_hosts(listener: &Listener) -> BTreeSet<&HostPattern> {
-    let tls = listener.protocol.tls().into_iter();
-    let of_tls =
-        tls.flat_map(|tls| tls.certificates.iter().flat_map(|it| it.names()).chain(tls.by_host.keys()));
-    let of_routes = listener.protocol.l4_routes().iter().flat_map(|route| &route.hostnames);
-    of_tls
-        .chain(of_routes)
-        .filter_map(|host| host.meet(&listener.hostname))
-        .chain([&listener.hostname])
-        .collect()
+    let mut names: Vec<&HostPattern> = Vec::new();
+    if let Some(tls) = listener.protocol.tls() {
+        names.extend(tls.certificates.iter().flat_map(|certificate| certificate.names()));
+        names.extend(tls.by_host.keys());
+    }
+    names.extend(listener.protocol.l4_routes().iter().flat_map(|route| &route.hostnames));
+
+    let mut hosts: BTreeSet<_> = names.into_iter().filter_map(|name| name.meet(&listener.hostname)).collect();
+    hosts.insert(&listener.hostname);
+    hosts
 }
 
-/// L4 routes count as settings.
+/// Whether two listeners are equal apart from their HTTP and gRPC routes, and so are the backends that they call. L4 routes
+/// count as settings.
 fn has_same_settings(one: &Listener, other: &Listener, backends: &Backends<'_>) -> bool {
     let settings = |listener: &Listener| Listener {
         routes: SharedList::default(),
         grpc_routes: SharedList::default(),
         ..listener.clone()
     };
-    let of_routes = one.protocol.l4_routes().iter().flat_map(|route| route.clusters());
+    if settings(one) != settings(other) {
+        return false;
+    }
+
+    let l4_backends = one.protocol.l4_routes().iter().flat_map(|route| route.clusters());
     let authorizers = match &one.filters {
         ListenerFilters::Ask(filters) => &filters[..],
         ListenerFilters::Fail(_) => &[],
     };
     let services =
         authorizers.iter().map(|auth| &auth.cluster).chain(one.tuning.collectors(&one.access_logs));
-    settings(one) == settings(other) && backends.are_same(of_routes.chain(services))
+    backends.are_same(l4_backends.chain(services))
 }
 
 /// What the cluster keys of both configurations stand for.
@@ -146,6 +157,7 @@ struct Backends<'b> {
 }
 
 impl Backends<'_> {
+    /// Whether each key has the same settings and endpoints on both sides.
     fn are_same<'k>(&self, mut keys: impl Iterator<Item = &'k ClusterKey>) -> bool {
         let Both { old, new } = self.models;
         keys.all(|key| {

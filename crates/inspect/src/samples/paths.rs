@@ -14,7 +14,7 @@ use super::classes::{ALPHABET, PATHS, has_text_outside, representatives};
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum Paths {
     Exact(Arc<str>),
-    /// Without a trailing slash.
+    /// A path and all paths below it. It has no trailing slash, so it is empty for all paths.
     Prefix(Arc<str>),
     Regex(String),
 }
@@ -24,8 +24,10 @@ impl Paths {
         Paths::Prefix(Arc::default())
     }
 
+    /// The paths that a match accepts. A gRPC call is the path `/SERVICE/METHOD`.
     pub(crate) fn of(path: &PathMatch) -> Paths {
-        let name = |name: &Option<ValueMatch>| name.as_ref().map_or_else(|| "[^/]+".to_owned(), regex_of);
+        let segment =
+            |segment: &Option<ValueMatch>| segment.as_ref().map_or_else(|| "[^/]+".to_owned(), regex_of);
         let canonical = |text| canonical_path(text).unwrap_or(Cow::Borrowed(text));
         match path {
             PathMatch::Exact(path) => Paths::Exact(canonical(path).into()),
@@ -39,12 +41,12 @@ impl Paths {
                     Paths::Exact(format!("/{service}/{method}").into())
                 }
                 (None, None) => Paths::all(),
-                (service, method) => Paths::Regex(format!("/{}/{}", name(service), name(method))),
+                (service, method) => Paths::Regex(format!("/{}/{}", segment(service), segment(method))),
             },
         }
     }
 
-    /// A text that all of them start with. It is in lower case, since the expressions of Ingresses ignore case.
+    /// The literal text that all these paths start with. It is in lower case, since the expressions of Ingresses ignore case.
     pub(crate) fn stem(&self) -> String {
         match self {
             Paths::Exact(text) | Paths::Prefix(text) => text.to_ascii_lowercase(),
@@ -58,14 +60,15 @@ impl Paths {
         }
     }
 
-    /// Whether it is no expression, or only a text and `.*`, as the paths of Ingresses often are.
+    /// Whether the paths are described without a real expression: exactly, by a prefix, or by a text and `.*`, as the paths of
+    /// Ingresses often are.
     pub(crate) fn is_literal(&self) -> bool {
         let Paths::Regex(pattern) = self else { return true };
         let start = pattern.strip_suffix(".*").and_then(parse);
         start.is_some_and(|start| push_literal_start(&start, &mut String::new()))
     }
 
-    /// One of them. `None` if an expression has none, or is too costly to search.
+    /// One of these paths. `None` if an expression matches none, or is too costly to search.
     pub(crate) fn sample(&self) -> Option<String> {
         match self {
             Paths::Prefix(prefix) if prefix.is_empty() => Some("/".to_owned()),
@@ -74,14 +77,14 @@ impl Paths {
         }
     }
 
-    /// Whether `other` is known to have all of them.
+    /// Whether `other` is known to contain all these paths.
     pub(crate) fn is_within(&self, other: &Paths) -> bool {
         has_text_outside(&[PATHS, &self.regex()], &other.regex()) == Some(false)
     }
 
-    /// Whether a path may be in both.
+    /// Whether some path may be in both sets.
     pub(crate) fn may_overlap(&self, other: &Paths) -> bool {
-        // No path is empty.
+        // This asks for a path in both that is not empty, which no path is.
         has_text_outside(&[PATHS, &self.regex(), &other.regex()], "") != Some(false)
     }
 
@@ -101,12 +104,14 @@ pub(super) fn regex_of(value: &ValueMatch) -> String {
     }
 }
 
-/// With the syntax that patterns are compiled with.
+/// Parses an expression with the syntax that the proxy compiles it with.
 fn parse(pattern: &str) -> Option<Hir> {
     ParserBuilder::new().unicode(false).utf8(false).build().parse(pattern).ok()
 }
 
-/// Returns whether that is all of the expression. The parser limits the depth of the recursion.
+/// Appends the literal text with which an expression begins to `stem`. Returns whether that is all of the expression.
+///
+/// The parser limits the depth of the recursion.
 fn push_literal_start(expression: &Hir, stem: &mut String) -> bool {
     match expression.kind() {
         HirKind::Empty | HirKind::Look(_) => true,
@@ -123,7 +128,7 @@ fn push_literal_start(expression: &Hir, stem: &mut String) -> bool {
     }
 }
 
-/// Returns false for a byte that samples do not have.
+/// Appends a byte to `stem` in lower case. Returns false, and appends nothing, for a byte that samples do not have.
 fn push(byte: u8, stem: &mut String) -> bool {
     let is_sampled = ALPHABET.as_bytes().contains(&byte);
     if is_sampled {

@@ -27,12 +27,16 @@ fn text(mut responses: Vec<MeshProxyResponse>) -> String {
             .to_owned();
     }
     responses.sort_by(|one, other| one.node.cmp(&other.node));
+
     let mut text = String::new();
     for MeshProxyResponse { node, report } in responses {
         let report = report.and_then(|body| {
             serde_json::from_value(body).map_err(|error| format!("invalid report: {error}"))
         });
-        let (summary, details) = report.map_or_else(|error| (error, Vec::new()), |report| lines(&report));
+        let (summary, details) = match report {
+            Ok(report) => lines(&report),
+            Err(error) => (error, Vec::new()),
+        };
         let _ = writeln!(text, "Mesh on node {}: {}", escape::line(&node), escape::line(&summary));
         for line in &details {
             let _ = writeln!(text, "  {}", escape::line(line));
@@ -41,23 +45,30 @@ fn text(mut responses: Vec<MeshProxyResponse>) -> String {
     text
 }
 
-/// The counts, and a line for each pod, problems first.
+/// A report's counts of pods by state, and a line for each named pod. Problems come first.
 fn lines(report: &MeshReport) -> (String, Vec<String>) {
-    let (mut counts, mut details) = (Vec::new(), Vec::new());
+    let mut counts = Vec::new();
+    let mut details = Vec::new();
     for (state, name) in
         [(PodState::Failed, "failed"), (PodState::Pending, "pending"), (PodState::Enrolled, "enrolled")]
     {
-        let line = |pod: &ReportedPod| {
-            let reason = pod.reason.as_ref().map(|reason| format!(": {reason}")).unwrap_or_default();
-            format!("{name:<8}  {}/{}{reason}", pod.namespace, pod.name)
-        };
-        let mut pods: Vec<String> = report.pods.iter().filter(|pod| pod.state == state).map(line).collect();
-        counts.push(format!("{} {name}", pods.len()));
+        let in_state = report.pods.iter().filter(|pod| pod.state == state);
+        let mut pods: Vec<String> = in_state.map(|pod| pod_line(name, pod)).collect();
         pods.sort();
-        let omitted = pods.split_off(pods.len().min(MAX_NAMED_PODS)).len();
-        details.extend(pods.into_iter().chain((omitted > 0).then(|| format!("{name:<8}  {omitted} more"))));
+        counts.push(format!("{} {name}", pods.len()));
+
+        let omitted = pods.len().saturating_sub(MAX_NAMED_PODS);
+        details.extend(pods.into_iter().take(MAX_NAMED_PODS));
+        if omitted > 0 {
+            details.push(format!("{name:<8}  {omitted} more"));
+        }
     }
     (counts.join(", "), details)
+}
+
+fn pod_line(state_name: &str, pod: &ReportedPod) -> String {
+    let reason = pod.reason.as_ref().map(|reason| format!(": {reason}")).unwrap_or_default();
+    format!("{state_name:<8}  {}/{}{reason}", pod.namespace, pod.name)
 }
 
 #[cfg(test)]

@@ -27,9 +27,10 @@ impl Overview {
         }
     }
 
+    /// The reads, writes and watches that fail or wait, as diagnostics.
     fn io_failures_text(&self) -> String {
         let rules = [&IO_FAILING, &UNREADABLE, &NOT_WATCHED, &CHANGE_WAITS];
-        let failures = self.admission().iter().filter(|found| rules.contains(&found.rule));
+        let failures = self.admission().iter().filter(|diagnostic| rules.contains(&diagnostic.rule));
         diagnostics_text(&Vec::from_iter(failures.cloned()), Paint::PLAIN)
     }
 }

@@ -43,26 +43,30 @@ impl<'a> StatusList<'a> {
 }
 
 fn render_json(items: &[ObjectStatus], policies: &EffectivePolicies) -> Value {
-    let items: Vec<Value> = items
-        .iter()
-        .map(|ObjectStatus { object, status }| {
-            let metadata = match object.namespace.is_empty() {
-                true => json!({"name": object.name}),
-                false => json!({"namespace": object.namespace, "name": object.name}),
-            };
-            let mut item = json!({
-                "apiVersion": object.kind.api_version(),
-                "kind": object.kind.as_str(),
-                "metadata": metadata,
-                "status": status,
-            });
-            if let (Some(fields), scopes @ [_, ..]) = (item.as_object_mut(), policies.on(object)) {
-                fields.insert("effectivePolicies".to_owned(), json!(scopes));
-            }
-            item
-        })
-        .collect();
+    let items: Vec<Value> = items.iter().map(|item| item_json(item, policies)).collect();
     json!({ "items": items })
+}
+
+fn item_json(ObjectStatus { object, status }: &ObjectStatus, policies: &EffectivePolicies) -> Value {
+    let metadata = if object.namespace.is_empty() {
+        json!({"name": object.name})
+    } else {
+        json!({"namespace": object.namespace, "name": object.name})
+    };
+    let mut item = json!({
+        "apiVersion": object.kind.api_version(),
+        "kind": object.kind.as_str(),
+        "metadata": metadata,
+        "status": status,
+    });
+
+    let scopes = policies.on(object);
+    if !scopes.is_empty()
+        && let Some(fields) = item.as_object_mut()
+    {
+        fields.insert("effectivePolicies".to_owned(), json!(scopes));
+    }
+    item
 }
 
 fn render_text(items: &[ObjectStatus], policies: &EffectivePolicies, paint: Paint) -> String {
@@ -73,6 +77,7 @@ fn render_text(items: &[ObjectStatus], policies: &EffectivePolicies, paint: Pain
             let _ = writeln!(text, "  {} {}", paint.faint("addresses"), escape::line(&addresses));
         }
         write_conditions(&mut text, status, "  ", paint);
+
         for listener in list(status, "listeners") {
             write_listener(&mut text, listener, paint);
         }
@@ -83,6 +88,7 @@ fn render_text(items: &[ObjectStatus], policies: &EffectivePolicies, paint: Pain
                 write_conditions(&mut text, entry, "    ", paint);
             }
         }
+
         for scope in policies.on(object) {
             let _ = writeln!(text, "  {} {}", paint.faint("policy"), escape::line(&scope.place()));
             for line in scope.policy.lines() {
@@ -101,21 +107,26 @@ fn write_listener(text: &mut String, listener: &Value, paint: Paint) {
     write_conditions(text, listener, "    ", paint);
 }
 
+/// Writes a line for each condition of `holder`, which is a status, or a listener or parent in one.
 fn write_conditions(text: &mut String, holder: &Value, indent: &str, paint: Paint) {
     for condition in list(holder, "conditions") {
-        let (kind, status) = (string(condition, "type"), string(condition, "status"));
-        let (reason, message) = (string(condition, "reason"), string(condition, "message"));
-        let good = is_healthy(kind, status);
+        let kind = string(condition, "type");
+        let status = string(condition, "status");
+        let reason = string(condition, "reason");
         let painted = if is_problem(kind, status) { paint.error(status) } else { paint.good(status) };
         let _ = write!(text, "{indent}{kind:<22} {painted:<8} {reason}");
-        if (!good || matches!(kind, "Overridden" | "Merged" | "Warning")) && !message.is_empty() {
+
+        let message = string(condition, "message");
+        let is_message_of_interest =
+            !is_healthy(kind, status) || matches!(kind, "Overridden" | "Merged" | "Warning");
+        if is_message_of_interest && !message.is_empty() {
             let _ = write!(text, ": {}", escape::line(message));
         }
         text.push('\n');
     }
 }
 
-/// `Gateway/edge/web`, with the section and port where the reference names one.
+/// A reference to a parent as text, such as `Gateway/edge/web`, with its section and port if it names them.
 pub(super) fn reference_text(reference: &Value) -> String {
     let kind = reference.get("kind").and_then(Value::as_str).unwrap_or("Gateway");
     let mut text = kind.to_owned();
@@ -133,19 +144,24 @@ pub(super) fn reference_text(reference: &Value) -> String {
     text
 }
 
+/// The addresses in the status of a Gateway or an Ingress, separated by commas. `None` if it has none.
 pub(super) fn addresses(status: &Value) -> Option<String> {
-    let of_ingress = status.get("loadBalancer").into_iter().flat_map(|balancer| list(balancer, "ingress"));
-    let of_ingress =
-        of_ingress.filter_map(|entry| entry.get("ip").or_else(|| entry.get("hostname"))?.as_str());
-    let addresses: Vec<&str> =
-        list(status, "addresses").map(|address| string(address, "value")).chain(of_ingress).collect();
-    (!addresses.is_empty()).then(|| addresses.join(", "))
+    let mut addresses: Vec<&str> =
+        list(status, "addresses").map(|address| string(address, "value")).collect();
+    if let Some(balancer) = status.get("loadBalancer") {
+        for entry in list(balancer, "ingress") {
+            addresses.extend(entry.get("ip").or_else(|| entry.get("hostname")).and_then(Value::as_str));
+        }
+    }
+    if addresses.is_empty() { None } else { Some(addresses.join(", ")) }
 }
 
+/// The items of a list in a JSON object. Empty if the field is missing.
 pub(super) fn list<'a>(holder: &'a Value, field: &str) -> impl Iterator<Item = &'a Value> {
     holder.get(field).and_then(Value::as_array).into_iter().flatten()
 }
 
+/// The text of a field in a JSON object. Empty if the field is missing.
 pub(super) fn string<'a>(holder: &'a Value, field: &str) -> &'a str {
     holder.get(field).and_then(Value::as_str).unwrap_or_default()
 }

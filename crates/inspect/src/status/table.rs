@@ -21,12 +21,12 @@ const MAX_HINTS_PER_CODE: usize = 3;
 const MAX_NAMED_PARTS: usize = 4;
 /// How many problems a row shows.
 const MAX_ROW_PROBLEMS: usize = 4;
-/// A longer name, in characters, shifts only its own row.
+/// The greatest width of the column of names, in characters. A longer name shifts only its own row.
 const MAX_NAME_WIDTH: usize = 48;
 
 struct Row {
     health: Health,
-    /// Its lines.
+    /// The lines of the column DETAILS.
     details: Vec<String>,
 }
 
@@ -46,40 +46,59 @@ pub fn status_table(items: &[ObjectStatus], overview: &Overview, paint: Paint) -
     for problem in &problems {
         by_row.entry(row_name(problem)).or_default().push(problem);
     }
+
     let hints = hints(&problems, &by_row, paint);
     let rows = rows(items, by_row, overview);
     if rows.is_empty() {
         return "No object has a status.\n".to_owned();
     }
-    let mut healthy: BTreeMap<&str, usize> = BTreeMap::new();
+    table(&rows, paint) + "\n" + &hints + &unread_proxies(overview) + &totals(&rows)
+}
+
+/// Renders rows, which are sorted worst first, under a heading. The healthy rows of a kind beyond the limit are only counted.
+fn table(rows: &[(String, Row)], paint: Paint) -> String {
+    let mut healthy_by_kind: BTreeMap<&str, usize> = BTreeMap::new();
     let mut shown = Vec::new();
-    for (name, row) in &rows {
-        let count = healthy.entry(name.split('/').next().unwrap_or_default()).or_default();
-        *count += usize::from(row.health == Health::Healthy);
-        if *count <= MAX_HEALTHY_ROWS {
+    for (name, row) in rows {
+        let kind = name.split('/').next().unwrap_or_default();
+        let healthy_count = healthy_by_kind.entry(kind).or_default();
+        if row.health == Health::Healthy {
+            *healthy_count += 1;
+        }
+        if *healthy_count <= MAX_HEALTHY_ROWS {
             shown.push((name, row));
         }
     }
+
     let widths = shown.iter().map(|(name, _)| name.chars().count());
     let width = widths.max().unwrap_or_default().min(MAX_NAME_WIDTH);
     let mut text = format!("{}\n", paint.faint(format!("{:<8}  {:<width$}  DETAILS", "STATE", "OBJECT")));
-    for (name, Row { health, details }) in shown {
-        let state = match health {
-            Health::Failing => paint.error("Failing"),
-            Health::Degraded => paint.warning("Degraded"),
-            Health::Healthy => paint.good("Healthy"),
-        };
-        let details: Vec<String> = details.iter().map(|line| escape::line(line).to_string()).collect();
-        let details = details.join(&format!("\n{:<8}  {:<width$}  ", "", ""));
-        let line = format!("{state:<8}  {:<width$}  {details}", escape::line(name));
-        let _ = writeln!(text, "{}", line.trim_end());
+    for (name, row) in shown {
+        write_row(&mut text, name, row, width, paint);
     }
-    for (kind, count) in healthy.into_iter().filter(|(_, count)| *count > MAX_HEALTHY_ROWS) {
+
+    for (kind, count) in healthy_by_kind.into_iter().filter(|(_, count)| *count > MAX_HEALTHY_ROWS) {
         let _ = writeln!(text, "{:<8}  {kind}: {} more", paint.good("Healthy"), count - MAX_HEALTHY_ROWS);
     }
-    text + "\n" + &hints + &unread_proxies(overview) + &totals(&rows)
+    text
 }
 
+/// Writes one row. `width` is that of the column of names.
+fn write_row(text: &mut String, name: &str, row: &Row, width: usize, paint: Paint) {
+    let state = match row.health {
+        Health::Failing => paint.error("Failing"),
+        Health::Degraded => paint.warning("Degraded"),
+        Health::Healthy => paint.good("Healthy"),
+    };
+
+    // Further lines of details are indented to their column.
+    let detail_lines: Vec<String> = row.details.iter().map(|line| escape::line(line).to_string()).collect();
+    let details = detail_lines.join(&format!("\n{:<8}  {:<width$}  ", "", ""));
+    let line = format!("{state:<8}  {:<width$}  {details}", escape::line(name));
+    let _ = writeln!(text, "{}", line.trim_end());
+}
+
+/// A line about the proxies whose traffic could not be read. Empty if there are none.
 fn unread_proxies(overview: &Overview) -> String {
     let unread = overview.traffic_coverage().map_or(&[][..], |coverage| &coverage.unread);
     let Some(UnreadProxy { name, reason, .. }) = unread.first() else { return String::new() };
@@ -91,13 +110,17 @@ fn unread_proxies(overview: &Overview) -> String {
 fn rows(items: &[ObjectStatus], mut by_row: RowProblems<'_>, overview: &Overview) -> Vec<(String, Row)> {
     let mut rows = Vec::new();
     for ObjectStatus { object, status } in items {
-        let (name, from_status) = (object.to_string(), status_row(status));
+        let name = object.to_string();
+        let from_status = status_row(status);
+        // A problem says more than a condition, so its details take the condition's place.
         let mut row = match by_row.remove(&name).and_then(|problems| problem_row(&problems)) {
             Some(row) => Row { health: row.health.max(from_status.health), ..row },
             None => from_status,
         };
+
         // As in the dashboard, a route is no healthier than its backends.
-        if let Some((health, reason)) = overview.worst_rule(object).filter(|(health, _)| *health > row.health)
+        if let Some((health, reason)) = overview.worst_rule(object)
+            && health > row.health
         {
             if row.health == Health::Healthy {
                 row.details.clear();
@@ -107,6 +130,7 @@ fn rows(items: &[ObjectStatus], mut by_row: RowProblems<'_>, overview: &Overview
         }
         rows.push((name, row));
     }
+
     rows.extend(by_row.into_iter().filter_map(|(name, problems)| Some((name, problem_row(&problems)?))));
     rows.sort_by_key(|(_, row)| Reverse(row.health));
     rows
@@ -117,16 +141,25 @@ fn row_name(problem: &Problem) -> String {
     name.unwrap_or_else(|| "-".to_owned())
 }
 
-/// The worst problem; those of ACME, which say why a certificate has expired; those of traffic; and those of the process,
-/// which no other command lists.
+/// The problems that a row shows, out of those of its object, which are sorted worst first.
+///
+/// They are the worst one, and those that add something to it: ACME problems say why a certificate has expired, traffic
+/// problems show the effect, and no other command lists the problems of the process itself.
 fn shown_problems<'p>(problems: &[&'p Problem]) -> Vec<&'p Problem> {
-    let causes = problems.iter().skip(1).filter(|problem| {
-        let is_of_process = problem.object.is_none() && problem.position.is_none();
-        is_of_process || ACME_CODES.contains(&problem.code) || traffic::CODES.contains(&problem.code)
-    });
-    problems.first().into_iter().chain(causes).copied().take(MAX_ROW_PROBLEMS).collect()
+    let Some((worst, others)) = problems.split_first() else { return Vec::new() };
+
+    let mut shown = vec![*worst];
+    for &problem in others {
+        let is_about_process = problem.object.is_none() && problem.position.is_none();
+        if is_about_process || ACME_CODES.contains(&problem.code) || traffic::CODES.contains(&problem.code) {
+            shown.push(problem);
+        }
+    }
+    shown.truncate(MAX_ROW_PROBLEMS);
+    shown
 }
 
+/// The row for an object's problems, which are sorted worst first. `None` if there are none.
 fn problem_row(problems: &[&Problem]) -> Option<Row> {
     let shown = shown_problems(problems);
     let mut details: Vec<String> =
@@ -135,7 +168,7 @@ fn problem_row(problems: &[&Problem]) -> Option<Row> {
     Some(Row { health: problems.first()?.health, details })
 }
 
-/// The worst condition of the object or of its parts, or else a summary.
+/// The row for a status: the worst condition of the object, its listeners or its parents, or else a summary.
 fn status_row(status: &Value) -> Row {
     let parts = ["listeners", "parents", "ancestors"].into_iter().flat_map(|field| list(status, field));
     let conditions = std::iter::once(status).chain(parts).flat_map(|holder| list(holder, "conditions"));
@@ -143,18 +176,24 @@ fn status_row(status: &Value) -> Row {
     worst.unwrap_or_else(|| Row::new(Health::Healthy, summary(status)))
 }
 
+/// The row for a condition. `None` if the condition is no problem.
 fn condition_row(condition: &Value) -> Option<Row> {
-    let (kind, status) = (string(condition, "type"), string(condition, "status"));
+    let kind = string(condition, "type");
+    let status = string(condition, "status");
+    if !is_problem(kind, status) {
+        return None;
+    }
+
     let health = match (kind, status) {
-        _ if !is_problem(kind, status) => return None,
         ("Accepted" | "Programmed" | "ResolvedRefs", "False") => Health::Failing,
         _ => Health::Degraded,
     };
-    let (reason, message) = (string(condition, "reason"), string(condition, "message"));
+    let reason = string(condition, "reason");
+    let message = string(condition, "message");
     Some(Row::new(health, format!("{kind}={status} {reason}: {message}")))
 }
 
-/// The addresses and listeners, or the parents.
+/// The details of a healthy object: its listeners and addresses, or its parents.
 fn summary(status: &Value) -> String {
     let listeners = list(status, "listeners").map(|listener| {
         let routes = listener.get("attachedRoutes").and_then(Value::as_i64).unwrap_or_default();
@@ -163,6 +202,7 @@ fn summary(status: &Value) -> String {
     let parents = list(status, "parents").filter_map(|entry| entry.get("parentRef"));
     let ancestors = list(status, "ancestors").filter_map(|entry| entry.get("ancestorRef"));
     let mut parts: Vec<String> = listeners.chain(parents.chain(ancestors).map(reference_text)).collect();
+
     let more = and_more(parts.len().saturating_sub(MAX_NAMED_PARTS));
     parts.truncate(MAX_NAMED_PARTS);
     let addresses = addresses(status).map(|addresses| format!(" at {addresses}")).unwrap_or_default();
@@ -173,20 +213,22 @@ fn and_more(count: usize) -> String {
     if count == 0 { String::new() } else { format!(" (and {count} more)") }
 }
 
-/// The hints of the problems that the table shows. Those of one code differ with their causes.
+/// The hints of the problems that the table shows. One code can have several, because they differ with the cause.
 fn hints(problems: &[Problem], by_row: &RowProblems<'_>, paint: Paint) -> String {
+    let shown_by_row: BTreeMap<_, _> = by_row.iter().map(|(name, all)| (name, shown_problems(all))).collect();
+
     let mut text = String::new();
     let mut printed: BTreeMap<&str, BTreeSet<&String>> = BTreeMap::new();
-    let by_row: BTreeMap<_, _> = by_row.iter().map(|(name, all)| (name, shown_problems(all))).collect();
-    let is_shown =
-        |problem: &&Problem| by_row.get(&row_name(problem)).is_some_and(|row| row.contains(problem));
-    let shown = problems.iter().filter(is_shown);
-    for problem in shown.filter(|problem| !problem.hint.is_empty()) {
-        let hints = printed.entry(problem.code).or_default();
-        if hints.len() == MAX_HINTS_PER_CODE || !hints.insert(&problem.hint) {
+    for problem in problems {
+        let is_shown = shown_by_row.get(&row_name(problem)).is_some_and(|shown| shown.contains(&problem));
+        if !is_shown || problem.hint.is_empty() {
             continue;
         }
-        let _ = writeln!(text, "{}: {}", paint.hint(problem.code), escape::line(&problem.hint));
+
+        let hints = printed.entry(problem.code).or_default();
+        if hints.len() < MAX_HINTS_PER_CODE && hints.insert(&problem.hint) {
+            let _ = writeln!(text, "{}: {}", paint.hint(problem.code), escape::line(&problem.hint));
+        }
     }
     text
 }

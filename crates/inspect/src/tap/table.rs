@@ -67,12 +67,14 @@ impl TapTable {
 
     /// A request's line, with control characters escaped.
     pub fn row(&mut self, request: &TappedRequest) -> String {
-        let route = request.route.as_deref().zip(request.rule);
-        let route = route.map(|(route, rule)| format!("{}#{rule}", without_kind(route)));
-        let optional =
-            [route.as_deref(), request.backend.as_deref().map(without_kind), request.endpoint.as_deref()];
-        let [route, backend, endpoint] = optional.map(|value| value.unwrap_or("-"));
-        let columns = self.align([&request.reason, route, backend, endpoint]);
+        let route = match (&request.route, request.rule) {
+            (Some(route), Some(rule)) => format!("{}#{rule}", without_kind(route)),
+            _ => "-".to_owned(),
+        };
+        let backend = request.backend.as_deref().map_or("-", without_kind);
+        let endpoint = request.endpoint.as_deref().unwrap_or("-");
+        let columns = self.align([&request.reason, &route, backend, endpoint]);
+
         let paint = self.paint;
         let status = match request.status {
             0 => paint.error("-".to_owned()),
@@ -80,11 +82,13 @@ impl TapTable {
             status @ 400.. => paint.warning(status.to_string()),
             status => paint.good(status.to_string()),
         };
+        // This is the `HH:MM:SS.mmm` of an RFC 3339 timestamp.
         let time = paint.faint(request.time.get(11..23).unwrap_or("-"));
         let duration = duration(request.duration_ms);
         format!("{time:<12}  {status:<6}  {duration:>8}  {columns}{}\n", escape::line(&request.description()))
     }
 
+    /// Pads the values to the widths of their columns, and widens a column for a value that does not fit.
     fn align(&mut self, values: [&str; COLUMNS.len()]) -> String {
         let mut text = String::new();
         for (value, width) in values.map(escape::line).iter().zip(&mut self.widths) {
@@ -96,21 +100,35 @@ impl TapTable {
 }
 
 impl TappedRequest {
-    /// The request, then each decision in brackets.
+    /// The request's method and target, and then in brackets its client pod, each filter's outcome, its retries and its error.
     fn description(&self) -> String {
-        let [authority, path] = [&self.authority, &self.path].map(|part| part.as_deref().unwrap_or_default());
-        let request = self.method.as_ref().map_or("-".into(), |method| format!("{method} {authority}{path}"));
-        let filters = self.filters.iter().map(|FilterOutcome { filter, outcome, policy }| match policy {
-            Some(policy) => format!("{filter}: {outcome}, {policy}"),
-            None => format!("{filter}: {outcome}"),
-        });
-        let retries = self.retries.iter().map(|RetriedAttempt { endpoint, status, reason }| match status {
-            0 => format!("retried after {reason} at {endpoint}"),
-            _ => format!("retried after {status} from {endpoint}"),
-        });
-        let client = self.client_pod.iter().map(|pod| format!("from {pod}"));
-        let decisions = client.chain(filters).chain(retries).chain(self.error.clone());
-        decisions.fold(request, |text, decision| format!("{text}  [{decision}]"))
+        let authority = self.authority.as_deref().unwrap_or_default();
+        let path = self.path.as_deref().unwrap_or_default();
+        let mut text =
+            self.method.as_ref().map_or("-".into(), |method| format!("{method} {authority}{path}"));
+
+        let mut notes = Vec::new();
+        if let Some(pod) = &self.client_pod {
+            notes.push(format!("from {pod}"));
+        }
+        for FilterOutcome { filter, outcome, policy } in &self.filters {
+            notes.push(match policy {
+                Some(policy) => format!("{filter}: {outcome}, {policy}"),
+                None => format!("{filter}: {outcome}"),
+            });
+        }
+        for RetriedAttempt { endpoint, status, reason } in &self.retries {
+            notes.push(match status {
+                0 => format!("retried after {reason} at {endpoint}"),
+                _ => format!("retried after {status} from {endpoint}"),
+            });
+        }
+        notes.extend(self.error.clone());
+
+        for note in notes {
+            text += &format!("  [{note}]");
+        }
+        text
     }
 }
 

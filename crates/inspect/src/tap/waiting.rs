@@ -16,7 +16,7 @@ const COLUMNS: [&str; 5] = ["WAITS FOR", "CLIENT", "ROUTE", "BACKEND", "ENDPOINT
 /// The requests that were waiting at one moment.
 #[derive(Debug, Default)]
 pub struct WaitingRequests {
-    /// The longest wait first, each with its JSON line.
+    /// The requests, each with its JSON line, the longest wait first.
     listed: Vec<(WaitingRequest, String)>,
     summary: Summary,
 }
@@ -55,10 +55,10 @@ struct Summary {
 }
 
 impl WaitingRequests {
-    /// Reads those that these parameters of a [`TapFilter`] select, and keeps at most `limit`.
+    /// Reads the waiting requests that these parameters of a [`TapFilter`] select, and keeps at most `limit`.
     ///
     /// # Errors
-    /// If a parameter is invalid, no native proxy is at that address, it refuses, or its response is incomplete.
+    /// If a parameter is invalid, no native proxy is at that address, the proxy refuses, or its response is incomplete.
     pub fn read<'p>(
         admin: SocketAddr,
         parameters: impl IntoIterator<Item = (&'p str, &'p String)>,
@@ -67,6 +67,7 @@ impl WaitingRequests {
         let query = query(parameters);
         TapFilter::parse_waiting(&query).map_err(|error| FatalError::usage(error.to_string()))?;
         let mut client = TapClient::get(admin, &format!("/tap/waiting?{query}"))?;
+
         let mut listed = Vec::new();
         loop {
             match client.next_line()? {
@@ -89,16 +90,19 @@ impl WaitingRequests {
         if self.listed.is_empty() {
             return String::new();
         }
+
         let mut widths = COLUMNS.map(str::len);
         for (request, _) in &self.listed {
             for (value, width) in request.columns().iter().zip(&mut widths) {
                 *width = escape::line(value).chars().count().clamp(*width, MAX_WIDTH);
             }
         }
+
         let align = |values: [&str; COLUMNS.len()]| {
             let cells = values.map(escape::line).into_iter().zip(widths);
             cells.map(|(value, width)| format!("{value:<width$}")).collect::<Vec<_>>().join("  ")
         };
+
         let mut lines = vec![paint.strong(format!(" WAITING  {}  REQUEST", align(COLUMNS))).to_string()];
         for (request @ WaitingRequest { method, authority, path, .. }, _) in &self.listed {
             let target = format!("{method} {authority}{path}");
