@@ -3,11 +3,12 @@
 //! Nothing is decided here: listeners and rules are looked up in the proxy's own tables, the filter order is the
 //! model's, and filters, redirects and rewrites are run by the proxy's own code.
 //!
-//! Read in this order: `query` (the request), `explanation` (the result), `explainer` (the tables, and the port), `listeners`
-//! (the listener), `preparation` and `head` (what it does before routing), `matching` (the rule), `action` (filters and
-//! backends), `access_control` (what may deny it), `evaluation` (what the filters decide), `unjudged` (what cannot be
-//! known), `candidates` (the other rules), `nearest` (near misses), `live_endpoints` (their states in a running proxy),
-//! `words`, `l4` (the same for connections and datagrams), and `mesh` (calls from pods to Services).
+//! Read in this order: `query` (the request), `explanation` (the result), `explainer` (the tables, and the port),
+//! `listeners` (the listener), `preparation` and `head` (what the listener does before routing), `matching` (the rule),
+//! `action` (filters and backends), `access_control` (what may deny the request), `evaluation` (what the filters
+//! decide), `unjudged` (what cannot be known), `candidates` (the other rules), `nearest` (near misses),
+//! `live_endpoints` (endpoint states in a running proxy), `words` (the text output), `l4` (the same for connections
+//! and datagrams), and `mesh` (calls from pods to Services).
 
 mod access_control;
 mod action;
@@ -72,7 +73,9 @@ pub(crate) enum Detail {
     Alternatives,
 }
 
-/// Follows the request's path from its port on, and records each step.
+/// Follows a request from the port that it has reached, and records each step in `explanation`.
+///
+/// An error is the proxy's rejection of the request, and no failure to trace it.
 fn trace(
     model: &Model,
     reached_port: &PortTables,
@@ -83,43 +86,52 @@ fn trace(
     if let Some(listener) = reached_port.l4_listener(query) {
         return l4::trace_request(model, listener, query, explanation);
     }
+
     let connection = reached_port.connect(query, explanation)?;
     let host = query.host()?;
     explanation.request.path = query.canonical_path()?.into_owned();
     let table = reached_port.listener(query, connection.as_deref(), &host, explanation)?;
     let listener = table.listener();
     explanation.set_listener(listener);
-    let options = reached_port.plaintext_options.as_ref().filter(|_| query.scheme == Scheme::Http);
-    let options = options.unwrap_or(&listener.client);
+    let options = match &reached_port.plaintext_options {
+        Some(plaintext_options) if query.scheme == Scheme::Http => plaintext_options,
+        _ => &listener.client,
+    };
     explanation.policies.extend(options.effective_policy.as_deref().map(PolicyView::new));
+
     let mut source = QuerySource::new(query, listener, detail);
     let Some(PreparedRequest { query, received }) = source.prepare(options, explanation)? else {
         return Ok(()); // the listener responds itself
     };
+
     let mut query = pass_listener_filters(&listener.filters, query, explanation)?;
     if let Some(path) = matching::normalized_path(table, &query) {
         explanation.request.path.clone_from(&path);
         query.path = path;
     }
+
     let arrival = Arrival { table, options, query: &query, source: &source, received: &received };
     if detail != Detail::Outcome {
         explanation.unjudged = evaluation::before_matching(arrival);
     }
-    let found = matching::find(table, &query, |request| {
+
+    let matched = matching::find(table, &query, |request| {
         if detail == Detail::Alternatives {
             let shadows = reached_port.shadows(listener);
             explanation.candidates = candidates::collect(&table.lookup_traced(request), shadows, request);
         }
     })?;
-    if found.is_none() && table.is_probe(&query.path) {
+    if matched.is_none() && table.is_probe(&query.path) {
         let message = "a listener with Ingresses responds to this probe itself";
         action::respond(explanation, 200, Reason::HealthCheck.as_str(), message);
         return Ok(());
     }
-    let rule = found.ok_or_else(|| no_rule(table, explanation, detail))?;
+    let rule = matched.ok_or_else(|| no_rule(table, explanation, detail))?;
+
     if detail != Detail::Outcome {
         return evaluation::record(model, arrival, rule, explanation);
     }
+
     action::record(model, listener, rule, &query.path, &query, preparation::Client::Unspecified, explanation);
     if query.is_grpc() {
         explanation.convert_to_grpc();
@@ -127,7 +139,7 @@ fn trace(
     Ok(())
 }
 
-/// The request as the listener's filters leave it.
+/// Records the filters that a listener runs before route matching, and returns the request as they leave it.
 fn pass_listener_filters(
     filters: &ListenerFilters,
     query: RequestQuery,
@@ -149,14 +161,19 @@ fn pass_listener_filters(
     }
 }
 
+/// The 404 for a request that no rule matches, with the most specific message that is known.
 fn no_rule(table: &ListenerTable<()>, explanation: &Explanation, detail: Detail) -> Rejection {
     let listener = table.listener();
-    let message = match (listener.routes.len() + listener.grpc_routes.len(), explanation.candidates.len()) {
-        (0, _) => format!("no route is attached to listener {}", listener.id),
-        (_, 0) if detail == Detail::Alternatives => {
-            format!("no route of listener {} has a hostname that matches the host", listener.id)
-        }
-        (_, _) => format!("no rule of listener {} matches the request", listener.id),
+    let route_count = listener.routes.len() + listener.grpc_routes.len();
+    // Candidates are collected only for `Alternatives`, so an empty list says nothing otherwise.
+    let no_hostname_matches = detail == Detail::Alternatives && explanation.candidates.is_empty();
+
+    let message = if route_count == 0 {
+        format!("no route is attached to listener {}", listener.id)
+    } else if no_hostname_matches {
+        format!("no route of listener {} has a hostname that matches the host", listener.id)
+    } else {
+        format!("no rule of listener {} matches the request", listener.id)
     };
     Rejection::with(404, Reason::NoRule, message)
 }

@@ -161,7 +161,7 @@ fn count_rule(summary: &mut ProtectionSummary, protections: &Protections, guards
 }
 
 fn http_rule(rule: &Rule) -> RuleSummary {
-    let matches = (0..rule.matches.len()).filter_map(|index| MatchView::of(rule, index, &HostPattern::Any));
+    let matches = (0..rule.matches.len()).filter_map(|index| MatchView::new(rule, index, &HostPattern::Any));
     RuleSummary {
         index: rule.id.index,
         name: rule.id.name.as_deref().map(str::to_owned),

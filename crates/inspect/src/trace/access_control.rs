@@ -11,8 +11,10 @@ use portcullis_model::{
 use super::authentication_skip::is_skipped;
 use super::preparation::Client;
 
-/// What controls access to a rule on a listener: the policies that can deny a request access, and for each ExternalAuth filter the
-/// kind `ExternalAuth` with the namespace and name of its service. `None` if the rule lets no request pass.
+/// The objects that control access to a rule on a listener. `None` if the rule lets no request pass.
+///
+/// These are the policies that can deny a request, and the Ingress if its annotations can. An ExternalAuth filter is
+/// listed with the kind `ExternalAuth` and the namespace and name of its service.
 pub(crate) fn protected_by(listener: &Listener, rule: &Rule, is_preflight: bool) -> Option<BTreeSet<Origin>> {
     protected_without(listener, rule, is_preflight, |filter| is_skipped(rule, filter, Client::Unspecified))
 }
@@ -28,11 +30,17 @@ pub(super) fn protected_without(
     if matches!(rule.action, Action::Fail(_)) && rule.denies_every_request() {
         return None;
     }
-    // The CORS filter responds to a preflight request, so the filters after it do not run.
-    let runs = |filter: &&Filter| !(is_preflight && matches!(filter, Filter::Cors(_)));
-    let filters = listener.filter_chain(rule, None).rule.into_iter().take_while(runs);
-    let filters = filters.filter(|filter| !is_skipped(filter));
-    let mut protections: BTreeSet<Origin> = filters.flat_map(|filter| origins(filter, rule)).collect();
+
+    let mut protections = BTreeSet::new();
+    for filter in listener.filter_chain(rule, None).rule {
+        // The CORS filter responds to a preflight request, so the filters after it do not run.
+        if is_preflight && matches!(filter, Filter::Cors(_)) {
+            break;
+        }
+        if !is_skipped(filter) {
+            protections.extend(origins(filter, rule));
+        }
+    }
     if let ListenerFilters::Ask(filters) = &listener.filters {
         protections.extend(filters.iter().map(auth_service));
     }
@@ -41,65 +49,86 @@ pub(super) fn protected_without(
 
 /// The policies that can deny a connection.
 pub(crate) fn l4_protected_by(route: &L4Route) -> BTreeSet<Origin> {
-    let is_protected = route.authorization.clone().map(Filter::Authorization).is_some_and(|it| it.is_guard());
-    let policy = route.security_policy.iter().filter(|_| is_protected);
-    policy.flat_map(|policy| &policy.policies).cloned().collect()
+    let authorization = route.authorization.clone().map(Filter::Authorization);
+    let is_protected = authorization.is_some_and(|filter| filter.is_guard());
+    match &route.security_policy {
+        Some(policy) if is_protected => policy.policies.iter().cloned().collect(),
+        _ => BTreeSet::new(),
+    }
 }
 
-/// The policies of a rule's rate limits and CSRF check. They protect it, but control no access, since any client can pass them.
+/// The policies that set a rule's rate limits and CSRF check. These protect the rule, but control no access, since any
+/// client can pass them.
 pub(crate) fn request_check_policies(rule: &Rule) -> impl Iterator<Item = Origin> {
-    rule.filters.iter().filter(|filter| filter.enforced_category().is_some()).flat_map(
-        |filter| match filter {
-            Filter::LocalRateLimit(_) | Filter::GlobalRateLimit(_) => {
-                policies_setting(rule, Kind::BackendTrafficPolicy, "rateLimit")
-            }
-            Filter::Csrf(_) => policies_setting(rule, Kind::SecurityPolicy, "csrf"),
-            _ => Vec::new(),
-        },
-    )
+    let enforcing_filters = rule.filters.iter().filter(|filter| filter.enforced_category().is_some());
+    enforcing_filters.flat_map(|filter| match filter {
+        Filter::LocalRateLimit(_) | Filter::GlobalRateLimit(_) => {
+            policies_setting(rule, Kind::BackendTrafficPolicy, "rateLimit")
+        }
+        Filter::Csrf(_) => policies_setting(rule, Kind::SecurityPolicy, "csrf"),
+        _ => Vec::new(),
+    })
 }
 
-/// Where a filter comes from, if it controls access.
+/// The objects that a filter of `rule` comes from. Empty if the filter controls no access.
 fn origins(filter: &Filter, rule: &Rule) -> Vec<Origin> {
     if !filter.is_guard() {
         return Vec::new();
     }
+
+    // These filters come from the route or the Ingress itself, and the others from policies.
     match filter {
         Filter::Auth(auth) if auth.options.is_none() => return vec![auth_service(auth)],
         Filter::AddressFilter(_) | Filter::ForwardAuth(_) | Filter::ClientCertificate(_) => {
             return vec![rule.id.route.clone()];
         }
-        Filter::BasicAuth(_) if has_ingress_rule(filter, rule) => return vec![rule.id.route.clone()],
+        Filter::BasicAuth(_) if comes_from_annotations(filter, rule) => return vec![rule.id.route.clone()],
         _ => {}
     }
+
     let is_extension = filter.protection_category() == Some(ProtectionCategory::Extension);
     let kind = if is_extension { Kind::EnvoyExtensionPolicy } else { Kind::SecurityPolicy };
     filter.policy_field().map(|block| policies_setting(rule, kind, block)).unwrap_or_default()
 }
 
+/// The policies of one kind that set the top-level field `block` of `spec`, such as `rateLimit`, for a rule.
 fn policies_setting(rule: &Rule, kind: Kind, block: &str) -> Vec<Origin> {
-    let policies = rule.options.iter().flat_map(|options| options.effective_policies());
-    let of_kind = policies.filter(|policy| policy.policies.iter().any(|one| &*one.kind == kind.as_str()));
-    of_kind.flat_map(|policy| authors(policy, block)).collect()
+    let Some(options) = &rule.options else { return Vec::new() };
+
+    let mut origins = Vec::new();
+    for effective in options.effective_policies() {
+        if effective.policies.iter().any(|origin| &*origin.kind == kind.as_str()) {
+            origins.extend(authors(effective, block));
+        }
+    }
+    origins
 }
 
-/// Whether basic authentication comes from annotations. If a policy has it too, that is the rule's last.
-fn has_ingress_rule(filter: &Filter, rule: &Rule) -> bool {
+/// Whether a basic authentication filter comes from the annotations of an Ingress rather than from a SecurityPolicy.
+fn comes_from_annotations(filter: &Filter, rule: &Rule) -> bool {
+    if rule.path_rank().is_none() {
+        return false;
+    }
+
+    // A rule can have basic authentication from both. The policy's filter is then the last of its kind.
     let policies = rule.options.iter().flat_map(|options| &options.filter_policies);
-    let has_policy =
-        policies.flat_map(|policy| &policy.fields).any(|field| field.path.starts_with("basicAuth"));
-    let last = rule.filters.iter().rfind(|other| other.kind() == filter.kind());
-    rule.path_rank().is_some() && !(has_policy && last == Some(filter))
+    let mut policy_fields = policies.flat_map(|policy| &policy.fields);
+    let policy_sets_basic_auth = policy_fields.any(|field| field.path.starts_with("basicAuth"));
+    let last_of_kind = rule.filters.iter().rfind(|other| other.kind() == filter.kind());
+    let comes_from_policy = policy_sets_basic_auth && last_of_kind == Some(filter);
+    !comes_from_policy
 }
 
-/// Of merged policies, those that set a field in a block of `spec`. A block with nothing but defaults lists no fields,
-/// and is attributed to the most specific policy.
+/// The policies, among those merged into `policy`, that set a field under the top-level field `block` of `spec`.
+///
+/// A block with nothing but defaults lists no fields, and is attributed to the most specific policy.
 fn authors(policy: &EffectivePolicy, block: &str) -> Vec<Origin> {
     let fields = policy.fields.iter().filter(|field| field.path.split(['.', '[']).next() == Some(block));
     let authors: Vec<Origin> = fields.map(|field| field.origin.clone()).collect();
     if authors.is_empty() { policy.policies.iter().take(1).cloned().collect() } else { authors }
 }
 
+/// Names an ExternalAuth filter by the namespace and name of its service.
 fn auth_service(auth: &ExternalAuth) -> Origin {
     Origin { kind: "ExternalAuth".into(), ..auth.origin.clone() }
 }

@@ -6,9 +6,10 @@ use std::time::Duration;
 use portcullis_filters::{CompiledRedirect, rewritten};
 use portcullis_model::{
     Action, AuthProtocol, Compression, Cors, DynamicRewrite, Endpoint, EndpointState, Endpoints,
-    ExternalAuth, Failure, Filter, FilterChain, HeaderModifier, HostSource, ListOrWildcard, Listener,
-    Locality, Mirror, Model, Origins, PathRewrite, Reason, Redirect, RedirectPortTooHigh, ResendPolicy,
-    Retry, RewriteUrl, Rule, Selection, Substitution, Target, WeightedBackend,
+    ExternalAuth, Failure, Filter, FilterChain, HeaderModifier, HeaderName, HeaderValue, HostSource,
+    ListOrWildcard, Listener, Locality, Mirror, Model, Origins, PathRewrite, Reason, Redirect,
+    RedirectPortTooHigh, ResendPolicy, Retry, RewriteUrl, Rule, Selection, Substitution, Target,
+    WeightedBackend,
 };
 
 use super::authentication_skip::{SkipView, is_skipped};
@@ -37,31 +38,39 @@ struct Url<'r> {
 }
 
 /// Records the rule, its protections, its filters in the order in which they run, its backends and the outcome of its
-/// action. `query` is the request as it reaches the router's step, with a canonical path.
+/// action.
+///
+/// `query` is the request as it reaches the router's step (the end of the filter chain, where rewrites apply), with a
+/// canonical path. `matched_path` is the path that the rule matched.
 pub(super) fn record(
     model: &Model,
     listener: &Arc<Listener>,
-    found: RuleMatch<'_>,
+    rule_match: RuleMatch<'_>,
     matched_path: &str,
     query: &RequestQuery,
     client: Client,
     explanation: &mut Explanation,
 ) {
-    let rule = found.rule();
-    explanation.set_rule(&found.matched);
+    let rule = rule_match.rule();
+    explanation.set_rule(&rule_match.matched);
     explanation.served_by = Some((Arc::clone(listener), Arc::clone(rule)));
+
     let skips = |filter: &Filter| is_skipped(rule, filter, client);
-    explanation.protected_by = access_control::protected_without(listener, rule, found.is_preflight, skips);
-    let prefix_len = found.matched.prefix_len();
+    explanation.protected_by =
+        access_control::protected_without(listener, rule, rule_match.is_preflight, skips);
+
+    let prefix_len = rule_match.matched.prefix_len();
     let url = Url { authority: query.authority(), path: &query.path, matched_path, prefix_len };
     let mut filters = listener.filter_chain(rule, None).rule;
     filters.retain(|filter| !skips(filter));
     explanation.filters = filters.iter().map(|filter| url.view_in_rule(filter, Some(rule), query)).collect();
     explanation.skip_authentication = SkipView::new(rule, client);
+
     explanation.timeouts = timeouts(rule);
     explanation.retry = rule.retry.as_deref().map(retry);
     let policies = rule.options.iter().flat_map(|options| options.effective_policies());
     explanation.policies.extend(policies.map(|policy| PolicyView::new(policy)));
+
     match &rule.action {
         Action::Fail(failure) => {
             respond(explanation, failure.status, failure.reason.as_str(), &failure.message);
@@ -76,17 +85,20 @@ pub(super) fn record(
         },
         Action::Forward(forward) => {
             let primaries = forward.backends.iter().filter(|backend| !backend.is_fallback);
-            let total: u64 = primaries.map(|backend| u64::from(backend.weight)).sum();
-            let describe = |backend| {
+            let total_weight: u64 = primaries.map(|backend| u64::from(backend.weight)).sum();
+
+            let mut backends = Vec::with_capacity(forward.backends.len());
+            for backend in &forward.backends {
                 let chain = listener.filter_chain(rule, Some(backend));
-                view(model, &chain, backend, total, &url, query)
-            };
-            explanation.backends = forward.backends.iter().map(describe).collect();
+                backends.push(backend_view(model, &chain, backend, total_weight, &url, query));
+            }
+            explanation.backends = backends;
             explanation.outcome = Outcome::Forward;
             record_if_no_backend_serves(explanation);
         }
     }
-    if found.is_preflight {
+
+    if rule_match.is_preflight {
         record_preflight(query, rule, explanation);
     }
 }
@@ -99,29 +111,31 @@ fn record_redirect(status: u16, location: &[u8], explanation: &mut Explanation) 
 
 /// Describes an ExternalAuth filter for a request with this path.
 pub(super) fn view_of_auth(auth: &ExternalAuth, path: &str) -> FilterView {
-    FilterView::ExternalAuth {
-        object: Object::of(&auth.origin),
-        port: auth.port,
-        path: match &auth.protocol {
-            AuthProtocol::Http { path_prefix, .. } => {
-                let path_override =
-                    auth.options.as_ref().and_then(|options| options.path_override.as_deref());
-                Some(path_override.map_or_else(|| format!("{path_prefix}{path}"), str::to_owned))
+    let auth_path = match &auth.protocol {
+        AuthProtocol::Http { path_prefix, .. } => {
+            let path_override = auth.options.as_ref().and_then(|options| options.path_override.as_deref());
+            match path_override {
+                Some(path_override) => Some(path_override.to_owned()),
+                None => Some(format!("{path_prefix}{path}")),
             }
-            AuthProtocol::Grpc => None,
-        },
-    }
+        }
+        AuthProtocol::Grpc => None,
+    };
+    FilterView::ExternalAuth { object: Object::of(&auth.origin), port: auth.port, path: auth_path }
 }
 
 /// Records that the CORS filter responds instead of a backend.
 fn record_preflight(query: &RequestQuery, rule: &Rule, explanation: &mut Explanation) {
-    let allowed =
-        rule.cors().is_some_and(|cors| query.header("origin").is_some_and(|origin| cors.allows(origin)));
+    let allowed = match (rule.cors(), query.header("origin")) {
+        (Some(cors), Some(origin)) => cors.allows(origin),
+        _ => false,
+    };
     let message = if allowed { "the origin is allowed" } else { "the origin is not allowed" };
     respond(explanation, 200, Reason::Preflight.as_str(), message);
     explanation.backends.clear();
 }
 
+/// Records that the proxy responds itself, with a local reply.
 pub(super) fn respond(explanation: &mut Explanation, status: u16, reason: &'static str, message: &str) {
     explanation.outcome = Outcome::Respond;
     explanation.status = Some(status);
@@ -132,26 +146,30 @@ pub(super) fn respond(explanation: &mut Explanation, status: u16, reason: &'stat
 /// If no backend with a weight can serve, records the local reply of the one with the largest weight. Missing
 /// endpoints are transient, so that outcome remains `Forward`.
 pub(super) fn record_if_no_backend_serves(explanation: &mut Explanation) {
-    let weighted = || explanation.backends.iter().filter(|backend| backend.weight > 0);
-    if weighted().any(|backend| backend.status.is_none()) {
+    let weighted: Vec<&BackendView> =
+        explanation.backends.iter().filter(|backend| backend.weight > 0).collect();
+    // A backend has a status only if it cannot serve.
+    if weighted.iter().any(|backend| backend.status.is_none()) {
         return;
     }
-    let transient = [Reason::NoEndpoint, Reason::PickerFailed].map(|reason| Some(reason.as_str()));
-    let lacks_endpoints = weighted().any(|backend| transient.contains(&backend.reason));
-    let heaviest = weighted().rev().max_by_key(|backend| backend.weight).cloned();
+
+    let transient_reasons = [Some(Reason::NoEndpoint.as_str()), Some(Reason::PickerFailed.as_str())];
+    let lacks_endpoints = weighted.iter().any(|backend| transient_reasons.contains(&backend.reason));
+    // `max_by_key` returns the last of equals, so reversing gives the first.
+    let heaviest = weighted.into_iter().rev().max_by_key(|backend| backend.weight).cloned();
     if let Some(BackendView { status: Some(status), reason: Some(reason), message, .. }) = heaviest {
         respond(explanation, status, reason, &message.unwrap_or_default());
         explanation.outcome = if lacks_endpoints { Outcome::Forward } else { Outcome::Respond };
     }
 }
 
-/// Describes one backend: its share of the `total` weight, its endpoints, the host and path that it receives, and the
-/// local reply if it cannot serve.
-fn view(
+/// Describes one backend: its share of `total_weight`, its endpoints, the host and path that it receives, and the local
+/// reply if it cannot serve.
+fn backend_view(
     model: &Model,
     chain: &FilterChain<'_>,
     backend: &WeightedBackend,
-    total: u64,
+    total_weight: u64,
     url: &Url<'_>,
     query: &RequestQuery,
 ) -> BackendView {
@@ -159,43 +177,31 @@ fn view(
         Target::Cluster(key) => model.endpoints.get(&key.endpoints),
         Target::Fail(_) => None,
     };
-    let endpoints: Vec<EndpointView> =
-        endpoints.iter().flat_map(|endpoints| endpoint_views(endpoints, &query.locality)).collect();
-    let local_reply = match &backend.target {
-        Target::Fail(Failure { status, reason, message }) => {
-            Some((*status, reason.as_str(), message.as_ref().to_owned()))
-        }
-        Target::Cluster(key)
-            if model.clusters.get(key).is_some_and(|cluster| cluster.is_dynamic_resolver) =>
-        {
-            None
-        }
-        // The picker is called before an endpoint is needed.
-        Target::Cluster(_) => endpoint_picker::failure(model, backend).or_else(|| {
-            let has_endpoint = endpoints.iter().any(|endpoint| endpoint.used);
-            (!has_endpoint)
-                .then(|| (503, Reason::NoEndpoint.as_str(), "it has no available endpoint".to_owned()))
-        }),
+    let endpoints = endpoints.map(|endpoints| endpoint_views(endpoints, &query.locality)).unwrap_or_default();
+
+    let (status, reason, message) = match local_reply(model, backend, &endpoints) {
+        Some(reply) => (Some(reply.status), Some(reply.reason), Some(reply.message)),
+        None => (None, None, None),
     };
-    let (status, reason, message) = local_reply
-        .map_or((None, None, None), |(status, reason, message)| (Some(status), Some(reason), Some(message)));
     let (host, path) = url.forwarded(chain, query);
-    let filter_view = |filter: &&Filter| match filter {
+    let share = if backend.is_fallback {
+        0.0
+    } else {
+        f64::from(backend.weight) * 100.0 / (total_weight.max(1) as f64)
+    };
+    let filters = chain.backend.iter().map(|filter| match filter {
         Filter::EndpointPicker(picker) => FilterView::EndpointPicker(endpoint_picker::view_in(model, picker)),
         other => url.view(other, query),
-    };
+    });
+
     BackendView {
         object: Object::of(&backend.origin),
         port: backend.port,
         weight: backend.weight,
         fallback: backend.is_fallback,
         fallback_level: backend.fallback_level,
-        share: if backend.is_fallback {
-            0.0
-        } else {
-            f64::from(backend.weight) * 100.0 / (total.max(1) as f64)
-        },
-        filters: chain.backend.iter().map(filter_view).collect(),
+        share,
+        filters: filters.collect(),
         host,
         path,
         endpoints,
@@ -205,34 +211,71 @@ fn view(
     }
 }
 
+/// What the proxy responds in place of a backend that cannot serve.
+struct LocalReply {
+    status: u16,
+    reason: &'static str,
+    message: String,
+}
+
+/// The local reply to requests for a backend with these endpoints. `None` if the backend can serve.
+fn local_reply(model: &Model, backend: &WeightedBackend, endpoints: &[EndpointView]) -> Option<LocalReply> {
+    let cluster_key = match &backend.target {
+        Target::Cluster(key) => key,
+        Target::Fail(Failure { status, reason, message }) => {
+            let message = message.as_ref().to_owned();
+            return Some(LocalReply { status: *status, reason: reason.as_str(), message });
+        }
+    };
+
+    // A dynamic resolver finds its endpoint from the request.
+    if model.clusters.get(cluster_key).is_some_and(|cluster| cluster.is_dynamic_resolver) {
+        return None;
+    }
+    // The picker is called before an endpoint is needed.
+    if let Some((status, reason, message)) = endpoint_picker::failure(model, backend) {
+        return Some(LocalReply { status, reason, message });
+    }
+    if endpoints.iter().any(|endpoint| endpoint.used) {
+        return None;
+    }
+    let message = "it has no available endpoint".to_owned();
+    Some(LocalReply { status: 503, reason: Reason::NoEndpoint.as_str(), message })
+}
+
 /// The endpoints, and whether a proxy at this locality uses each.
 pub(super) fn endpoint_views(endpoints: &Endpoints, locality: &Locality) -> Vec<EndpointView> {
     let selection = Selection::of(endpoints, locality);
-    let view = |endpoint: &Endpoint| {
-        let used = selection.includes(endpoint, locality);
-        let (state, nearer) = match (endpoint.state, selection) {
-            (EndpointState::Draining, _) => ("draining", None),
-            (EndpointState::Ready, Selection::SameNode) => ("ready", Some(TopologyHint::Node)),
-            (EndpointState::Ready, Selection::SameZone) => ("ready", Some(TopologyHint::Zone)),
-            (EndpointState::Ready, _) => ("ready", None),
-        };
-        let address = endpoint.address.to_string();
-        let nearer = nearer.filter(|_| !used);
-        EndpointView {
-            address,
-            state,
-            used,
-            nearer,
-            ejected_for_seconds: None,
-            slow_start: false,
-            unhealthy: false,
-            consecutive_failures: None,
-        }
-    };
-    endpoints.endpoints.iter().map(view).collect()
+    endpoints.endpoints.iter().map(|endpoint| endpoint_view(endpoint, selection, locality)).collect()
 }
 
-/// Describes one filter for a request, apart from how its rule has matched.
+fn endpoint_view(endpoint: &Endpoint, selection: Selection, locality: &Locality) -> EndpointView {
+    let used = selection.includes(endpoint, locality);
+    let state = match endpoint.state {
+        EndpointState::Draining => "draining",
+        EndpointState::Ready => "ready",
+    };
+
+    // Topology-aware routing leaves a ready endpoint unused if others are nearer to the proxy.
+    let nearer = match (endpoint.state, selection) {
+        (EndpointState::Ready, Selection::SameNode) if !used => Some(TopologyHint::Node),
+        (EndpointState::Ready, Selection::SameZone) if !used => Some(TopologyHint::Zone),
+        _ => None,
+    };
+
+    EndpointView {
+        address: endpoint.address.to_string(),
+        state,
+        used,
+        nearer,
+        ejected_for_seconds: None,
+        slow_start: false,
+        unhealthy: false,
+        consecutive_failures: None,
+    }
+}
+
+/// Describes one filter for a request, without knowing which path prefix its rule has matched.
 pub(crate) fn filter_view(filter: &Filter, rule: Option<&Rule>, query: &RequestQuery) -> FilterView {
     let url =
         Url { authority: query.authority(), path: &query.path, matched_path: &query.path, prefix_len: None };
@@ -240,7 +283,7 @@ pub(crate) fn filter_view(filter: &Filter, rule: Option<&Rule>, query: &RequestQ
 }
 
 impl Url<'_> {
-    /// The key of a rate limit is a setting of its rule.
+    /// Describes a filter like `view`, and adds the key of a client rate limit, which is a setting of the rule.
     fn view_in_rule(&self, filter: &Filter, rule: Option<&Rule>, query: &RequestQuery) -> FilterView {
         if let (Filter::ClientRateLimit(limit), Some(rule)) = (filter, rule) {
             let extras = rule.parse_extras().ok();
@@ -250,6 +293,7 @@ impl Url<'_> {
         self.view(filter, query)
     }
 
+    /// Describes a filter. A rewrite is shown as what it does to this URL.
     fn view(&self, filter: &Filter, query: &RequestQuery) -> FilterView {
         match filter {
             Filter::RequestHeaders(modifier) => FilterView::RequestHeaderModifier(headers(modifier)),
@@ -313,30 +357,27 @@ impl Url<'_> {
     }
 
     fn rewrite_view(&self, rewrite: &RewriteUrl) -> FilterView {
-        FilterView::UrlRewrite {
-            host: rewrite.hostname.as_ref().map(|hostname| Change {
-                before: self.authority.to_owned(),
-                after: hostname.as_str().to_owned(),
-            }),
-            path: rewrite
-                .path
-                .as_ref()
-                .map(|change| Change { before: self.path.to_owned(), after: self.rewritten(change) }),
-        }
+        let host = rewrite.hostname.as_ref().map(|hostname| hostname.as_str().to_owned());
+        let path = rewrite.path.as_ref().map(|change| self.rewritten(change));
+        self.url_change_view(host, path)
     }
 
     fn dynamic_rewrite_view(&self, rewrite: &DynamicRewrite, query: &RequestQuery) -> FilterView {
+        self.url_change_view(self.dynamic_host(rewrite, query), self.dynamic_path(rewrite))
+    }
+
+    /// Describes a rewrite of this URL to a new host and path. `None` leaves that part as it is.
+    fn url_change_view(&self, new_host: Option<String>, new_path: Option<String>) -> FilterView {
         FilterView::UrlRewrite {
-            host: self
-                .dynamic_host(rewrite, query)
-                .map(|after| Change { before: self.authority.to_owned(), after }),
-            path: self.dynamic_path(rewrite).map(|after| Change { before: self.path.to_owned(), after }),
+            host: new_host.map(|after| Change { before: self.authority.to_owned(), after }),
+            path: new_path.map(|after| Change { before: self.path.to_owned(), after }),
         }
     }
 
     /// The host as sent, without the port.
     fn host(&self) -> &str {
         match self.authority.rsplit_once(':') {
+            // In `[::1]`, the last colon belongs to the address.
             Some((host, port)) if !port.ends_with(']') => host,
             _ => self.authority,
         }
@@ -349,15 +390,16 @@ impl Url<'_> {
     /// The host and path that a backend receives. Each rewrite applies to the original request, so the last one in
     /// the chain wins.
     fn forwarded(&self, chain: &FilterChain<'_>, query: &RequestQuery) -> (String, String) {
-        let filters = || chain.rule.iter().chain(&chain.backend).rev().copied();
-        let host = filters().find_map(|filter| match filter {
+        let last_to_first = || chain.rule.iter().chain(&chain.backend).rev().copied();
+        let host = last_to_first().find_map(|filter| match filter {
             Filter::DynamicRewrite(rewrite) => self.dynamic_host(rewrite, query),
             other => other.host().map(str::to_owned),
         });
-        let path = filters().find_map(|filter| match self.view(filter, query) {
+        let path = last_to_first().find_map(|filter| match self.view(filter, query) {
             FilterView::UrlRewrite { path, .. } => path.map(|change| change.after),
             _ => None,
         });
+
         (host.unwrap_or_else(|| self.authority.to_owned()), path.unwrap_or_else(|| self.path.to_owned()))
     }
 
@@ -376,6 +418,7 @@ impl Url<'_> {
         }
     }
 
+    /// The result of a regular expression substitution on the path, if it has one.
     fn substituted(&self, substitution: &Substitution) -> Option<String> {
         /// The default of the `head-bytes` limit.
         const MAX_BYTES: usize = 64 * 1024;
@@ -383,6 +426,7 @@ impl Url<'_> {
         Some(String::from_utf8_lossy(&result).into_owned())
     }
 
+    /// The Location header of a redirect.
     fn location(
         &self,
         redirect: &Redirect,
@@ -418,9 +462,10 @@ fn cors_view(cors: &Cors, query: &RequestQuery) -> CorsView {
     fn listed<T>(list: &ListOrWildcard<T>, text: impl Fn(&T) -> &str) -> Vec<String> {
         match list {
             ListOrWildcard::All => vec!["*".to_owned()],
-            ListOrWildcard::Only(list) => list.iter().map(|one| text(one).to_owned()).collect(),
+            ListOrWildcard::Only(list) => list.iter().map(|item| text(item).to_owned()).collect(),
         }
     }
+
     CorsView {
         allow_origins: match &cors.origins {
             Origins::Any => vec!["*".to_owned()],
@@ -440,19 +485,17 @@ fn cors_view(cors: &Cors, query: &RequestQuery) -> CorsView {
 }
 
 fn headers(modifier: &HeaderModifier) -> HeadersView {
-    let pairs = |pairs: &[(portcullis_model::HeaderName, portcullis_model::HeaderValue)]| {
-        let text =
-            |name: &str, bytes: &[u8]| credentials::shown(name, &String::from_utf8_lossy(bytes)).to_owned();
-        pairs
-            .iter()
-            .map(|(name, value)| (name.as_str().to_owned(), text(name.as_str(), value.as_bytes())))
-            .collect()
-    };
     HeadersView {
-        set: pairs(&modifier.set),
-        add: pairs(&modifier.add),
+        set: modifier.set.iter().map(shown_header).collect(),
+        add: modifier.add.iter().map(shown_header).collect(),
         remove: modifier.remove.iter().map(|name| name.as_str().to_owned()).collect(),
     }
+}
+
+/// The name and value of a header as text, with the value redacted if it is a credential.
+fn shown_header((name, value): &(HeaderName, HeaderValue)) -> (String, String) {
+    let value = String::from_utf8_lossy(value.as_bytes());
+    (name.as_str().to_owned(), credentials::shown(name.as_str(), &value).to_owned())
 }
 
 pub(crate) fn retry(retry: &Retry) -> RetryView {
@@ -464,7 +507,7 @@ pub(crate) fn retry(retry: &Retry) -> RetryView {
     }
 }
 
-/// `None` if it has no condition.
+/// Says when a request is sent again, such as `reset, 503 if idempotent`. `None` if the policy has no condition.
 fn resend(policy: &ResendPolicy) -> Option<String> {
     let mut conditions = Vec::new();
     if policy.after_reset {
@@ -474,14 +517,21 @@ fn resend(policy: &ResendPolicy) -> Option<String> {
         conditions.push("timeout".to_owned());
     }
     conditions.extend(policy.codes.iter().map(u16::to_string));
+    if conditions.is_empty() {
+        return None;
+    }
+
     let methods = if policy.any_method { "for any method" } else { "if idempotent" };
-    (!conditions.is_empty()).then(|| format!("{} {methods}", conditions.join(", ")))
+    Some(format!("{} {methods}", conditions.join(", ")))
 }
 
+/// The timeouts of a rule. `None` if it sets none.
 fn timeouts(rule: &Rule) -> Option<TimeoutsView> {
     let timeouts = rule.timeouts;
-    let some = timeouts.request.is_some() || timeouts.backend_request.is_some();
-    some.then(|| TimeoutsView {
+    if timeouts.request.is_none() && timeouts.backend_request.is_none() {
+        return None;
+    }
+    Some(TimeoutsView {
         request: timeouts.request.map(duration),
         backend_request: timeouts.backend_request.map(duration),
         until_response_head: rule.times_only_response_head(),

@@ -9,15 +9,16 @@ use super::preparation::Client;
 #[derive(Clone, Debug, Serialize)]
 #[serde(rename_all = "camelCase")]
 pub(crate) struct SkipView {
-    /// The fields of the SecurityPolicy that they skip.
+    /// The fields of the SecurityPolicy that these clients skip.
     fields: Vec<&'static str>,
-    /// `all clients`, or their networks.
+    /// `all clients`, or the networks of the clients.
     clients: String,
-    /// Whether the request is theirs. Its rule's `filters` then lack the skipped ones.
+    /// Whether the request comes from such a client. The explanation's `filters` then lack the skipped ones.
     applies: bool,
 }
 
 impl SkipView {
+    /// `None` if no client skips the rule's authentication.
     pub(super) fn new(rule: &Rule, client: Client) -> Option<SkipView> {
         let skip = authentication_skip(rule)?;
         Some(SkipView {
@@ -48,6 +49,7 @@ fn authentication_skip(rule: &Rule) -> Option<AuthenticationSkip> {
     rule.parse_extras().ok()?.authentication_skip
 }
 
+/// Whether `client` is among the clients that skip authentication.
 fn applies(skip: &AuthenticationSkip, client: Client) -> bool {
     match client {
         // A query without an address stands for a client from the internet.
@@ -57,6 +59,7 @@ fn applies(skip: &AuthenticationSkip, client: Client) -> bool {
     }
 }
 
+/// The SecurityPolicy fields that a skip covers, such as `basicAuth`.
 fn fields(skip: &AuthenticationSkip) -> Vec<&'static str> {
     skip.kinds().iter().map(|kind| if kind == FilterKind::Auth { "extAuth" } else { kind.name() }).collect()
 }

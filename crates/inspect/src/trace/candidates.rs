@@ -17,19 +17,19 @@ type HeaderRequest<'r> = Request<'r, [(HeaderName, HeaderValue)]>;
 #[derive(Clone, Debug, Serialize)]
 #[serde(rename_all = "camelCase")]
 pub struct Candidate {
-    /// Its route.
+    /// The rule's route.
     pub route: Object,
     /// The rule.
     pub rule: RuleView,
-    /// Its closest match.
+    /// The rule's match that came closest to the request.
     #[serde(rename = "match")]
     pub matched: MatchView,
-    /// Whether it matches the request.
+    /// Whether the rule matches the request.
     pub verdict: CandidateVerdict,
     /// What did not match (`path`, `method`, `header`, `queryParam`) or what decided (`kind`, `hostname`, `pathKind`,
     /// `pathLength`, `service`, `call`, `method`, `headers`, `queryParams`, `age`, `name`, `ruleOrder`, `matchOrder`).
     pub by: &'static str,
-    /// The same as a sentence.
+    /// The reason in `by`, as a sentence.
     pub detail: String,
     /// The rule that shadows this one for every request.
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -40,18 +40,18 @@ pub struct Candidate {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "lowercase")]
 pub enum CandidateVerdict {
-    /// It matches, but another rule has precedence.
+    /// The rule matches, but another rule has precedence.
     Lost,
-    /// It does not match.
+    /// The rule does not match.
     Unmatched,
 }
 
 /// A rule that shadows another.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 pub struct Shadow {
-    /// Its route.
+    /// The route of the shadowing rule.
     pub route: Object,
-    /// The rule.
+    /// The shadowing rule.
     pub rule: RuleView,
 }
 
@@ -59,7 +59,7 @@ pub struct Shadow {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "camelCase")]
 pub struct MatchView {
-    /// Its zero-based index in the rule's `matches`.
+    /// The zero-based index of the match in the rule's `matches`.
     pub index: usize,
     /// The route's hostname that matches; absent if the route has none.
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -97,23 +97,28 @@ pub(super) fn collect(
     request: &HeaderRequest<'_>,
 ) -> Vec<Candidate> {
     let winner = traced.matched.map(|matched| Arc::as_ptr(matched.entry()));
-    // A trace can have several entries for a rule. Keep the closest, in the order in which rules were first tried.
-    let mut rules: Vec<&Tried<'_, ()>> = Vec::new();
-    let mut indexes = std::collections::HashMap::new();
-    let is_written = |tried: &&Tried<'_, ()>| {
-        tried.entry.rule().path_rank().is_none_or(|rank| rank.source != PathSource::Implied)
-    };
-    for tried in
-        traced.tried.iter().filter(is_written).filter(|tried| winner != Some(Arc::as_ptr(tried.entry)))
-    {
-        let position = *indexes.entry(Arc::as_ptr(tried.entry)).or_insert(rules.len());
-        match rules.get_mut(position) {
-            Some(nearest) if nearness(tried) > nearness(nearest) => *nearest = tried,
+
+    // A trace can have several matches of a rule. Keep the closest, in the order in which rules were first tried.
+    let mut closest_matches: Vec<&Tried<'_, ()>> = Vec::new();
+    let mut positions = std::collections::HashMap::new();
+    for tried in &traced.tried {
+        let entry = Arc::as_ptr(tried.entry);
+        // An implied path is one that no Ingress lists.
+        let is_implied =
+            tried.entry.rule().path_rank().is_some_and(|rank| rank.source == PathSource::Implied);
+        if is_implied || winner == Some(entry) {
+            continue;
+        }
+
+        let position = *positions.entry(entry).or_insert(closest_matches.len());
+        match closest_matches.get_mut(position) {
+            Some(closest) if nearness(tried) > nearness(closest) => *closest = tried,
             Some(_) => {}
-            None => rules.push(tried),
+            None => closest_matches.push(tried),
         }
     }
-    rules.iter().filter_map(|tried| candidate(tried, shadows, request)).collect()
+
+    closest_matches.iter().filter_map(|tried| candidate(tried, shadows, request)).collect()
 }
 
 /// How close a match came; higher is closer.
@@ -128,9 +133,11 @@ fn nearness(tried: &Tried<'_, ()>) -> u8 {
     }
 }
 
+/// Describes a match that was tried, and why it was not selected. `None` for the match that won.
 fn candidate(tried: &Tried<'_, ()>, shadows: &[Shadowed], request: &HeaderRequest<'_>) -> Option<Candidate> {
     let rule = tried.entry.rule();
-    let matched = MatchView::of(rule, tried.match_index, tried.hostname)?;
+    let matched = MatchView::new(rule, tried.match_index, tried.hostname)?;
+
     let (verdict, by, detail) = match tried.verdict {
         Verdict::Won => return None,
         Verdict::Lost(criterion) => {
@@ -141,6 +148,7 @@ fn candidate(tried: &Tried<'_, ()>, shadows: &[Shadowed], request: &HeaderReques
             (CandidateVerdict::Unmatched, by, detail)
         }
     };
+
     let route = Object::of(&rule.id.route);
     let shadowed_by = shadowing_rule(rule, shadows);
     Some(Candidate { route, rule: RuleView::of(rule), matched, verdict, by, detail, shadowed_by })
@@ -149,11 +157,15 @@ fn candidate(tried: &Tried<'_, ()>, shadows: &[Shadowed], request: &HeaderReques
 /// The rule that shadows `rule`, if all of its matches are shadowed.
 fn shadowing_rule(rule: &Arc<Rule>, shadows: &[Shadowed]) -> Option<Shadow> {
     let shadowed_matches: Vec<_> = shadows.iter().filter(|shadow| Arc::ptr_eq(&shadow.rule, rule)).collect();
-    let by = &shadowed_matches.first()?.by;
-    let view = || Shadow { route: Object::of(&by.id.route), rule: RuleView::of(by) };
-    (shadowed_matches.len() == rule.matches.len()).then(view)
+    if shadowed_matches.len() != rule.matches.len() {
+        return None;
+    }
+
+    let shadowing = &shadowed_matches.first()?.by;
+    Some(Shadow { route: Object::of(&shadowing.id.route), rule: RuleView::of(shadowing) })
 }
 
+/// The value of `Candidate::by` for a match that lost on this criterion.
 fn criterion_name(criterion: Criterion) -> &'static str {
     match criterion {
         Criterion::Kind => "kind",
@@ -208,34 +220,37 @@ fn describe_mismatch(
         Mismatch::Method(want) => ("method", format!("method: want {want}, got {}", request.method)),
         Mismatch::Header(header) => {
             let name = header.name.as_str();
-            let values = request.headers.iter().filter(|(field, _)| field == &header.name);
+            let fields = request.headers.iter().filter(|(field, _)| field == &header.name);
             let values: Vec<_> =
-                values.map(|(_, value)| String::from_utf8_lossy(value.as_bytes()).into_owned()).collect();
+                fields.map(|(_, value)| String::from_utf8_lossy(value.as_bytes()).into_owned()).collect();
             let got = if values.is_empty() { "none".to_owned() } else { format!("{:?}", values.join(",")) };
             ("header", format!("header {name}: want {}, got {got}", expected_text(name, &header.value)))
         }
         Mismatch::Cookie(cookie) => {
             let headers = request.headers.iter().filter(|(name, _)| name.as_str() == "cookie");
-            let got = portcullis_routing::cookie(headers.map(|(_, value)| value.as_bytes()), &cookie.name);
-            let got = got.map_or("none".to_owned(), |got| format!("{:?}", String::from_utf8_lossy(got)));
-            (
-                "cookie",
-                format!(
-                    "cookie {}: want {}, got {got}",
-                    cookie.name,
-                    expected_text(&cookie.name, &cookie.value)
-                ),
-            )
+            let value = portcullis_routing::cookie(headers.map(|(_, value)| value.as_bytes()), &cookie.name);
+            let got = received_text(value);
+            let want = expected_text(&cookie.name, &cookie.value);
+            ("cookie", format!("cookie {}: want {want}, got {got}", cookie.name))
         }
         Mismatch::Query(query) => {
-            let got = request.parameter(&query.name);
-            let got = got.map_or("none".to_owned(), |got| format!("{:?}", String::from_utf8_lossy(&got)));
-            let (name, want) = (&query.name, expected_text(&query.name, &query.value));
+            let name = &query.name;
+            let got = received_text(request.parameter(name).as_deref());
+            let want = expected_text(name, &query.value);
             ("queryParam", format!("query parameter {name}: want {want}, got {got}"))
         }
     }
 }
 
+/// The value that a request has for a cookie or query parameter, in quotes, or `none`.
+fn received_text(value: Option<&[u8]>) -> String {
+    match value {
+        Some(bytes) => format!("{:?}", String::from_utf8_lossy(bytes)),
+        None => "none".to_owned(),
+    }
+}
+
+/// The value that a match expects for the header, cookie or query parameter `name`. Credentials are redacted.
 fn expected_text(name: &str, value: &ValueMatch) -> String {
     match value {
         ValueMatch::Exact(text) if credentials::is_credential(name, text) => credentials::REDACTED.to_owned(),
@@ -245,7 +260,8 @@ fn expected_text(name: &str, value: &ValueMatch) -> String {
 }
 
 impl MatchView {
-    pub(crate) fn of(rule: &Rule, index: usize, hostname: &HostPattern) -> Option<MatchView> {
+    /// Describes the match at `index` of a rule, reached through the route's `hostname`. `None` if there is no such match.
+    pub(crate) fn new(rule: &Rule, index: usize, hostname: &HostPattern) -> Option<MatchView> {
         let matched: &Match = rule.matches.get(index)?;
         let (kind, value) = match &matched.path {
             PathMatch::Exact(path) => ("Exact", path.as_ref().to_owned()),
@@ -254,11 +270,15 @@ impl MatchView {
             PathMatch::Regex(pattern) => ("RegularExpression", pattern.as_str().to_owned()),
             PathMatch::Call(call) => ("GRPCMethod", call.to_string()),
         };
-        let headers = matched.headers.iter().map(|header| ValueView::of(header.name.as_str(), &header.value));
-        let query = matched.query.iter().map(|query| ValueView::of(&query.name, &query.value));
+
+        let headers =
+            matched.headers.iter().map(|header| ValueView::new(header.name.as_str(), &header.value));
+        let query = matched.query.iter().map(|query| ValueView::new(&query.name, &query.value));
+        let hostname = if *hostname == HostPattern::Any { None } else { Some(hostname.to_string()) };
+
         Some(MatchView {
             index,
-            hostname: (*hostname != HostPattern::Any).then(|| hostname.to_string()),
+            hostname,
             path: ValueView { name: None, kind, value },
             method: matched.method.as_deref().map(str::to_owned),
             headers: headers.collect(),
@@ -268,7 +288,7 @@ impl MatchView {
 }
 
 impl ValueView {
-    fn of(name: &str, value: &ValueMatch) -> ValueView {
+    fn new(name: &str, value: &ValueMatch) -> ValueView {
         let (kind, value) = match value {
             ValueMatch::Exact(text) => ("Exact", text.as_ref()),
             ValueMatch::Regex(pattern) => ("RegularExpression", pattern.as_str()),
@@ -276,6 +296,7 @@ impl ValueView {
         ValueView { name: Some(name.to_owned()), kind, value: credentials::shown(name, value).to_owned() }
     }
 
+    /// The match in words, such as `prefix /api` or `version "2"`.
     pub(super) fn text(&self) -> String {
         let value = match self.kind {
             "PathPrefix" => format!("prefix {}", self.value),
@@ -284,6 +305,9 @@ impl ValueView {
             _ if self.name.is_some() => format!("{:?}", self.value),
             _ => format!("exactly {}", self.value),
         };
-        self.name.as_ref().map_or(value.clone(), |name| format!("{name} {value}"))
+        match &self.name {
+            Some(name) => format!("{name} {value}"),
+            None => value,
+        }
     }
 }

@@ -4,7 +4,7 @@ use portcullis_model::{EndpointPicker, Model, Reason, WeightedBackend};
 
 use super::explanation::{Object, PickerTls, PickerView};
 
-/// The picker without its TLS, which is a setting of its cluster.
+/// Describes a picker without its TLS, which is a setting of its cluster.
 pub(super) fn view(picker: &EndpointPicker) -> PickerView {
     PickerView {
         object: Object::of(&picker.origin),
@@ -14,7 +14,7 @@ pub(super) fn view(picker: &EndpointPicker) -> PickerView {
     }
 }
 
-/// The picker with the TLS that it has in a model.
+/// Describes a picker with the TLS that its cluster has in `model`.
 pub(super) fn view_in(model: &Model, picker: &EndpointPicker) -> PickerView {
     let tls = model.clusters.get(&picker.cluster).map(|cluster| PickerTls::of(cluster.tls.as_deref()));
     PickerView { tls, ..view(picker) }
@@ -23,11 +23,11 @@ pub(super) fn view_in(model: &Model, picker: &EndpointPicker) -> PickerView {
 /// The status, reason and message of the local reply if a backend needs a picker that has no endpoints.
 pub(super) fn failure(model: &Model, backend: &WeightedBackend) -> Option<(u16, &'static str, String)> {
     let picker = backend.required_picker()?;
-    let has_endpoints =
-        model.endpoints.get(&picker.cluster.endpoints).is_some_and(|all| !all.endpoints.is_empty());
-    if has_endpoints {
+    let picker_endpoints = model.endpoints.get(&picker.cluster.endpoints);
+    if picker_endpoints.is_some_and(|endpoints| !endpoints.endpoints.is_empty()) {
         return None;
     }
+
     let message = "its endpoint picker has no available endpoint".to_owned();
     Some((EndpointPicker::STATUS_ON_ERROR, Reason::PickerFailed.as_str(), message))
 }

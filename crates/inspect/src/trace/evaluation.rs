@@ -1,11 +1,11 @@
 //! Runs the filters of the matched rule, with the proxy's own code and in its order.
 //!
-//! A filter that needs only the request is run. The client is taken to pass those that check credentials or ask a service.
-//! Whatever else may change the result is recorded as [`Unjudged`].
+//! A filter that needs only the request is run. The client is taken to pass the filters that check credentials or ask a
+//! service. Whatever else may change the result is recorded as [`Unjudged`].
 //!
-//! Read in this order: `filters` (what is done for each filter), `host` (the proxy that filters see), `unknown_inputs` (the
-//! values that are not known), `snippets` and `authorization` (their parts that need none of those), and `response` (what
-//! follows the chain).
+//! Read in this order: `filters` (what is done for each filter), `host` (the proxy that filters see), `unknown_inputs`
+//! (the values that are not known), `snippets` and `authorization` (the parts of those filters that need no unknown
+//! value), and `response` (what follows the chain).
 
 mod authorization;
 mod filters;
@@ -40,7 +40,7 @@ pub(super) struct Arrival<'t> {
     pub(super) options: &'t ClientOptions,
     pub(super) query: &'t RequestQuery,
     pub(super) source: &'t QuerySource<'t>,
-    /// The forwarding headers that it came with.
+    /// The forwarding headers that the request came with.
     pub(super) received: &'t Fields,
 }
 
@@ -51,33 +51,31 @@ struct Evaluation<'t> {
     active: ActiveFilters,
     registry: StateRegistry,
     unknown: UnknownInputs,
-    /// Those of the snippets that have been compiled.
+    /// The markers in the snippets compiled so far, which show whether the request reaches a part that cannot be judged.
     markers: Vec<Marker>,
     unjudged: Vec<Unjudged>,
     /// The filters that the request has met, in order.
     met: Vec<&'t Filter>,
-    /// Whether a protection has set one of the granted headers.
+    /// Whether a protection has set one of the headers that the query assumes it to set (`--granted`).
     uses_granted: bool,
 }
 
 /// How a request leaves the chain of a rule.
 enum ChainEnd<'t> {
     Passed,
-    /// A filter has ended it.
+    /// A filter has ended the request.
     Stopped(Stop),
-    /// It now belongs to another rule.
+    /// A filter has changed the request so that it matches another rule.
     Moved(RuleMatch<'t>),
 }
 
-/// What may change which rule takes a request.
+/// The things that cannot be judged and may change which rule takes a request.
 pub(super) fn before_matching(arrival: Arrival<'_>) -> Vec<Unjudged> {
     let listener = arrival.table.listener();
     let mut unjudged = UnknownInputs::of_early_headers(arrival.options).read_by_matches(listener);
-    let changes_routing = |type_url: &str| {
-        [".Listener", ".RouteConfiguration"].iter().any(|resource| type_url.ends_with(resource))
-    };
+
     for policy in &listener.tuning.patches {
-        if policy.patches.iter().any(|patch| changes_routing(&patch.type_url)) {
+        if policy.patches.iter().any(|patch| can_change_routing(&patch.type_url)) {
             let message = format!("{} changes Envoy's listeners or routes", policy.origin);
             unjudged.push(Unjudged::new(Cause::Patches, Scope::Rule, message));
         }
@@ -85,7 +83,13 @@ pub(super) fn before_matching(arrival: Arrival<'_>) -> Vec<Unjudged> {
     unjudged
 }
 
-/// Records what the filters and the action of a rule do, and those of the rule that they move the request to.
+/// Whether a patch to the xDS resources of this type can change which rule takes a request.
+fn can_change_routing(type_url: &str) -> bool {
+    type_url.ends_with(".Listener") || type_url.ends_with(".RouteConfiguration")
+}
+
+/// Records what the filters and the action of the rule `first` do. If a filter moves the request to another rule, the
+/// filters and the action of that rule are recorded too.
 pub(super) fn record<'t>(
     model: &Model,
     arrival: Arrival<'t>,
@@ -96,6 +100,7 @@ pub(super) fn record<'t>(
     let mut matched_path = evaluation.host.path();
     let mut earlier_protections = BTreeSet::new();
     let mut chain_start = 0;
+
     let mut end = match evaluation.pass_listener_filters() {
         Ok(()) => evaluation.run_chain(&[]),
         Err(stop) => ChainEnd::Stopped(stop),
@@ -107,16 +112,19 @@ pub(super) fn record<'t>(
         chain_start = evaluation.met.len();
         end = evaluation.continue_in(second);
     }
+
     let stop = match end {
         ChainEnd::Passed => None,
         ChainEnd::Stopped(stop) => Some(stop),
         // A request may move only once.
         ChainEnd::Moved(_) => Some(Stop::Error { status: 500, reason: Reason::RouteRecomputation }),
     };
+
     let rule = evaluation.host.rule.rule();
     if stop.is_none() && !rule.backends().is_empty() {
         apply_forwarded_host(rule, arrival.received, evaluation.host.request());
     }
+
     let query = evaluation.host.query();
     let client = evaluation.host.client;
     if client != arrival.source.client {
@@ -125,6 +133,7 @@ pub(super) fn record<'t>(
             Client::Behind(_) | Client::Unspecified => None,
         };
     }
+
     action::record(
         model,
         arrival.table.listener(),
@@ -134,6 +143,7 @@ pub(super) fn record<'t>(
         client,
         explanation,
     );
+
     // The later protections do not cover what a filter serves before them. An error serves nothing.
     if matches!(&stop, Some(Stop::Reply(reply)) if response::is_served(reply)) {
         explanation.protected_by = evaluation.protections_met_since(chain_start);
@@ -141,6 +151,7 @@ pub(super) fn record<'t>(
     if let Some(protections) = &mut explanation.protected_by {
         protections.append(&mut earlier_protections);
     }
+
     if stop.is_none() {
         evaluation.check_circuit_breakers(model);
     }
@@ -164,7 +175,7 @@ impl<'t> Evaluation<'t> {
         })
     }
 
-    /// The others reject requests only under load.
+    /// Notes each backend whose circuit breaker has a limit of 0. Other limits reject requests only under load.
     fn check_circuit_breakers(&mut self, model: &Model) {
         for backend in self.host.rule.rule().backends().iter().filter(|backend| backend.weight > 0) {
             let cluster = backend.cluster().and_then(|key| model.clusters.get(key));
@@ -180,6 +191,8 @@ impl<'t> Evaluation<'t> {
         self.arrival.table.listener()
     }
 
+    /// The scope in which a filter is compiled.
+    ///
     /// Filters are compiled one by one and without their rule, so that no chain gets the filters that a listener implies.
     fn scope(&self) -> ChainScope<'_> {
         ChainScope { registry: &self.registry, listener: self.listener(), rule: None }
@@ -194,6 +207,7 @@ impl<'t> Evaluation<'t> {
         let rule = self.host.rule.rule();
         self.host.detect_rule_client();
         self.check_upgrade(rule);
+
         if let Some(forwarding) = rule.forwarding() {
             let Arrival { options, source, received, .. } = self.arrival;
             apply_forwarding(
@@ -204,6 +218,7 @@ impl<'t> Evaluation<'t> {
                 &mut self.host.request().fields,
             );
         }
+
         for filter in self.listener().filter_chain(rule, None).rule {
             if passed.contains(&filter) {
                 continue;
@@ -212,27 +227,31 @@ impl<'t> Evaluation<'t> {
                 self.skip(filter);
                 continue;
             }
+
             self.met.push(filter);
             let result = self.apply(filter).and_then(|()| self.host.has_route_changed());
             if let Err(stop) = result {
                 return ChainEnd::Stopped(stop);
             }
-            if let Some(other) = self.host.take_new_rule() {
-                return ChainEnd::Moved(other);
+            if let Some(new_rule) = self.host.take_new_rule() {
+                return ChainEnd::Moved(new_rule);
             }
         }
         ChainEnd::Passed
     }
 
-    /// As in the proxy, filters run only once if the first rule has `recomputeRoute`, and otherwise again.
-    fn continue_in(&mut self, other: RuleMatch<'t>) -> ChainEnd<'t> {
+    /// Runs the chain of the rule that the request has moved to.
+    ///
+    /// As in the proxy, a filter of both rules runs only once if the first rule has `recomputeRoute`, and otherwise again.
+    fn continue_in(&mut self, new_rule: RuleMatch<'t>) -> ChainEnd<'t> {
         let recomputes_route = self.host.rule.rule().filters.iter().any(Filter::recomputes_route);
         let passed = if recomputes_route { self.met.clone() } else { Vec::new() };
-        self.host.rule = other;
+        self.host.rule = new_rule;
         self.run_chain(&passed)
     }
 
-    /// The protections among the filters that the request has met in the current rule, which start at this index.
+    /// The protections among the filters that the request has met in the current rule, which begin at the index `start` of
+    /// `met`. `None` if the rule lets no request pass.
     fn protections_met_since(&self, start: usize) -> Option<BTreeSet<Origin>> {
         let filters = self.met.iter().skip(start).copied().cloned().collect();
         let rule = Rule { filters, ..Rule::clone(self.host.rule.rule()) };
@@ -240,7 +259,7 @@ impl<'t> Evaluation<'t> {
         access_control::protected_without(self.listener(), &rule, self.host.rule.is_preflight, |_| false)
     }
 
-    /// The proxy decides this outside the chain.
+    /// Notes that the rule may refuse a CONNECT request or an upgrade, which the proxy decides outside the chain.
     fn check_upgrade(&mut self, rule: &Rule) {
         let lists_upgrades = rule.options.as_ref().is_some_and(|options| options.upgrades.is_some());
         let restricts_upgrades = lists_upgrades || rule.filter_kinds().contains(FilterKind::RequestBuffer);
@@ -251,13 +270,16 @@ impl<'t> Evaluation<'t> {
         }
     }
 
+    /// Adds everything that could not be judged to the explanation, without repetitions.
     fn record_unjudged(mut self, explanation: &mut Explanation) {
         if self.host.has_matched_again {
             self.unjudged.extend(self.unknown.read_by_matches(self.arrival.table.listener()));
         }
+
         let metadata = self.host.metadata();
         let reached = self.markers.iter().filter(|marker| marker.is_reached(&metadata));
         self.unjudged.extend(reached.flat_map(Marker::unjudged));
+
         for unjudged in self.unjudged {
             if !explanation.unjudged.contains(&unjudged) {
                 explanation.unjudged.push(unjudged);

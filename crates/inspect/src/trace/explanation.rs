@@ -671,7 +671,7 @@ impl Explanation {
         let rule = matched.entry().rule();
         self.route = Some(Object::of(&rule.id.route));
         self.rule = Some(RuleView::of(rule));
-        self.matched = MatchView::of(rule, matched.match_index(), matched.hostname());
+        self.matched = MatchView::new(rule, matched.match_index(), matched.hostname());
     }
 }
 
