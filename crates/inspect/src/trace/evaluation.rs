@@ -72,7 +72,7 @@ enum ChainEnd<'t> {
 /// The things that cannot be judged and may change which rule takes a request.
 pub(super) fn before_matching(arrival: Arrival<'_>) -> Vec<Unjudged> {
     let listener = arrival.table.listener();
-    let mut unjudged = UnknownInputs::of_early_headers(arrival.options).read_by_matches(listener);
+    let mut unjudged = UnknownInputs::from_early_headers(arrival.options).read_by_matches(listener);
 
     for policy in &listener.tuning.patches {
         if policy.patches.iter().any(|patch| can_change_routing(&patch.type_url)) {

@@ -9,12 +9,13 @@ use portcullis_model::{AuthorizationAction, AuthorizationRule, AuthorizationRule
 use super::unknown_inputs::UnknownInputs;
 use crate::trace::query::RequestQuery;
 
-/// Where the client is taken to be. The databases are on the proxy's file system.
+/// Where the client is taken to be, for rules on its geographic location. The real location is not known, since the
+/// GeoIP databases are on the proxy's file system.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(super) enum Location {
     /// In the locations of all Allow rules, and of no Deny rule.
     Best,
-    /// The reverse.
+    /// In the locations of all Deny rules, and of no Allow rule.
     Worst,
 }
 
@@ -25,43 +26,64 @@ pub(super) struct KnownConditions<'e> {
 }
 
 impl KnownConditions<'_> {
-    /// Rules with the same decision, and only known conditions.
+    /// Reduces authorization rules to the conditions that the query decides, for a client in `location`.
     pub(super) fn rules(&self, config: &AuthorizationRules, location: Location) -> AuthorizationRules {
         let rules = config.rules.iter().filter_map(|rule| self.rule(rule, location)).collect();
         AuthorizationRules { rules, default_action: config.default_action, ..AuthorizationRules::default() }
     }
 
-    /// `None` if it is taken not to match.
+    /// A rule without the conditions that the query leaves open. `None` if the rule is taken not to match.
     fn rule(&self, rule: &AuthorizationRule, location: Location) -> Option<AuthorizationRule> {
         let allows = rule.action == AuthorizationAction::Allow;
-        let is_in_locations = allows == (location == Location::Best);
+        let is_in_locations = match location {
+            Location::Best => allows,
+            Location::Worst => !allows,
+        };
         if !rule.locations.is_empty() && !is_in_locations {
             return None;
         }
-        let anywhere = AuthorizationRule { locations: Vec::new(), ..rule.clone() };
-        let mut known = AuthorizationRule { jwt: None, ..anywhere.clone() };
-        known.client_networks.take_if(|_| self.query.peer.is_none());
-        known.headers.retain(|header| self.knows_header(header.name.as_str()));
-        known.cel.take_if(|expression| !self.knows_expression(expression));
-        (allows || known == anywhere).then_some(known)
+
+        let without_locations = AuthorizationRule { locations: Vec::new(), ..rule.clone() };
+        let mut reduced = AuthorizationRule { jwt: None, ..without_locations.clone() };
+        if self.query.peer.is_none() {
+            reduced.client_networks = None;
+        }
+        reduced.headers.retain(|header| self.knows_header(header.name.as_str()));
+        if reduced.cel.as_ref().is_some_and(|expression| !self.knows_expression(expression)) {
+            reduced.cel = None;
+        }
+
+        // An open condition is taken to hold in an Allow rule, and to fail in a Deny rule.
+        let has_open_condition = reduced != without_locations;
+        if has_open_condition && !allows {
+            return None;
+        }
+        Some(reduced)
     }
 
-    /// A query with an address is a whole request. One without may leave out the header that lets a client pass.
+    /// Whether the query decides the value of a header, or that it is absent.
+    ///
+    /// A query with a client address is a whole request. One without may leave out the header that lets a client pass.
     fn knows_header(&self, name: &str) -> bool {
         let is_pseudo_header = name.starts_with(':');
         let is_given = self.query.peer.is_some() || is_pseudo_header || self.query.header(name).is_some();
-        is_given && self.unknown.of_header(name).is_empty()
+        is_given && self.unknown.header_causes(name).is_empty()
     }
 
+    /// Whether the query decides everything that a CEL expression reads. False if the expression does not compile.
     fn knows_expression(&self, expression: &CelCondition) -> bool {
-        let knows = |attribute: &Attribute| match attribute {
+        let Ok(condition) = expression.compiled() else { return false };
+        condition.attributes().all(|attribute| self.knows_attribute(attribute))
+    }
+
+    fn knows_attribute(&self, attribute: &Attribute) -> bool {
+        match attribute {
             Attribute::RequestHeader(name) => self.knows_header(name),
             Attribute::SourceAddress => self.query.peer.is_some(),
             Attribute::UrlPath | Attribute::Query | Attribute::DestinationPort | Attribute::ServerName => {
                 true
             }
             _ => false,
-        };
-        expression.compiled().is_ok_and(|condition| condition.attributes().all(knows))
+        }
     }
 }

@@ -1,4 +1,5 @@
-//! The proxy as the filters see it during an evaluation: it has the request's head and the routing table, and does no I/O.
+//! The proxy as the filters see it during an evaluation. It has the request's head and the routing table, and does no
+//! I/O.
 
 use std::net::{IpAddr, Ipv4Addr, SocketAddr};
 use std::sync::Arc;
@@ -24,19 +25,23 @@ use crate::trace::preparation::Client;
 use crate::trace::query::RequestQuery;
 use crate::trace::scheme_name;
 
-/// For what only a filter that is never run would ask for.
+/// The error of the operations that need I/O. Only filters that the evaluation never runs ask for them.
 const UNAVAILABLE: Stop = Stop::Error { status: 500, reason: Reason::Internal };
 /// Stands for an address that is not known. No condition that reads it is evaluated.
 const NO_ADDRESS: IpAddr = IpAddr::V4(Ipv4Addr::UNSPECIFIED);
 
+/// The `Host` that filters run in during an evaluation.
 pub(super) struct SimulatedHost<'t> {
     arrival: Arrival<'t>,
     /// The rule whose filters run.
     pub(super) rule: RuleMatch<'t>,
     /// The client, as that rule detects it.
     pub(super) client: Client,
+    /// Whether route matching has run again after a filter.
     pub(super) has_matched_again: bool,
+    /// Whether a filter has asked for route matching to run again, and that is still to do.
     is_route_stale: bool,
+    /// The rule that the request has moved to, until the evaluation takes it.
     new_rule: Option<RuleMatch<'t>>,
     head: RequestHead,
     metadata: DynamicMetadata,
@@ -62,6 +67,8 @@ impl<'t> SimulatedHost<'t> {
         })
     }
 
+    /// Sets `client` to the client that the current rule detects.
+    ///
     /// As in the proxy, a client that an earlier rule's header has named does not count in the current rule.
     pub(super) fn detect_rule_client(&mut self) {
         let source = self.arrival.source;
@@ -89,7 +96,7 @@ impl<'t> SimulatedHost<'t> {
         self.new_rule.take()
     }
 
-    /// A query has no body, but may declare its length. `limit` is in bytes.
+    /// Rejects the request if its body exceeds `limit` bytes. A query has no body, but may declare its length.
     pub(super) fn check_body_length(&self, limit: u64) -> Result<(), Stop> {
         match self.head.framing() {
             Framing::Length(length) if length > limit => {
@@ -99,14 +106,17 @@ impl<'t> SimulatedHost<'t> {
         }
     }
 
-    /// `None` if the request still has the same match.
+    /// Matches the request as the filters have left it. `None` if it still has the same match.
     fn match_again(&self) -> Result<Option<RuleMatch<'t>>, Stop> {
-        let found = matching::find(self.arrival.table, &self.query(), |_| {})
-            .map_err(|rejection| Stop::Error { status: 400, reason: rejection.reason })?
-            .ok_or(Stop::Error { status: 404, reason: Reason::NoRule })?;
-        let is_same = Arc::ptr_eq(found.matched.entry(), self.rule.matched.entry())
-            && found.matched.prefix_len() == self.rule.matched.prefix_len();
-        Ok(if is_same { None } else { Some(found) })
+        let new_match = match matching::find(self.arrival.table, &self.query(), |_| {}) {
+            Ok(Some(new_match)) => new_match,
+            Ok(None) => return Err(Stop::Error { status: 404, reason: Reason::NoRule }),
+            Err(rejection) => return Err(Stop::Error { status: 400, reason: rejection.reason }),
+        };
+
+        let is_same = Arc::ptr_eq(new_match.matched.entry(), self.rule.matched.entry())
+            && new_match.matched.prefix_len() == self.rule.matched.prefix_len();
+        Ok(if is_same { None } else { Some(new_match) })
     }
 }
 
@@ -131,6 +141,7 @@ impl Formatter for SimulatedHost<'_> {
             received: 0,
             sent: 0,
         };
+
         let connection = self.connection();
         let request = InFlightRequest {
             entry,
@@ -171,7 +182,7 @@ impl Host for SimulatedHost<'_> {
             port: query.port,
             peer: SocketAddr::new(query.peer.unwrap_or(NO_ADDRESS), 0),
             is_tls,
-            server_name: query.server_name().filter(|_| is_tls),
+            server_name: if is_tls { query.server_name() } else { None },
             is_mutual_tls: false,
         }
     }
@@ -204,7 +215,7 @@ impl Host for SimulatedHost<'_> {
         false
     }
 
-    /// Only a share of 100% samples this number.
+    /// Always the largest number, which only a share of 100% samples. So nothing that is left to chance happens.
     fn random(&self) -> u64 {
         u64::MAX
     }

@@ -1,4 +1,5 @@
-//! What follows the request hooks: the router's step, and the way of a local reply through the response hooks.
+//! What follows the request hooks of the filters: the router's step, which applies header modifiers and rewrites, and
+//! the way of a local reply through the response hooks.
 
 use std::task::{Context, Poll, Waker};
 
@@ -10,6 +11,7 @@ use portcullis_model::{
 };
 
 use super::Evaluation;
+use super::unknown_inputs::Causes;
 use crate::trace::action;
 use crate::trace::explanation::{BackendView, Explanation, Outcome};
 use crate::trace::unjudged::{Cause, Scope, Unjudged};
@@ -20,12 +22,12 @@ pub(super) fn is_served(reply: &LocalReply) -> bool {
 }
 
 impl Evaluation<'_> {
-    /// Corrects the outcome of the rule's action by what the filters do. `stop` is how one of them ended the request.
+    /// Corrects the outcome of the rule's action by what the filters do. `stop` is how a filter ended the request, if any.
     pub(super) fn record_response(&mut self, stop: Option<Stop>, explanation: &mut Explanation) {
-        let router = self.router();
-        let router = router.as_ref().map(Chain::router);
+        let router_chain = self.router_chain();
+        let router = router_chain.as_ref().map(Chain::router);
         match stop {
-            // The action has recorded it, with more detail.
+            // The action has recorded the response to a preflight request, with more detail.
             Some(stop) if stop.reason() == Reason::Preflight => {}
             Some(stop) => {
                 let message = stop_message(stop.reason(), self.met.last().map(|filter| filter.kind()));
@@ -38,22 +40,28 @@ impl Evaluation<'_> {
                 }
             }
         }
-        if let Some(status) = explanation.status.filter(|_| explanation.outcome != Outcome::Forward) {
+
+        // Only the response of the proxy itself is known, and not that of a backend.
+        if explanation.outcome != Outcome::Forward
+            && let Some(status) = explanation.status
+        {
             self.check_replacements(status);
             self.run_response_hooks(status, explanation);
         }
     }
 
-    /// The chain of the rule's header modifiers and rewrites.
-    fn router(&self) -> Option<Chain> {
+    /// The chain of the rule's header modifiers and rewrites. `None` if they do not compile.
+    fn router_chain(&self) -> Option<Chain> {
         use FilterKind::{DynamicRewrite, RequestHeaders, ResponseHeaders, Rewrite};
-        let is_modifier = |filter: &&Filter| {
+
+        let filters = self.host.rule.rule().filters.iter();
+        let modifiers = filters.filter(|filter| {
             matches!(filter.kind(), RequestHeaders | ResponseHeaders | Rewrite | DynamicRewrite)
-        };
-        let modifiers = self.host.rule.rule().filters.iter().filter(is_modifier);
+        });
         Chain::new(modifiers, self.scope(), &RuleExtras::default()).ok()
     }
 
+    /// Corrects the recorded action by the router's step, for a request that has passed all filters.
     fn record_action(&mut self, router: Option<&RouterStep>, explanation: &mut Explanation) {
         match &self.host.rule.rule().action {
             Action::Forward(forward) => {
@@ -67,14 +75,18 @@ impl Evaluation<'_> {
             Action::Redirect(_) => {}
             Action::Fail(_) => return,
         }
-        if let Some((router, status)) = router.zip(explanation.status) {
+
+        // A response header modifier may change the Location of a redirect.
+        if let Some(router) = router
+            && let Some(status) = explanation.status
+        {
             let mut head = response_head(status, explanation);
             router.on_response(&mut head);
             explanation.location = location(status, &head.fields);
         }
     }
 
-    /// Has the router apply the rewrites that depend on the request.
+    /// Has the router apply the rewrites that depend on the request, and updates the backend's `view` with the result.
     fn rewrite_for(
         &mut self,
         backend: &WeightedBackend,
@@ -82,16 +94,18 @@ impl Evaluation<'_> {
         view: &mut BackendView,
     ) {
         let filters = self.host.rule.rule().filters.iter().chain(&backend.filters);
-        let rewrites = filters.filter_map(|filter| match filter {
-            Filter::DynamicRewrite(rewrite) => Some(rewrite),
-            _ => None,
-        });
-        let rewrites: Vec<_> = rewrites.collect();
+        let mut rewrites = Vec::new();
+        for filter in filters {
+            if let Filter::DynamicRewrite(rewrite) = filter {
+                rewrites.push(rewrite);
+            }
+        }
         if rewrites.is_empty() || view.is_invalid() {
             return;
         }
-        let own = Chain::for_backend(&backend.filters).ok();
-        let steps = [router, own.as_ref().map(Chain::router)];
+
+        let backend_chain = Chain::for_backend(&backend.filters).ok();
+        let steps = [router, backend_chain.as_ref().map(Chain::router)];
         let mut head = self.host.request().clone();
         if let Err(error) = RouterStep::on_request(steps, &mut head, self.host.rule.matched.prefix_len()) {
             view.status = Some(400);
@@ -99,15 +113,16 @@ impl Evaluation<'_> {
             view.message = Some(error.to_string());
             return;
         }
+
         // The view keeps a query that the rewrite adds.
         if !view.path.contains('?') {
             view.path = String::from_utf8_lossy(head.path()).into_owned();
         }
+
         for source in rewrites.iter().filter_map(|rewrite| rewrite.host.as_ref()) {
             if let HostSource::Header(name) = source {
-                let causes = self.unknown.of_header(name.as_str()).into_iter();
-                self.unjudged
-                    .extend(causes.map(|cause| Unjudged::unknown_input("the rewrite", cause, Scope::Target)));
+                let causes = self.unknown.header_causes(name.as_str());
+                self.note_unknown_input("the rewrite", causes, Scope::Target);
             }
             if *source != HostSource::Endpoint {
                 view.host = String::from_utf8_lossy(head.authority().unwrap_or_default()).into_owned();
@@ -115,16 +130,25 @@ impl Evaluation<'_> {
         }
     }
 
-    /// Where a direct response redirects to, as the `return` of a snippet may.
+    /// Notes that `reader` depends on a value that is unknown, once for each of the `causes`.
+    fn note_unknown_input(&mut self, reader: &'static str, causes: Causes, scope: Scope) {
+        for cause in causes {
+            self.unjudged.push(Unjudged::unknown_input(reader, cause, scope));
+        }
+    }
+
+    /// Where a direct response redirects to, as the `return` of a snippet may. `None` if it is no redirect.
     fn location_of(&mut self, response: &CustomResponse) -> Option<String> {
         let reply = CompiledResponse::compile(response).ok()?.direct_reply(&self.host);
+
         let headers = &response.headers;
-        let all = headers.add.iter().chain(&headers.set).chain(&headers.add_if_absent);
-        for (_, format) in all.filter(|(name, _)| name.as_str() == "location") {
-            let causes = self.unknown.of_format(format).into_iter();
-            self.unjudged
-                .extend(causes.map(|cause| Unjudged::unknown_input("the Location", cause, Scope::Location)));
+        for (name, format) in headers.add.iter().chain(&headers.set).chain(&headers.add_if_absent) {
+            if name.as_str() == "location" {
+                let causes = self.unknown.format_causes(format);
+                self.note_unknown_input("the Location", causes, Scope::Location);
+            }
         }
+
         location(reply.status, &reply.headers)
     }
 
@@ -151,25 +175,24 @@ impl Evaluation<'_> {
             }
             Stop::Redirect(_) | Stop::ClientFailed => {
                 let message = "a response override replaces the response with that of another URL";
-                return self.cannot_judge(Cause::ErrorPages, Scope::Response, message);
+                self.cannot_judge(Cause::ErrorPages, Scope::Response, message);
+                return;
             }
         }
         explanation.backends.clear();
     }
 
-    /// Notes the replacements of a response with this status that the hooks cannot decide here.
+    /// Notes the error pages and response overrides that may replace a response with this status, where running the
+    /// response hooks offline cannot tell the result.
     fn check_replacements(&mut self, status: u16) {
-        let depends_on_headers = |rule: &OverrideRule| {
-            let has_status =
-                rule.statuses.is_empty() || rule.statuses.iter().any(|range| range.contains(&status));
-            has_status && rule.source != ResponseSource::Backend && !rule.headers.is_empty()
-        };
         for filter in &self.met {
             let message = match filter {
                 Filter::ErrorPages(pages) if matches!(pages.page(status), Some(ErrorPage::Service(..))) => {
                     format!("the service for error pages replaces the {status}")
                 }
-                Filter::ResponseOverride(config) if config.rules.iter().any(depends_on_headers) => {
+                Filter::ResponseOverride(config)
+                    if config.rules.iter().any(|rule| depends_on_headers(rule, status)) =>
+                {
                     format!("a response override may replace the {status}, depending on its headers")
                 }
                 _ => continue,
@@ -178,6 +201,7 @@ impl Evaluation<'_> {
         }
     }
 
+    /// Passes the recorded local reply through the response hooks of the filters that have run, and records the result.
     fn run_response_hooks(&mut self, status: u16, explanation: &mut Explanation) {
         let mut head = response_head(status, explanation);
         let reason = recorded_reason(explanation);
@@ -187,6 +211,7 @@ impl Evaluation<'_> {
             formatter: &self.host,
             request_headers: self.host.request_headers(),
         };
+
         let mut task = Context::from_waker(Waker::noop());
         match self.active.poll_response_head(&mut task, &mut head, &mut Framing::None, context) {
             Poll::Ready(Err(stop)) => {
@@ -198,6 +223,11 @@ impl Evaluation<'_> {
     }
 }
 
+/// Whether it depends on the headers of a local reply with this status if a response override replaces the reply.
+fn depends_on_headers(rule: &OverrideRule, status: u16) -> bool {
+    let has_status = rule.statuses.is_empty() || rule.statuses.iter().any(|range| range.contains(&status));
+    has_status && rule.source != ResponseSource::Backend && !rule.headers.is_empty()
+}
 /// The head of the local reply that has been recorded.
 fn response_head(status: u16, explanation: &Explanation) -> ResponseHead {
     let mut head = ResponseHead::new();
@@ -211,15 +241,18 @@ fn response_head(status: u16, explanation: &Explanation) -> ResponseHead {
     head
 }
 
-/// Of all local replies, only a redirect is recorded without a reason.
+/// The reason of the local reply that has been recorded. Only a redirect is recorded without one.
 fn recorded_reason(explanation: &Explanation) -> Reason {
-    let is_recorded = |reason: &Reason| Some(reason.as_str()) == explanation.reason;
-    Reason::ALL.iter().copied().find(is_recorded).unwrap_or(Reason::Redirect)
+    let recorded = Reason::ALL.iter().copied().find(|reason| Some(reason.as_str()) == explanation.reason);
+    recorded.unwrap_or(Reason::Redirect)
 }
 
 /// The target of a redirect. `None` for another response.
 fn location(status: u16, headers: &Fields) -> Option<String> {
-    let location = headers.known_value(Known::Location).filter(|_| (300..400).contains(&status))?;
+    if !(300..400).contains(&status) {
+        return None;
+    }
+    let location = headers.known_value(Known::Location)?;
     Some(String::from_utf8_lossy(location).into_owned())
 }
 

@@ -1,7 +1,8 @@
-//! Prepares snippets for the proxy's interpreter, which knows no unknown values.
+//! Prepares the nginx snippets of an Ingress for the proxy's interpreter, which cannot work with unknown values.
 //!
-//! An `if` whose condition is not known is left out. Wherever that or an unknown value could change the request's fate, a
-//! `set` of a [`Marker`] is inserted. The markers that are set afterwards are those that the request has reached.
+//! An `if` whose condition is not known is left out. Wherever that or an unknown value could change what becomes of the
+//! request, a directive is inserted that sets the variable of a [`Marker`]. After the snippet has run, the variables
+//! that are set tell which of these places the request has reached.
 
 use std::sync::Arc;
 
@@ -17,9 +18,10 @@ use crate::trace::unjudged::{Cause, Scope, Unjudged};
 
 /// A place in a snippet where an unknown value decides something.
 pub(super) struct Marker {
-    /// It has a space, so no snippet can name it.
+    /// The variable that is set at this place. Its name has a space, so no snippet can use it.
     variable: Arc<str>,
     causes: Causes,
+    /// What the unknown value decides.
     scope: Scope,
 }
 
@@ -35,16 +37,18 @@ impl Marker {
 
 /// Reduces directives to those that can be evaluated.
 pub(super) struct Reduction<'e> {
-    /// It gains the variables and headers that get unknown values.
+    /// The unknown inputs, to which the variables and headers that a snippet sets to unknown values are added.
     pub(super) unknown: &'e mut UnknownInputs,
     pub(super) markers: &'e mut Vec<Marker>,
     pub(super) client: Client,
 }
 
 impl Reduction<'_> {
+    /// Reduces the directives of a server and a location.
     pub(super) fn directives(&mut self, directives: &Directives) -> Directives {
         let server = self.block(&directives.server);
-        // After a rewrite the location's directives run again, and may then read what a later one has set.
+        // After a rewrite the location's directives run again, and may then read what a later one has set. So they are
+        // reduced until no more values become unknown, and only the markers of the last round are kept.
         let earlier_markers = self.markers.len();
         loop {
             let before = self.unknown.clone();
@@ -56,6 +60,7 @@ impl Reduction<'_> {
         }
     }
 
+    /// Reduces the error pages that consist of directives.
     pub(super) fn error_pages(&mut self, config: &ErrorPages) -> ErrorPages {
         let mut reduced = config.clone();
         for (_, page) in &mut reduced.pages {
@@ -70,18 +75,18 @@ impl Reduction<'_> {
         block.iter().flat_map(|directive| self.directive(directive)).collect()
     }
 
-    /// What takes the place of a directive.
+    /// The directives that take the place of one. A marker comes before the directive, which may end the request.
     fn directive(&mut self, directive: &Directive) -> Vec<Directive> {
         let marker = match directive {
             Directive::If { value, test, invert, block } => {
-                let causes = self.of_condition(value, test);
+                let causes = self.condition_causes(value, test);
                 if !causes.is_empty() {
-                    let scope = self.note_effects(directive, &causes);
-                    return scope.and_then(|scope| self.marker(causes, scope)).into_iter().collect();
+                    return self.in_place_of_unknown_if(directive, causes);
                 }
+
                 let sets_groups = matches!(test, ValueTest::Matches(_)) && !invert;
                 let block = if sets_groups {
-                    self.with_known_groups(|own| own.block(block))
+                    self.with_known_groups(|reduction| reduction.block(block))
                 } else {
                     self.block(block)
                 };
@@ -104,68 +109,85 @@ impl Reduction<'_> {
             }
             Directive::Rewrite { pattern, target, flag } => self.rewrite_marker(pattern, target, *flag),
             Directive::Return(status, location) if Directive::REDIRECT_STATUSES.contains(status) => {
-                self.marker(self.unknown.of_template(location), Scope::Location)
+                self.marker(self.unknown.template_causes(location), Scope::Location)
             }
             Directive::Return(..) | Directive::Response(_) => None,
         };
-        marker.into_iter().chain([directive.clone()]).collect()
+
+        match marker {
+            Some(marker) => vec![marker, directive.clone()],
+            None => vec![directive.clone()],
+        }
     }
 
-    fn of_condition(&self, value: &Template, test: &ValueTest) -> Causes {
-        let mut causes = self.unknown.of_template(value);
-        if let ValueTest::Equals(other) = test {
-            causes.extend(self.unknown.of_template(other));
+    /// Replaces an `if` whose condition is unknown for these `causes` by a marker, or by nothing if it decides nothing.
+    fn in_place_of_unknown_if(&mut self, directive: &Directive, causes: Causes) -> Vec<Directive> {
+        let Some(scope) = self.note_effects(directive, &causes) else { return Vec::new() };
+        Vec::from_iter(self.marker(causes, scope))
+    }
+
+    /// Why the condition of an `if` is not known. Empty if it is known.
+    fn condition_causes(&self, value: &Template, test: &ValueTest) -> Causes {
+        let mut causes = self.unknown.template_causes(value);
+        if let ValueTest::Equals(expected) = test {
+            causes.extend(self.unknown.template_causes(expected));
         }
         causes
     }
 
-    /// For what runs only after a regular expression has matched a known value.
+    /// Runs `work` with the capture groups taken as known, for what runs only after a regular expression has matched a
+    /// known value. Groups that were unknown before are unknown again afterwards.
     fn with_known_groups<T>(&mut self, work: impl FnOnce(&mut Self) -> T) -> T {
-        let outer = std::mem::take(&mut self.unknown.groups);
+        let outer_causes = std::mem::take(&mut self.unknown.groups);
         let result = work(self);
-        self.unknown.groups.extend(outer);
+        self.unknown.groups.extend(outer_causes);
         result
     }
 
-    /// A marker that is reached if the path matches, and the new one is not known.
+    /// A marker that is reached if the path matches the pattern of a `rewrite`. `None` if the rewrite's target is known.
     fn rewrite_marker(
         &mut self,
         pattern: &Substitution,
         target: &Template,
         flag: RewriteFlag,
     ) -> Option<Directive> {
-        let causes = self.with_known_groups(|own| own.unknown.of_template(target));
+        let causes = self.with_known_groups(|reduction| reduction.unknown.template_causes(target));
         let scope = match flag {
             RewriteFlag::Redirect(_) => Scope::Location,
             RewriteFlag::Continue | RewriteFlag::Last | RewriteFlag::Break => Scope::Rule,
         };
+        let marker = self.marker(causes, scope)?;
+
         Some(Directive::If {
-            block: vec![self.marker(causes, scope)?],
             value: Template(vec![TemplatePart::Path]),
             test: ValueTest::Matches(pattern.clone()),
             invert: false,
+            block: vec![marker],
         })
     }
 
-    /// Notes what a directive makes unknown, if it runs under a condition that is unknown for these `causes`. Returns what
-    /// it would decide.
+    /// Notes the values that a directive makes unknown, if it runs under a condition that is unknown for these `causes`.
+    ///
+    /// Returns the widest scope that the directive would decide. `None` if it neither ends nor reroutes the request.
     fn note_effects(&mut self, directive: &Directive, causes: &Causes) -> Option<Scope> {
         match directive {
             Directive::If { value, test, block, .. } => {
-                let causes = causes | &self.of_condition(value, test);
+                let causes = causes | &self.condition_causes(value, test);
                 if matches!(test, ValueTest::Matches(_)) {
                     self.unknown.groups.extend(&causes);
                 }
                 block.iter().filter_map(|inner| self.note_effects(inner, &causes)).max()
             }
             Directive::Set(name, value) => {
-                self.unknown.add_variable(name, causes | &self.unknown.of_template(value));
+                self.unknown.add_variable(name, causes | &self.unknown.template_causes(value));
                 None
             }
             Directive::RequestHeader(name, value) => {
-                self.unknown.add_header(name.as_str(), causes | &self.unknown.of_template(value));
+                self.unknown.add_header(name.as_str(), causes | &self.unknown.template_causes(value));
                 None
             }
+
+            // An error changes only the outcome. Any other response is served before the later protections run.
             Directive::Return(400.., _) => Some(Scope::Outcome),
             Directive::Return(..) | Directive::Rewrite { flag: RewriteFlag::Redirect(_), .. } => {
                 Some(Scope::Protections)
@@ -175,7 +197,7 @@ impl Reduction<'_> {
         }
     }
 
-    /// `None` if nothing is unknown.
+    /// Adds a marker, and returns the directive that sets its variable. `None` if nothing is unknown.
     fn marker(&mut self, causes: Causes, scope: Scope) -> Option<Directive> {
         if causes.is_empty() {
             return None;

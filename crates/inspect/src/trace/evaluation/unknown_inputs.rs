@@ -13,21 +13,23 @@ use crate::trace::unjudged::{Cause, Scope, Unjudged};
 /// Why a value is not known. Empty if it is.
 pub(super) type Causes = BTreeSet<Cause>;
 
+/// For each value that filters may read, why it is not known. A value without an entry is known.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(super) struct UnknownInputs {
     client_address: Causes,
-    /// By name in lower case.
+    /// Request headers, by name in lower case.
     headers: BTreeMap<String, Causes>,
-    /// Those of snippets, by name.
+    /// The variables of snippets, by name.
     variables: BTreeMap<String, Causes>,
-    /// `$1` to `$9`.
+    /// The capture groups `$1` to `$9` of snippets.
     pub(super) groups: Causes,
 }
 
 impl UnknownInputs {
+    /// The values that are unknown when a request reaches its first filter.
     pub(super) fn new(options: &ClientOptions, source: &QuerySource<'_>) -> UnknownInputs {
-        let mut unknown = UnknownInputs::of_early_headers(options);
-        // Without a setting, only a trusted proxy keeps its ID.
+        let mut unknown = UnknownInputs::from_early_headers(options);
+        // Without a setting for the request ID, only a trusted proxy keeps the ID that it has sent.
         if source.has_generated_id || options.headers.request_id.is_none() {
             unknown.add_header("x-request-id", [Cause::GeneratedValues]);
         }
@@ -41,8 +43,8 @@ impl UnknownInputs {
         unknown
     }
 
-    /// The headers that a listener sets to values with command operators.
-    pub(super) fn of_early_headers(options: &ClientOptions) -> UnknownInputs {
+    /// The headers that a listener sets before routing to values with command operators, such as `%START_TIME%`.
+    pub(super) fn from_early_headers(options: &ClientOptions) -> UnknownInputs {
         let early = &options.headers.early_request;
         let mut unknown = UnknownInputs::default();
         for (name, value) in early.written() {
@@ -61,15 +63,21 @@ impl UnknownInputs {
         self.variables.entry(name.to_owned()).or_default().extend(causes);
     }
 
-    pub(super) fn of_header(&self, name: &str) -> Causes {
+    /// Why the header with this name in lower case is not known.
+    pub(super) fn header_causes(&self, name: &str) -> Causes {
         self.headers.get(name).cloned().unwrap_or_default()
     }
 
-    pub(super) fn of_template(&self, template: &Template) -> Causes {
-        let of_part = |part: &TemplatePart| match part {
+    /// Why the value of a snippet's template is not known.
+    pub(super) fn template_causes(&self, template: &Template) -> Causes {
+        template.0.iter().flat_map(|part| self.template_part_causes(part)).collect()
+    }
+
+    fn template_part_causes(&self, part: &TemplatePart) -> Causes {
+        match part {
             TemplatePart::ClientIp => self.client_address.clone(),
-            TemplatePart::Header(name) => self.of_header(name.as_str()),
-            TemplatePart::Cookie(_) => self.of_header("cookie"),
+            TemplatePart::Header(name) => self.header_causes(name.as_str()),
+            TemplatePart::Cookie(_) => self.header_causes("cookie"),
             TemplatePart::Variable(name) if Substitution::GROUP_NAMES.contains(&&**name) => {
                 self.groups.clone()
             }
@@ -84,33 +92,40 @@ impl UnknownInputs {
             | TemplatePart::Query
             | TemplatePart::QuerySeparator
             | TemplatePart::Parameter(_) => Causes::new(),
-        };
-        template.0.iter().flat_map(of_part).collect()
+        }
     }
 
-    pub(super) fn of_format(&self, format: &FormatString) -> Causes {
-        let of_part = |part: &Part| match part {
+    /// Why the value of a format string with command operators is not known.
+    pub(super) fn format_causes(&self, format: &FormatString) -> Causes {
+        format.parts().iter().flat_map(|part| self.format_part_causes(part)).collect()
+    }
+
+    fn format_part_causes(&self, part: &Part) -> Causes {
+        match part {
             Part::Literal(_) | Part::Operator { operator: Operator::ServerName, .. } => Causes::new(),
             Part::Operator { operator: Operator::ClientIp | Operator::PeerIp, .. } => {
                 self.client_address.clone()
             }
             Part::Operator { operator: Operator::Request(field), .. } => {
-                let names = [&field.name].into_iter().chain(&field.otherwise);
-                names.flat_map(|name| self.of_header(name)).collect()
+                let mut causes = self.header_causes(&field.name);
+                if let Some(fallback_name) = &field.otherwise {
+                    causes.extend(self.header_causes(fallback_name));
+                }
+                causes
             }
             Part::Operator { .. } => Causes::from([Cause::GeneratedValues]),
-        };
-        format.parts().iter().flat_map(of_part).collect()
+        }
     }
 
-    /// What is in doubt because a rule of the listener matches on an unknown header. Linear in the number of its rules.
+    /// What is in doubt because a rule of the listener matches on an unknown header. Linear in the number of rules.
     pub(super) fn read_by_matches(&self, listener: &Listener) -> Vec<Unjudged> {
         if self.headers.is_empty() {
             return Vec::new();
         }
+
         let rules = listener.routes.iter().chain(&listener.grpc_routes).flat_map(|route| &route.rules);
         let conditions = rules.flat_map(|rule| &rule.matches).flat_map(|matched| &matched.headers);
-        let causes: Causes = conditions.flat_map(|header| self.of_header(header.name.as_str())).collect();
+        let causes: Causes = conditions.flat_map(|header| self.header_causes(header.name.as_str())).collect();
         causes
             .into_iter()
             .map(|cause| Unjudged::unknown_input("route matching", cause, Scope::Rule))
