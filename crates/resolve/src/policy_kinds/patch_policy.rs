@@ -1,7 +1,7 @@
 //! EnvoyPatchPolicy: which patches a Gateway has, and the status of each policy.
 //!
-//! All policies on a target apply, so none conflicts. Only the engine knows whether a patch applies, and reports it
-//! if not.
+//! All policies on a target apply, so none conflicts with another. Whether a patch can be applied is known only to the
+//! engine, which reports those that fail.
 //!
 //! Source: Envoy Gateway's conditions `Accepted` and `Programmed` for this kind.
 
@@ -40,34 +40,42 @@ impl Query for PatchesOf {
     type Value = Vec<Arc<XdsPatchSet>>;
 
     fn compute(&self, view: &View<'_>) -> Vec<Arc<XdsPatchSet>> {
-        let target = patch_target(view, &self.gateway).map(|object| Target::new(object, None));
-        let Some(target) = target else { return Vec::new() };
-        let attached = attachments(view, Kind::EnvoyPatchPolicy, &target.object).into_iter();
-        let policies: BTreeSet<ObjectKey> = attached.map(|one| one.policy).collect();
+        let Some(target_object) = patch_target(view, &self.gateway) else { return Vec::new() };
+        let target = Target::new(target_object, None);
+        let attached = attachments(view, Kind::EnvoyPatchPolicy, &target.object);
+        let policies: BTreeSet<ObjectKey> =
+            attached.into_iter().map(|attachment| attachment.policy).collect();
+
         let accepted = policies.iter().filter(|policy| rejection(view, policy, &target).is_none());
         accepted.filter_map(|policy| patch_set(view, policy).map(Arc::new)).collect()
     }
 }
 
-/// What a policy must target to patch this Gateway: its class if that merges Gateways, otherwise itself.
+/// What a policy must target to patch this Gateway: its class if that merges Gateways, otherwise the Gateway itself.
+/// `None` if this controller does not manage the Gateway.
 fn patch_target(view: &View<'_>, gateway: &ObjectKey) -> Option<ObjectKey> {
     let managed = view.get(&ManagedGateway { key: gateway.clone() });
     let class = &managed.as_ref().as_ref()?.class;
-    Some(match class.merges_gateways {
-        true => ObjectKey::new(Kind::GatewayClass, "", Arc::clone(&class.name)),
-        false => gateway.clone(),
-    })
+
+    if class.merges_gateways {
+        Some(ObjectKey::new(Kind::GatewayClass, "", Arc::clone(&class.name)))
+    } else {
+        Some(gateway.clone())
+    }
 }
 
+/// The patches of the EnvoyPatchPolicy `key`. `None` if it does not exist.
 fn patch_set(view: &View<'_>, key: &ObjectKey) -> Option<XdsPatchSet> {
     let Object::EnvoyPatchPolicy(policy) = view.object(key)? else { return None };
     // `rejection` checks the type and the target.
     let EnvoyPatchPolicySpec { patch_type: _, json_patches, priority, target_ref: _ } = &policy.spec;
+
     let patches = json_patches.iter().map(|patch| XdsPatch {
         type_url: patch.resource_type.as_str().into(),
         name: Arc::clone(&patch.name),
         operation: patch.operation_json().to_string().into(),
     });
+
     Some(XdsPatchSet {
         origin: origin(key),
         priority: priority.unwrap_or_default(),
@@ -76,10 +84,11 @@ fn patch_set(view: &View<'_>, key: &ObjectKey) -> Option<XdsPatchSet> {
     })
 }
 
-/// Why a policy is not accepted for a target.
+/// Why the policy `key` is not accepted for a target. `None` if it is accepted.
 fn rejection(view: &View<'_>, key: &ObjectKey, target: &Target) -> Option<Finding> {
     let spec = FieldPath::of("spec");
     let invalid = |field, message: String| Some(Finding::new(&POLICY_INVALID, spec.field(field), message));
+
     if !view.engine().has(Capability::Patches) {
         if native::is_redundant(view, key, &target.object) {
             return Some(Finding::from_cause(&PATCH_NOT_NEEDED, spec));
@@ -88,37 +97,47 @@ fn rejection(view: &View<'_>, key: &ObjectKey, target: &Target) -> Option<Findin
             format!("only the Envoy engine has EnvoyPatchPolicy, so this has no effect on {target}");
         return Some(Finding::new(&POLICY_NO_EFFECT, spec, message));
     }
+
     if !view.engine().applies_patches {
         return Some(Finding::from_cause(&PATCHES_DISABLED, spec));
     }
+
     if let Some(Object::EnvoyPatchPolicy(policy)) = view.object(key)
         && let PatchType::Other(other) = &policy.spec.patch_type
     {
         return invalid("type", format!("{other:?} is not supported"));
     }
-    let is_patch_target = match target.object.kind {
-        Kind::GatewayClass => view
-            .get(&Class { name: Arc::clone(&target.object.name) })
-            .iter()
-            .any(|class| class.merges_gateways),
-        _ => patch_target(view, &target.object).as_ref() == Some(&target.object),
-    };
-    if !is_patch_target {
+
+    if !can_be_patched(view, &target.object) {
         let expected = "a Gateway, or its GatewayClass if that merges Gateways";
         return invalid("targetRef", format!("{target} cannot be patched: the target must be {expected}"));
     }
+
     None
+}
+
+/// Whether an object is a GatewayClass that merges Gateways, or a Gateway that is not merged.
+fn can_be_patched(view: &View<'_>, object: &ObjectKey) -> bool {
+    if object.kind == Kind::GatewayClass {
+        let class = view.get(&Class { name: Arc::clone(&object.name) });
+        return Option::as_ref(&class).is_some_and(|class| class.merges_gateways);
+    }
+
+    patch_target(view, object).as_ref() == Some(object)
 }
 
 /// The status and diagnostics of a policy. In a cluster it gets none if its target belongs to another controller.
 pub(crate) fn outcome(view: &View<'_>, key: &ObjectKey) -> Outcome {
     let Some(policy) = view.object(key) else { return Outcome::default() };
-    let (mut entries, mut findings) = (Vec::new(), Vec::new());
+
+    let mut entries = Vec::new();
+    let mut findings = Vec::new();
     for target in all_targets(view, key) {
         if view.object(&target.object).is_none() && view.engine().source == Source::Files {
             let message = format!("the target {} does not exist", target.object);
             findings.push(Finding::new(&POLICY_NO_TARGET, FieldPath::of("spec").field("targetRef"), message));
         }
+
         for ancestor in ancestors_of(view, &target) {
             let mut conditions = Conditions::for_generation(policy.metadata().generation.unwrap_or(1));
             if let Some(rejection) = rejection(view, key, &target) {
@@ -142,10 +161,18 @@ pub(crate) fn outcome(view: &View<'_>, key: &ObjectKey) -> Outcome {
             entries.push(ancestor.status(conditions.finish()));
         }
     }
+
     entries.truncate(capacity(view, key));
+
+    // Each ancestor adds the same findings.
     findings.dedup();
-    let status = portcullis_api::status::PolicyStatus { ancestors: entries };
-    Outcome::new(key, (!status.ancestors.is_empty()).then_some(Status::Policy(status)), &findings)
+
+    let status = if entries.is_empty() {
+        None
+    } else {
+        Some(Status::Policy(portcullis_api::status::PolicyStatus { ancestors: entries }))
+    };
+    Outcome::new(key, status, &findings)
 }
 
 /// Why the engine left the policy's patches out.
@@ -154,6 +181,7 @@ fn failures(view: &View<'_>, key: &ObjectKey) -> Vec<Finding> {
         let one_line = message.split_whitespace().collect::<Vec<_>>().join(" ");
         Finding::new(cause, FieldPath::of("spec").field("jsonPatches"), one_line)
     };
+
     let missing = view.missing_patch_resource(key).map(|message| finding(&PATCH_RESOURCE_NOT_FOUND, message));
     let others = view.engine_errors(key).iter().map(|message| finding(&PATCH_FAILED, message));
     missing.into_iter().chain(others).collect()

@@ -19,18 +19,20 @@ use crate::base::view::View;
 pub(crate) struct PolicyEffects {
     /// The clusters that have settings from a policy.
     pub(crate) clusters: BTreeMap<ClusterKey, Arc<Cluster>>,
+    /// The BackendTrafficPolicies whose active health check is skipped for some backend.
     pub(crate) skipped_checks: BTreeSet<ObjectKey>,
     pub(crate) backend_policies: BTreeSet<BackendPolicyUse>,
-    /// What a Service parent cannot serve.
+    /// The findings about settings that a Service parent cannot serve.
     pub(crate) mesh_findings: Vec<Finding>,
-    /// The settings that give way to an endpoint picker.
+    /// The findings about settings that give way to an endpoint picker.
     pub(crate) picker_findings: Vec<Finding>,
     /// The policies that fail traffic on the current listener, because they cannot be enforced.
     pub(crate) failed_policies: BTreeSet<ObjectKey>,
+    /// Whether any policy applies to the route.
     pub(crate) has_applied: bool,
 }
 
-/// A rule forwards to a backend that has a BackendTrafficPolicy of its own.
+/// Records that a rule forwards to a backend that has a BackendTrafficPolicy of its own.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) struct BackendPolicyUse {
     pub(crate) backend: Origin,
@@ -50,11 +52,14 @@ pub(crate) struct RoutePlace<'a> {
 
 /// The policies of one kind that cover a rule, the most specific first.
 pub(crate) struct RulePolicies {
+    /// The policies of the rule and of its route.
     pub(crate) of_rule: Vec<AttachedPolicy>,
+    /// The policies of the listener and of its parents.
     pub(crate) of_listener: Arc<Vec<AttachedPolicy>>,
 }
 
 impl RulePolicies {
+    /// The policy that applies to the rule, if any covers it.
     pub(crate) fn applied(&self, view: &View<'_>) -> Option<AppliedPolicy> {
         AppliedPolicy::choose(view, &self.of_rule, &self.of_listener)
     }
@@ -64,13 +69,17 @@ impl RoutePlace<'_> {
     /// The first exact hostname at which the listener serves the route.
     pub(crate) fn host(&self) -> Option<Arc<str>> {
         let listeners = self.view.get(&AttachPoints { parent: self.parent.clone() });
-        let of_listener = listeners.as_ref().as_ref()?.hostname(self.listener)?;
-        self.served.hostnames().iter().find_map(|of_route| match of_route.meet(of_listener)? {
-            HostPattern::Exact(host) => Some(host.as_str().into()),
-            HostPattern::Suffix(_) | HostPattern::Any => None,
+        let listener_hostname = listeners.as_ref().as_ref()?.hostname(self.listener)?;
+
+        self.served.hostnames().iter().find_map(|route_hostname| {
+            match route_hostname.meet(listener_hostname)? {
+                HostPattern::Exact(host) => Some(host.as_str().into()),
+                HostPattern::Suffix(_) | HostPattern::Any => None,
+            }
         })
     }
 
+    /// The policies of one kind that cover a rule on this listener. `rule` is the rule's name, if it has one.
     pub(crate) fn policies(&self, kind: Kind, rule: Option<&Arc<str>>) -> RulePolicies {
         RulePolicies {
             of_rule: section_policies(self.view, kind, self.route, rule),

@@ -1,5 +1,7 @@
-//! Converts a SecurityPolicy's settings to filters, with one module for each. Attachment, merging and status are in
-//! [`policy_filters`](crate::assembly::policy_filters).
+//! Converts a SecurityPolicy's settings to filters, with one module for each kind of filter. Attachment, merging and
+//! status are in [`policy_filters`](crate::assembly::policy_filters).
+//!
+//! In all these modules, a conversion that returns `None` has reported why.
 
 mod api_key_auth;
 mod authorization;
@@ -38,20 +40,34 @@ pub(crate) fn filters(
         oidc,
         targets: _,
     } = spec;
-    let tokens = jwt.as_ref();
-    let filters = [
-        cors.as_ref().and_then(|source| cors::filter(cx, &path.field("cors"), source)),
-        csrf.as_ref().and_then(|source| csrf::filter(cx, &path.field("csrf"), source)),
-        ext_auth.as_ref().and_then(|source| ext_auth::filter(cx, &path.field("extAuth"), source)),
-        api_key_auth.as_ref().and_then(|source| api_key_auth::filter(cx, &path.field("apiKeyAuth"), source)),
-        basic_auth.as_ref().and_then(|source| basic_auth::filter(cx, &path.field("basicAuth"), source)),
-        oidc.as_ref().and_then(|source| oidc::filter(cx, &path.field("oidc"), source, tokens)),
-        tokens.and_then(|source| jwt::filter(cx, &path.field("jwt"), source)),
-        authorization
-            .as_ref()
-            .and_then(|source| authorization::filter(cx, &path.field("authorization"), source, tokens)),
-    ];
-    filters.into_iter().flatten().collect()
+
+    let mut filters = Vec::new();
+    if let Some(source) = cors {
+        filters.extend(cors::filter(cx, &path.field("cors"), source));
+    }
+    if let Some(source) = csrf {
+        filters.extend(csrf::filter(cx, &path.field("csrf"), source));
+    }
+    if let Some(source) = ext_auth {
+        filters.extend(ext_auth::filter(cx, &path.field("extAuth"), source));
+    }
+    if let Some(source) = api_key_auth {
+        filters.extend(api_key_auth::filter(cx, &path.field("apiKeyAuth"), source));
+    }
+    if let Some(source) = basic_auth {
+        filters.extend(basic_auth::filter(cx, &path.field("basicAuth"), source));
+    }
+    if let Some(source) = oidc {
+        filters.extend(oidc::filter(cx, &path.field("oidc"), source, jwt.as_ref()));
+    }
+    if let Some(source) = jwt {
+        filters.extend(jwt::filter(cx, &path.field("jwt"), source));
+    }
+    if let Some(source) = authorization {
+        filters.extend(authorization::filter(cx, &path.field("authorization"), source, jwt.as_ref()));
+    }
+
+    filters
 }
 
 /// The authorization of a TLSRoute, TCPRoute or UDPRoute, if the policy has one.
@@ -71,8 +87,11 @@ pub(crate) fn apply_to_l4(route: &mut L4Route, filter: &Filter) {
 
 /// Whether an authorization rule matches clients by GeoIP.
 pub(crate) fn matches_locations(spec: &SecurityPolicySpec) -> bool {
-    let rules = spec.authorization.iter().flat_map(|authorization| &authorization.rules);
-    rules
+    let Some(authorization) = &spec.authorization else { return false };
+
+    authorization
+        .rules
+        .iter()
         .filter_map(|rule| rule.principal.as_ref())
         .any(|principal| !principal.client_ip_geo_locations.is_empty())
 }

@@ -1,4 +1,7 @@
-//! Patches that ask only for what the native proxy does anyway.
+//! Recognizes patches that ask only for what the native proxy does anyway.
+//!
+//! The native proxy applies no patches. For two kinds that does not matter, and the policy is told so: patches that
+//! allow protocol upgrades, and patches that prefer the compressor which the Gateway's policy lists first.
 
 use portcullis_api::{Kind, Object, ObjectKey};
 use serde_json::Value;
@@ -6,22 +9,33 @@ use serde_json::Value;
 use crate::base::view::View;
 use crate::references::policy_targets::attachments;
 
-/// Whether that holds for all patches of a policy with this target.
+/// Whether an EnvoyPatchPolicy has patches, and the native proxy needs none of them on this target.
 pub(super) fn is_redundant(view: &View<'_>, policy: &ObjectKey, target: &ObjectKey) -> bool {
     let Some(Object::EnvoyPatchPolicy(policy)) = view.object(policy) else { return false };
-    let (patches, coding) = (&policy.spec.json_patches, first_coding(view, target));
+    let patches = &policy.spec.json_patches;
+    let coding = first_coding(view, target);
+
     !patches.is_empty()
         && patches.iter().all(|patch| changes_nothing(&patch.operation_json(), coding.as_deref()))
 }
 
+/// Whether a JSON Patch operation asks for what the native proxy does anyway. `first_coding` is the content coding that
+/// the proxy prefers, such as `gzip`.
 fn changes_nothing(operation: &Value, first_coding: Option<&str>) -> bool {
     let text = |field| operation.get(field).and_then(Value::as_str).unwrap_or_default();
-    let Some(value) = operation.get("value").filter(|_| matches!(text("op"), "add" | "replace")) else {
+    if !matches!(text("op"), "add" | "replace") {
         return false;
-    };
-    let place = format!("{}/{}", text("jsonPath"), text("path"));
-    let is_first_coding = first_coding.is_some_and(|coding| place.contains(&format!("compressor.{coding}")));
-    match place.rsplit(|c: char| !c.is_ascii_alphabetic() && c != '_').find(|word| !word.is_empty()) {
+    }
+    let Some(value) = operation.get("value") else { return false };
+
+    // The patched field is the last word of the two paths, whatever indexes and punctuation follow it.
+    let location = format!("{}/{}", text("jsonPath"), text("path"));
+    let patched_field =
+        location.rsplit(|c: char| !c.is_ascii_alphabetic() && c != '_').find(|word| !word.is_empty());
+    let is_first_coding =
+        first_coding.is_some_and(|coding| location.contains(&format!("compressor.{coding}")));
+
+    match patched_field {
         Some("upgrade_configs" | "upgrade_type") => allows_upgrades(value),
         Some("choose_first") => is_first_coding && *value == true,
         Some("typed_config") => is_first_coding && is_default_compressor(value),
@@ -31,25 +45,22 @@ fn changes_nothing(operation: &Value, first_coding: Option<&str>) -> bool {
 
 /// Whether a compressor's whole configuration is Envoy Gateway's, apart from `choose_first`.
 fn is_default_compressor(config: &Value) -> bool {
-    config.as_object().is_some_and(|fields| {
-        fields.iter().all(|(field, value)| match field.as_str() {
-            "@type" | "name" => true,
-            "choose_first" | "remove_accept_encoding_header" => *value == true,
-            _ => is_default_compressor(value),
-        })
+    let Some(fields) = config.as_object() else { return false };
+
+    fields.iter().all(|(field, value)| match field.as_str() {
+        "@type" | "name" => true,
+        "choose_first" | "remove_accept_encoding_header" => *value == true,
+        _ => is_default_compressor(value),
     })
 }
 
-/// Whether a value only names upgrade types that are allowed by default. Those that carry further requests are not.
+/// Whether a value of `upgrade_configs`, or a part of one, only enables upgrade types that are allowed by default.
 fn allows_upgrades(value: &Value) -> bool {
-    let is_allowed = |name: &str| {
-        !["connect", "h2", "http/", "tls/"].iter().any(|it| name.to_ascii_lowercase().starts_with(it))
-    };
     match value {
-        Value::String(name) => is_allowed(name),
+        Value::String(name) => is_allowed_by_default(name),
         Value::Array(upgrades) => !upgrades.is_empty() && upgrades.iter().all(allows_upgrades),
         Value::Object(fields) => fields.iter().all(|(field, value)| match field.as_str() {
-            "upgrade_type" | "upgradeType" => value.as_str().is_some_and(is_allowed),
+            "upgrade_type" | "upgradeType" => value.as_str().is_some_and(is_allowed_by_default),
             "enabled" => *value == true,
             _ => false,
         }),
@@ -57,7 +68,14 @@ fn allows_upgrades(value: &Value) -> bool {
     }
 }
 
-/// The coding that a Gateway's BackendTrafficPolicy lists first, in lower case. It wins a tie.
+/// Whether the native proxy allows an upgrade type by default. It allows all but those that carry further requests.
+fn is_allowed_by_default(upgrade_type: &str) -> bool {
+    let upgrade_type = upgrade_type.to_ascii_lowercase();
+    !["connect", "h2", "http/", "tls/"].iter().any(|prefix| upgrade_type.starts_with(prefix))
+}
+
+/// The content coding that a Gateway's BackendTrafficPolicy lists first, in lower case. The proxy chooses it if a
+/// client accepts several codings equally.
 fn first_coding(view: &View<'_>, gateway: &ObjectKey) -> Option<String> {
     attachments(view, Kind::BackendTrafficPolicy, gateway).into_iter().find_map(|attached| {
         let Object::BackendTrafficPolicy(policy) = view.object(&attached.policy)? else { return None };

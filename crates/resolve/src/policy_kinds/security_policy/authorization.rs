@@ -25,14 +25,17 @@ pub(super) fn filter(
     jwt: Option<&Jwt>,
 ) -> Option<Filter> {
     let api::Authorization { rules, default_action } = source;
-    let rules = rules.iter().enumerate();
-    let rules: Vec<_> = rules.map(|(index, rule)| self::rule(cx, path, index, rule, jwt)).collect();
+
+    // All rules are converted before an invalid one ends the conversion, so that each reports its errors.
+    let converted: Vec<Option<AuthorizationRule>> =
+        rules.iter().enumerate().map(|(index, source)| rule(cx, path, index, source, jwt)).collect();
     let default_action = match default_action {
         Some(source) => action(cx, &path.field("defaultAction"), source)?,
         None => AuthorizationAction::Deny,
     };
+
     // Leaving out an invalid rule could let its requests pass.
-    let rules: Vec<AuthorizationRule> = rules.into_iter().collect::<Option<_>>()?;
+    let rules: Vec<AuthorizationRule> = converted.into_iter().collect::<Option<_>>()?;
     let has_locations = rules.iter().any(|rule| !rule.locations.is_empty());
     let geo_ip = if has_locations { geo_ip::databases(cx, path, &rules)? } else { GeoIpDatabases::new() };
     Some(authorization::filter(rules, default_action, geo_ip))
@@ -45,34 +48,45 @@ pub(super) fn l4_filter(
     source: &api::Authorization,
     route_kind: Kind,
 ) -> Option<Filter> {
-    let mut rules = source.rules.iter().enumerate();
-    if let Some((index, field)) = rules.find_map(|(index, rule)| Some((index, http_only_field(rule)?))) {
-        let path = path.field("rules").index(index).fields(field);
-        return cx.invalid(&path, format_args!("a {route_kind} can only be authorized by clientCIDRs"));
+    for (index, rule) in source.rules.iter().enumerate() {
+        if let Some(field) = http_only_field(rule) {
+            let path = path.field("rules").index(index).fields(field);
+            return cx.invalid(&path, format_args!("a {route_kind} can only be authorized by clientCIDRs"));
+        }
     }
     filter(cx, path, source, None)
 }
 
+/// Gives an L4 route the rules of an authorization filter.
 pub(super) fn apply_to_l4(route: &mut L4Route, filter: &Filter) {
     if let Filter::Authorization(rules) = filter {
         route.authorization = Some(Arc::clone(rules));
     }
 }
 
+/// The path of the first field of a rule that an L4 route cannot evaluate. `None` if the rule has no such field.
 fn http_only_field(rule: &api::AuthorizationRule) -> Option<&'static str> {
     let api::AuthorizationRule { name: _, action: _, operation, principal, cel } = rule;
-    let of_principal = principal.iter().flat_map(|principal| {
-        let api::Principal { client_cidrs: _, jwt, headers, client_ip_geo_locations } = principal;
-        [
-            ("principal.jwt", jwt.is_some()),
-            ("principal.headers", !headers.is_empty()),
-            ("principal.clientIPGeoLocations", !client_ip_geo_locations.is_empty()),
-        ]
-    });
-    let of_rule = [("cel", cel.is_some()), ("operation", operation.is_some())];
-    of_rule.into_iter().chain(of_principal).find_map(|(field, is_set)| is_set.then_some(field))
+    if cel.is_some() {
+        return Some("cel");
+    }
+    if operation.is_some() {
+        return Some("operation");
+    }
+
+    let api::Principal { client_cidrs: _, jwt, headers, client_ip_geo_locations } = principal.as_ref()?;
+    if jwt.is_some() {
+        Some("principal.jwt")
+    } else if !headers.is_empty() {
+        Some("principal.headers")
+    } else if !client_ip_geo_locations.is_empty() {
+        Some("principal.clientIPGeoLocations")
+    } else {
+        None
+    }
 }
 
+/// Converts the rule at `index` of the `authorization` block at the path `block`.
 fn rule(
     cx: &mut PolicyContext<'_>,
     block: &FieldPath,
@@ -87,18 +101,20 @@ fn rule(
         action: self::action(cx, &path.field("action"), action)?,
         ..AuthorizationRule::default()
     };
+
     if let Some(principal) = principal {
         add_principal(cx, &path.field("principal"), principal, jwt, &mut rule)?;
     }
-    if let Some(api::Operation { methods, path: matched }) = operation {
+    if let Some(api::Operation { methods, path: path_match }) = operation {
         rule.methods = methods.iter().map(|method| method.as_str().into()).collect();
-        if let Some(matched) = matched {
-            rule.path = Some(path_condition(cx, &path.fields("operation.path"), matched)?);
+        if let Some(path_match) = path_match {
+            rule.path = Some(path_condition(cx, &path.fields("operation.path"), path_match)?);
         }
     }
     if let Some(text) = cel {
         rule.cel = Some(expression(cx, &path.field("cel"), text)?);
     }
+
     Some(rule)
 }
 
@@ -114,6 +130,7 @@ fn action(
     }
 }
 
+/// Adds to `rule` the conditions on who sends a request: its address, headers, location and token.
 fn add_principal(
     cx: &mut PolicyContext<'_>,
     path: &FieldPath,
@@ -121,34 +138,43 @@ fn add_principal(
     jwt: Option<&Jwt>,
     rule: &mut AuthorizationRule,
 ) -> Option<()> {
-    let api::Principal { client_cidrs, jwt: token, headers, client_ip_geo_locations } = source;
+    let api::Principal { client_cidrs, jwt: token_conditions, headers, client_ip_geo_locations } = source;
+
     if !client_cidrs.is_empty() {
         let cidrs: Vec<&str> = client_cidrs.iter().map(CidrText::as_str).collect();
         rule.client_networks = Some(authorization::client_networks(cx, &path.field("clientCIDRs"), &cidrs)?);
     }
-    rule.headers = every(cx, &path.field("headers"), headers, |cx, path, header| {
+
+    rule.headers = convert_all(cx, &path.field("headers"), headers, |cx, path, header| {
         let api::AuthorizationHeaderMatch { name, values } = header;
         let name = cx.header_name(&path.field("name"), name)?;
         Some(HeaderPrincipal { name, values: values.clone() })
     })?;
     rule.locations = client_ip_geo_locations.iter().map(geo_ip::location).collect();
-    if let Some(principal) = token {
+
+    if let Some(principal) = token_conditions {
         rule.jwt = Some(jwt_principal(cx, &path.field("jwt"), principal, jwt)?);
     }
+
     Some(())
 }
 
-/// Converts all items of a list, or none.
-fn every<S, T>(
+/// Converts all items of a list. Returns `None` if any is invalid, because a rule that lacks a condition would match
+/// other requests than it should.
+fn convert_all<S, T>(
     cx: &mut PolicyContext<'_>,
     path: &FieldPath,
     items: &[S],
     convert: impl Fn(&mut PolicyContext<'_>, &FieldPath, &S) -> Option<T>,
 ) -> Option<Vec<T>> {
-    Some(cx.each(path, items, |cx, path, item| convert(cx, path, item)))
-        .filter(|all| all.len() == items.len())
+    let converted = cx.each(path, items, |cx, path, item| convert(cx, path, item));
+    if converted.len() != items.len() {
+        return None;
+    }
+    Some(converted)
 }
 
+/// Converts the conditions on a token. `jwt` is the policy's `spec.jwt`, which must have the provider that they name.
 fn jwt_principal(
     cx: &mut PolicyContext<'_>,
     path: &FieldPath,
@@ -157,11 +183,14 @@ fn jwt_principal(
 ) -> Option<JwtPrincipal> {
     let api::JwtPrincipal { provider, claims, scopes } = source;
     let provider = Arc::clone(provider);
+
     // A Deny rule for a misspelt provider would never match.
-    if !jwt.iter().flat_map(|jwt| &jwt.providers).any(|known| known.name == provider) {
+    let is_declared = jwt.is_some_and(|jwt| jwt.providers.iter().any(|declared| declared.name == provider));
+    if !is_declared {
         return cx.invalid(&path.field("provider"), format_args!("spec.jwt has no provider {provider:?}"));
     }
-    let claims = every(cx, &path.field("claims"), claims, claim)?;
+
+    let claims = convert_all(cx, &path.field("claims"), claims, claim)?;
     Some(JwtPrincipal { provider, claims, scopes: scopes.clone() })
 }
 
@@ -172,18 +201,21 @@ fn claim(cx: &mut PolicyContext<'_>, path: &FieldPath, source: &api::JwtClaim) -
         Some(JwtClaimValueType::StringArray) => true,
         Some(JwtClaimValueType::Other(other)) => return cx.unknown(&path.field("valueType"), other),
     };
+
     if claim_keys(name).any(str::is_empty) {
         return cx.invalid(
             &path.field("name"),
             "dots separate the keys of nested claims, and no key may be empty",
         );
     }
-    // Such as `example.com/role`: a Deny rule would never match.
+
+    // A name such as `example.com/role` is probably meant as one claim. A Deny rule with it would never match.
     if claim_keys(name).nth(1).is_some_and(|key| key.contains('/')) {
         let problem =
             "dots separate the keys of nested claims, so it does not match a claim with this whole name";
         cx.partly_ignored(&path.field("name"), problem);
     }
+
     let keys = claim_keys(name).map(Arc::from).collect();
     Some(ClaimCondition { path: keys, is_list, values: values.clone() })
 }
@@ -195,18 +227,20 @@ fn path_condition(
 ) -> Option<Invertible<PathMatch>> {
     let api::PathMatch { match_type, value, invert } = source;
     let condition = cx.path_match(path, match_type, value)?;
-    // No request would match, and a Deny rule would have no effect.
+
+    // No request would match such a path, and a Deny rule would have no effect.
     if let PathMatch::Exact(text) | PathMatch::Prefix(text) = &condition {
-        let problem = portcullis_model::canonical_path(text).err().map(|error| error.to_string());
-        if let Some(problem) =
-            problem.or_else(|| text.contains('?').then(|| "the path has a query".to_owned()))
-        {
-            return cx.invalid(&path.field("value"), problem);
+        if let Err(error) = portcullis_model::canonical_path(text) {
+            return cx.invalid(&path.field("value"), error);
+        }
+        if text.contains('?') {
+            return cx.invalid(&path.field("value"), "the path has a query");
         }
     }
     Some(Invertible { condition, invert: *invert == Some(true) })
 }
 
+/// Converts a CEL condition. One that only Envoy can evaluate is invalid on the native engine.
 fn expression(cx: &mut PolicyContext<'_>, path: &FieldPath, text: &str) -> Option<CelCondition> {
     let condition = cx.condition(path, text)?;
     match condition.compiled() {

@@ -7,7 +7,7 @@ use portcullis_model::Filter;
 use crate::policy_kinds::conversion::PolicyContext;
 use crate::references::filter_builders::basic_auth;
 
-/// Source: `BasicAuth.users` field documentation.
+/// The key of the Secret that holds the users. Source: `BasicAuth.users` field documentation.
 const SECRET_KEY: &str = ".htpasswd";
 
 pub(super) fn filter(
@@ -18,6 +18,7 @@ pub(super) fn filter(
     let api::BasicAuth { users, forward_username_header } = source;
     let username_header =
         cx.identity_header(&path.field("forwardUsernameHeader"), forward_username_header.as_deref());
+
     let path = path.field("users");
     let secret = cx.permitted_secret(&path, users)?;
     basic_auth::filter(cx, &path, &secret, SECRET_KEY, username_header)

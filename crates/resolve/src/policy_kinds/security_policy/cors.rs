@@ -18,6 +18,7 @@ pub(super) fn filter(cx: &mut PolicyContext<'_>, path: &FieldPath, source: &api:
         max_age,
         allow_credentials,
     } = source;
+
     let globs = allow_origins.iter().map(api::Origin::as_str);
     let regexes = cx.each(&path.field("allowOriginRegexes"), allow_origin_regexes, |cx, path, text| {
         origin_regex(cx, path, text)
@@ -27,6 +28,7 @@ pub(super) fn filter(cx: &mut PolicyContext<'_>, path: &FieldPath, source: &api:
     } else {
         Origins::GlobsAndRegexes { globs: globs.map(OriginGlob::new).collect(), regexes }
     };
+
     Some(Filter::Cors(Cors {
         origins,
         credentials: *allow_credentials == Some(true),
@@ -37,7 +39,8 @@ pub(super) fn filter(cx: &mut PolicyContext<'_>, path: &FieldPath, source: &api:
     }))
 }
 
-/// As in Envoy Gateway, an expression such as `.*` is taken for a mistake.
+/// Converts an entry of `allowOriginRegexes`. As in Envoy Gateway, one that matches every origin, such as `.*`, is
+/// taken for a mistake.
 fn origin_regex(cx: &mut PolicyContext<'_>, path: &FieldPath, text: &str) -> Option<Pattern> {
     let regex = cx.pattern(path, text)?;
     if regex.matches(b"*") {

@@ -15,8 +15,13 @@ pub(super) fn filter(cx: &mut PolicyContext<'_>, path: &FieldPath, source: &api:
         Some(fraction) => SamplingFraction::new(fraction.numerator, fraction.denominator)
             .or_else(|| cx.invalid(&path.field("shadowFraction"), "it must be between 0 and 1"))?,
     };
+
     // Source: `CSRF.additionalOrigins` field documentation: the scheme is not compared.
-    let glob = |origin: &str| OriginGlob::new(origin.split_once("://").map_or(origin, |(_, host)| host));
-    let additional_origins = additional_origins.iter().map(|origin| glob(origin.as_str())).collect();
+    let additional_origins =
+        additional_origins.iter().map(|origin| OriginGlob::new(without_scheme(origin.as_str()))).collect();
     Some(Filter::Csrf(Arc::new(CsrfProtection { additional_origins, shadow_share })))
+}
+
+fn without_scheme(origin: &str) -> &str {
+    origin.split_once("://").map_or(origin, |(_, host)| host)
 }

@@ -11,8 +11,11 @@ use crate::references::downloads::{self, Download};
 /// What follows the issuer in the document's URL.
 pub(super) const WELL_KNOWN_PATH: &str = "/.well-known/openid-configuration";
 
-/// The issuer's document. It comes from the issuer's own address, whose certificate is verified with the CAs of the
-/// backend in `backendRefs`, if that has any.
+/// The issuer's discovery document, which is `null` if it is not JSON. If the download is skipped, a document with
+/// placeholder endpoints stands in.
+///
+/// The document comes from the issuer's own address, not from `backend`, the service in `backendRefs`. But if that
+/// service has CAs, they verify the issuer's certificate.
 pub(super) fn document(
     cx: &mut PolicyContext<'_>,
     path: &FieldPath,

@@ -10,7 +10,8 @@ use portcullis_api::security_policy::FORWARD_AUTH_ANNOTATION;
 use portcullis_api::security_policy::ext_auth::{self as api, ContextExtensionValueType};
 use portcullis_api::{FieldPath, Kind, ObjectKey};
 use portcullis_model::{
-    AuthProtocol, ContextValue, ExtAuthOptions, ExternalAuth, Filter, Retry, RouteMetadata, Rule, SecretText,
+    AuthProtocol, ContextValue, ExtAuthOptions, ExternalAuth, Filter, Retry, RouteMetadata, Rule, RuleId,
+    SecretText,
 };
 
 use crate::base::route_kinds::RouteProtocol;
@@ -26,9 +27,12 @@ const ANNOTATION_PREFIX: &str = "gateway.envoyproxy.io/";
 const DEFAULT_BODY_LIMIT: u32 = 32_768;
 
 pub(super) fn filter(cx: &mut PolicyContext<'_>, path: &FieldPath, source: &api::ExtAuth) -> Option<Filter> {
-    // Without the filter, a client could supply the headers that the backend expects from the service.
+    // An invalid policy fails open by leaving the filter out. That is unsafe if the service sets headers, because a
+    // client could then supply the headers that the backend expects from the service.
     let sets_headers = source.http.as_ref().is_some_and(|http| !http.headers_to_backend.is_empty());
-    cx.fail_open(source.fail_open == Some(true) && !sets_headers, |cx| convert(cx, path, source))
+    let may_be_left_out = source.fail_open == Some(true) && !sets_headers;
+
+    cx.fail_open(may_be_left_out, |cx| convert(cx, path, source))
 }
 
 fn convert(cx: &mut PolicyContext<'_>, path: &FieldPath, source: &api::ExtAuth) -> Option<Filter> {
@@ -44,6 +48,7 @@ fn convert(cx: &mut PolicyContext<'_>, path: &FieldPath, source: &api::ExtAuth) 
         context_extensions,
         status_on_error,
     } = source;
+
     let (service_path, backend, route_protocol) = match (http, grpc) {
         (Some(http), None) => (path.field("http"), &http.backend, RouteProtocol::Http),
         (None, Some(api::GrpcExtAuthService { backend })) => {
@@ -52,6 +57,7 @@ fn convert(cx: &mut PolicyContext<'_>, path: &FieldPath, source: &api::ExtAuth) 
         _ => return cx.invalid(path, "exactly one of http and grpc must be set"),
     };
     let service = cx.service(&service_path, backend, route_protocol)?;
+
     let defaults = external_auth::default_options(&service);
     let mut options = ExtAuthOptions {
         timeout: external_auth::timeout(cx, &path.field("timeout"), timeout.map(ApiDuration::get)),
@@ -61,17 +67,19 @@ fn convert(cx: &mut PolicyContext<'_>, path: &FieldPath, source: &api::ExtAuth) 
         retry: retry(cx, &service_path.field("backendSettings"), backend),
         ..defaults
     };
+
     let protocol = if let Some(http) = http {
         report_grpc_fields(cx, path, source);
         http_protocol(cx, &service_path, http, &mut options)
     } else {
         let extensions = cx.each(&path.field("contextExtensions"), context_extensions, context_extension);
         options.context_extensions.extend(extensions);
-        // `describe_route` fills it for each rule.
+        // The metadata is empty here. `describe_route` fills it in for each rule.
         options.route_metadata = (*include_route_metadata == Some(true)).then(RouteMetadata::default);
         options.pack_as_bytes = packs_as_bytes(source);
         AuthProtocol::Grpc
     };
+
     let request = CheckRequest {
         protocol,
         headers: cx.header_names(&path.field("headersToExtAuth"), headers_to_ext_auth),
@@ -80,21 +88,21 @@ fn convert(cx: &mut PolicyContext<'_>, path: &FieldPath, source: &api::ExtAuth) 
     Some(external_auth::filter(service, request, options))
 }
 
-/// Whether [`FORWARD_AUTH_ANNOTATION`] is on. In merged settings, that of the policy which names the service counts.
+/// Whether [`FORWARD_AUTH_ANNOTATION`] is on. If the settings are merged from two policies, the annotation counts only
+/// on the policy that names the service.
 pub(crate) fn checks_as_forward_auth(
     cx: &mut PolicyContext<'_>,
     path: &FieldPath,
     source: &api::ExtAuth,
 ) -> bool {
     let Some(http) = &source.http else { return false };
+
     let service_field = if http.backend.backend_refs.is_empty() { "backendRef" } else { "backendRefs" };
     let author = cx.author(&path.field("http").field(service_field));
     let annotations = cx.view.object(&author).and_then(|policy| policy.metadata().annotations.as_ref());
+    let value = annotations.and_then(|annotations| annotations.get(FORWARD_AUTH_ANNOTATION));
 
-    match annotations
-        .and_then(|annotations| annotations.get(FORWARD_AUTH_ANNOTATION))
-        .map(|value| value.trim())
-    {
+    match value.map(|value| value.trim()) {
         Some("true") => true,
         None | Some("false") => false,
         Some(_) => {
@@ -114,6 +122,7 @@ fn packs_as_bytes(source: &api::ExtAuth) -> bool {
     source.body_to_ext_auth.as_ref().is_some_and(|body| body.pack_as_bytes == Some(true))
 }
 
+/// The settings of an HTTP service. Its `pathOverride` is written to `options`.
 fn http_protocol(
     cx: &mut PolicyContext<'_>,
     path: &FieldPath,
@@ -128,15 +137,18 @@ fn http_protocol(
     }
 }
 
+/// The retries of a check, from the `backendSettings` at `path`. Also reports their request timeout, which is ignored.
 fn retry(cx: &mut PolicyContext<'_>, path: &FieldPath, backend: &BackendCluster) -> Option<Retry> {
     let settings = backend.backend_settings.as_ref()?;
     let http_timeouts = settings.timeout.as_ref().and_then(|timeouts| timeouts.http.as_ref());
     if http_timeouts.is_some_and(|timeouts| timeouts.request_timeout.is_some()) {
         cx.ignored(&path.fields("timeout.http.requestTimeout"), "extAuth.timeout limits the check");
     }
+
     Some(service_retry(cx, &path.field("retry"), settings.retry.as_ref()?))
 }
 
+/// Reports the fields that an HTTP service ignores.
 fn report_grpc_fields(cx: &mut PolicyContext<'_>, path: &FieldPath, source: &api::ExtAuth) {
     for (field, is_set) in [
         ("contextExtensions", !source.context_extensions.is_empty()),
@@ -148,6 +160,7 @@ fn report_grpc_fields(cx: &mut PolicyContext<'_>, path: &FieldPath, source: &api
     }
 }
 
+/// Converts an entry of `contextExtensions` to its name and value.
 fn context_extension(
     cx: &mut PolicyContext<'_>,
     path: &FieldPath,
@@ -164,6 +177,7 @@ fn context_extension(
     Some((Arc::clone(name), value))
 }
 
+/// The value of a context extension that is kept in a ConfigMap or a Secret.
 fn referenced_value(
     cx: &mut PolicyContext<'_>,
     path: &FieldPath,
@@ -171,16 +185,20 @@ fn referenced_value(
 ) -> Option<ContextValue> {
     let reference = cx.required(path, reference)?;
     let bytes = cx.key_value(path, reference)?;
+
     if reference.kind.as_str() != Kind::Secret.as_str() {
-        let text = String::from_utf8(bytes).ok().or_else(|| cx.invalid(path, "the value is not UTF-8"))?;
+        let Ok(text) = String::from_utf8(bytes) else {
+            return cx.invalid(path, "the value is not UTF-8");
+        };
         return Some(ContextValue::Text(text.into()));
     }
+
     // Envoy Gateway decodes the value once more than Kubernetes does, so existing Secrets are written that way.
-    let Some(text) =
-        BASE64_STANDARD.decode(bytes.trim_ascii()).ok().and_then(|text| String::from_utf8(text).ok())
-    else {
+    let decoded = BASE64_STANDARD.decode(bytes.trim_ascii()).ok();
+    let Some(text) = decoded.and_then(|decoded| String::from_utf8(decoded).ok()) else {
         return cx.invalid(path, "a Secret's value must itself be UTF-8 text in base64, as in Envoy Gateway");
     };
+
     let secret = cx.secret_origin(path, None, &reference.name);
     Some(ContextValue::Secret { secret, key: Arc::clone(&reference.key), value: SecretText::new(&text) })
 }
@@ -192,16 +210,25 @@ pub(crate) fn describe_route(view: &View<'_>, route: &ObjectKey, rule: &mut Rule
         if options.route_metadata.is_none() {
             continue;
         }
-        let origin = &rule.id.route;
-        let names = [("kind", &origin.kind), ("namespace", &origin.namespace), ("name", &origin.name)];
-        let names = names.into_iter().chain(rule.id.name.iter().map(|name| ("sectionName", name)));
-        let annotations = view.object(route).and_then(|route| route.metadata().annotations.as_ref());
-        let annotations = annotations.into_iter().flatten().filter_map(|(key, value)| {
-            Some((Arc::from(key.strip_prefix(ANNOTATION_PREFIX)?), Arc::from(value.as_str())))
-        });
-        Arc::make_mut(options).route_metadata = Some(RouteMetadata {
-            fields: names.map(|(key, value)| (Arc::from(key), Arc::clone(value))).collect(),
-            annotations: annotations.collect(),
-        });
+
+        Arc::make_mut(options).route_metadata = Some(route_metadata(view, route, &rule.id));
     }
+}
+
+/// What the service is told about a rule: its route's kind, namespace and name, its own name, and the route's
+/// annotations that have the `ANNOTATION_PREFIX`, without that prefix.
+fn route_metadata(view: &View<'_>, route: &ObjectKey, rule: &RuleId) -> RouteMetadata {
+    let origin = &rule.route;
+    let names = [("kind", &origin.kind), ("namespace", &origin.namespace), ("name", &origin.name)];
+    let section_name = rule.name.as_ref().map(|name| ("sectionName", name));
+    let fields =
+        names.into_iter().chain(section_name).map(|(key, value)| (Arc::from(key), Arc::clone(value)));
+
+    let route_annotations = view.object(route).and_then(|route| route.metadata().annotations.as_ref());
+    let annotations = route_annotations.into_iter().flatten().filter_map(|(key, value)| {
+        let key = key.strip_prefix(ANNOTATION_PREFIX)?;
+        Some((Arc::from(key), Arc::from(value.as_str())))
+    });
+
+    RouteMetadata { fields: fields.collect(), annotations: annotations.collect() }
 }

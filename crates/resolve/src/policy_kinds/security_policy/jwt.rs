@@ -33,6 +33,7 @@ const MIN_FETCH_INTERVAL: Duration = Duration::from_secs(1);
 
 pub(super) fn filter(cx: &mut PolicyContext<'_>, path: &FieldPath, source: &api::Jwt) -> Option<Filter> {
     let api::Jwt { optional, fail_open, providers: written } = source;
+
     let path = path.field("providers");
     let providers = cx.each(&path, written, provider);
     for (index, provider) in written.iter().enumerate() {
@@ -40,21 +41,26 @@ pub(super) fn filter(cx: &mut PolicyContext<'_>, path: &FieldPath, source: &api:
             cx.invalid::<()>(&path.index(index).field("name"), "another provider has this name");
         }
     }
+
     let requirement = match (*fail_open, *optional) {
         (Some(true), _) => JwtRequirement::FailOpen,
         (_, Some(true)) => JwtRequirement::Optional,
         _ => JwtRequirement::Required,
     };
     let jwt = JwtAuthentication { policy: origin(&cx.author(&path)), providers, requirement };
+
     if let Some(header) = jwt.claim_headers().find(|header| carries_tokens(&jwt, header)) {
         let header = header.as_str();
         return cx
             .invalid(&path, format_args!("claimToHeaders may not replace {header}, which carries tokens"));
     }
+
     Some(Filter::Jwt(Arc::new(jwt)))
 }
 
-/// Claim headers are removed before tokens are read, in all spellings with `-` and `_`.
+/// Whether a provider reads its tokens from this header, so that a claim must not be written to it.
+///
+/// The proxy removes a claim's header before it reads tokens, in all spellings with `-` and `_`.
 fn carries_tokens(jwt: &JwtAuthentication, header: &HeaderName) -> bool {
     jwt.providers.iter().flat_map(|provider| &provider.locations).any(|location| match location {
         TokenLocation::Header { name, .. } => name.is_alias_of(header),
@@ -74,21 +80,28 @@ fn provider(cx: &mut PolicyContext<'_>, path: &FieldPath, source: &api::JwtProvi
         recompute_route,
         extract_from,
     } = source;
-    let is_name = |character: char| character.is_ascii_alphanumeric() || "-_./".contains(character);
-    if !name.chars().all(is_name) {
+
+    let is_name_character = |character: char| character.is_ascii_alphanumeric() || "-_./".contains(character);
+    if !name.chars().all(is_name_character) {
         cx.invalid::<()>(&path.field("name"), "may have only letters, digits, `-`, `_`, `.` and `/`");
     }
+
     let mut issuer = issuer.clone().filter(|issuer| !issuer.is_empty());
     let jwks = match (remote_jwks, local_jwks) {
-        (Some(remote), None) => self::remote_jwks(cx, &path.field("remoteJWKS"), remote).map(|remote| {
-            issuer = issuer.take().map(|written| remote.spelling_of_issuer(written));
-            JwksSource::Remote(Box::new(remote.keys))
-        }),
+        (Some(source), None) => match self::remote_jwks(cx, &path.field("remoteJWKS"), source) {
+            Some(remote) => {
+                issuer = issuer.map(|written| remote.spelling_of_issuer(written));
+                Some(JwksSource::Remote(Box::new(remote.keys)))
+            }
+            None => None,
+        },
         (None, Some(local)) => self::local_jwks(cx, &path.field("localJWKS"), local).map(JwksSource::Local),
         _ => cx.invalid(path, "needs exactly one of remoteJWKS and localJWKS"),
     };
+
     let locations = locations(cx, &path.field("extractFrom"), extract_from.as_ref());
     let claim_headers = cx.each(&path.field("claimToHeaders"), claim_to_headers, claim_header);
+
     Some(JwtProvider {
         name: Arc::clone(name),
         issuer,
@@ -100,8 +113,10 @@ fn provider(cx: &mut PolicyContext<'_>, path: &FieldPath, source: &api::JwtProvi
     })
 }
 
+/// The key set that a policy has inline or in a ConfigMap.
 fn local_jwks(cx: &mut PolicyContext<'_>, path: &FieldPath, source: &api::LocalJwks) -> Option<KeySet> {
     let api::LocalJwks { source_type, inline, value_ref } = source;
+
     let (path, document) = match source_type {
         ValueSource::Inline => {
             let path = path.field("inline");
@@ -116,7 +131,11 @@ fn local_jwks(cx: &mut PolicyContext<'_>, path: &FieldPath, source: &api::LocalJ
         }
         ValueSource::Other(other) => return cx.unknown(&path.field("type"), other),
     };
-    KeySet::parse(document.as_bytes()).map_or_else(|error| cx.invalid(&path, error), Some)
+
+    match KeySet::parse(document.as_bytes()) {
+        Ok(keys) => Some(keys),
+        Err(error) => cx.invalid(&path, error),
+    }
 }
 
 /// A remote key set, and the discovery document that names it.
@@ -127,7 +146,9 @@ struct RemoteKeys {
 }
 
 impl RemoteKeys {
-    /// The issuer as tokens have it. Discovery ignores a trailing slash, so a policy's `oidc` works with either spelling.
+    /// The issuer as tokens spell it: the discovery document's, if that differs from `written` only in trailing slashes.
+    ///
+    /// Discovery ignores a trailing slash, so a policy's `oidc` works with either spelling, and its `jwt` should too.
     fn spelling_of_issuer(&self, written: Arc<str>) -> Arc<str> {
         match self.document.get("issuer").and_then(Value::as_str) {
             Some(discovered) if discovered.trim_end_matches('/') == written.trim_end_matches('/') => {
@@ -138,11 +159,14 @@ impl RemoteKeys {
     }
 }
 
+/// Converts `remoteJWKS`. Its `uri` is either that of the key set, or that of a discovery document which names it.
 fn remote_jwks(cx: &mut PolicyContext<'_>, path: &FieldPath, source: &api::RemoteJwks) -> Option<RemoteKeys> {
     let api::RemoteJwks { uri, cache_duration, failed_refetch_duration, backend } = source;
     let uri_path = path.field("uri");
-    let mut url = http_url(uri).or_else(|| cx.invalid(&uri_path, "must be an http or https URL"))?;
-    let referenced = if backend.backend_refs.is_empty() {
+    let Some(mut url) = http_url(uri) else {
+        return cx.invalid(&uri_path, "must be an http or https URL");
+    };
+    let referenced_service = if backend.backend_refs.is_empty() {
         None
     } else {
         Some(cx.service(path, backend, RouteProtocol::Http)?)
@@ -151,13 +175,18 @@ fn remote_jwks(cx: &mut PolicyContext<'_>, path: &FieldPath, source: &api::Remot
     let mut document = Value::Null;
     let mut keys_uri: &str = uri;
     if let Some(issuer) = uri.strip_suffix(discovery::WELL_KNOWN_PATH) {
-        document = discovery::document(cx, &uri_path, issuer, referenced.as_ref())?;
+        document = discovery::document(cx, &uri_path, issuer, referenced_service.as_ref())?;
         keys_uri = document.get("jwks_uri").and_then(Value::as_str).unwrap_or_default();
-        url = http_url(keys_uri).or_else(|| {
-            cx.invalid(&uri_path, "the discovery document has no http or https URL in jwks_uri")
-        })?;
+        let Some(discovered_url) = http_url(keys_uri) else {
+            return cx.invalid(&uri_path, "the discovery document has no http or https URL in jwks_uri");
+        };
+        url = discovered_url;
     }
-    let service = referenced.or_else(|| cx.url_service(path, backend, &uri_path, keys_uri))?;
+
+    let service = match referenced_service {
+        Some(service) => service,
+        None => cx.url_service(path, backend, &uri_path, keys_uri)?,
+    };
 
     let settings = backend.backend_settings.as_ref();
     let retry = settings.and_then(|settings| settings.retry.as_ref());
@@ -165,6 +194,7 @@ fn remote_jwks(cx: &mut PolicyContext<'_>, path: &FieldPath, source: &api::Remot
     let timeout = cx.period(&path.fields("backendSettings.timeout.http.requestTimeout"), timeout);
     let cache_duration = fetch_interval(cx, &path.field("cacheDuration"), *cache_duration);
     let after_failure = fetch_interval(cx, &path.field("failedRefetchDuration"), *failed_refetch_duration);
+
     let keys = RemoteJwks {
         cluster: service.cluster,
         authority: url[Position::BeforeHost..Position::AfterPort].into(),
@@ -181,6 +211,7 @@ fn http_url(text: &str) -> Option<Url> {
     Url::parse(text).ok().filter(|url| matches!(url.scheme(), "http" | "https"))
 }
 
+/// A time between fetches of a key set, raised to the minimum. `None` if the policy does not set it.
 fn fetch_interval(
     cx: &mut PolicyContext<'_>,
     path: &FieldPath,
@@ -193,7 +224,7 @@ fn fetch_interval(
     Some(interval.max(MIN_FETCH_INTERVAL))
 }
 
-/// The listed locations, or else those of RFC 6750 §2.1 and §2.3.
+/// Where a provider looks for tokens: the listed locations, or else those of RFC 6750 §2.1 and §2.3.
 fn locations(
     cx: &mut PolicyContext<'_>,
     path: &FieldPath,
@@ -205,9 +236,11 @@ fn locations(
         locations.extend(params.iter().cloned().map(TokenLocation::QueryParameter));
         locations.extend(cookies.iter().cloned().map(TokenLocation::Cookie));
     }
+
     if locations.is_empty() {
-        let bearer = |name| TokenLocation::Header { name, prefix: "Bearer ".into() };
-        locations.extend(HeaderName::new("authorization").map(bearer));
+        if let Some(name) = HeaderName::new("authorization") {
+            locations.push(TokenLocation::Header { name, prefix: "Bearer ".into() });
+        }
         locations.push(TokenLocation::QueryParameter("access_token".into()));
     }
     locations
@@ -220,6 +253,7 @@ fn header_location(
 ) -> Option<TokenLocation> {
     let api::JwtHeaderExtractor { name, value_prefix } = source;
     let name = cx.header_name(&path.field("name"), name)?;
+
     let prefix = value_prefix.clone().unwrap_or_default();
     if prefix.contains(char::is_control) {
         return cx.invalid(&path.field("valuePrefix"), "must not have control characters");
@@ -227,6 +261,7 @@ fn header_location(
     Some(TokenLocation::Header { name, prefix })
 }
 
+/// Converts an entry of `claimToHeaders`, which copies a claim of the token into a request header.
 fn claim_header(
     cx: &mut PolicyContext<'_>,
     path: &FieldPath,
@@ -234,13 +269,16 @@ fn claim_header(
 ) -> Option<ClaimHeader> {
     let api::ClaimToHeader { header, claim, claim_path } = source;
     let header = cx.header_name(&path.field("header"), header)?;
+
     let name = header.as_str();
     if header.is_hop_by_hop_or_framing() || name == "host" || name.starts_with("x-portcullis-") {
         return cx.invalid(&path.field("header"), format_args!("only the proxy may set {name}"));
     }
+
     let claim = claim.clone().unwrap_or_default();
     if claim.is_empty() && claim_path.is_empty() {
         return cx.invalid(&path.field("claim"), "must not be empty");
     }
+
     Some(ClaimHeader { claim, path: claim_path.clone(), header })
 }

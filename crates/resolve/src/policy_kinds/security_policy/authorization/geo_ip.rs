@@ -10,8 +10,10 @@ use portcullis_model::{
 use crate::policy_kinds::conversion::PolicyContext;
 use crate::references::envoy_proxy::geo_ip_databases;
 
+/// The conditions of one entry of `clientIPGeoLocations`.
 pub(super) fn location(source: &ClientIpGeoLocation) -> GeoLocation {
     let ClientIpGeoLocation { country, region, city, asn, isp, anonymous } = source;
+
     let values = [
         (GeoField::Country, country.as_ref().map(|code| code.as_str().into())),
         (GeoField::Region, region.as_ref().map(|code| code.as_str().into())),
@@ -19,21 +21,33 @@ pub(super) fn location(source: &ClientIpGeoLocation) -> GeoLocation {
         (GeoField::Asn, asn.map(|number| number.to_string().into())),
         (GeoField::Isp, isp.clone()),
     ];
-    let flags = anonymous.iter().flat_map(|flags| {
-        let AnonymousMatch { is_anonymous, is_vpn, is_hosting, is_tor, is_proxy } = *flags;
-        [
+    let mut conditions = Vec::new();
+    for (field, value) in values {
+        if let Some(value) = value {
+            conditions.push(GeoCondition::Equals(field, value));
+        }
+    }
+
+    if let Some(AnonymousMatch { is_anonymous, is_vpn, is_hosting, is_tor, is_proxy }) = *anonymous {
+        let flags = [
             (GeoField::Anonymous, is_anonymous),
             (GeoField::Vpn, is_vpn),
             (GeoField::Hosting, is_hosting),
             (GeoField::Tor, is_tor),
             (GeoField::Proxy, is_proxy),
-        ]
-    });
-    let values = values.into_iter().filter_map(|(field, value)| Some(GeoCondition::Equals(field, value?)));
-    values.chain(flags.filter_map(|(field, flag)| Some(GeoCondition::Flag(field, flag?)))).collect()
+        ];
+        for (field, flag) in flags {
+            if let Some(flag) = flag {
+                conditions.push(GeoCondition::Flag(field, flag));
+            }
+        }
+    }
+
+    conditions
 }
 
-/// The Gateway's databases, which must have every field that the rules read. Empty if the policy has no target to check.
+/// The Gateway's GeoIP databases, which must have every field that the rules read. The result is empty if no Gateway
+/// serves the policy, since there is nothing to check then.
 pub(super) fn databases(
     cx: &mut PolicyContext<'_>,
     path: &FieldPath,
@@ -41,9 +55,11 @@ pub(super) fn databases(
 ) -> Option<GeoIpDatabases> {
     let Some(gateway) = cx.gateway() else { return Some(GeoIpDatabases::new()) };
     let databases = geo_ip_databases(cx.view, gateway);
+
     if let Some(problem) = cx.client_options().as_deref().and_then(detection_problem) {
         return cx.invalid(path, format_args!("clientIPGeoLocations {problem}"));
     }
+
     let mut fields = rules.iter().flat_map(|rule| &rule.locations).flatten().map(GeoCondition::field);
     if let Some(missing) = fields.find(|field| field.source(&databases).is_none()) {
         let names: Vec<&str> = missing.databases().iter().copied().map(field_name).collect();
@@ -51,20 +67,30 @@ pub(super) fn databases(
         return cx
             .invalid(path, format_args!("clientIPGeoLocations needs {names} in the EnvoyProxy's geoIP"));
     }
+
     Some(databases)
 }
 
+/// Why a listener with these options cannot locate its clients. `None` if it can.
+///
 /// As in Envoy Gateway, the listener must say where the client's address is. Behind a load balancer, all clients would
-/// otherwise be in its location.
+/// otherwise be in the load balancer's location.
 fn detection_problem(options: &ClientOptions) -> Option<&'static str> {
-    let mut fields = options.effective_policy.iter().flat_map(|policy| &policy.fields);
-    if !fields.any(|field| field.path.starts_with("clientIPDetection.")) {
+    let has_detection = options
+        .effective_policy
+        .as_ref()
+        .is_some_and(|policy| policy.fields.iter().any(|field| field.path.starts_with("clientIPDetection.")));
+    if !has_detection {
         return Some("needs a ClientTrafficPolicy with clientIPDetection");
     }
-    matches!(options.client_ip.source, ClientIpSource::TrustedCidrs(_))
-        .then_some("cannot be used with clientIPDetection.xForwardedFor.trustedCIDRs")
+    if matches!(options.client_ip.source, ClientIpSource::TrustedCidrs(_)) {
+        return Some("cannot be used with clientIPDetection.xForwardedFor.trustedCIDRs");
+    }
+
+    None
 }
 
+/// The field of an EnvoyProxy's `geoIP` that configures a database.
 fn field_name(database: GeoDatabase) -> &'static str {
     match database {
         GeoDatabase::City => "cityDbSource",
