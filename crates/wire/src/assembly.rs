@@ -33,7 +33,7 @@ pub struct ModelAssembler {
     /// Whether the model has to be rebuilt.
     changed: bool,
     complete: Option<CompleteModel>,
-    /// What the last rebuild lacked. While it is set, `complete` is older than the store.
+    /// What the last rebuild lacked. While this is set, `complete` is older than the store.
     missing: Option<MissingResource>,
 }
 
@@ -64,11 +64,15 @@ impl ModelAssembler {
     ) -> Vec<RejectedResource> {
         // A change can be applied in place only to a model that reflects everything received before it.
         let is_current = !self.changed && self.missing.is_none() && !self.store.is_partly_outdated();
-        let names: Vec<String> = changed.iter().map(|one| &one.name).chain(removed).cloned().collect();
+        let names: Vec<String> =
+            changed.iter().map(|resource| &resource.name).chain(removed).cloned().collect();
         let rejected = self.store.apply(kind, changed, removed);
-        let current = self.complete.as_mut().filter(|_| is_current);
-        self.changed =
-            current.and_then(|complete| complete.apply_incrementally(kind, &names, &self.store)).is_none();
+
+        let is_applied_in_place = match &mut self.complete {
+            Some(complete) if is_current => complete.apply_incrementally(kind, &names, &self.store).is_some(),
+            _ => false,
+        };
+        self.changed = !is_applied_in_place;
         rejected
     }
 

@@ -45,13 +45,14 @@ impl<'a> Builder<'a> {
         }
     }
 
-    /// The model.
+    /// Builds the whole model.
     ///
     /// # Errors
     /// When a referenced resource has not arrived.
     pub(super) fn build(mut self) -> Result<CompleteModel, MissingResource> {
         self.store.check_all_types_received()?;
         let attached = routes_by_listener(self.store);
+
         let mut ports = Ports::new();
         // Addresses with the same list of listeners share one `Port`.
         let mut equal_ports: HashMap<&[Reference], Arc<Port>> = HashMap::new();
@@ -67,13 +68,16 @@ impl<'a> Builder<'a> {
             equal_ports.entry(&body.listeners).or_insert_with(|| Arc::clone(&port));
             ports.insert(*address, port);
         }
+
         let used = self.upstreams.take_used();
         let model = self.model(ports, used);
-        let (listeners, routes) = (self.listeners, self.routes.attached());
+        let listeners = self.listeners;
+        let routes = self.routes.attached();
         let uses = UpstreamUses::count(&listeners, &routes);
         Ok(CompleteModel { model, listeners, routes, looked_up: self.upstreams.looked_up, uses })
     }
 
+    /// Puts the parts together. Returns the previous model if none of them has changed.
     fn model(&self, ports: Ports, Used { clusters, endpoints }: Used) -> Arc<Model> {
         let previous = self.previous.map(|complete| &complete.model);
         let clusters = reuse(previous.map(|model| &model.clusters), clusters.into());
@@ -102,11 +106,15 @@ impl<'a> Builder<'a> {
                 listeners.push(Arc::clone(existing));
                 continue;
             }
+
             let Some(body) = self.store.listeners.get(ResourceType::NativeListener, name)? else { continue };
             let mut routes = Vec::new();
             for route in attached.get(&**name).into_iter().flatten() {
-                routes.extend(self.routes.get(route, &mut self.upstreams)?);
+                if let Some(route) = self.routes.get(route, &mut self.upstreams)? {
+                    routes.push(route);
+                }
             }
+
             let previous = self.previous.and_then(|complete| complete.listeners.get(name));
             let listener = reuse(previous, self.listener(body, routes, previous)?);
             self.listeners.insert(Arc::clone(name), Arc::clone(&listener));
@@ -115,15 +123,18 @@ impl<'a> Builder<'a> {
         Ok(Port { listeners: listeners.into() })
     }
 
+    /// Builds a listener with its routes. Parts that equal those of `previous` share their allocations.
     fn listener(
         &mut self,
         body: &ListenerBody,
         attached: Vec<AnyRoute>,
         previous: Option<&Arc<Listener>>,
     ) -> Result<Listener, MissingResource> {
-        let (mut routes, mut grpc_routes, mut l4_routes) = (Vec::new(), Vec::new(), Vec::new());
-        for attached in attached {
-            match attached {
+        let mut routes = Vec::new();
+        let mut grpc_routes = Vec::new();
+        let mut l4_routes = Vec::new();
+        for route in attached {
+            match route {
                 AnyRoute::Http(route) => routes.push(route),
                 AnyRoute::Grpc(route) => grpc_routes.push(route),
                 AnyRoute::L4(route) => l4_routes.push(route),
@@ -132,8 +143,9 @@ impl<'a> Builder<'a> {
         routes.sort_by(|one, other| one.key().cmp(&other.key()));
         grpc_routes.sort_by(|one, other| one.origin.cmp(&other.origin));
         l4_routes.sort_by(|one, other| one.origin.cmp(&other.origin));
-        let server = previous.and_then(|listener| listener.protocol.tls());
-        let server = |body: &Option<ServerBody>| self.server(body.as_ref(), server);
+
+        let previous_server = previous.and_then(|listener| listener.protocol.tls());
+        let server = |body: &Option<ServerBody>| self.server(body.as_ref(), previous_server);
         let protocol = match &body.protocol {
             ProtocolBody::Http => ListenerProtocol::Http,
             ProtocolBody::Https(tls) => ListenerProtocol::Https(server(tls)?),
@@ -143,12 +155,15 @@ impl<'a> Builder<'a> {
             ProtocolBody::Tcp => ListenerProtocol::Tcp(l4_routes),
             ProtocolBody::Udp => ListenerProtocol::Udp(l4_routes),
         };
+
         let listener_options = &body.tuning;
         for collector in listener_options.collectors(&body.access_logs) {
             self.upstreams.cluster(collector)?; // telemetry for an unusable collector is dropped
         }
-        let access_logs = previous.map(|listener| &listener.access_logs);
-        let access_logs = access_logs.filter(|previous| **previous == body.access_logs);
+        let access_logs = match previous {
+            Some(previous) if previous.access_logs == body.access_logs => &previous.access_logs,
+            _ => &body.access_logs,
+        };
         Ok(Listener {
             id: body.id(),
             port: body.port,
@@ -160,7 +175,7 @@ impl<'a> Builder<'a> {
             client_certificate: self.certificate(body.client_certificate.as_ref())?,
             backend_tls: body.backend_tls.as_ref().map(|defaults| Arc::new(defaults.to_model())),
             route_order: body.route_order,
-            access_logs: Arc::clone(access_logs.unwrap_or(&body.access_logs)),
+            access_logs: Arc::clone(access_logs),
             tuning: Arc::clone(&body.tuning),
             routes: routes.into(),
             grpc_routes: grpc_routes.into(),
@@ -169,7 +184,8 @@ impl<'a> Builder<'a> {
         })
     }
 
-    /// The TLS settings. `None` if there is no usable certificate, or no usable CA for required client validation.
+    /// A listener's TLS settings. `None` if there is no usable certificate, or no usable CA for required client
+    /// validation.
     fn server(
         &self,
         body: Option<&ServerBody>,
@@ -178,19 +194,23 @@ impl<'a> Builder<'a> {
         let Some(body) = body else { return Ok(None) };
         let mut certificates = Vec::with_capacity(body.certificates.len());
         for name in &body.certificates {
-            certificates.extend(self.upstreams.certificate(name)?);
+            if let Some(certificate) = self.upstreams.certificate(name)? {
+                certificates.push(certificate);
+            }
         }
-        let existing = previous.and_then(|server| server.clients.as_ref());
-        let clients = match &body.clients {
-            None => None,
-            Some(clients) => match self.upstreams.client_validation(clients, existing)? {
-                None => return Ok(None),
-                clients => clients,
-            },
-        };
+
+        let mut clients = None;
+        if let Some(validation) = &body.clients {
+            let existing = previous.and_then(|server| server.clients.as_ref());
+            clients = self.upstreams.client_validation(validation, existing)?;
+            if clients.is_none() {
+                return Ok(None);
+            }
+        }
         if certificates.is_empty() {
             return Ok(None);
         }
+
         let mut by_host: std::collections::BTreeMap<_, HostTls> = Default::default();
         for (host, name) in &body.by_host {
             by_host.entry(host.clone()).or_default().certificate = self.upstreams.certificate(name)?;
@@ -200,8 +220,10 @@ impl<'a> Builder<'a> {
             by_host.entry(host.clone()).or_default().clients =
                 self.upstreams.client_validation(clients, existing)?;
         }
-        let (options, by_host) = (body.options.to_model(), Arc::new(by_host));
-        Ok(Some(reuse(previous, TlsServer { certificates, options, clients, by_host })))
+
+        let server =
+            TlsServer { certificates, options: body.options.to_model(), clients, by_host: Arc::new(by_host) };
+        Ok(Some(reuse(previous, server)))
     }
 
     /// A listener's filters, or a 500 response in their place if one of them needs an unusable cluster.

@@ -1,7 +1,7 @@
 //! On the proxy: applies a response to the last model without visiting all routes.
 //!
 //! That covers changes to HTTP and gRPC routes, their rules, clusters and endpoints. Anything else takes a rebuild
-//! ([`super::build`]), which always gives the same model.
+//! ([`super::build`]), which always gives the same model. The functions here return `None` to ask for one.
 
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::sync::Arc;
@@ -33,8 +33,10 @@ impl UpstreamUses {
         routes: &HashMap<Reference, AttachedRoute>,
     ) -> UpstreamUses {
         let mut uses = UpstreamUses::default();
-        let of_listeners = listeners.values().flat_map(|listener| listener_clusters(listener));
-        for key in routes.values().flat_map(|attached| attached.route.clusters()).chain(of_listeners) {
+        let route_clusters = routes.values().flat_map(|attached| attached.route.clusters());
+        let listener_clusters = listeners.values().flat_map(|listener| listener_clusters(listener));
+        for key in route_clusters.chain(listener_clusters) {
+            // A backend is counted once for each of its clusters, at the cluster's first use.
             if uses.clusters.add(key) {
                 uses.backends.add(&key.endpoints);
             }
@@ -43,8 +45,14 @@ impl UpstreamUses {
     }
 }
 
+/// What happens to a route in a listener's list.
+#[derive(Clone, Copy)]
+enum Edit {
+    Add,
+    Remove,
+}
 impl CompleteModel {
-    /// Applies a change of these resources. `None` if it takes a rebuild.
+    /// Applies a change of the resources with these names. `None` if that takes a rebuild.
     pub(super) fn apply_incrementally(
         &mut self,
         kind: ResourceType,
@@ -64,6 +72,7 @@ impl CompleteModel {
         }
     }
 
+    /// Replaces the endpoints that the model uses. `None` if any of them is missing or rejected.
     fn update_endpoints<'n>(
         &mut self,
         changed: impl Iterator<Item = &'n str>,
@@ -79,43 +88,55 @@ impl CompleteModel {
         Some(())
     }
 
-    /// A cluster that becomes usable or unusable changes the rules that use it, and so takes a rebuild.
+    /// Replaces the clusters that the model uses. A cluster that becomes usable or unusable changes the rules that use
+    /// it, and so takes a rebuild.
     fn update_clusters<'n>(
         &mut self,
         changed: impl Iterator<Item = &'n str>,
         store: &ResourceStore,
     ) -> Option<()> {
-        let (mut upstreams, mut replacements) = (Upstreams::new(store, Some(&self.model)), Vec::new());
+        let mut upstreams = Upstreams::new(store, Some(&self.model));
+        let mut replacements = Vec::new();
         for name in changed.filter(|name| self.looked_up.clusters.contains(*name)) {
             let key = &store.clusters.get(ResourceType::NativeCluster, name).ok()??.key;
-            let (old, new) = (self.model.clusters.get(key)?, upstreams.cluster(key).ok()??);
+            let old = self.model.clusters.get(key)?;
+            let new = upstreams.cluster(key).ok()??;
             if !Arc::ptr_eq(old, new) {
                 replacements.push((key.clone(), Arc::clone(new)));
             }
         }
+
         if !replacements.is_empty() {
             Arc::make_mut(&mut Arc::make_mut(&mut self.model).clusters).extend(replacements);
         }
         Some(())
     }
 
-    /// Changes nothing unless it succeeds, so that a failed rebuild leaves the last complete model.
+    /// Adds, replaces or removes the routes with these names. Changes nothing unless it succeeds, so that a failed
+    /// rebuild leaves the last complete model.
     fn update_routes(&mut self, changed: &BTreeSet<&str>, store: &ResourceStore) -> Option<()> {
         let (mut built, used) = self.build_routes(changed, store)?;
         let listeners = self.edited_listeners(changed, &built)?;
         self.replace_listeners(listeners);
-        built.values().flat_map(|new| new.route.clusters()).for_each(|key| self.add_use(key, &used));
+
+        // Uses are added before any is removed, so that a cluster which is still needed stays in the model.
+        for key in built.values().flat_map(|new| new.route.clusters()) {
+            self.add_use(key, &used);
+        }
         for name in changed {
             let old = match built.remove_entry(*name) {
                 Some((name, new)) => self.routes.insert(name, new),
                 None => self.routes.remove(*name),
             };
-            old.iter().flat_map(|old| old.route.clusters()).for_each(|key| self.remove_use(key));
+            let Some(old) = old else { continue };
+            for key in old.route.clusters() {
+                self.remove_use(key);
+            }
         }
         Some(())
     }
 
-    /// Those of the routes that are attached to a listener of the model, and what they use.
+    /// Builds those of the changed routes that are attached to a listener of the model. Also returns what they use.
     ///
     /// `None` while any cluster is unusable: rules do not name such a cluster, so its users are not counted.
     fn build_routes(
@@ -131,6 +152,8 @@ impl CompleteModel {
                 routes.get(&Reference::from(*name), &mut upstreams).ok()?;
             }
         }
+
+        // A cluster that was looked up and is not used is unusable.
         let used = upstreams.take_used();
         let are_usable = upstreams.looked_up.clusters.len() == used.clusters.len()
             && self.looked_up.clusters.len() == self.model.clusters.len();
@@ -146,16 +169,18 @@ impl CompleteModel {
         built: &HashMap<Reference, AttachedRoute>,
     ) -> Option<HashMap<Reference, Listener>> {
         let mut edited: HashMap<Reference, Listener> = HashMap::new();
-        let detached = changed.iter().filter_map(|name| self.routes.get(*name)).map(|old| (old, false));
-        for (attached, is_added) in detached.chain(built.values().map(|new| (new, true))) {
+        let removals =
+            changed.iter().filter_map(|name| self.routes.get(*name)).map(|old| (old, Edit::Remove));
+        let additions = built.values().map(|new| (new, Edit::Add));
+        for (attached, edit) in removals.chain(additions) {
             for (name, current) in
-                attached.listeners.iter().filter_map(|one| self.listeners.get_key_value(one))
+                attached.listeners.iter().filter_map(|name| self.listeners.get_key_value(name))
             {
                 let listener = edited.entry(Arc::clone(name)).or_insert_with(|| Listener::clone(current));
                 let (list, route) = list_for(listener, &attached.route)?;
-                match (list.search(|other| other.key().cmp(&route.key())), is_added) {
-                    (Err(index), true) => list.insert(index, Arc::clone(route)),
-                    (Ok(index), false) if Arc::ptr_eq(list.get(index)?, route) => list.remove(index),
+                match (edit, list.search(|other| other.key().cmp(&route.key()))) {
+                    (Edit::Add, Err(index)) => list.insert(index, Arc::clone(route)),
+                    (Edit::Remove, Ok(index)) if Arc::ptr_eq(list.get(index)?, route) => list.remove(index),
                     _ => return None,
                 }
             }
@@ -165,7 +190,7 @@ impl CompleteModel {
 
     /// Puts the listeners that differ into their ports. Addresses that shared a port still do.
     fn replace_listeners(&mut self, edited: HashMap<Reference, Listener>) {
-        // By the address of the old allocation, which its ports keep alive.
+        // The new listeners, by the address of the old one. The ports keep the old ones alive, so no address is reused.
         let mut listeners: BTreeMap<*const Listener, Arc<Listener>> = BTreeMap::new();
         for (name, new) in edited {
             if let Some(current) = self.listeners.get_mut(&name).filter(|current| ***current != new) {
@@ -177,7 +202,9 @@ impl CompleteModel {
         if listeners.is_empty() {
             return;
         }
-        let (mut ports, mut edited_ports) = (self.model.ports.clone(), BTreeMap::new());
+
+        let mut ports = self.model.ports.clone();
+        let mut edited_ports = BTreeMap::new();
         for port in ports.values_mut() {
             let edited =
                 edited_ports.entry(Arc::as_ptr(port)).or_insert_with(|| with_listeners(port, &listeners));
@@ -186,6 +213,7 @@ impl CompleteModel {
         Arc::make_mut(&mut self.model).ports = ports;
     }
 
+    /// Counts a use of a cluster. The first one adds the cluster and its endpoints from `used` to the model.
     fn add_use(&mut self, key: &ClusterKey, used: &Used) {
         if !self.uses.clusters.add(key) {
             return;
@@ -193,13 +221,16 @@ impl CompleteModel {
         let Model { clusters, endpoints, .. } = Arc::make_mut(&mut self.model);
         self.looked_up.clusters.insert(key.to_string());
         Arc::make_mut(clusters).update(key.clone(), |_| used.clusters.get(key).cloned());
-        let key = &key.endpoints;
-        if self.uses.backends.add(key) {
-            self.looked_up.endpoints.insert(names::endpoints(key));
-            Arc::make_mut(endpoints).update(key.clone(), |_| used.endpoints.get(key).cloned());
+
+        let backend = &key.endpoints;
+        if self.uses.backends.add(backend) {
+            self.looked_up.endpoints.insert(names::endpoints(backend));
+            Arc::make_mut(endpoints).update(backend.clone(), |_| used.endpoints.get(backend).cloned());
         }
     }
 
+    /// Ends a use of a cluster. The last one removes it from the model, and its endpoints unless another cluster has
+    /// them.
     fn remove_use(&mut self, key: &ClusterKey) {
         if !self.uses.clusters.remove(key) {
             return;
@@ -207,10 +238,11 @@ impl CompleteModel {
         let Model { clusters, endpoints, .. } = Arc::make_mut(&mut self.model);
         self.looked_up.clusters.remove(&key.to_string());
         Arc::make_mut(clusters).update(key.clone(), |_| None);
-        let key = &key.endpoints;
-        if self.uses.backends.remove(key) {
-            self.looked_up.endpoints.remove(&names::endpoints(key));
-            Arc::make_mut(endpoints).update(key.clone(), |_| None);
+
+        let backend = &key.endpoints;
+        if self.uses.backends.remove(backend) {
+            self.looked_up.endpoints.remove(&names::endpoints(backend));
+            Arc::make_mut(endpoints).update(backend.clone(), |_| None);
         }
     }
 }

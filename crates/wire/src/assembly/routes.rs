@@ -17,7 +17,7 @@ use crate::references::AnyRoute;
 /// A route of the model.
 pub(super) struct AttachedRoute {
     pub(super) route: AnyRoute,
-    /// The names of its listeners, some of which the model may lack.
+    /// The names of the route's listeners, some of which the model may lack.
     pub(super) listeners: Vec<Reference>,
 }
 
@@ -56,11 +56,12 @@ impl<'a> Routes<'a> {
         Routes { store, previous, attached: HashMap::new() }
     }
 
+    /// The routes that have been built, by resource name.
     pub(super) fn attached(self) -> HashMap<Reference, AttachedRoute> {
         self.attached
     }
 
-    /// The route with this name. `None` if it was rejected.
+    /// The route with this name, which is built on the first call. `None` if it was rejected.
     pub(super) fn get(
         &mut self,
         name: &Reference,
@@ -69,6 +70,7 @@ impl<'a> Routes<'a> {
         if let Some(existing) = self.attached.get(name) {
             return Ok(Some(existing.route.clone()));
         }
+
         let Some(body) = self.store.routes.get(ResourceType::NativeRoute, name)? else { return Ok(None) };
         let previous = self.previous.and_then(|previous| previous.get(name)).map(|attached| &attached.route);
         let route = match &body.carries {
@@ -82,29 +84,16 @@ impl<'a> Routes<'a> {
             }
             RouteTraffic::Connections(backends) => {
                 let previous = previous.and_then(AnyRoute::as_l4);
-                let authorization = body.authorized.as_ref().map(|authorized| Arc::clone(&authorized.rules));
-                let backends = body.authorized.as_ref().map_or(backends, |authorized| &authorized.backends);
-                let backends = fail_unusable_backends(backends, upstreams)?;
-                let (origin, hostnames) = (body.origin.clone(), body.hostnames.clone());
-                let (effective_policy, security_policy) =
-                    (body.effective_policy.clone(), body.security_policy.clone());
-                let route = L4Route {
-                    origin,
-                    age: body.age,
-                    hostnames,
-                    backends,
-                    authorization,
-                    effective_policy,
-                    security_policy,
-                };
-                AnyRoute::L4(reuse(previous, route))
+                AnyRoute::L4(reuse(previous, l4_route(body, backends, upstreams)?))
             }
         };
+
         let attached = AttachedRoute { route: route.clone(), listeners: body.listeners.clone() };
         self.attached.insert(Arc::clone(name), attached);
         Ok(Some(route))
     }
 
+    /// Builds an HTTP or gRPC route with its rules, leaving out rejected ones. Fails until `rule_count` have arrived.
     fn route(
         &self,
         name: &str,
@@ -112,24 +101,44 @@ impl<'a> Routes<'a> {
         rule_count: usize,
         upstreams: &mut Upstreams<'_>,
     ) -> Result<Route, MissingResource> {
-        let (mut rules, mut received) = (Vec::with_capacity(rule_count.min(64)), 0);
+        let mut rules = Vec::with_capacity(rule_count.min(64));
+        let mut received = 0;
         for rule in self.store.rules.with_prefix(&format!("{name}#")) {
             received += 1;
             if let Some(rule) = rule {
-                rules.push(self::rule(rule, upstreams)?);
+                rules.push(servable_rule(rule, upstreams)?);
             }
         }
         if received < rule_count {
             return Err(MissingResource::Rule(name.into()));
         }
+
         rules.sort_by_key(|rule| rule.id.index);
-        let (origin, hostnames) = (body.origin.clone(), body.hostnames.clone());
-        Ok(Route { origin, age: body.age, hostnames, rules })
+        Ok(Route { origin: body.origin.clone(), age: body.age, hostnames: body.hostnames.clone(), rules })
     }
 }
 
+/// Builds a TCP, TLS or UDP route. One with authorization has its backends there, in place of `backends`.
+fn l4_route(
+    body: &RouteBody,
+    backends: &[WeightedBackend],
+    upstreams: &mut Upstreams<'_>,
+) -> Result<L4Route, MissingResource> {
+    let backends = body.authorized.as_ref().map_or(backends, |authorized| &authorized.backends);
+    Ok(L4Route {
+        origin: body.origin.clone(),
+        age: body.age,
+        hostnames: body.hostnames.clone(),
+        backends: fail_unusable_backends(backends, upstreams)?,
+        authorization: body.authorized.as_ref().map(|authorized| Arc::clone(&authorized.rules)),
+        effective_policy: body.effective_policy.clone(),
+        security_policy: body.security_policy.clone(),
+    })
+}
+
 /// The rule as this proxy can serve it. If the cluster of one of its filters is unusable, it responds 500.
-fn rule(rule: &Arc<Rule>, upstreams: &mut Upstreams<'_>) -> Result<Arc<Rule>, MissingResource> {
+fn servable_rule(rule: &Arc<Rule>, upstreams: &mut Upstreams<'_>) -> Result<Arc<Rule>, MissingResource> {
+    // Every cluster is looked up, because that also records it as used.
     let mut all_usable = true;
     for cluster in rule.clusters() {
         all_usable &= upstreams.cluster(cluster)?.is_some();
@@ -137,12 +146,14 @@ fn rule(rule: &Arc<Rule>, upstreams: &mut Upstreams<'_>) -> Result<Arc<Rule>, Mi
     if all_usable {
         return Ok(Arc::clone(rule));
     }
+
     for cluster in rule.filters.iter().flat_map(Filter::clusters) {
         if upstreams.cluster(cluster)?.is_none() {
             let action = Action::Fail(failure());
             return Ok(Arc::new(Rule { filters: Vec::new(), action, ..(**rule).clone() }));
         }
     }
+
     let Action::Forward(forward) = &rule.action else { return Ok(Arc::clone(rule)) };
     let backends = fail_unusable_backends(&forward.backends, upstreams)?;
     Ok(Arc::new(Rule { action: Action::Forward(Forward { backends }), ..(**rule).clone() }))

@@ -57,23 +57,24 @@ impl fmt::Display for MissingResource {
 }
 
 impl ResourceStore {
+    /// Applies one response, and returns the resources that it rejects.
     pub(super) fn apply(
         &mut self,
         kind: ResourceType,
         changed: Vec<ReceivedResource>,
         removed: &[String],
     ) -> Vec<RejectedResource> {
-        let outdated = self.is_partly_outdated();
+        let was_outdated = self.is_partly_outdated();
         let rejected = match kind {
-            ResourceType::NativeSecret => self.secrets.apply(changed, removed, outdated, secret),
-            ResourceType::NativeCluster => self.clusters.apply(changed, removed, outdated, cluster),
-            ResourceType::NativeEndpoints => self.endpoints.apply(changed, removed, outdated, endpoints),
-            ResourceType::NativeRule => self.rules.apply(changed, removed, outdated, rule),
+            ResourceType::NativeSecret => self.secrets.apply(changed, removed, was_outdated, secret),
+            ResourceType::NativeCluster => self.clusters.apply(changed, removed, was_outdated, cluster),
+            ResourceType::NativeEndpoints => self.endpoints.apply(changed, removed, was_outdated, endpoints),
+            ResourceType::NativeRule => self.rules.apply(changed, removed, was_outdated, rule),
             ResourceType::NativeRoute => {
-                self.routes.apply(changed, removed, outdated, |_, body| cbor::read(body))
+                self.routes.apply(changed, removed, was_outdated, |_, body| cbor::read(body))
             }
-            ResourceType::NativeListener => self.listeners.apply(changed, removed, outdated, listener),
-            ResourceType::NativePort => self.ports.apply(changed, removed, outdated, port),
+            ResourceType::NativeListener => self.listeners.apply(changed, removed, was_outdated, listener),
+            ResourceType::NativePort => self.ports.apply(changed, removed, was_outdated, port),
             _ => {
                 let why = || format!("this proxy does not use resources of type {}", kind.url());
                 return changed
@@ -82,7 +83,7 @@ impl ResourceStore {
                     .collect();
             }
         };
-        if outdated && !self.is_partly_outdated() {
+        if was_outdated && !self.is_partly_outdated() {
             self.forget_removed();
         }
         rejected
@@ -127,10 +128,10 @@ impl ResourceStore {
             (ResourceType::NativeListener, self.listeners.received),
             (ResourceType::NativePort, self.ports.received),
         ];
-        received
-            .into_iter()
-            .find(|(_, received)| !received)
-            .map_or(Ok(()), |(kind, _)| Err(MissingResource::Type(kind)))
+        match received.into_iter().find(|(_, received)| !received) {
+            Some((kind, _)) => Err(MissingResource::Type(kind)),
+            None => Ok(()),
+        }
     }
 }
 
@@ -146,19 +147,20 @@ impl<T> Default for TypeStore<T> {
 }
 
 impl<T: PartialEq> TypeStore<T> {
+    /// Applies one response, and returns the resources that `read` cannot decode. `is_any_outdated` says whether a
+    /// resource of any type is outdated, and so may still refer to a removed one.
     fn apply(
         &mut self,
         changed: Vec<ReceivedResource>,
         removed: &[String],
-        outdated: bool,
+        is_any_outdated: bool,
         read: fn(&str, &[u8]) -> Result<T, String>,
     ) -> Vec<RejectedResource> {
-        // `outdated` says whether a resource of any type is outdated, and so may still refer to a removed one.
         self.received = true;
         for name in removed {
             self.outdated.remove(&**name);
             if let Some((name, _)) = self.entries.remove_entry(&**name)
-                && outdated
+                && is_any_outdated
             {
                 self.removed_names.insert(name);
             }
@@ -177,10 +179,11 @@ impl<T: PartialEq> TypeStore<T> {
         self.removed_names.remove(&key);
         let existing = self.entries.entry(Arc::clone(&key)).or_default();
         match read(&name, &body) {
-            Ok(read) => {
+            Ok(decoded) => {
                 self.outdated.remove(&key);
-                if existing.as_ref() != Some(&read) {
-                    *existing = Some(read);
+                // An equal resource keeps its allocations, which the model shares.
+                if existing.as_ref() != Some(&decoded) {
+                    *existing = Some(decoded);
                 }
                 None
             }
@@ -224,11 +227,11 @@ impl<T> TypeStore<T> {
 /// Checks that a decoded body matches its resource's name.
 fn check_name<B>(
     name: &str,
-    read: B,
+    decoded: B,
     expected_name: impl FnOnce(&B) -> Option<Reference>,
 ) -> Result<B, String> {
-    match expected_name(&read) {
-        Some(expected_name) if *expected_name == *name => Ok(read),
+    match expected_name(&decoded) {
+        Some(expected_name) if *expected_name == *name => Ok(decoded),
         _ => Err("the content does not match the resource name".to_owned()),
     }
 }

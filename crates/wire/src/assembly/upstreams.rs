@@ -15,7 +15,7 @@ use super::store::{MissingResource, ResourceStore};
 use crate::body::{ClientsBody, Reference, Secret, TrustBody, UpstreamTlsBody};
 use crate::names;
 
-/// The clusters that the model uses.
+/// Builds clusters on demand, and records which of them the model uses.
 pub(super) struct Upstreams<'a> {
     store: &'a ResourceStore,
     previous: Option<&'a Model>,
@@ -55,7 +55,8 @@ impl<'a> Upstreams<'a> {
         Used { clusters: clusters.collect(), endpoints: std::mem::take(&mut self.endpoints) }
     }
 
-    /// A cluster. `None` if it is unusable.
+    /// The cluster with this key, which is built and recorded as used on the first call. `None` if it is unusable: it
+    /// was rejected, or its TLS settings cannot be built.
     pub(super) fn cluster(&mut self, key: &ClusterKey) -> Result<Option<&Arc<Cluster>>, MissingResource> {
         if !self.clusters.contains_key(key) {
             let name = key.to_string();
@@ -74,23 +75,22 @@ impl<'a> Upstreams<'a> {
             return Ok(None);
         };
         let previous = self.previous.and_then(|model| model.clusters.get(key));
-        let tls = match &body.tls {
-            None => None,
-            Some(body) => match self.tls(body, previous.and_then(|cluster| cluster.tls.as_ref()))? {
-                None => return Ok(None),
-                tls => tls,
-            },
+        let mut tls = None;
+        if let Some(settings) = &body.tls {
+            tls = self.tls(settings, previous.and_then(|cluster| cluster.tls.as_ref()))?;
+            if tls.is_none() {
+                return Ok(None);
+            }
+        }
+
+        let cluster = Cluster {
+            key: key.clone(),
+            tls,
+            policy: body.policy.clone(),
+            is_dynamic_resolver: body.is_dynamic_resolver,
+            proxy_locality: body.proxy_locality.clone(),
         };
-        Ok(Some(reuse(
-            previous,
-            Cluster {
-                key: key.clone(),
-                tls,
-                policy: body.policy.clone(),
-                is_dynamic_resolver: body.is_dynamic_resolver,
-                proxy_locality: body.proxy_locality.clone(),
-            },
-        )))
+        Ok(Some(reuse(previous, cluster)))
     }
 
     /// Records a cluster's endpoints as used. Rejected ones count as empty.
@@ -121,12 +121,14 @@ impl<'a> Upstreams<'a> {
             TrustBody::Unchecked => Some(Trust::Unchecked),
             TrustBody::Given(names) => self.ca_set(names, existing)?.map(Trust::Given),
         };
-        // `Some(None)`: no client certificate is configured. `None`: one is configured but unusable.
         let identity = match &body.identity {
-            None => Some(None),
-            Some(name) => self.certificate(name)?.map(Some),
+            Some(name) => self.certificate(name)?,
+            None => None,
         };
-        let (Some(trust), Some(identity)) = (trust, identity) else { return Ok(None) };
+        let Some(trust) = trust else { return Ok(None) };
+        if body.identity.is_some() && identity.is_none() {
+            return Ok(None);
+        }
         let (options, alpn) = body.without_defaults();
         let tls = UpstreamTls {
             origin: body.origin.clone(),
@@ -152,14 +154,16 @@ impl<'a> Upstreams<'a> {
             [] => Some(Arc::new(CaSet::empty())),
             names => self.ca_set(names, existing)?,
         };
-        let clients = authorities.map(|authorities| ClientValidation {
+        let Some(authorities) = authorities else { return Ok(None) };
+        let clients = ClientValidation {
             mode: body.mode,
             authorities,
             checks: body.checks.clone().unwrap_or_default(),
-        });
-        Ok(clients.map(|clients| reuse(previous, clients)))
+        };
+        Ok(Some(reuse(previous, clients)))
     }
 
+    /// The certificate with this name. `None` if it was rejected, or the secret is not a certificate.
     pub(super) fn certificate(&self, name: &str) -> Result<Option<Arc<Certificate>>, MissingResource> {
         Ok(match self.store.secrets.get(ResourceType::NativeSecret, name)? {
             Some(Secret::Certificate(certificate)) => Some(Arc::clone(certificate)),
@@ -190,11 +194,14 @@ impl<'a> Upstreams<'a> {
 
 /// Updates a model's endpoints to the latest received ones.
 pub(super) fn update_endpoints(model: &mut Arc<Model>, store: &ResourceStore) {
-    let changed = |(key, previous): (&EndpointsKey, &Arc<Endpoints>)| {
-        let current = store.endpoints.get(ResourceType::NativeEndpoints, &names::endpoints(key)).ok()??;
-        (!Arc::ptr_eq(previous, current)).then(|| (key.clone(), Arc::clone(current)))
-    };
-    let changed: Vec<_> = model.endpoints.iter().filter_map(changed).collect();
+    let mut changed = Vec::new();
+    for (key, previous) in model.endpoints.iter() {
+        if let Ok(Some(current)) = store.endpoints.get(ResourceType::NativeEndpoints, &names::endpoints(key))
+            && !Arc::ptr_eq(previous, current)
+        {
+            changed.push((key.clone(), Arc::clone(current)));
+        }
+    }
     if !changed.is_empty() {
         let model = Arc::make_mut(model);
         Arc::make_mut(&mut model.endpoints).extend(changed);
