@@ -19,10 +19,10 @@ pub(crate) use secret::{Secret, SecretBody};
 /// The name of another resource.
 pub(crate) type Reference = Arc<str>;
 
-/// A bound address, which is the resource's name.
+/// The body of a bound address and port. The address is not a field, because it is the resource's name.
 #[derive(Clone, Debug, PartialEq, Eq, Deserialize, Serialize)]
 #[serde(rename_all = "camelCase")]
 pub(crate) struct PortBody {
-    /// Its listeners, in order.
+    /// The listeners on this port, in order.
     pub(crate) listeners: Vec<Reference>,
 }

@@ -1,7 +1,7 @@
 //! CBOR encoding and decoding of bodies.
 //!
-//! The serde derives of the whole model are instantiated here, and are over half of this crate's machine code. Another reader or
-//! writer type, or `Value::deserialized`, would compile them all again.
+//! The serde derives of the whole model are instantiated here, and are over half of this crate's machine code. Another
+//! reader or writer type, or `Value::deserialized`, would compile them all again.
 
 use std::fmt;
 use std::sync::Arc;
@@ -36,7 +36,8 @@ pub(crate) fn resource<B: Serialize>(
     Arc::new(Resource::encoded(kind, name, value, origins))
 }
 
-/// Like [`resource`], for a body that some proxies cannot use. `downgrade` adapts it to what a proxy supports.
+/// Like [`resource`], for a body that some proxies cannot use. `downgrade` adapts the body to what a proxy supports, or
+/// returns `None` if that proxy needs no change.
 pub(crate) fn resource_with_filters<B, D>(
     kind: ResourceType,
     name: Arc<str>,
@@ -50,36 +51,37 @@ where
 {
     let complete = Arc::unwrap_or_clone(resource(kind, Arc::clone(&name), &body, origins.clone()));
     Arc::new(complete.downgraded_by(move |supported| {
-        Some(resource(kind, Arc::clone(&name), &downgrade(&body, supported)?, origins.clone()))
+        let downgraded = downgrade(&body, supported)?;
+        Some(resource(kind, Arc::clone(&name), &downgraded, origins.clone()))
     }))
 }
 
-/// Decodes a body. The error messages written here do not quote it.
+/// Decodes a body. The error messages written here do not quote the body, which may hold a key.
 pub(crate) fn read<B: DeserializeOwned>(body: &[u8]) -> Result<B, String> {
     let mut rest = body;
-    let read = ciborium::from_reader(&mut rest).map_err(|error| match error {
+    let decoded = ciborium::from_reader(&mut rest).map_err(|error| match error {
         ciborium::de::Error::Io(_) => "the content is truncated".to_owned(),
         ciborium::de::Error::Syntax(at) => format!("invalid CBOR at byte {at}"),
         ciborium::de::Error::Semantic(_, why) => why,
         ciborium::de::Error::RecursionLimitExceeded => "the content is nested too deeply".to_owned(),
     })?;
-    if rest.is_empty() { Ok(read) } else { Err("trailing bytes after the content".to_owned()) }
+    if rest.is_empty() { Ok(decoded) } else { Err("trailing bytes after the content".to_owned()) }
 }
 
-/// A CBOR byte string, which is shorter than an array of numbers. It may be a key, so it has no `Debug`.
+/// A CBOR byte string, which is shorter than an array of numbers. It may hold a private key, so it has no `Debug`.
 #[derive(Clone, PartialEq, Eq)]
 pub(crate) struct Bytes(pub(crate) Vec<u8>);
 
 impl Serialize for Bytes {
-    fn serialize<S: Serializer>(&self, to: S) -> Result<S::Ok, S::Error> {
-        to.serialize_bytes(&self.0)
+    fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
+        serializer.serialize_bytes(&self.0)
     }
 }
 
 impl<'de> Deserialize<'de> for Bytes {
-    fn deserialize<D: Deserializer<'de>>(from: D) -> Result<Bytes, D::Error> {
-        struct Read;
-        impl Visitor<'_> for Read {
+    fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Bytes, D::Error> {
+        struct BytesVisitor;
+        impl Visitor<'_> for BytesVisitor {
             type Value = Bytes;
 
             fn expecting(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
@@ -94,6 +96,7 @@ impl<'de> Deserialize<'de> for Bytes {
                 Ok(Bytes(bytes))
             }
         }
-        from.deserialize_byte_buf(Read)
+
+        deserializer.deserialize_byte_buf(BytesVisitor)
     }
 }

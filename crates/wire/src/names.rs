@@ -12,7 +12,7 @@ pub(crate) fn authorities(origin: &Origin) -> Arc<str> {
     format!("authorities:{origin}").into()
 }
 
-/// A route. One object may resolve differently on different listeners; `variant` numbers these forms from 0.
+/// The name of a route. One object may resolve differently on different listeners; `variant` numbers these forms from 0.
 pub(crate) fn route((origin, host): &RouteKey, variant: usize) -> Arc<str> {
     match host {
         None if variant == 0 => origin.to_string().into(),
@@ -21,7 +21,7 @@ pub(crate) fn route((origin, host): &RouteKey, variant: usize) -> Arc<str> {
     }
 }
 
-/// A rule, by its index in the route.
+/// The name of a rule, made of its route's name and its index in the route.
 pub(crate) fn rule(route: &str, index: usize) -> Arc<str> {
     format!("{route}#{index}").into()
 }

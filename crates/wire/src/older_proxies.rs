@@ -1,11 +1,13 @@
 //! What is sent to a proxy that lacks a feature of this release.
 //!
-//! A proxy announces its filter kinds and features. Those of the first release announce none, and know no traffic policies:
-//! they ignore unknown fields, but cannot decode unknown enum values, command operators or cluster variants.
+//! A proxy announces its filter kinds and features. Proxies of the first release announce none, and know no traffic
+//! policies. They ignore unknown fields, but cannot decode unknown enum values, command operators or cluster variants.
+//! A variant is a copy of a cluster with its own traffic policy; the cluster without one is called plain.
 //!
-//! What they served before the controller was upgraded, they keep serving: rules and listeners without their traffic
-//! policies, and so without rate limits. What they refused stays refused: a rule that needs an HTTPRouteFilter responds
-//! 500, and so does a backend that is verified for each request's host. Client validation is enforced, or handshakes fail.
+//! Such proxies keep serving what they served before the controller was upgraded: rules and listeners without their
+//! traffic policies, and so without rate limits. What they refused stays refused: a rule that needs an HTTPRouteFilter
+//! responds 500, and so does a backend that is verified for each request's host. Client validation is either enforced,
+//! or handshakes fail.
 
 mod client_headers;
 mod conditional_parts;
@@ -32,8 +34,8 @@ pub(crate) fn decodes_variants(proxy: ProxySupport) -> bool {
     proxy.has(TrafficPolicies)
 }
 
-/// Whether a proxy would misread one of the rule's filters. A SecurityPolicy's `extAuth` and `cors` use kinds that the first
-/// release has, with settings that it lacks.
+/// Whether a proxy would misread one of the rule's filters, because it knows the filter's kind but not all its settings.
+/// For example, a SecurityPolicy's `extAuth` and `cors` use kinds that the first release has, with settings that it lacks.
 fn lacks_settings(rule: &Rule, proxy: ProxySupport) -> bool {
     rule.filters.iter().any(|filter| match filter {
         Filter::Cors(cors) if !cors.origins.regexes().is_empty() => !proxy.has(OriginRegexes),
@@ -46,8 +48,8 @@ fn lacks_settings(rule: &Rule, proxy: ProxySupport) -> bool {
     })
 }
 
-/// Whether a proxy would copy all headers of the service's response instead of none. Sending it a list that matches nothing
-/// is no remedy: it would then forward a client's forged identity headers.
+/// Whether a proxy would copy all headers of the authorization service's response instead of none. Sending it a list that
+/// matches nothing is no remedy: it would then forward a client's forged identity headers.
 fn would_copy_all_headers(auth: &ExternalAuth, proxy: ProxySupport) -> bool {
     !proxy.has(EmptyAuthHeaderList) && auth.removes_returned_headers()
 }
@@ -81,12 +83,13 @@ pub(crate) fn may_downgrade_rule(rule: &Rule) -> bool {
         || conditional_parts::has_fallback_levels(rule)
 }
 
-/// Whether it has a direct response or matches cookies.
+/// Whether the rule has a direct response or matches cookies, which only an HTTPRouteFilter can configure.
 fn uses_route_filter_features(rule: &Rule) -> bool {
     matches!(rule.action, Action::Respond(_))
         || rule.matches.iter().any(|matched| !matched.cookies.is_empty())
 }
 
+/// Whether any of the backends is a cluster variant.
 pub(crate) fn has_variants(backends: &[WeightedBackend]) -> bool {
     backends.iter().filter_map(WeightedBackend::cluster).any(|key| key.variant.is_some())
 }
@@ -94,27 +97,37 @@ pub(crate) fn has_variants(backends: &[WeightedBackend]) -> bool {
 /// The rule to send to a proxy. `None` if the rule needs no change.
 pub(crate) fn downgrade_rule(rule: &Rule, proxy: ProxySupport) -> Option<Rule> {
     let reduced = conditional_parts::removed_from(rule, proxy);
-    downgrade_filters(reduced.as_ref().unwrap_or(rule), proxy).or(reduced)
+    let downgraded = downgrade_filters(reduced.as_ref().unwrap_or(rule), proxy);
+    downgraded.or(reduced)
 }
 
-/// The rule with only the filters and clusters that a proxy knows, or one that fails. `None` if it needs no change.
-fn downgrade_filters(rule: &Rule, proxy: ProxySupport) -> Option<Rule> {
-    let missing: FilterKinds =
-        rule.filter_kinds().iter().filter(|kind| !proxy.filters.contains(*kind)).collect();
-    let lacks_feature = lacks_settings(rule, proxy)
+/// Whether the rule needs a feature that the proxy lacks and that cannot be left out, so that the rule must fail.
+fn lacks_required_feature(rule: &Rule, proxy: ProxySupport) -> bool {
+    lacks_settings(rule, proxy)
         || rule.auths().any(|auth| would_misread_auth(auth, proxy))
         || (!proxy.enforces_rule_extras() && extras_may_change_protections(rule))
         || (!proxy.has(Ingresses) && rule.path_rank().is_some())
-        || (!proxy.has(TrafficPolicies) && uses_route_filter_features(rule));
+        || (!proxy.has(TrafficPolicies) && uses_route_filter_features(rule))
+}
+
+/// Returns the rule with only the filters and clusters that a proxy knows. If the proxy lacks something that the rule
+/// cannot do without, returns a rule that responds 500. Returns `None` if the rule needs no change.
+fn downgrade_filters(rule: &Rule, proxy: ProxySupport) -> Option<Rule> {
+    let missing: FilterKinds =
+        rule.filter_kinds().iter().filter(|kind| !proxy.filters.contains(*kind)).collect();
+    let lacks_feature = lacks_required_feature(rule, proxy);
     let lacks_labels = !proxy.has(OriginLabels) && rule.filters.iter().any(has_origin_labels);
     if missing.is_empty() && !lacks_labels && proxy.has(TrafficPolicies) && !lacks_feature {
         return None;
     }
-    let (route, index) = (&rule.id.route, rule.id.index);
+
+    let route = &rule.id.route;
+    let index = rule.id.index;
     if !missing.iter().all(FilterKind::is_optional) || lacks_feature {
         tracing::warn!(%route, index, ?missing, "a proxy lacks a feature of this rule and responds 500; upgrade it");
         return Some(failing_rule(rule.id.clone(), rule.matches.clone()));
     }
+
     let mut downgraded = rule.clone();
     let is_supported = |filter: &Filter| proxy.filters.contains(filter.kind());
     downgraded.filters.retain(is_supported);
@@ -122,22 +135,27 @@ fn downgrade_filters(rule: &Rule, proxy: ProxySupport) -> Option<Rule> {
         use_plain_globs(&mut downgraded.filters);
     }
     if let Action::Forward(forward) = &mut downgraded.action {
-        forward.backends.iter_mut().for_each(|backend| backend.filters.retain(is_supported));
+        for backend in &mut forward.backends {
+            backend.filters.retain(is_supported);
+        }
     }
     if !proxy.has(TrafficPolicies) {
         use_plain_clusters_in(&mut downgraded);
     }
-    (downgraded != *rule).then(|| {
-        tracing::debug!(%route, index, ?missing, "a proxy serves this rule without its traffic policy; upgrade it");
-        downgraded
-    })
+
+    if downgraded == *rule {
+        return None;
+    }
+    tracing::debug!(%route, index, ?missing, "a proxy serves this rule without its traffic policy; upgrade it");
+    Some(downgraded)
 }
 
 fn has_origin_labels(filter: &Filter) -> bool {
     matches!(filter, Filter::Cors(cors) if matches!(cors.origins, Origins::LabelGlobs(_)))
 }
 
-/// The proxy then allows the origins that it allowed before the controller was upgraded.
+/// Turns the CORS origins that are label globs into plain globs. The proxy then allows the origins that it allowed before
+/// the controller was upgraded.
 fn use_plain_globs(filters: &mut [Filter]) {
     for filter in filters {
         if let Filter::Cors(cors) = filter
@@ -148,6 +166,7 @@ fn use_plain_globs(filters: &mut [Filter]) {
     }
 }
 
+/// Replaces every cluster variant that the rule's filters and backends use with its plain cluster.
 fn use_plain_clusters_in(rule: &mut Rule) {
     for filter in &mut rule.filters {
         if let Filter::Auth(auth) = filter {
@@ -171,7 +190,10 @@ fn use_plain_clusters(backends: &mut [WeightedBackend]) {
 
 /// The L4 route to send to a proxy. `None` if it needs no change.
 pub(crate) fn downgrade_route(route: &RouteBody, proxy: ProxySupport) -> Option<RouteBody> {
-    let mut route = (!proxy.has(TrafficPolicies)).then(|| route.clone())?;
+    if proxy.has(TrafficPolicies) {
+        return None;
+    }
+    let mut route = route.clone();
     if let RouteTraffic::Connections(backends) = &mut route.carries {
         use_plain_clusters(backends);
     }
@@ -180,40 +202,46 @@ pub(crate) fn downgrade_route(route: &RouteBody, proxy: ProxySupport) -> Option<
 
 /// The listener to send to a proxy. `None` if the listener needs no change.
 pub(crate) fn downgrade_listener(listener: &ListenerBody, proxy: ProxySupport) -> Option<ListenerBody> {
-    // `Ask` holds the listener's ExternalAuth filters.
-    let is_unsupported =
-        |auth: &ExternalAuth| !proxy.filters.contains(FilterKind::Auth) || would_misread_auth(auth, proxy);
-    let lacks_filter =
-        matches!(&listener.filters, ListenerFilters::Ask(auths) if auths.iter().any(is_unsupported));
-    let mut fails = lacks_filter || client_headers::skips_mutations(listener, proxy);
+    let mut must_fail =
+        lacks_auth_support(listener, proxy) || client_headers::skips_mutations(listener, proxy);
     let lacks_issuer = client_headers::lacks_issuer(listener, proxy);
-    if !fails && !lacks_issuer && proxy.has(TrafficPolicies) && proxy.has(Ingresses) {
+    if !must_fail && !lacks_issuer && proxy.has(TrafficPolicies) && proxy.has(Ingresses) {
         return None;
     }
+
     let mut downgraded = listener.clone();
     if lacks_issuer {
         client_headers::remove_issuer(&mut downgraded);
     }
+
     if !proxy.has(Ingresses) {
         telemetry::flatten_logs(&mut downgraded);
         if let Some(client) = &mut downgraded.client
             && matches!(client.client_ip.source, ClientIpSource::TrustedHeader { .. })
         {
-            // Address lists would be applied to the load balancer.
-            (Arc::make_mut(client).client_ip.source, fails) = (ClientIpSource::Peer, true);
+            // This proxy would check lists of client addresses against the load balancer's address.
+            Arc::make_mut(client).client_ip.source = ClientIpSource::Peer;
+            must_fail = true;
         }
     }
+
     if !proxy.has(TrafficPolicies) {
-        fails |= disable_unsupported_tls(&mut downgraded.protocol);
+        must_fail |= disable_unsupported_tls(&mut downgraded.protocol);
         telemetry::downgrade(&mut downgraded);
     }
-    if fails {
+
+    if must_fail {
         tracing::warn!(listener = %listener.id(), "a proxy lacks a feature of this listener and refuses its traffic; upgrade it");
         downgraded.filters = ListenerFilters::Fail(failure());
     }
     (downgraded != *listener).then_some(downgraded)
 }
 
+/// Whether the listener has an ExternalAuth filter that the proxy lacks or would misread.
+fn lacks_auth_support(listener: &ListenerBody, proxy: ProxySupport) -> bool {
+    let ListenerFilters::Ask(auths) = &listener.filters else { return false };
+    auths.iter().any(|auth| !proxy.filters.contains(FilterKind::Auth) || would_misread_auth(auth, proxy))
+}
 /// Makes handshakes fail if the first release cannot validate clients as configured. Returns whether it did.
 fn disable_unsupported_tls(protocol: &mut ProtocolBody) -> bool {
     let (ProtocolBody::Https(server) | ProtocolBody::Http3(server) | ProtocolBody::TlsTerminate(server)) =
@@ -221,10 +249,14 @@ fn disable_unsupported_tls(protocol: &mut ProtocolBody) -> bool {
     else {
         return false;
     };
-    let is_unsupported = server.as_ref().and_then(|server| server.clients.as_ref()).is_some_and(|clients| {
-        clients.checks.is_some() || matches!(clients.mode, ClientMode::VerifyIfGiven | ClientMode::RequireAny)
-    });
-    server.take_if(|_| is_unsupported).is_some()
+    let Some(clients) = server.as_ref().and_then(|server| server.clients.as_ref()) else { return false };
+
+    let is_unsupported = clients.checks.is_some()
+        || matches!(clients.mode, ClientMode::VerifyIfGiven | ClientMode::RequireAny);
+    if is_unsupported {
+        *server = None;
+    }
+    is_unsupported
 }
 
 /// Whether the first release cannot decode this cluster, because its SNI is the host of each request.
@@ -234,16 +266,21 @@ pub(crate) fn may_downgrade_cluster(cluster: &ClusterBody) -> bool {
 
 /// The cluster to send to a proxy. `None` if it needs no change.
 ///
-/// It trusts no CA, which makes the proxy fail its requests with 500. Withholding it would make the proxy wait for it.
+/// The downgraded cluster trusts no CA, which makes the proxy fail its requests with 500. Withholding the cluster
+/// instead would make the proxy wait for it.
 pub(crate) fn downgrade_cluster(cluster: &ClusterBody, proxy: ProxySupport) -> Option<ClusterBody> {
-    let mut cluster =
-        (!proxy.has(TrafficPolicies) && may_downgrade_cluster(cluster)).then(|| cluster.clone())?;
+    if proxy.has(TrafficPolicies) || !may_downgrade_cluster(cluster) {
+        return None;
+    }
+    let mut cluster = cluster.clone();
     let tls = cluster.tls.as_mut()?;
-    (tls.server_name, tls.trust) = (UpstreamName::OfEndpoints([].into()), TrustBody::Given(Vec::new()));
+    tls.server_name = UpstreamName::OfEndpoints([].into());
+    tls.trust = TrustBody::Given(Vec::new());
     Some(cluster)
 }
 
 /// The key that an older proxy uses in place of a variant's. `None` if the key is not that of a variant.
 pub(crate) fn plain_key(key: &ClusterKey) -> Option<ClusterKey> {
-    key.variant.as_ref().map(|_| ClusterKey::new(key.endpoints.clone(), key.protocol))
+    let is_variant = key.variant.is_some();
+    is_variant.then(|| ClusterKey::new(key.endpoints.clone(), key.protocol))
 }

@@ -18,16 +18,17 @@ use crate::names;
 pub(crate) struct ClusterBody {
     pub(crate) key: ClusterKey,
     pub(crate) tls: Option<UpstreamTlsBody>,
-    /// Proxies of the first release ignore it.
+    /// The cluster's traffic policy. Proxies of the first release ignore this field.
     #[serde(default = "TrafficPolicy::shared_default", skip_serializing_if = "TrafficPolicy::is_default")]
     pub(crate) policy: Arc<TrafficPolicy>,
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub(crate) is_dynamic_resolver: bool,
-    /// Proxies of the first release ignore it.
+    /// Where the proxy itself runs. Proxies of the first release ignore this field.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) proxy_locality: Option<Arc<Locality>>,
 }
 
+/// How a proxy makes TLS connections to a cluster's backends.
 #[derive(Clone, Debug, PartialEq, Eq, Deserialize, Serialize)]
 #[serde(rename_all = "camelCase")]
 pub(crate) struct UpstreamTlsBody {
@@ -35,8 +36,8 @@ pub(crate) struct UpstreamTlsBody {
     pub(crate) server_name: UpstreamName,
     pub(crate) names: Vec<SubjectName>,
     pub(crate) trust: TrustBody,
-    /// The options with the listeners' defaults applied (as is `alpn`), because proxies of the first release do not
-    /// apply them.
+    /// The TLS options. Here and in `alpn`, the listeners' defaults are already applied, because proxies of the first
+    /// release do not apply them.
     options: TlsOptionsBody,
     alpn: Option<Vec<Alpn>>,
     /// `options` and `alpn` before the listeners' defaults were applied, if that changed them.
@@ -44,6 +45,7 @@ pub(crate) struct UpstreamTlsBody {
     own: Option<(TlsOptionsBody, Option<Vec<Alpn>>)>,
     #[serde(default)]
     pub(crate) inherits: InheritedTls,
+    /// The client certificate that is presented to backends.
     pub(crate) identity: Option<Reference>,
 }
 
@@ -74,25 +76,26 @@ impl ClusterBody {
 impl UpstreamTlsBody {
     /// The options and ALPN protocols before a listener's defaults are applied.
     pub(crate) fn without_defaults(&self) -> (TlsOptions, Option<Vec<Alpn>>) {
-        let (options, alpn) =
-            self.own.as_ref().map_or((&self.options, &self.alpn), |(options, alpn)| (options, alpn));
-        (options.to_model(), alpn.clone())
+        match &self.own {
+            Some((options, alpn)) => (options.to_model(), alpn.clone()),
+            None => (self.options.to_model(), self.alpn.clone()),
+        }
     }
 
     fn from_model(tls: &UpstreamTls, defaults: &ListenerDefaults) -> UpstreamTlsBody {
-        let own = (tls.options.clone(), tls.alpn.clone());
-        let each = defaults.iter().map(|defaults| tls.with_defaults(defaults.as_deref()));
-        let applied = each
-            .map(|tls| (tls.options, tls.alpn))
-            .reduce(|(one, alpn), (other, other_alpn)| (strictest(one, &other), alpn.or(other_alpn)));
-        let applied = applied.unwrap_or_else(|| own.clone());
-        let own = (own != applied).then(|| (TlsOptionsBody::from_model(&own.0), own.1));
-        let (options, alpn) = applied;
+        let (options, alpn) = with_all_defaults(tls, defaults);
+        let defaults_change_nothing = options == tls.options && alpn == tls.alpn;
+        let own = if defaults_change_nothing {
+            None
+        } else {
+            Some((TlsOptionsBody::from_model(&tls.options), tls.alpn.clone()))
+        };
         let trust = match &tls.trust {
             Trust::System => TrustBody::System,
             Trust::Given(set) => TrustBody::Given(set.origins().map(names::authorities).collect()),
             Trust::Unchecked => TrustBody::Unchecked,
         };
+
         UpstreamTlsBody {
             origin: tls.origin.clone(),
             server_name: tls.server_name.clone(),
@@ -107,8 +110,22 @@ impl UpstreamTlsBody {
     }
 }
 
-/// The options that both allow. If a list ends up empty, handshakes fail. If the version ranges are disjoint, the
-/// higher one is used.
+/// Returns the options and ALPN protocols of `tls` with the listeners' defaults applied. One cluster serves all
+/// listeners, so if their defaults differ, the result has the strictest options and the first list of protocols.
+fn with_all_defaults(tls: &UpstreamTls, all_defaults: &ListenerDefaults) -> (TlsOptions, Option<Vec<Alpn>>) {
+    let mut per_listener = all_defaults.iter().map(|defaults| tls.with_defaults(defaults.as_deref()));
+    let Some(UpstreamTls { mut options, mut alpn, .. }) = per_listener.next() else {
+        return (tls.options.clone(), tls.alpn.clone());
+    };
+    for applied in per_listener {
+        options = strictest(options, &applied.options);
+        alpn = alpn.or(applied.alpn);
+    }
+    (options, alpn)
+}
+
+/// Returns the options that both arguments allow. If a list ends up empty, handshakes fail. If the version ranges are
+/// disjoint, the lowest version of the higher range is used.
 fn strictest(mut one: TlsOptions, other: &TlsOptions) -> TlsOptions {
     one.min_version = one.min_version.max(other.min_version);
     one.max_version = one.max_version.min(other.max_version).max(one.min_version);

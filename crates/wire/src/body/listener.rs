@@ -20,7 +20,8 @@ pub(crate) struct ListenerBody {
     owner: Origin,
     name: Arc<str>,
     pub(crate) port: u16,
-    /// For a listener of the mesh, its consumer namespace, as every release with a mesh reads and writes it.
+    /// The listener's hostname. A listener of the mesh has its consumer namespace here instead, because every release with
+    /// a mesh reads and writes it in this field.
     hostname: HostPattern,
     pub(crate) protocol: ProtocolBody,
     pub(crate) filters: ListenerFilters,
@@ -32,12 +33,12 @@ pub(crate) struct ListenerBody {
     /// Telemetry settings and the filter order.
     #[serde(default, skip_serializing_if = "ListenerOptions::is_default")]
     pub(crate) tuning: Arc<ListenerOptions>,
-    /// `None` for the defaults. Proxies of the first release ignore it.
+    /// How client connections are treated, or `None` for the defaults. Proxies of the first release ignore this field.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) client: Option<Arc<ClientOptions>>,
 }
 
-/// A listener's protocol. Without TLS settings, its handshakes fail.
+/// A listener's protocol. If a protocol that terminates TLS has `None` for its settings, its handshakes fail.
 #[derive(Clone, Debug, PartialEq, Eq, Deserialize, Serialize)]
 #[serde(rename_all = "camelCase")]
 pub(crate) enum ProtocolBody {
@@ -57,8 +58,10 @@ pub(crate) struct ServerBody {
     pub(crate) certificates: Vec<Reference>,
     pub(crate) options: TlsOptionsBody,
     pub(crate) clients: Option<ClientsBody>,
+    /// Certificates that are chosen for particular hostnames.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub(crate) by_host: Vec<(HostPattern, Reference)>,
+    /// Client validation that applies to particular hostnames.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub(crate) clients_by_host: Vec<(HostPattern, ClientsBody)>,
 }
@@ -69,7 +72,7 @@ pub(crate) struct ServerBody {
 pub(crate) struct ClientsBody {
     pub(crate) mode: ClientMode,
     pub(crate) authorities: Vec<Reference>,
-    /// `None` if there are none.
+    /// Further checks of a client's certificate, or `None` if there are none.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) checks: Option<Arc<CertificateChecks>>,
 }
@@ -96,10 +99,12 @@ impl ListenerBody {
         }
     }
 
+    /// Returns the hostname that the listener matches. A listener of the mesh matches any.
     pub(crate) fn hostname(&self) -> HostPattern {
         if self.is_of_mesh() { HostPattern::Any } else { self.hostname.clone() }
     }
 
+    /// Returns the consumer namespace of a listener of the mesh, which travels in the `hostname` field.
     pub(crate) fn consumer_namespace(&self) -> Option<ConsumerNamespace> {
         match &self.hostname {
             HostPattern::Exact(name) if self.is_of_mesh() => Some(ConsumerNamespace::new(name.as_str())),
@@ -107,6 +112,7 @@ impl ListenerBody {
         }
     }
 
+    /// Whether this is a listener of the mesh, which a Service owns.
     fn is_of_mesh(&self) -> bool {
         &*self.owner.kind == "Service"
     }
@@ -134,27 +140,33 @@ impl ProtocolBody {
 impl ServerBody {
     fn from_model(server: &TlsServer) -> ServerBody {
         let certificates = server.certificates.iter();
-        let clients = |clients: &Arc<ClientValidation>| ClientsBody {
-            mode: clients.mode,
-            authorities: clients.authorities.origins().map(names::authorities).collect(),
-            checks: unless_default(&clients.checks),
-        };
         ServerBody {
             certificates: certificates.map(|certificate| names::certificate(certificate.origin())).collect(),
             options: TlsOptionsBody::from_model(&server.options),
-            clients: server.clients.as_ref().map(clients),
+            clients: server.clients.as_deref().map(ClientsBody::from_model),
             clients_by_host: server
                 .host_validations()
-                .map(|(host, one)| (host.clone(), clients(one)))
+                .map(|(host, validation)| (host.clone(), ClientsBody::from_model(validation)))
                 .collect(),
             by_host: server
                 .host_certificates()
-                .map(|(host, one)| (host.clone(), names::certificate(one.origin())))
+                .map(|(host, certificate)| (host.clone(), names::certificate(certificate.origin())))
                 .collect(),
         }
     }
 }
 
+impl ClientsBody {
+    fn from_model(validation: &ClientValidation) -> ClientsBody {
+        ClientsBody {
+            mode: validation.mode,
+            authorities: validation.authorities.origins().map(names::authorities).collect(),
+            checks: unless_default(&validation.checks),
+        }
+    }
+}
+
+/// Returns `None` for a default value, which is then left out of the body.
 fn unless_default<T: Default + PartialEq>(value: &Arc<T>) -> Option<Arc<T>> {
     (**value != T::default()).then(|| Arc::clone(value))
 }

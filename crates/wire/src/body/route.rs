@@ -12,25 +12,27 @@ use super::Reference;
 #[derive(Clone, Debug, PartialEq, Eq, Deserialize, Serialize)]
 #[serde(rename_all = "camelCase")]
 pub(crate) struct RouteBody {
-    /// The listeners that it is attached to. Those that do not exist are ignored.
+    /// The listeners that the route is attached to. Those that do not exist are ignored.
     pub(crate) listeners: Vec<Reference>,
     pub(crate) origin: Origin,
     pub(crate) age: Age,
     pub(crate) hostnames: Vec<HostPattern>,
     pub(crate) carries: RouteTraffic,
-    /// For L4 routes only. Other routes have it in their rules.
+    /// The traffic policy in effect on an L4 route. Other routes have it in their rules.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) effective_policy: Option<Arc<EffectivePolicy>>,
-    /// For L4 routes only.
+    /// The SecurityPolicy in effect on an L4 route.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) security_policy: Option<Arc<EffectivePolicy>>,
-    /// For an L4 route with authorization rules, whose `carries` then has no backends.
+    /// The backends of an L4 route that has authorization rules. `carries` then lists no backends.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) authorized: Option<AuthorizedBackends>,
 }
 
-/// The backends of an L4 route, with the rules that guard them. A proxy that is too old for the rules does not see the
-/// backends either, and closes every connection. That also holds for a cache file that it reads after a rollback.
+/// The backends of an L4 route, with the rules that guard them.
+///
+/// They share one field so that a proxy that is too old for the rules does not see the backends either, and closes
+/// every connection. That also holds for a cache file that such a proxy reads after a rollback.
 #[derive(Clone, Debug, PartialEq, Eq, Deserialize, Serialize)]
 #[serde(rename_all = "camelCase")]
 pub(crate) struct AuthorizedBackends {

@@ -24,7 +24,7 @@ pub(crate) enum SecretBody {
 #[serde(rename_all = "camelCase")]
 pub(crate) struct CertificateBody {
     origin: Origin,
-    /// The leaf first.
+    /// The certificate chain, with the leaf first.
     chain: Vec<Bytes>,
     key: KeyBody,
     /// The OCSP response.
@@ -55,7 +55,7 @@ pub(crate) enum Secret {
 }
 
 impl SecretBody {
-    /// `None` if the key has an encoding that this format lacks.
+    /// Makes the body of a certificate and its key. Returns `None` if the key has an encoding that this format lacks.
     pub(crate) fn certificate(certificate: &Certificate) -> Option<SecretBody> {
         let private = certificate.private_key();
         let bytes = Bytes(private.secret_der().to_vec());
@@ -65,6 +65,7 @@ impl SecretBody {
             PrivateKeyDer::Sec1(_) => KeyBody::Sec1(bytes),
             _ => return None,
         };
+
         let certified_key = certificate.certified_key();
         Some(SecretBody::Certificate(CertificateBody {
             origin: certificate.origin().clone(),
@@ -85,9 +86,11 @@ impl SecretBody {
     pub(crate) fn read(self) -> Result<Secret, String> {
         match self {
             SecretBody::Certificate(body) => body.read().map(Arc::new).map(Secret::Certificate),
-            SecretBody::Authorities(body) => CaBundle::from_der(body.origin, ders(body.certificates))
-                .map(|bundle| Secret::Authorities(Arc::new(bundle)))
-                .map_err(|error| error.to_string()),
+            SecretBody::Authorities(body) => {
+                let bundle = CaBundle::from_der(body.origin, ders(body.certificates))
+                    .map_err(|error| error.to_string())?;
+                Ok(Secret::Authorities(Arc::new(bundle)))
+            }
         }
     }
 }
@@ -99,8 +102,8 @@ impl CertificateBody {
             KeyBody::Pkcs8(Bytes(der)) => PrivateKeyDer::Pkcs8(PrivatePkcs8KeyDer::from(der)),
             KeyBody::Sec1(Bytes(der)) => PrivateKeyDer::Sec1(PrivateSec1KeyDer::from(der)),
         };
-        let certificate = Certificate::from_der(self.origin, ders(self.chain), key);
-        let certificate = certificate.map_err(|error| error.to_string())?;
+        let certificate =
+            Certificate::from_der(self.origin, ders(self.chain), key).map_err(|error| error.to_string())?;
         Ok(match self.staple {
             Some(Bytes(response)) => certificate.with_staple(&response),
             None => certificate,
@@ -113,7 +116,7 @@ fn ders(bytes: Vec<Bytes>) -> Vec<CertificateDer<'static>> {
 }
 
 impl Secret {
-    /// The name of its resource.
+    /// The name of the secret's resource.
     pub(crate) fn name(&self) -> Reference {
         match self {
             Secret::Certificate(certificate) => names::certificate(certificate.origin()),
@@ -121,7 +124,7 @@ impl Secret {
         }
     }
 
-    /// The object that it came from.
+    /// The object that the secret came from.
     pub(crate) fn origin(&self) -> &Origin {
         match self {
             Secret::Certificate(certificate) => certificate.origin(),

@@ -1,7 +1,7 @@
 //! TLS options in a form that proxies of the first release can read.
 //!
-//! Those reject a resource that names P-521. So the lists that they read leave it out, and further fields say
-//! where it belongs.
+//! Those proxies reject a resource that names the curve P-521. So the lists that they read leave it out, and further
+//! fields, which they ignore, say where in each list it belongs.
 
 use portcullis_model::{
     Alpn, BackendTlsDefaults, CipherSuite, Curve, SignatureScheme, TlsOptions, TlsVersion,
@@ -79,18 +79,19 @@ impl BackendTlsDefaultsBody {
     }
 }
 
-/// The list without the value, and the index that it had.
+/// Returns a copy of the list without `value`, and the index that the value had, if it was there.
 fn remove<T: Copy + PartialEq>(list: &[T], value: T) -> (Vec<T>, Option<usize>) {
-    (
-        list.iter().copied().filter(|item| *item != value).collect(),
-        list.iter().position(|item| *item == value),
-    )
+    let others = list.iter().copied().filter(|item| *item != value).collect();
+    let index = list.iter().position(|item| *item == value);
+    (others, index)
 }
 
-/// The inverse of [`remove`].
+/// The inverse of [`remove`]: returns a copy of the list with `value` at `index`, if there is an index.
 fn insert<T: Copy>(list: &[T], index: Option<usize>, value: T) -> Vec<T> {
-    let (before, after) = list.split_at(index.unwrap_or_default().min(list.len()));
-    before.iter().copied().chain(index.map(|_| value)).chain(after.iter().copied()).collect()
+    let Some(index) = index else { return list.to_vec() };
+    // The index was decoded, so it may be out of range.
+    let (before, after) = list.split_at(index.min(list.len()));
+    [before, &[value], after].concat()
 }
 
 #[cfg(test)]

@@ -8,13 +8,14 @@ use portcullis_model::CertificateDetail;
 
 use crate::body::ListenerBody;
 
-/// Whether the proxy would skip changes to requests, which may remove the headers that backends trust.
+/// Whether the proxy would skip the listener's ordered changes to request headers. That is unsafe, because those changes
+/// may remove forged copies of headers that backends trust.
 pub(super) fn skips_mutations(listener: &ListenerBody, proxy: ProxySupport) -> bool {
     !proxy.has(OrderedHeaderMutations)
         && listener.client.as_ref().is_some_and(|client| !client.headers.early_request.ordered.is_empty())
 }
 
-/// Whether the proxy could not decode the details of `X-Forwarded-Client-Cert`.
+/// Whether the listener puts the issuer into `X-Forwarded-Client-Cert`, and the proxy could not decode that setting.
 pub(super) fn lacks_issuer(listener: &ListenerBody, proxy: ProxySupport) -> bool {
     let xfcc = listener.client.as_ref().and_then(|client| client.headers.xfcc.as_ref());
     !proxy.has(CertificateIssuer)
@@ -22,9 +23,8 @@ pub(super) fn lacks_issuer(listener: &ListenerBody, proxy: ProxySupport) -> bool
 }
 
 pub(super) fn remove_issuer(listener: &mut ListenerBody) {
-    if let Some(xfcc) =
-        listener.client.as_mut().and_then(|client| Arc::make_mut(client).headers.xfcc.as_mut())
-    {
+    let Some(client) = &mut listener.client else { return };
+    if let Some(xfcc) = &mut Arc::make_mut(client).headers.xfcc {
         xfcc.details.retain(|detail| *detail != CertificateDetail::Issuer);
     }
 }

@@ -1,5 +1,6 @@
-//! The parts of a rule that an older proxy would apply to the wrong requests, because it ignores one of their fields. It is
-//! sent the rule without them.
+//! The parts of a rule that an older proxy would apply to the wrong requests, because it ignores one of their fields:
+//! mirrors with a host, response overrides that match request headers, and fallback backends. Such a proxy is sent the
+//! rule without these parts.
 
 use portcullis_ads::ProxyFeature::{FallbackLevels, MirrorHosts, OverrideRequestHeaders};
 use portcullis_ads::ProxySupport;
@@ -15,31 +16,33 @@ fn is_misread(filter: &Filter, proxy: ProxySupport) -> bool {
         Filter::Mirror(mirror) => !proxy.has(MirrorHosts) && mirror.host.is_some(),
         Filter::ResponseOverride(overrides) => {
             !proxy.has(OverrideRequestHeaders)
-                && overrides.rules.iter().any(|one| !one.request_headers.is_empty())
+                && overrides.rules.iter().any(|override_rule| !override_rule.request_headers.is_empty())
         }
         _ => false,
     }
 }
 
-/// The rule without such parts. `None` if it has none.
+/// Returns the rule without the parts that the proxy would misread, or `None` if it has no such parts.
 pub(super) fn removed_from(rule: &Rule, proxy: ProxySupport) -> Option<Rule> {
     let misreads_levels = !proxy.has(FallbackLevels) && has_fallback_levels(rule);
     if !misreads_levels && !rule.filters.iter().any(|filter| is_misread(filter, proxy)) {
         return None;
     }
+
     let mut reduced = rule.clone();
     reduced.filters.retain_mut(|filter| {
         if !is_misread(filter, proxy) {
             return true;
         }
-        // Only an override is of use without the part.
+        // A response override keeps its other rules. A mirror is dropped as a whole.
         let Filter::ResponseOverride(overrides) = filter else { return false };
-        overrides.rules.retain(|one| one.request_headers.is_empty());
+        overrides.rules.retain(|override_rule| override_rule.request_headers.is_empty());
         !overrides.rules.is_empty()
     });
     if misreads_levels && let Action::Forward(forward) = &mut reduced.action {
         forward.backends.retain(|backend| backend.fallback_level == 0);
     }
+
     let route = &rule.id.route;
     let index = rule.id.index;
     tracing::warn!(%route, index, "a proxy serves this rule without a mirror, override or fallback that it would misread; upgrade it");

@@ -1,7 +1,8 @@
-//! Listeners that trust the PROXY header only from some peers.
+//! What older proxies are sent for listeners that trust the PROXY header only from some peers.
 //!
-//! An older proxy trusts it from all, so any peer could claim an allowed address. On such a proxy, whatever has access
-//! control on these listeners is refused. Their other traffic is served as it was before the controller was upgraded.
+//! An older proxy trusts the header from all peers, so any peer could claim an allowed address. On such a proxy, whatever
+//! has access control on these listeners is refused. Their other traffic is served as it was before the controller was
+//! upgraded.
 
 use portcullis_ads::ProxyFeature::ProxyProtocolPeers;
 use portcullis_ads::ProxySupport;
@@ -10,22 +11,24 @@ use portcullis_model::{ClientOptions, ListenerFilters, Rule};
 use crate::body::{ListenerBody, RouteBody};
 use crate::unsupported::{failing_rule, failure};
 
-/// Whether a listener with these options is one of them.
+/// Whether a listener with these options trusts the PROXY header only from some peers.
 pub(crate) fn restricts_peers(options: &ClientOptions) -> bool {
     options.proxy_protocol_peers.is_some()
 }
 
-/// Like [`super::downgrade_rule`], for a rule with access control on such a listener.
+/// Like [`super::downgrade_rule`], for a rule with access control on a listener that restricts peers.
 pub(crate) fn downgrade_rule(rule: &Rule, proxy: ProxySupport) -> Option<Rule> {
     if proxy.has(ProxyProtocolPeers) {
         return super::downgrade_rule(rule, proxy);
     }
-    let (route, index) = (&rule.id.route, rule.id.index);
+    let route = &rule.id.route;
+    let index = rule.id.index;
     tracing::warn!(%route, index, "a proxy trusts every PROXY header, so it responds 500 for this rule; upgrade it");
     Some(failing_rule(rule.id.clone(), rule.matches.clone()))
 }
 
-/// Like [`super::downgrade_route`], for an L4 route with authorization rules on such a listener.
+/// Like [`super::downgrade_route`], for an L4 route with authorization rules on a listener that restricts peers. Without
+/// `authorized`, the route has no backends.
 pub(crate) fn downgrade_route(route: &RouteBody, proxy: ProxySupport) -> Option<RouteBody> {
     if proxy.has(ProxyProtocolPeers) {
         return super::downgrade_route(route, proxy);
@@ -34,12 +37,13 @@ pub(crate) fn downgrade_route(route: &RouteBody, proxy: ProxySupport) -> Option<
     Some(RouteBody { authorized: None, ..route.clone() })
 }
 
-/// Like [`super::downgrade_listener`], for any listener. An authorization service may decide by the client's address.
+/// Like [`super::downgrade_listener`], for any listener. One that restricts peers and has ExternalAuth filters refuses
+/// its traffic on an older proxy, because an authorization service may decide by the client's address.
 pub(crate) fn downgrade_listener(listener: &ListenerBody, proxy: ProxySupport) -> Option<ListenerBody> {
     let downgraded = super::downgrade_listener(listener, proxy);
     let has_auth = matches!(&listener.filters, ListenerFilters::Ask(auths) if !auths.is_empty());
-    if proxy.has(ProxyProtocolPeers) || !has_auth || !listener.client.as_deref().is_some_and(restricts_peers)
-    {
+    let is_restricted = listener.client.as_deref().is_some_and(restricts_peers);
+    if proxy.has(ProxyProtocolPeers) || !has_auth || !is_restricted {
         return downgraded;
     }
     tracing::warn!(listener = %listener.id(), "a proxy trusts every PROXY header, so it refuses this listener's traffic; upgrade it");

@@ -8,7 +8,7 @@ use portcullis_model::{
 
 use crate::body::ListenerBody;
 
-/// Replaces nested objects in its logs with keys such as `outer.inner`.
+/// Replaces nested objects in the listener's JSON logs with keys such as `outer.inner`.
 pub(super) fn flatten_logs(listener: &mut ListenerBody) {
     for log in Arc::make_mut(&mut listener.access_logs) {
         if let LogFormat::NestedJson(fields) = &log.format {
@@ -19,14 +19,24 @@ pub(super) fn flatten_logs(listener: &mut ListenerBody) {
     }
 }
 
-/// For the first release: replaces cluster variants and newer names of command operators, and drops newer compression of metrics.
+/// Adapts a listener's telemetry for the first release. It replaces cluster variants and the newer names of command
+/// operators, and drops every compression of metrics but gzip.
 pub(super) fn downgrade(listener: &mut ListenerBody) {
     let options = Arc::make_mut(&mut listener.tuning);
-    options.exposition.take_if(|exposition| !matches!(exposition, Exposition::Hidden | Exposition::Gzip(_)));
-    options.metric_sinks.iter_mut().for_each(|sink| sink.cluster.variant = None);
-    options.tracing.iter_mut().for_each(downgrade_tracing);
+    if !matches!(options.exposition, Some(Exposition::Hidden | Exposition::Gzip(_))) {
+        options.exposition = None;
+    }
+    for sink in &mut options.metric_sinks {
+        sink.cluster.variant = None;
+    }
+    if let Some(tracing) = &mut options.tracing {
+        downgrade_tracing(tracing);
+    }
+
     let mut logs = listener.access_logs.to_vec();
-    logs.iter_mut().for_each(downgrade_log);
+    for log in &mut logs {
+        downgrade_log(log);
+    }
     listener.access_logs = logs.into();
 }
 
@@ -37,26 +47,32 @@ fn downgrade_tracing(tracing: &mut Tracing) {
             use_short_names(format);
         }
     }
-    let names = tracing.span_names.iter_mut().flat_map(|names| [&mut names.request, &mut names.attempt]);
-    names.for_each(use_short_names);
+    if let Some(names) = &mut tracing.span_names {
+        use_short_names(&mut names.request);
+        use_short_names(&mut names.attempt);
+    }
 }
 
 fn downgrade_log(log: &mut AccessLog) {
     match &mut log.format {
         LogFormat::Text(line) => use_short_names(line),
         LogFormat::Json(fields) => fields.values_mut().for_each(use_short_names),
-        // It has been flattened.
+        // `flatten_logs` has already replaced this format.
         LogFormat::NestedJson(_) => {}
     }
+
     for service in &mut log.services {
         service.cluster.variant = None;
         if let LogServiceKind::OpenTelemetry { body, attributes, .. } = &mut service.kind {
-            body.iter_mut().chain(attributes.values_mut()).for_each(use_short_names);
+            if let Some(body) = body {
+                use_short_names(body);
+            }
+            attributes.values_mut().for_each(use_short_names);
         }
     }
 }
 
-/// The first release knows these two operators by their short names only.
+/// Renames `%REQUEST_HEADER` and `%RESPONSE_HEADER`, which the first release knows only as `%REQ` and `%RESP`.
 fn use_short_names(format: &mut FormatString) {
     let text = format.as_str().replace("%REQUEST_HEADER(", "%REQ(").replace("%RESPONSE_HEADER(", "%RESP(");
     if let Ok(renamed) = FormatString::new(&text) {
