@@ -180,7 +180,7 @@ impl<'m> Reference<'m> {
 
 impl fmt::Display for Reference<'_> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "{}", crate::trace::Object::of(self.object))?;
+        write!(f, "{}", crate::trace::Object::from_origin(self.object))?;
         if let Some(port) = self.port {
             write!(f, ":{port}")?;
         }

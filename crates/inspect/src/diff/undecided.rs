@@ -53,7 +53,7 @@ fn has_protection(item: &Item<'_>) -> bool {
 
 /// A text that all paths of an item start with.
 fn stem(item: &Item<'_>) -> String {
-    item.matched.map(|(_, matched)| Paths::of(&matched.path).stem()).unwrap_or_default()
+    item.matched.map(|(_, matched)| Paths::from_match(&matched.path).stem()).unwrap_or_default()
 }
 
 /// Whether a path can start both with `stem` and with one of the others, because either is a prefix of the other.

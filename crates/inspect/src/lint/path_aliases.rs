@@ -414,7 +414,7 @@ fn may_rewrite(rule: &Rule) -> bool {
 
 /// A path that satisfies the match, if one can be found.
 fn sample_path(matched: &Match) -> Option<String> {
-    let paths = Paths::of(&matched.path);
+    let paths = Paths::from_match(&matched.path);
     // Most regular expressions match their own literal prefix, which saves the search for a sample.
     let stem = paths.stem();
     if stem.starts_with('/') && matched.path.matches(&stem) { Some(stem) } else { paths.sample() }

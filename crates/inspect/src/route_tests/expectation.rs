@@ -271,7 +271,7 @@ fn describe_backend(backend: &BackendView) -> String {
 
 /// Whether exactly the expected objects protect the request.
 fn are_protections(expected: &[Reference], protections: &BTreeSet<Origin>) -> bool {
-    let actual: Vec<Object> = protections.iter().map(Object::of).collect();
+    let actual: Vec<Object> = protections.iter().map(Object::from_origin).collect();
     let are_all_present =
         expected.iter().all(|reference| actual.iter().any(|object| reference.matches(object, None)));
     let are_all_expected =

@@ -54,7 +54,7 @@ impl<'m, T: Indexed<'m>> PathIndex<'m, T> {
     /// Inserts an item, unless it `repeats` the last one with the same paths.
     pub(crate) fn insert_unless(&mut self, item: T, repeats: impl Fn(&T, &T) -> bool) {
         let matcher = item.matched().map(|(_, matched)| &matched.path);
-        let paths = matcher.map_or_else(Paths::all, Paths::of);
+        let paths = matcher.map_or_else(Paths::all, Paths::from_match);
         let stem = paths.stem();
         let groups = self.by_stem.entry(stem.clone()).or_default();
         let group = groups.entry(paths).or_insert_with_key(|paths| PathGroup::new(paths.clone(), matcher));

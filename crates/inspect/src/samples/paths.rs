@@ -25,7 +25,7 @@ impl Paths {
     }
 
     /// The paths that a match accepts. A gRPC call is the path `/SERVICE/METHOD`.
-    pub(crate) fn of(path: &PathMatch) -> Paths {
+    pub(crate) fn from_match(path: &PathMatch) -> Paths {
         let segment =
             |segment: &Option<ValueMatch>| segment.as_ref().map_or_else(|| "[^/]+".to_owned(), regex_of);
         let canonical = |text| canonical_path(text).unwrap_or(Cow::Borrowed(text));

@@ -121,7 +121,7 @@ pub(super) fn view_of_auth(auth: &ExternalAuth, path: &str) -> FilterView {
         }
         AuthProtocol::Grpc => None,
     };
-    FilterView::ExternalAuth { object: Object::of(&auth.origin), port: auth.port, path: auth_path }
+    FilterView::ExternalAuth { object: Object::from_origin(&auth.origin), port: auth.port, path: auth_path }
 }
 
 /// Records that the CORS filter responds instead of a backend.
@@ -195,7 +195,7 @@ fn backend_view(
     });
 
     BackendView {
-        object: Object::of(&backend.origin),
+        object: Object::from_origin(&backend.origin),
         port: backend.port,
         weight: backend.weight,
         fallback: backend.is_fallback,
@@ -444,7 +444,7 @@ impl Url<'_> {
 
 fn mirror_view(mirror: &Mirror) -> FilterView {
     FilterView::RequestMirror {
-        object: Object::of(&mirror.origin),
+        object: Object::from_origin(&mirror.origin),
         port: mirror.port,
         host: mirror.host.as_ref().map(|host| host.as_str().to_owned()),
         share: f64::from(mirror.share.numerator) * 100.0 / f64::from(mirror.share.denominator.max(1)),

@@ -149,9 +149,9 @@ fn candidate(tried: &Tried<'_, ()>, shadows: &[Shadowed], request: &HeaderReques
         }
     };
 
-    let route = Object::of(&rule.id.route);
+    let route = Object::from_origin(&rule.id.route);
     let shadowed_by = shadowing_rule(rule, shadows);
-    Some(Candidate { route, rule: RuleView::of(rule), matched, verdict, by, detail, shadowed_by })
+    Some(Candidate { route, rule: RuleView::new(rule), matched, verdict, by, detail, shadowed_by })
 }
 
 /// The rule that shadows `rule`, if all of its matches are shadowed.
@@ -162,7 +162,7 @@ fn shadowing_rule(rule: &Arc<Rule>, shadows: &[Shadowed]) -> Option<Shadow> {
     }
 
     let shadowing = &shadowed_matches.first()?.by;
-    Some(Shadow { route: Object::of(&shadowing.id.route), rule: RuleView::of(shadowing) })
+    Some(Shadow { route: Object::from_origin(&shadowing.id.route), rule: RuleView::new(shadowing) })
 }
 
 /// The value of `Candidate::by` for a match that lost on this criterion.

@@ -7,7 +7,7 @@ use super::explanation::{Object, PickerTls, PickerView};
 /// Describes a picker without its TLS, which is a setting of its cluster.
 pub(super) fn view(picker: &EndpointPicker) -> PickerView {
     PickerView {
-        object: Object::of(&picker.origin),
+        object: Object::from_origin(&picker.origin),
         port: picker.cluster.endpoints.port,
         fail_open: picker.fail_open,
         tls: None,

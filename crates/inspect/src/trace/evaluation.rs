@@ -107,7 +107,7 @@ pub(super) fn record<'t>(
     };
     if let ChainEnd::Moved(second) = end {
         matched_path = evaluation.host.path();
-        explanation.moved_from = Some(EarlierRule::of(first.rule(), &matched_path));
+        explanation.moved_from = Some(EarlierRule::new(first.rule(), &matched_path));
         earlier_protections = evaluation.protections_met_since(0).unwrap_or_default();
         chain_start = evaluation.met.len();
         end = evaluation.continue_in(second);

@@ -45,57 +45,61 @@ pub struct Explainer {
     removes_control_headers: bool,
 }
 
+/// A TCP port at one address, with its lookup tables once a request has reached it.
 struct BoundPort {
     address: SocketAddr,
     port: Arc<Port>,
-    /// The Gateways of its listeners.
+    /// The Gateways of the port's listeners.
     gateways: BTreeSet<Origin>,
     tables: OnceLock<PortTables>,
 }
 
 impl BoundPort {
+    fn new(bind: &BindAddress, port: &Arc<Port>) -> BoundPort {
+        BoundPort {
+            address: SocketAddr::new(bind.ip, bind.port),
+            port: Arc::clone(port),
+            gateways: port.listeners.iter().map(|listener| listener.id.gateway.clone()).collect(),
+            tables: OnceLock::new(),
+        }
+    }
+
     fn tables(&self) -> &PortTables {
         self.tables.get_or_init(|| PortTables::build(&self.port))
     }
 
-    /// Whether it has the request's port number and, if the request names them, its IP address and Gateway.
+    /// Whether this port has the request's port number and, if the request names them, its IP address and Gateway.
     fn accepts(&self, query: &RequestQuery) -> bool {
-        let has_gateway = |(namespace, name): &(String, String)| {
-            self.gateways.iter().any(|gateway| *gateway.namespace == **namespace && *gateway.name == **name)
-        };
         Some(self.address.port()) == query.listener_port()
             && query.server_address().is_none_or(|ip| binds(self.address.ip(), ip))
-            && query.gateway.as_ref().is_none_or(has_gateway)
+            && query.gateway.as_ref().is_none_or(|(namespace, name)| self.has_gateway(namespace, name))
+    }
+
+    fn has_gateway(&self, namespace: &str, name: &str) -> bool {
+        self.gateways.iter().any(|gateway| *gateway.namespace == *namespace && *gateway.name == *name)
     }
 }
 
-/// The ports of a model and of its Gateways' fleets, without those of the mesh.
+/// The ports of a model and of its Gateways' fleets (their own groups of proxies), without those of the mesh.
 pub(crate) fn gateway_ports(model: &Model) -> impl Iterator<Item = (&BindAddress, &Arc<Port>)> {
     let fleets = model.fleets.iter().filter(|(fleet, _)| **fleet != mesh_fleet());
     model.ports.iter().chain(fleets.flat_map(|(_, ports)| ports.iter()))
 }
 
 impl Explainer {
-    /// Prepares for a model, with whose parts it shares memory.
+    /// An explainer for a model. It keeps a copy, which shares memory with the original.
     pub fn new(model: &Model) -> Explainer {
-        let ports =
-            gateway_ports(model).filter(|(bind, _)| bind.transport == Transport::Tcp).map(|(bind, port)| {
-                BoundPort {
-                    address: SocketAddr::new(bind.ip, bind.port),
-                    port: Arc::clone(port),
-                    gateways: port.listeners.iter().map(|listener| listener.id.gateway.clone()).collect(),
-                    tables: OnceLock::new(),
-                }
-            });
-        Explainer { model: model.clone(), ports: ports.collect(), removes_control_headers: false }
+        let tcp_ports = gateway_ports(model).filter(|(bind, _)| bind.transport == Transport::Tcp);
+        let ports = tcp_ports.map(|(bind, port)| BoundPort::new(bind, port)).collect();
+        Explainer { model: model.clone(), ports, removes_control_headers: false }
     }
 
-    /// With what this engine does differently from the native proxy.
+    /// Makes the explainer follow what `engine` does differently from the native proxy.
     pub(crate) fn for_engine(self, engine: &Engine) -> Explainer {
         Explainer { removes_control_headers: engine.has(Capability::ControlHeaders), ..self }
     }
 
-    /// The model that it explains.
+    /// The model against which requests are explained.
     pub fn model(&self) -> &Model {
         &self.model
     }
@@ -111,28 +115,33 @@ impl Explainer {
     /// The Gateways that would serve a request, each at an address of its own.
     pub(crate) fn gateways(&self, query: &RequestQuery) -> BTreeSet<&Origin> {
         let ports = self.ports.iter().filter(|port| port.accepts(query));
-        ports.filter_map(|port| Some(&port.tables().listener_for_host(query)?.id.gateway)).collect()
+        let listeners = ports.filter_map(|port| port.tables().listener_for_host(query));
+        listeners.map(|listener| &listener.id.gateway).collect()
     }
 
+    /// The request without the headers that the engine removes on arrival.
     fn as_received<'q>(&self, query: &'q RequestQuery) -> Cow<'q, RequestQuery> {
-        let mut received = Cow::Borrowed(query);
-        if self.removes_control_headers {
-            let is_control = |name: &str| {
-                name.strip_prefix("x-envoy-").is_some_and(|rest| CONTROL_HEADERS.contains(&rest))
-            };
-            received.to_mut().headers.retain(|(name, _)| !is_control(name.as_str()));
+        if !self.removes_control_headers {
+            return Cow::Borrowed(query);
         }
-        received
+
+        let mut received = query.clone();
+        received.headers.retain(|(name, _)| !is_control_header(name.as_str()));
+        Cow::Owned(received)
     }
 
-    /// With [`Detail::Outcome`] it costs one lookup.
+    /// Explains a request in the given detail. With [`Detail::Outcome`] that costs one lookup.
     pub(crate) fn explain_in(&self, query: &RequestQuery, detail: Detail) -> Explanation {
         let mut explanation = Explanation::new(query);
         let query = &*self.as_received(query);
-        let traced = self.port(query).and_then(|port| {
-            explanation.address = Some(port.address.to_string());
-            trace(&self.model, port.tables(), query, detail, &mut explanation)
-        });
+
+        let traced = match self.port(query) {
+            Ok(port) => {
+                explanation.address = Some(port.address.to_string());
+                trace(&self.model, port.tables(), query, detail, &mut explanation)
+            }
+            Err(rejection) => Err(rejection),
+        };
         if let Err(rejection) = traced {
             if detail == Detail::Alternatives && rejection.may_be_a_typo() {
                 explanation.nearest = nearest::misses(&self.model, query, &explanation);
@@ -142,25 +151,37 @@ impl Explainer {
         explanation
     }
 
-    /// The port that the client reaches. Of several addresses it prefers the first with a rule for the request, and then
-    /// the first with a listener for its host.
+    /// The port that the client reaches. Among several addresses, the first with a rule for the request is preferred,
+    /// and then the first with a listener for its host.
     fn port(&self, query: &RequestQuery) -> Result<&BoundPort, Rejection> {
-        let ports = || self.ports.iter().filter(|port| port.accepts(query));
-        let with_host = || ports().filter(|port| port.tables().listener_for_host(query).is_some());
-        let is_ambiguous = with_host().nth(1).is_some();
-        let with_rule = with_host().find(|port| !is_ambiguous || self.has_rule(port, query));
-        with_rule.or_else(|| with_host().chain(ports()).next()).ok_or_else(|| {
-            let owner =
-                query.gateway.as_ref().map(|(namespace, name)| format!(" of Gateway {namespace}/{name}"));
-            let message = format!("no listener{} is bound to port {}", owner.unwrap_or_default(), query.port);
-            Rejection::closed(Reason::NoListener, message)
-        })
+        let mut accepting = self.ports.iter().filter(|port| port.accepts(query));
+        let mut with_host = accepting.clone().filter(|port| port.tables().listener_for_host(query).is_some());
+
+        let is_ambiguous = with_host.clone().nth(1).is_some();
+        if is_ambiguous && let Some(port) = with_host.clone().find(|port| self.has_rule(port, query)) {
+            return Ok(port);
+        }
+        with_host.next().or_else(|| accepting.next()).ok_or_else(|| no_listener(query))
     }
 
+    /// Whether a rule on `port` matches the request.
     fn has_rule(&self, port: &BoundPort, query: &RequestQuery) -> bool {
         let mut explanation = Explanation::new(query);
         // A rule that rejects the request is still its rule.
         let _ = trace(&self.model, port.tables(), query, Detail::Outcome, &mut explanation);
         explanation.route.is_some()
     }
+}
+
+fn is_control_header(name: &str) -> bool {
+    name.strip_prefix("x-envoy-").is_some_and(|rest| CONTROL_HEADERS.contains(&rest))
+}
+
+/// The rejection of a request to a port that no listener is bound to.
+fn no_listener(query: &RequestQuery) -> Rejection {
+    let owner = match &query.gateway {
+        Some((namespace, name)) => format!(" of Gateway {namespace}/{name}"),
+        None => String::new(),
+    };
+    Rejection::closed(Reason::NoListener, format!("no listener{owner} is bound to port {}", query.port))
 }

@@ -22,7 +22,7 @@ use crate::trace::UnservedRoute;
 #[derive(Clone, Debug, Serialize)]
 #[serde(rename_all = "camelCase")]
 pub struct Explanation {
-    /// What happens to it.
+    /// What happens to the request.
     pub outcome: Outcome,
     /// The status of a local reply. A rejected connection has none.
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -59,7 +59,7 @@ pub struct Explanation {
     /// The listener's Gateway.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub gateway: Option<Object>,
-    /// The listener that handles it.
+    /// The listener that handles the request.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub listener: Option<ListenerView>,
     /// The filters that run before route matching, in order.
@@ -76,7 +76,7 @@ pub struct Explanation {
     /// The winning rule.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub rule: Option<RuleView>,
-    /// The match of that rule that won.
+    /// The match of the winning rule that selected it.
     #[serde(rename = "match", skip_serializing_if = "Option::is_none")]
     pub matched: Option<MatchView>,
     /// The rule's filters, in the order in which they run.
@@ -105,9 +105,10 @@ pub struct Explanation {
     /// What decides whether the request may pass. `None` if no rule matches, or the rule lets no request pass.
     #[serde(skip)]
     pub(crate) protected_by: Option<BTreeSet<Origin>>,
+    /// The listener and the winning rule, as the model has them.
     #[serde(skip)]
     pub(crate) served_by: Option<(Arc<Listener>, Arc<Rule>)>,
-    /// Set if a TCP or TLS listener takes its connection.
+    /// The explanation of the request's connection, if a TCP or TLS listener takes that.
     #[serde(skip)]
     pub(crate) connection: Option<Box<super::l4::Explanation>>,
     /// Whether the query's granted headers can have an effect.
@@ -126,10 +127,10 @@ pub(crate) struct EarlierRule {
 }
 
 impl EarlierRule {
-    pub(super) fn of(rule: &Rule, new_path: &str) -> EarlierRule {
+    pub(super) fn new(rule: &Rule, new_path: &str) -> EarlierRule {
         EarlierRule {
-            route: Object::of(&rule.id.route),
-            rule: RuleView::of(rule),
+            route: Object::from_origin(&rule.id.route),
+            rule: RuleView::new(rule),
             new_path: new_path.to_owned(),
         }
     }
@@ -139,15 +140,15 @@ impl EarlierRule {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "lowercase")]
 pub enum Outcome {
-    /// It is sent to a backend.
+    /// The request is sent to a backend.
     Forward,
-    /// It gets a redirect.
+    /// The request gets a redirect.
     Redirect,
     /// The matching rule produces a local reply.
     Respond,
     /// No rule matches: the gateway responds with an error or closes the connection.
     Reject,
-    /// It is a call to a Service that the mesh does not intercept.
+    /// The request is a call to a Service that the mesh does not intercept.
     Bypass,
 }
 
@@ -203,13 +204,13 @@ pub struct Tls {
 #[derive(Clone, Debug, Serialize)]
 #[serde(rename_all = "camelCase")]
 pub struct CertificateView {
-    /// The object that holds it.
+    /// The object that holds the certificate.
     pub object: Object,
-    /// The DNS names that it is valid for.
+    /// The DNS names that the certificate is valid for.
     pub names: Vec<String>,
     /// The earliest expiry in the chain, in RFC 3339 format.
     pub not_after: String,
-    /// Whether that has passed.
+    /// Whether `not_after` has passed.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub expired: bool,
     /// Whether one of the names matches the SNI.
@@ -220,15 +221,15 @@ pub struct CertificateView {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "camelCase")]
 pub struct ListenerView {
-    /// Its name within its owner.
+    /// The listener's name within its owner.
     pub name: String,
-    /// The Gateway or ListenerSet that defines it.
+    /// The Gateway or ListenerSet that defines the listener.
     pub owner: Object,
-    /// Its port, without the port offset.
+    /// The listener's port, without the port offset.
     pub port: u16,
-    /// Its protocol, such as `HTTPS`.
+    /// The listener's protocol, such as `HTTPS`.
     pub protocol: &'static str,
-    /// Its hostname; absent if it takes every host.
+    /// The listener's hostname; absent if it takes every host.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub hostname: Option<String>,
 }
@@ -238,16 +239,16 @@ pub struct ListenerView {
 pub struct LosingListener {
     /// The listener.
     pub listener: ListenerView,
-    /// Why it was not selected.
+    /// Why the listener was not selected.
     pub lost: String,
 }
 
 /// A rule of the route.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 pub struct RuleView {
-    /// Its zero-based index in `spec.rules`.
+    /// The rule's zero-based index in `spec.rules`.
     pub index: usize,
-    /// Its name, if it has one.
+    /// The rule's name, if it has one.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub name: Option<String>,
 }
@@ -283,7 +284,7 @@ pub enum FilterView {
         object: Object,
         #[serde(skip_serializing_if = "Option::is_none")]
         port: Option<u16>,
-        /// The Host of the copies, if it is their own.
+        /// The Host of the mirrored requests, if the filter sets one.
         #[serde(skip_serializing_if = "Option::is_none")]
         host: Option<String>,
         /// The percentage of requests that are mirrored.
@@ -373,13 +374,13 @@ pub enum FilterView {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "camelCase")]
 pub struct PickerView {
-    /// Its Service.
+    /// The picker's Service.
     pub object: Object,
     /// The port of the Service.
     pub port: u16,
     /// Whether the proxy chooses the endpoint when the picker fails.
     pub fail_open: bool,
-    /// How it is reached. `None` where the filter is described apart from its backend.
+    /// How connections to the picker are protected. `None` where the filter is described apart from its backend.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub tls: Option<PickerTls>,
 }
@@ -404,7 +405,7 @@ pub struct CorsView {
     pub allow_headers: Vec<String>,
     /// The response headers that scripts may read, or `*`.
     pub expose_headers: Vec<String>,
-    /// In seconds.
+    /// How long a client may cache the response to a preflight request, in seconds.
     pub max_age: Option<u32>,
     /// Whether the request's Origin is allowed; absent if it has none.
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -438,13 +439,13 @@ pub struct HeadersView {
 #[derive(Clone, Debug, Serialize)]
 #[serde(rename_all = "camelCase")]
 pub struct TimeoutsView {
-    /// For the whole request.
+    /// The timeout of the whole request.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub request: Option<String>,
-    /// For each attempt.
+    /// The timeout of each attempt.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub backend_request: Option<String>,
-    /// Whether that of each attempt covers only the wait for the response head.
+    /// Whether `backend_request` covers only the wait for the response head.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub(crate) until_response_head: bool,
 }
@@ -473,25 +474,25 @@ pub struct BackendView {
     /// The port that the reference names.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub port: Option<u16>,
-    /// Its weight, as written.
+    /// The backend's weight, as written.
     pub weight: u32,
-    /// Whether it gets requests only while the other backends are unhealthy.
+    /// Whether the backend gets requests only while the other backends are unhealthy.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub fallback: bool,
-    /// The number of levels of fallbacks that precede it.
+    /// The number of levels of fallbacks that precede this backend.
     #[serde(skip_serializing_if = "is_zero")]
     pub fallback_level: u8,
-    /// Its percentage of the requests.
+    /// The backend's percentage of the requests.
     pub share: f64,
     /// The reference's own filters.
     pub filters: Vec<FilterView>,
-    /// The Host that it receives.
+    /// The Host that the backend receives.
     pub host: String,
-    /// The path that it receives.
+    /// The path that the backend receives.
     pub path: String,
-    /// Its endpoints.
+    /// The backend's endpoints.
     pub endpoints: Vec<EndpointView>,
-    /// Set if its share of requests gets a local reply.
+    /// The status of the local reply that this backend's share of requests gets. Absent if the backend can serve.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub status: Option<u16>,
     /// The reason code of that reply.
@@ -506,22 +507,22 @@ pub struct BackendView {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "camelCase")]
 pub struct EndpointView {
-    /// Its address and port, DNS name or socket path.
+    /// The endpoint's address and port, DNS name or socket path.
     pub address: String,
     /// `ready` or `draining`.
     pub state: &'static str,
-    /// Whether it currently receives requests.
+    /// Whether the endpoint currently receives requests.
     pub used: bool,
-    /// Set if it is unused because endpoints closer to the proxy are preferred.
+    /// Set if the endpoint is unused because endpoints closer to the proxy are preferred.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub nearer: Option<TopologyHint>,
     /// The remaining ejection time on a running proxy, in seconds.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub ejected_for_seconds: Option<u64>,
-    /// Whether a running proxy has it in slow start.
+    /// Whether a running proxy has the endpoint in slow start.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub slow_start: bool,
-    /// Whether it fails an active health check on a running proxy, or waits for its first.
+    /// Whether the endpoint fails an active health check on a running proxy, or waits for its first.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub unhealthy: bool,
     /// The connections or requests that have failed on a running proxy since its last response, if any.
@@ -533,9 +534,9 @@ pub struct EndpointView {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "camelCase")]
 pub enum TopologyHint {
-    /// They are hinted for the proxy's node.
+    /// The preferred endpoints are hinted for the proxy's node.
     Node,
-    /// They are hinted for the proxy's zone.
+    /// The preferred endpoints are hinted for the proxy's zone.
     Zone,
 }
 
@@ -574,6 +575,7 @@ impl Rejection {
 }
 
 impl Explanation {
+    /// An explanation with nothing but the request, which tracing fills in.
     pub(super) fn new(query: &RequestQuery) -> Explanation {
         Explanation {
             outcome: Outcome::Reject,
@@ -621,7 +623,7 @@ impl Explanation {
 
     /// The endpoints of each backend, with its object and port.
     pub(crate) fn endpoints(&mut self) -> impl Iterator<Item = (&Object, Option<u16>, &mut [EndpointView])> {
-        self.backends.iter_mut().map(|one| (&one.object, one.port, &mut *one.endpoints))
+        self.backends.iter_mut().map(|backend| (&backend.object, backend.port, &mut *backend.endpoints))
     }
 
     pub(crate) fn has_http_rule(&self) -> bool {
@@ -655,7 +657,9 @@ impl Explanation {
 
     /// Converts a local error reply to a gRPC trailers-only response.
     pub(super) fn convert_to_grpc(&mut self) {
-        if let Some(status) = self.status.filter(|status| *status >= 400) {
+        if let Some(status) = self.status
+            && status >= 400
+        {
             let (status, grpc_status) = grpc::error_status(status);
             self.status = Some(status);
             self.grpc_status = Some(grpc_status);
@@ -663,14 +667,14 @@ impl Explanation {
     }
 
     pub(super) fn set_listener(&mut self, listener: &Listener) {
-        self.gateway = Some(Object::of(&listener.id.gateway));
-        self.listener = Some(ListenerView::of(listener));
+        self.gateway = Some(Object::from_origin(&listener.id.gateway));
+        self.listener = Some(ListenerView::new(listener));
     }
 
     pub(super) fn set_rule(&mut self, matched: &Matched<'_, ()>) {
         let rule = matched.entry().rule();
-        self.route = Some(Object::of(&rule.id.route));
-        self.rule = Some(RuleView::of(rule));
+        self.route = Some(Object::from_origin(&rule.id.route));
+        self.rule = Some(RuleView::new(rule));
         self.matched = MatchView::new(rule, matched.match_index(), matched.hostname());
     }
 }
@@ -685,7 +689,7 @@ impl Object {
         }
     }
 
-    pub(crate) fn of(origin: &Origin) -> Object {
+    pub(crate) fn from_origin(origin: &Origin) -> Object {
         Object {
             kind: origin.kind.as_ref().to_owned(),
             namespace: origin.namespace.as_ref().to_owned(),
@@ -700,13 +704,16 @@ fn is_zero(number: &u8) -> bool {
 }
 
 impl BackendView {
-    /// Its role, if it is a fallback: `fallback`, then `fallback 2` and so on.
+    /// The backend's role if it is a fallback: `fallback`, then `fallback 2` and so on.
     #[must_use]
     pub fn fallback_label(&self) -> Option<String> {
-        self.fallback.then(|| match self.fallback_level {
-            0 => "fallback".to_owned(),
-            level => format!("fallback {}", u16::from(level) + 1),
-        })
+        if !self.fallback {
+            return None;
+        }
+        match self.fallback_level {
+            0 => Some("fallback".to_owned()),
+            level => Some(format!("fallback {}", u16::from(level) + 1)),
+        }
     }
 
     /// Whether the reference is invalid, so that its share of the requests gets an error.
@@ -716,20 +723,20 @@ impl BackendView {
 }
 
 impl RuleView {
-    pub(super) fn of(rule: &Rule) -> RuleView {
+    pub(super) fn new(rule: &Rule) -> RuleView {
         RuleView { index: rule.id.index, name: rule.id.name.as_deref().map(str::to_owned) }
     }
 }
 
 impl ListenerView {
-    pub(super) fn of(listener: &Listener) -> ListenerView {
+    pub(super) fn new(listener: &Listener) -> ListenerView {
         let hostname = listener.hostname.to_string();
         ListenerView {
             name: listener.id.name.as_ref().to_owned(),
-            owner: Object::of(&listener.id.owner),
+            owner: Object::from_origin(&listener.id.owner),
             port: listener.port,
             protocol: listener.protocol.as_str(),
-            hostname: (hostname != "*").then_some(hostname),
+            hostname: if hostname == "*" { None } else { Some(hostname) },
         }
     }
 }

@@ -5,12 +5,14 @@ pub(super) fn lua(script: &portcullis_model::LuaScript) -> String {
 }
 
 pub(super) fn ext_proc(filter: &portcullis_model::ExternalProcessor) -> String {
-    let parts = [("request", &filter.request), ("response", &filter.response)].map(|(name, options)| {
-        let body = options.as_ref()?.body.map(|mode| format!(" and body ({mode:?})"));
-        Some(format!("the {name} headers{}", body.unwrap_or_default()))
-    });
-    let parts: Vec<String> = parts.into_iter().flatten().collect();
+    let mut parts = Vec::new();
+    for (direction, options) in [("request", &filter.request), ("response", &filter.response)] {
+        let Some(options) = options else { continue };
+        let body = options.body.map(|mode| format!(" and body ({mode:?})")).unwrap_or_default();
+        parts.push(format!("the {direction} headers{body}"));
+    }
     let sent = if parts.is_empty() { "nothing".to_owned() } else { parts.join(" and ") };
+
     let outcome = match (filter.shadow_mode, filter.fail_open) {
         (true, _) => "it only observes".to_owned(),
         (false, true) => "if it fails, the request continues".to_owned(),

@@ -13,40 +13,47 @@ use crate::credentials;
 /// How many networks of a rule are listed.
 const MAX_NETWORKS: usize = 8;
 
-/// Its rules in order. One without conditions ends them, as `deny all` does.
+/// Describes the rules of an address filter in order. A rule without conditions, such as `deny all`, is the last.
 pub(super) fn address_filter(filter: &AuthorizationRules) -> FilterView {
-    let (mut parts, mut otherwise) = (Vec::new(), filter.default_action);
+    let mut parts = Vec::new();
+    let mut default_action = filter.default_action;
     for rule in &filter.rules {
         let Some(condition) = address_condition(rule) else {
-            otherwise = rule.action;
+            default_action = rule.action;
             break;
         };
         parts.push(format!("{} {condition}", verb(rule.action)));
     }
-    parts.push(format!(
-        "{} {}",
-        verb(otherwise),
-        if parts.is_empty() { "every client" } else { "all others" }
-    ));
+
+    let remaining_clients = if parts.is_empty() { "every client" } else { "all others" };
+    parts.push(format!("{} {remaining_clients}", verb(default_action)));
     FilterView::Authorization { summary: parts.join("; ") }
 }
 
+/// The requests that a rule of an address filter applies to, in words. `None` if it applies to all.
 fn address_condition(rule: &AuthorizationRule) -> Option<String> {
     if rule.header_pattern.is_some() {
         return Some(format!("what {} lists", rule.name));
     }
-    let networks = rule.client_networks.as_ref().map(|networks| {
-        let all = networks.as_slice();
-        let listed: Vec<String> = all.iter().take(MAX_NETWORKS).map(ToString::to_string).collect();
-        match all.len() - listed.len() {
-            0 => listed.join(", "),
-            more => format!("{} and {more} more", listed.join(", ")),
-        }
-    });
-    let methods = (!rule.methods.is_empty()).then(|| rule.methods.join(", "));
-    match (methods, networks) {
-        (Some(methods), Some(networks)) => Some(format!("{methods} from {networks}")),
-        (methods, networks) => methods.or(networks),
+
+    let networks = rule.client_networks.as_ref().map(|networks| abridged_networks(networks.as_slice()));
+    if rule.methods.is_empty() {
+        return networks;
+    }
+
+    let methods = rule.methods.join(", ");
+    match networks {
+        Some(networks) => Some(format!("{methods} from {networks}")),
+        None => Some(methods),
+    }
+}
+
+/// Lists at most `MAX_NETWORKS` networks, and counts the rest.
+fn abridged_networks(networks: &[impl ToString]) -> String {
+    let listed: Vec<String> = networks.iter().take(MAX_NETWORKS).map(ToString::to_string).collect();
+    match networks.len() - listed.len() {
+        0 => listed.join(", "),
+        more => format!("{} and {more} more", listed.join(", ")),
     }
 }
 
@@ -54,6 +61,7 @@ pub(super) fn body_limit(BodyLimit { limit }: BodyLimit) -> FilterView {
     FilterView::BodyLimit { summary: format!("413 for a body of more than {limit} bytes") }
 }
 
+/// Describes a rate limit that counts requests by `key`, or by client address if there is none.
 pub(super) fn rate_limit(
     ClientRateLimit { requests, unit, burst, status, .. }: &ClientRateLimit,
     key: Option<&LimitKey>,
@@ -73,21 +81,25 @@ pub(super) fn rate_limit(
 
 pub(super) fn forward_auth(ForwardAuth { cluster, target, .. }: &ForwardAuth) -> FilterView {
     FilterView::ExternalAuth {
-        object: Object::of(&cluster.endpoints.origin),
+        object: Object::from_origin(&cluster.endpoints.origin),
         port: Some(cluster.endpoints.port),
         path: Some(credentials::shown_url(&target.to_string())),
     }
 }
 
+/// Describes the headers that an Ingress sets for its backend. As in nginx, an empty value removes the header.
 pub(super) fn proxy_headers(headers: &ProxyHeaders) -> FilterView {
-    let shown = |name: &str, value: &str| (name.to_owned(), credentials::shown(name, value).to_owned());
-    let texts = headers.0.iter().map(|(name, value)| shown(name.as_str(), &value.to_string()));
-    let (removed, set): (Vec<_>, Vec<_>) = texts.partition(|(_, value)| value.is_empty());
-    FilterView::RequestHeaderModifier(HeadersView {
-        set: set.into_iter().collect(),
-        add: Default::default(),
-        remove: removed.into_iter().map(|(name, _)| name).collect(),
-    })
+    let mut view = HeadersView { set: Vec::new(), add: Vec::new(), remove: Vec::new() };
+    for (name, template) in &headers.0 {
+        let name = name.as_str();
+        let value = credentials::shown(name, &template.to_string()).to_owned();
+        if value.is_empty() {
+            view.remove.push(name.to_owned());
+        } else {
+            view.set.push((name.to_owned(), value));
+        }
+    }
+    FilterView::RequestHeaderModifier(view)
 }
 
 pub(super) fn concurrency_limit(

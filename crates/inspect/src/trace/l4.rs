@@ -39,10 +39,11 @@ pub(crate) fn explain(model: &Model, query: &ConnectionQuery) -> Explanation {
 fn trace(model: &Model, query: &ConnectionQuery, explanation: &mut Explanation) -> Result<(), Rejection> {
     let (address, port) = reached_port(model, query)?;
     explanation.address = Some(address.to_string());
-    let listener = listener(port, query, explanation)?;
+    let listener = select_listener(port, query, explanation)?;
     trace_listener(model, listener, query, explanation)
 }
 
+/// Follows the steps from the listener on: TLS handshake, route, authorization and backends.
 fn trace_listener(
     model: &Model,
     listener: &Arc<Listener>,
@@ -51,39 +52,38 @@ fn trace_listener(
 ) -> Result<(), Rejection> {
     explanation.set_listener(listener);
     if matches!(listener.protocol, ListenerProtocol::Https(_) | ListenerProtocol::Http3(_)) {
-        let (name, number) = (&query.host, query.port);
+        let name = &query.host;
+        let number = query.port;
         explanation.outcome = Outcome::Respond;
         explanation.message = Some(format!(
             "the listener serves HTTP: explain a request instead, such as https://{name}:{number}/"
         ));
         return Ok(());
     }
+
     let server_name = query.server_name();
     if query.scheme == Scheme::Tls {
         handshake(listener, server_name, explanation)?;
     }
+
     let table = L4Table::build(listener.protocol.l4_routes(), None, |_| ());
     // TCP and UDP listeners do not read the SNI, so all their routes match.
-    let sni = server_name.filter(|_| !forwards_everything(listener));
-    let route = table.lookup(sni).map(|entry| &entry.route);
-    explanation.losers = table
-        .routes()
-        .filter(|other| route.is_none_or(|route| !Arc::ptr_eq(route, other)))
-        .map(|other| LosingRoute {
-            route: Object::of(&other.origin),
-            detail: loss_reason(other, route.map(|it| &**it), sni),
-        })
-        .collect();
-    let route = route.ok_or_else(|| no_route(listener))?;
-    explanation.route = Some(Object::of(&route.origin));
+    let sni = if forwards_everything(listener) { None } else { server_name };
+    let winner = table.lookup(sni).map(|entry| &entry.route);
+    let losers = table.routes().filter(|route| winner.is_none_or(|winner| !Arc::ptr_eq(winner, route)));
+    explanation.losers = losers.map(|route| losing_route(route, winner.map(Arc::as_ref), sni)).collect();
+
+    let route = winner.ok_or_else(|| no_route(listener))?;
+    explanation.route = Some(Object::from_origin(&route.origin));
     explanation.served_by = Some((Arc::clone(listener), Arc::clone(route)));
     explanation.policies.extend(route.effective_policies().map(|policy| PolicyView::new(policy)));
     explanation.authorization = route.authorization.as_deref().map(security_filters::authorization);
-    if let Some(client) = query.peer.filter(|client| !route.allows(*client)) {
-        return Err(Rejection::closed(
-            Reason::AccessDenied,
-            format!("the authorization rules deny {client}"),
-        ));
+
+    if let Some(client) = query.peer
+        && !route.allows(client)
+    {
+        let message = format!("the authorization rules deny {client}");
+        return Err(Rejection::closed(Reason::AccessDenied, message));
     }
     explanation.outcome = Outcome::Forward;
     record_backends(model, route, &query.locality, explanation)
@@ -91,19 +91,27 @@ fn trace_listener(
 
 /// Finds the port by number, transport and, if the URL has one, IP address. Prefers one with a matching listener.
 fn reached_port<'m>(model: &'m Model, query: &ConnectionQuery) -> Result<(SocketAddr, &'m Port), Rejection> {
-    let reached = model.ports.iter().filter(|(bind, _)| {
-        Some(bind.port) == query.listener_port()
+    let mut first_reached = None;
+    for (bind, port) in &model.ports {
+        let is_reached = Some(bind.port) == query.listener_port()
             && bind.transport == query.scheme.transport()
-            && query.server_address().is_none_or(|ip| binds(bind.ip, ip))
-    });
-    let mut reached = reached.map(|(bind, port)| (SocketAddr::new(bind.ip, bind.port), &**port));
-    let has_listener = |(_, port): &(SocketAddr, &Port)| find_listener(port, query).is_some();
-    let first = reached.next().ok_or_else(|| {
-        let what = query.scheme.transport_name();
-        let message = format!("no listener is bound to {what} port {}", query.port);
+            && query.server_address().is_none_or(|ip| binds(bind.ip, ip));
+        if !is_reached {
+            continue;
+        }
+
+        let reached = (SocketAddr::new(bind.ip, bind.port), &**port);
+        if find_listener(port, query).is_some() {
+            return Ok(reached);
+        }
+        first_reached.get_or_insert(reached);
+    }
+
+    first_reached.ok_or_else(|| {
+        let transport = query.scheme.transport_name();
+        let message = format!("no listener is bound to {transport} port {}", query.port);
         Rejection::closed(Reason::NoListener, message)
-    })?;
-    if has_listener(&first) { Ok(first) } else { Ok(reached.find(has_listener).unwrap_or(first)) }
+    })
 }
 
 /// The listener that handles a connection or datagram.
@@ -114,6 +122,7 @@ fn find_listener<'p>(port: &'p Port, query: &ConnectionQuery) -> Option<&'p Arc<
     if query.scheme != Scheme::Tls {
         return None;
     }
+
     let table = PortTable::build(port, |_, _, _| ());
     let id = &table.listener_for_sni(query.server_name())?.listener().id;
     port.listeners.iter().find(|listener| listener.id == *id)
@@ -125,27 +134,38 @@ pub(super) fn forwards_everything(listener: &Listener) -> bool {
 }
 
 /// Like `find_listener`, but also records the less specific listeners that lost, and says why if none matches.
-fn listener<'p>(
+fn select_listener<'p>(
     port: &'p Port,
     query: &ConnectionQuery,
     explanation: &mut Explanation,
 ) -> Result<&'p Arc<Listener>, Rejection> {
-    let found = find_listener(port, query);
-    let name = query.server_name();
-    let other_listeners = port.listeners.iter().filter(|other_listener| {
-        let matches_host = name.is_some_and(|name| other_listener.hostname.matches(name))
-            || other_listener.hostname == HostPattern::Any;
-        let speaks_tls = !matches!(other_listener.protocol, ListenerProtocol::Http);
-        matches_host && speaks_tls && found.is_some_and(|found| found.id != other_listener.id)
-    });
-    explanation.rival_listeners = other_listeners
-        .map(|other_listener| {
-            let winner = found.map(|found| found.hostname.to_string()).unwrap_or_default();
-            let lost = format!("{} is less specific than {winner}", other_listener.hostname);
-            LosingListener { listener: ListenerView::of(other_listener), lost }
-        })
-        .collect();
-    found.ok_or_else(|| match (query.scheme, name) {
+    let winner = find_listener(port, query);
+    explanation.rival_listeners = match winner {
+        Some(winner) => rival_listeners(port, winner, query.server_name()),
+        None => Vec::new(),
+    };
+    winner.ok_or_else(|| no_listener(port, query))
+}
+
+/// The other listeners of a port that would take a TLS connection with this server name.
+fn rival_listeners(port: &Port, winner: &Listener, server_name: Option<&str>) -> Vec<LosingListener> {
+    let mut rivals = Vec::new();
+    for listener in &port.listeners {
+        let matches_host = server_name.is_some_and(|name| listener.hostname.matches(name))
+            || listener.hostname == HostPattern::Any;
+        let speaks_tls = !matches!(listener.protocol, ListenerProtocol::Http);
+
+        if matches_host && speaks_tls && listener.id != winner.id {
+            let lost = format!("{} is less specific than {}", listener.hostname, winner.hostname);
+            rivals.push(LosingListener { listener: ListenerView::new(listener), lost });
+        }
+    }
+    rivals
+}
+
+/// Why no listener of a port takes a connection or datagram.
+fn no_listener(port: &Port, query: &ConnectionQuery) -> Rejection {
+    match (query.scheme, query.server_name()) {
         (Scheme::Tls, Some(name)) => {
             let message = format!("no listener matches the server name {name}: the connection is closed");
             Rejection::closed(Reason::UnknownServerName, message)
@@ -155,15 +175,16 @@ fn listener<'p>(
             Rejection::closed(Reason::UnknownServerName, message.to_owned())
         }
         (scheme, _) => {
-            let protocols: Vec<&str> = port.listeners.iter().map(|one| one.protocol.as_str()).collect();
-            let (protocols, transport) = (protocols.join(", "), scheme.transport_name());
+            let names: Vec<&str> = port.listeners.iter().map(|listener| listener.protocol.as_str()).collect();
+            let protocols = names.join(", ");
+            let transport = scheme.transport_name();
             let message = format!("port {} serves {protocols} and has no {transport} listener", query.port);
             Rejection::closed(Reason::NoListener, message)
         }
-    })
+    }
 }
 
-/// Records the listener's TLS mode and certificate.
+/// Records the listener's TLS mode and certificate. Fails if the listener terminates TLS but has no usable certificate.
 fn handshake(
     listener: &Listener,
     server_name: Option<&str>,
@@ -175,10 +196,11 @@ fn handshake(
     });
     explanation.tls = Some(Tls {
         server_name: server_name.map(str::to_owned),
-        listener: Some(ListenerView::of(listener)),
+        listener: Some(ListenerView::new(listener)),
         certificate: certificate(listener, server_name),
         acme_error: None,
     });
+
     if explanation.tls_mode == Some(TlsMode::Terminate) && listener.protocol.tls().is_none() {
         let message = format!("listener {} has no usable certificate: the handshake fails", listener.id);
         return Err(Rejection::closed(Reason::NoCertificate, message));
@@ -194,26 +216,31 @@ fn no_route(listener: &Listener) -> Rejection {
     Rejection::closed(Reason::NoRule, message)
 }
 
-/// Why a route lost.
-fn loss_reason(route: &L4Route, winner: Option<&L4Route>, server_name: Option<&str>) -> String {
-    let best = |route: &L4Route| {
-        let matching = route
-            .hostnames
-            .iter()
-            .filter(|host| server_name.map_or(**host == HostPattern::Any, |name| host.matches(name)));
-        matching.max_by_key(|host| host.rank()).cloned()
-    };
-    // The most specific matching hostname of this route, and that of the winner.
-    match (best(route), winner.and_then(best)) {
+/// Describes a route of the listener that does not serve the connection, and why.
+fn losing_route(route: &L4Route, winner: Option<&L4Route>, server_name: Option<&str>) -> LosingRoute {
+    let hostname = best_hostname(route, server_name);
+    let winner_hostname = winner.and_then(|winner| best_hostname(winner, server_name));
+
+    let detail = match (hostname, winner_hostname) {
         (None, _) => "none of its hostnames matches the server name".to_owned(),
-        (Some(hostname), Some(other)) if hostname != other => {
-            format!("{hostname} is less specific than {other}")
+        (Some(hostname), Some(winner_hostname)) if hostname != winner_hostname => {
+            format!("{hostname} is less specific than {winner_hostname}")
         }
         _ => "only one route can serve, and this one is newer or sorts later by name".to_owned(),
-    }
+    };
+    LosingRoute { route: Object::from_origin(&route.origin), detail }
 }
 
-/// Records the backends of a route.
+/// The most specific hostname of a route that matches the server name. Without a name, only `*` matches.
+fn best_hostname<'r>(route: &'r L4Route, server_name: Option<&str>) -> Option<&'r HostPattern> {
+    let matching = route.hostnames.iter().filter(|hostname| match server_name {
+        Some(name) => hostname.matches(name),
+        None => **hostname == HostPattern::Any,
+    });
+    matching.max_by_key(|hostname| hostname.rank())
+}
+
+/// Records the backends of a route. Fails if none of them gets any connection.
 fn record_backends(
     model: &Model,
     route: &L4Route,
@@ -221,25 +248,33 @@ fn record_backends(
     explanation: &mut Explanation,
 ) -> Result<(), Rejection> {
     let primaries = route.backends.iter().filter(|backend| !backend.is_fallback);
-    let total: u64 = primaries.map(|backend| u64::from(backend.weight)).sum();
+    let total_weight: u64 = primaries.map(|backend| u64::from(backend.weight)).sum();
     explanation.backends =
-        route.backends.iter().map(|backend| view(model, backend, total, locality)).collect();
-    match (route.backends.len(), total) {
-        (0, _) => Err(Rejection::closed(Reason::NoBackends, "the route has no backends".to_owned())),
-        (_, 0) => {
-            let message = "no backend of the route has a weight above 0".to_owned();
-            Err(Rejection::closed(Reason::ZeroWeight, message))
-        }
-        _ => Ok(()),
+        route.backends.iter().map(|backend| backend_view(model, backend, total_weight, locality)).collect();
+
+    if route.backends.is_empty() {
+        return Err(Rejection::closed(Reason::NoBackends, "the route has no backends".to_owned()));
     }
+    if total_weight == 0 {
+        let message = "no backend of the route has a weight above 0".to_owned();
+        return Err(Rejection::closed(Reason::ZeroWeight, message));
+    }
+    Ok(())
 }
 
-fn view(model: &Model, backend: &WeightedBackend, total: u64, locality: &Locality) -> BackendView {
+/// Describes one backend: its share of `total_weight`, its endpoints, and why it cannot serve, if so.
+fn backend_view(
+    model: &Model,
+    backend: &WeightedBackend,
+    total_weight: u64,
+    locality: &Locality,
+) -> BackendView {
     let endpoints = match &backend.target {
         Target::Cluster(key) => model.endpoints.get(&key.endpoints).map(|all| endpoint_views(all, locality)),
         Target::Fail(_) => None,
     };
     let endpoints = endpoints.unwrap_or_default();
+
     let (reason, message) = match &backend.target {
         Target::Fail(Failure { reason, message, .. }) => {
             (Some(reason.as_str()), Some(message.as_ref().to_owned()))
@@ -249,15 +284,16 @@ fn view(model: &Model, backend: &WeightedBackend, total: u64, locality: &Localit
         }
         Target::Cluster(_) => (None, None),
     };
+
     BackendView {
-        object: Object::of(&backend.origin),
+        object: Object::from_origin(&backend.origin),
         port: backend.port,
         weight: backend.weight,
         fallback: backend.is_fallback,
         share: if backend.is_fallback {
             0.0
         } else {
-            f64::from(backend.weight) * 100.0 / (total.max(1) as f64)
+            f64::from(backend.weight) * 100.0 / (total_weight.max(1) as f64)
         },
         endpoints,
         reason,

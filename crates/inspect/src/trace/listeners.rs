@@ -91,7 +91,7 @@ impl PortTables {
             return Err(Rejection::closed(Reason::UnknownServerName, message));
         };
         let listener = Arc::clone(table.listener());
-        tls.listener = Some(ListenerView::of(&listener));
+        tls.listener = Some(ListenerView::new(&listener));
         tls.certificate = certificate(&listener, server_name);
         if listener.protocol.tls().is_none() {
             let message = format!("listener {} has no usable certificate: the handshake fails", listener.id);
@@ -114,7 +114,7 @@ impl PortTables {
         let winner = best.map(|best| best.listener().hostname.to_string()).unwrap_or_default();
         explanation.rival_listeners = matching
             .map(|other_listener| LosingListener {
-                listener: ListenerView::of(other_listener.listener()),
+                listener: ListenerView::new(other_listener.listener()),
                 lost: format!("{} is less specific than {winner}", other_listener.listener().hostname),
             })
             .collect();
@@ -151,7 +151,7 @@ pub(super) fn certificate(listener: &Listener, server_name: Option<&str>) -> Opt
     let chosen = of_host.or(closest)?;
     let not_after = Timestamp::from_second(chosen.not_after()).unwrap_or(Timestamp::MAX);
     Some(CertificateView {
-        object: Object::of(chosen.origin()),
+        object: Object::from_origin(chosen.origin()),
         names: chosen.names().iter().map(HostPattern::to_string).collect(),
         not_after: not_after.to_string(),
         expired: not_after <= Timestamp::now(),

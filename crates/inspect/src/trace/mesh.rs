@@ -167,8 +167,9 @@ impl<'a> Mesh<'a> {
     }
 
     fn frontend(self, service: &Object, port: u16) -> Option<&'a Port> {
-        let is_wanted =
-            |listener: &Arc<Listener>| listener.port == port && Object::of(&listener.id.owner) == *service;
+        let is_wanted = |listener: &Arc<Listener>| {
+            listener.port == port && Object::from_origin(&listener.id.owner) == *service
+        };
         let mut frontends = self.model.fleets.get(&mesh_fleet())?.values();
         frontends.find(|frontend| frontend.listeners.iter().any(is_wanted)).map(|frontend| &**frontend)
     }
@@ -205,5 +206,7 @@ pub(crate) fn model_of(model: &Model, listener: &Listener) -> Model {
 
 fn routes(listener: &Listener) -> Vec<Object> {
     let http = listener.routes.iter().chain(&listener.grpc_routes).map(|route| &route.origin);
-    http.chain(listener.protocol.l4_routes().iter().map(|route| &route.origin)).map(Object::of).collect()
+    http.chain(listener.protocol.l4_routes().iter().map(|route| &route.origin))
+        .map(Object::from_origin)
+        .collect()
 }

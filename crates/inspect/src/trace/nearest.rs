@@ -55,7 +55,7 @@ fn starts_with_ignoring_case(text: &str, prefix: &str) -> bool {
 fn by_host(model: &Model, query: &RequestQuery, host: &str) -> Vec<Miss> {
     let mut misses = Vec::new();
     for listener in model.ports.values().flat_map(|port| &port.listeners) {
-        let view = ListenerView::of(listener);
+        let view = ListenerView::new(listener);
         let name = format!("listener {} ({} port {})", listener.id, view.protocol, listener.port);
         if listener.hostname.matches(host) {
             if Some(listener.port) != query.listener_port() {

@@ -333,7 +333,7 @@ impl<'c> OldAccess<'c> {
         let sites: BTreeSet<VirtualHost<'c>> = record.rules.iter().map(|way| way.site).collect();
         let denials = sites.iter().filter_map(|site| self.denials.get(site)).flatten();
         for matched in denials.flat_map(|rule| &rule.matches).take(MAX_PROTECTED_REQUESTS) {
-            if let Some(path) = Paths::of(&matched.path).sample() {
+            if let Some(path) = Paths::from_match(&matched.path).sample() {
                 traced.protected.insert(ProtectedRequest::new(matched, path));
             }
         }
@@ -360,7 +360,7 @@ impl<'c> OldAccess<'c> {
         matched: &Match,
         traced: &mut Traced<'c>,
     ) {
-        let Some(path) = Paths::of(&matched.path).sample() else { return };
+        let Some(path) = Paths::from_match(&matched.path).sample() else { return };
         let Some(query) = site.query(matched.method.as_deref().unwrap_or("GET"), &path) else { return };
         self.trace(&query, |treatment| {
             // If another rule takes the sample, this rule is assumed not to rewrite the path.

@@ -250,7 +250,7 @@ impl<'m> Upstream<'m> {
         self.cluster.is_some_and(|cluster| cluster.key.protocol == UpstreamProtocol::Http2)
     }
     fn object(&self) -> Object {
-        Object::of(self.reference.object)
+        Object::from_origin(self.reference.object)
     }
 
     fn name(&self) -> String {

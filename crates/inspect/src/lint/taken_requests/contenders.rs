@@ -66,7 +66,7 @@ impl MatchAccess {
 }
 
 fn matches_everything(matched: &Match) -> bool {
-    Paths::of(&matched.path) == Paths::all()
+    Paths::from_match(&matched.path) == Paths::all()
         && matched.method.is_none()
         && matched.headers.is_empty()
         && matched.query.is_empty()

@@ -240,8 +240,8 @@ fn replaces_access_control(taker: &Protections, protected: &Protections, loss: &
 
 /// Whether `inner` starts with more literal text than `outer`, and stays within it.
 fn names_part_of(inner: &PathMatch, outer: &PathMatch) -> bool {
-    let inner = Paths::of(inner);
-    let outer = Paths::of(outer);
+    let inner = Paths::from_match(inner);
+    let outer = Paths::from_match(outer);
     let inner_stem = inner.stem();
     let outer_stem = outer.stem();
 

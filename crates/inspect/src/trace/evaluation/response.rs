@@ -223,7 +223,7 @@ impl Evaluation<'_> {
     }
 }
 
-/// Whether it depends on the headers of a local reply with this status if a response override replaces the reply.
+/// Whether a response override applies to local replies with this status, but only to those with certain headers.
 fn depends_on_headers(rule: &OverrideRule, status: u16) -> bool {
     let has_status = rule.statuses.is_empty() || rule.statuses.iter().any(|range| range.contains(&status));
     has_status && rule.source != ResponseSource::Backend && !rule.headers.is_empty()

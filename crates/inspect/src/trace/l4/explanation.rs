@@ -83,13 +83,13 @@ pub(crate) struct BackendView {
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(crate) port: Option<u16>,
     pub(crate) weight: u32,
-    /// Whether it gets connections only as the others become unhealthy.
+    /// Whether the backend gets connections only as the others become unhealthy.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub(crate) fallback: bool,
-    /// Its percentage of the connections or flows.
+    /// The backend's percentage of the connections or UDP flows.
     pub(crate) share: f64,
     pub(crate) endpoints: Vec<EndpointView>,
-    /// Set if its share is closed or dropped.
+    /// The reason code, if the backend's share of the traffic is closed or dropped.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(crate) reason: Option<&'static str>,
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -133,7 +133,7 @@ impl Explanation {
 
     /// The endpoints of each backend, with its object and port.
     pub(crate) fn endpoints(&mut self) -> impl Iterator<Item = (&Object, Option<u16>, &mut [EndpointView])> {
-        self.backends.iter_mut().map(|one| (&one.object, one.port, &mut *one.endpoints))
+        self.backends.iter_mut().map(|backend| (&backend.object, backend.port, &mut *backend.endpoints))
     }
 
     pub(in crate::trace) fn reject(&mut self, rejection: &Rejection) {
@@ -142,17 +142,21 @@ impl Explanation {
         self.message = Some(rejection.message.clone());
     }
 
-    /// Makes it the explanation of a call to a Service. `bypass` says why that is not intercepted.
+    /// Turns this into the explanation of a call to a Service. `bypass` says why the mesh does not intercept the call.
     pub(crate) fn set_mesh(&mut self, view: MeshView, bypass: Option<String>) {
-        (self.mesh, self.address, self.gateway) = (Some(view), None, None);
+        self.mesh = Some(view);
+        self.address = None;
+        self.gateway = None;
+
         if bypass.is_some() {
-            (self.outcome, self.message) = (Outcome::Bypass, bypass);
+            self.outcome = Outcome::Bypass;
+            self.message = bypass;
         }
     }
 
     pub(super) fn set_listener(&mut self, listener: &Listener) {
-        self.gateway = Some(Object::of(&listener.id.gateway));
-        self.listener = Some(ListenerView::of(listener));
+        self.gateway = Some(Object::from_origin(&listener.id.gateway));
+        self.listener = Some(ListenerView::new(listener));
         self.policies.extend(listener.client.effective_policy.as_deref().map(PolicyView::new));
     }
 }

@@ -61,7 +61,7 @@ pub struct ConnectionQuery {
     pub(super) locality: Locality,
     /// The namespace of the pod that calls a Service through the mesh.
     pub(crate) client: Option<String>,
-    /// The address that it comes from, or that its PROXY header names.
+    /// The address that the connection comes from, or that its PROXY header names.
     pub(crate) peer: Option<IpAddr>,
 }
 
@@ -69,22 +69,29 @@ impl ConnectionQuery {
     /// Parses `tls://HOST[:PORT]`, `tcp://HOST:PORT` or `udp://HOST:PORT`. Returns `None` for other schemes.
     pub fn parse(url: &str) -> Option<Result<ConnectionQuery, QueryError>> {
         let (scheme, rest) = url.split_once("://")?;
-        Some(ConnectionQuery::new(Scheme::parse(scheme)?, rest.strip_suffix('/').unwrap_or(rest)))
+        let scheme = Scheme::parse(scheme)?;
+        let authority = rest.strip_suffix('/').unwrap_or(rest);
+        Some(ConnectionQuery::new(scheme, authority))
     }
 
     fn new(scheme: Scheme, authority: &str) -> Result<ConnectionQuery, QueryError> {
-        let host = |message: &str| QueryError::Host(message.to_owned());
+        let host_error = |message: &str| QueryError::Host(message.to_owned());
         if authority.contains(['/', '?', '#', '@']) {
-            return Err(host("a connection has only a host and a port"));
+            return Err(host_error("a connection has only a host and a port"));
         }
         let server = Authority::parse(authority).map_err(|error| QueryError::Host(error.to_string()))?;
         if server.host.is_empty() {
-            return Err(host("it is missing"));
+            return Err(host_error("it is missing"));
         }
-        let port = server.port.or((scheme == Scheme::Tls).then_some(443));
+
+        let port = match server.port {
+            Some(port) => port,
+            None if scheme == Scheme::Tls => 443,
+            None => return Err(host_error("this scheme has no default port; write HOST:PORT")),
+        };
         Ok(ConnectionQuery {
             scheme,
-            port: port.ok_or_else(|| host("this scheme has no default port; write HOST:PORT"))?,
+            port,
             host: server.host.into_owned(),
             port_offset: 0,
             locality: Locality::default(),
@@ -120,7 +127,7 @@ impl ConnectionQuery {
 
     /// The SNI. An IP address is never sent as one (RFC 6066 §3).
     pub(super) fn server_name(&self) -> Option<&str> {
-        (self.scheme == Scheme::Tls && self.server_address().is_none()).then_some(self.host.as_str())
+        if self.scheme == Scheme::Tls && self.server_address().is_none() { Some(&self.host) } else { None }
     }
 
     /// The URL's host, if it is an IP address.
