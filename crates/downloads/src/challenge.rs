@@ -22,8 +22,14 @@ impl Challenge {
         if scheme.eq_ignore_ascii_case("basic") {
             return Some(Challenge::Basic);
         }
-        let (mut realm, mut service) = (None, None);
-        while let Some((name, value, remainder)) = parameter(rest) {
+        if !scheme.eq_ignore_ascii_case("bearer") {
+            return None;
+        }
+
+        // Of repeated parameters, the first counts.
+        let mut realm = None;
+        let mut service = None;
+        while let Some((Parameter { name, value }, remainder)) = split_parameter(rest) {
             match name.to_ascii_lowercase().as_str() {
                 "realm" => realm = realm.or(Some(value)),
                 "service" => service = service.or(Some(value)),
@@ -31,22 +37,31 @@ impl Challenge {
             }
             rest = remainder;
         }
-        scheme.eq_ignore_ascii_case("bearer").then_some(Challenge::Bearer { realm: realm?, service })
+        Some(Challenge::Bearer { realm: realm?, service })
     }
 }
 
-/// The name and value of the first `auth-param` of a list, and the rest of the list.
-fn parameter(list: &str) -> Option<(&str, String, &str)> {
+/// An `auth-param`, whose value is without quotes and escapes.
+struct Parameter<'a> {
+    name: &'a str,
+    value: String,
+}
+
+/// Splits the first parameter off a list. `None` if the list has none, or a quoted value does not end.
+fn split_parameter(list: &str) -> Option<(Parameter<'_>, &str)> {
     let (name, rest) = list.trim_start_matches([' ', '\t', ',']).split_once('=')?;
-    let (name, rest) = (name.trim_end(), rest.trim_start());
+    let name = name.trim_end();
+    let rest = rest.trim_start();
     let Some(quoted) = rest.strip_prefix('"') else {
         let (token, rest) = rest.split_once(',').unwrap_or((rest, ""));
-        return Some((name, token.trim_end().to_owned(), rest));
+        return Some((Parameter { name, value: token.trim_end().to_owned() }, rest));
     };
-    let (mut value, mut characters) = (String::new(), quoted.chars());
+
+    let mut value = String::new();
+    let mut characters = quoted.chars();
     loop {
         match characters.next()? {
-            '"' => return Some((name, value, characters.as_str())),
+            '"' => return Some((Parameter { name, value }, characters.as_str())),
             '\\' => value.push(characters.next()?),
             other => value.push(other),
         }

@@ -28,9 +28,9 @@ use crate::{retry_after, tls};
 
 /// An HTTP client: where it may connect to, and whom it trusts.
 pub struct Client<'a> {
-    /// The addresses that it may connect to.
+    /// The addresses that the client may connect to.
     pub scope: &'a UpstreamScope,
-    /// How it verifies HTTPS servers.
+    /// How the client verifies HTTPS servers.
     pub trust: &'a ServerTrust,
 }
 
@@ -38,7 +38,7 @@ pub struct Client<'a> {
 pub(crate) struct GetRequest {
     pub(crate) url: Url,
     pub(crate) accept: &'static str,
-    /// Sent only to the origin of `url`.
+    /// The credentials, which are sent only to the origin of `url`, and not to another that it redirects to.
     pub(crate) authorization: Option<HeaderValue>,
     /// The size limit of the response's body.
     pub(crate) max_bytes: usize,
@@ -51,12 +51,13 @@ impl GetRequest {
         Ok(GetRequest { url, accept: "*/*", authorization: None, max_bytes })
     }
 
-    /// The request for `url`, which is its own or the target of a redirect.
+    /// The HTTP request to send to `url`, which is this request's own URL or the target of a redirect.
     fn to_http(&self, url: &Url) -> Result<Request<Bytes>, DownloadError> {
         let mut request = Request::builder()
             .header(USER_AGENT, concat!("portcullis/", env!("CARGO_PKG_VERSION")))
             .header(ACCEPT, self.accept);
-        if let Some(authorization) = self.authorization.as_ref().filter(|_| url.origin() == self.url.origin())
+        if let Some(authorization) = &self.authorization
+            && url.origin() == self.url.origin()
         {
             request = request.header(AUTHORIZATION, authorization);
         }
@@ -65,21 +66,23 @@ impl GetRequest {
 }
 
 impl Client<'_> {
-    /// The body of a 200 response.
+    /// Sends a request, following redirects, and returns the body. Any final status but 200 is an error.
     pub(crate) async fn get(&self, request: &GetRequest) -> Result<Vec<u8>, DownloadError> {
-        body_of_ok(self.send(request).await?.1)
+        let (_, response) = self.send(request).await?;
+        body_of_ok(response)
     }
 
-    /// Follows redirects. Returns the last URL and its response, whose body is read only if the status is 200.
+    /// Sends a request, following redirects. Returns the last URL and its response, whose body is read only if the status
+    /// is 200.
     pub(crate) async fn send(&self, request: &GetRequest) -> Result<(Url, Response<Vec<u8>>), DownloadError> {
         let mut url = request.url.clone();
         for _ in 0..=MAX_REDIRECTS {
             let limit = |status| (status == StatusCode::OK).then_some(request.max_bytes);
             let response = self.send_once(&url, request.to_http(&url)?, limit).await?;
             let location = response.headers().get(LOCATION).and_then(|value| value.to_str().ok());
-            match location.filter(|_| response.status().is_redirection()) {
-                Some(location) => url = follow(&url, location)?,
-                None => return Ok((url, response)),
+            match location {
+                Some(location) if response.status().is_redirection() => url = follow(&url, location)?,
+                _ => return Ok((url, response)),
             }
         }
         Err(DownloadError::TooManyRedirects)
@@ -101,11 +104,15 @@ impl Client<'_> {
         else {
             return Err(DownloadError::InvalidUrl);
         };
+        // An IPv6 address has brackets in a URL.
         let host = host.trim_matches(['[', ']']);
-        let (message, stream) = (addressed(request, url)?, self.connect(host, port).await?);
+
+        let message = addressed(request, url)?;
+        let stream = self.connect(host, port).await?;
         if url.scheme() == "http" {
             return exchange(stream, message, max_body_bytes).await;
         }
+
         let name = ServerName::try_from(host.to_owned()).map_err(|_| DownloadError::InvalidUrl)?;
         let config =
             tls::config(self.trust).map_err(|error| DownloadError::Handshake(io::Error::other(error)))?;
@@ -114,11 +121,13 @@ impl Client<'_> {
         exchange(stream, message, max_body_bytes).await
     }
 
-    /// Connects to the first allowed address of a host that accepts.
+    /// Tries each address of `host` that the scope allows, and returns the first connection that succeeds.
     async fn connect(&self, host: &str, port: u16) -> Result<TcpStream, DownloadError> {
         let addresses = portcullis_dns::lookup_host(host, port).await.map_err(DownloadError::Dns)?;
         let (allowed, blocked): (Vec<SocketAddr>, Vec<_>) =
             addresses.into_iter().partition(|address| self.scope.admits(address.ip()));
+
+        // This is the error if no address is allowed. Otherwise the last failure to connect replaces it.
         let mut error = match blocked.iter().map(SocketAddr::ip).min() {
             Some(address) => DownloadError::Blocked(address),
             None => DownloadError::Dns(io::ErrorKind::NotFound.into()),
@@ -134,7 +143,7 @@ impl Client<'_> {
     }
 }
 
-/// The request with the target and `Host` of `url`.
+/// Gives a request the target and the `Host` of `url`.
 fn addressed(mut request: Request<Bytes>, url: &Url) -> Result<Request<Full<Bytes>>, DownloadError> {
     let target = url[Position::BeforePath..Position::AfterQuery].parse();
     let host = url[Position::BeforeHost..Position::AfterPort].parse();
@@ -143,7 +152,7 @@ fn addressed(mut request: Request<Bytes>, url: &Url) -> Result<Request<Full<Byte
     Ok(request.map(Full::new))
 }
 
-/// The body of a response, if its status is 200.
+/// The body of a response if its status is 200. Any other status is an error, with the response's `Retry-After`.
 pub(crate) fn body_of_ok(response: Response<Vec<u8>>) -> Result<Vec<u8>, DownloadError> {
     match (response.status(), retry_after(response.headers())) {
         (StatusCode::OK, _) => Ok(response.into_body()),
@@ -158,7 +167,7 @@ pub(crate) fn follow(base: &Url, reference: &str) -> Result<Url, DownloadError> 
     if base.scheme() == "https" && url.scheme() == "http" { Err(DownloadError::Downgrade) } else { Ok(url) }
 }
 
-/// Sends one request on a new connection, and closes that.
+/// Sends one request on a new connection, which is closed afterwards.
 async fn exchange(
     stream: impl AsyncRead + AsyncWrite + Unpin,
     request: Request<Full<Bytes>>,
@@ -173,6 +182,8 @@ async fn exchange(
         };
         Ok::<_, DownloadError>(Response::from_parts(head, body))
     });
+
+    // The response makes progress only while the connection is polled too.
     tokio::select! {
         response = &mut response => return response,
         // The connection passes its errors on to the response, and may end before the body is read.
@@ -181,6 +192,7 @@ async fn exchange(
     response.await
 }
 
+/// Reads a whole body. Fails as soon as it is known to exceed `max_bytes`.
 async fn read_body(mut body: Incoming, max_bytes: usize) -> Result<Vec<u8>, DownloadError> {
     if body.size_hint().lower() > max_bytes as u64 {
         return Err(DownloadError::TooLarge(max_bytes));

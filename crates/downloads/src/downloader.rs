@@ -20,12 +20,14 @@ pub struct Downloader {
     scope: UpstreamScope,
     wanted: Arc<BTreeSet<DownloadKey>>,
     entries: BTreeMap<DownloadKey, Entry>,
+    /// The permits for attempts in progress, across all namespaces.
     attempts: Arc<Semaphore>,
     quotas: HashMap<Arc<str>, Arc<NamespaceQuota>>,
     sender: UnboundedSender<AttemptResult>,
     results: UnboundedReceiver<AttemptResult>,
 }
 
+/// What a task sends to the downloader after each attempt.
 type AttemptResult = (DownloadKey, Result<StoredContent, DownloadError>);
 
 /// The state of one download.
@@ -38,13 +40,14 @@ struct Entry {
     _task: JoinSet<()>,
 }
 
-/// Content that counts against its namespace's quota.
+/// Content that counts against its namespace's quota, until its last clone is dropped.
 #[derive(Clone)]
 struct StoredContent {
     content: Content,
     _bytes: Arc<OwnedSemaphorePermit>,
 }
 
+/// What one namespace may use: permits for attempts in progress, and for bytes of stored content.
 struct NamespaceQuota {
     attempts: Semaphore,
     bytes: Arc<Semaphore>,
@@ -74,37 +77,41 @@ impl Downloader {
         if Arc::ptr_eq(&wanted, &self.wanted) {
             return Vec::new();
         }
+
         let dropped: Vec<_> = self.entries.extract_if(.., |key, _| !wanted.contains(key)).collect();
         let mut changes: Vec<Change> =
             dropped.iter().map(|(key, _)| Change::Retract(ReportKey::Download(Arc::clone(key)))).collect();
+
         let added: Vec<_> = wanted.iter().filter(|key| !self.entries.contains_key(*key)).collect();
         for key in added {
             let mut replaced = dropped.iter().filter(|(old, _)| is_same_content(old, key));
             let stored = replaced.find_map(|(_, entry)| entry.stored.clone());
-            changes.extend(
-                stored.iter().map(|stored| report(key, DownloadOutcome::Done(stored.content.clone()))),
-            );
+            if let Some(stored) = &stored {
+                changes.push(report(key, DownloadOutcome::Done(stored.content.clone())));
+            }
             let entry = Entry { stored, error: None, _task: self.spawn(key) };
             self.entries.insert(Arc::clone(key), entry);
         }
+
         let namespaces: BTreeSet<_> = wanted.iter().map(|key| &key.namespace).collect();
         self.quotas.retain(|namespace, _| namespaces.contains(namespace));
         self.wanted = wanted;
         changes
     }
 
-    /// Whether the content is at hand, from this download or from one that it would replace.
+    /// Whether the content for `key` is already downloaded, by that download or by one that it would replace.
     #[must_use]
     pub fn has_content(&self, key: &DownloadKey) -> bool {
         self.entries.iter().any(|(other, entry)| entry.stored.is_some() && is_same_content(other, key))
     }
 
-    /// Waits for results. Safe to cancel.
+    /// Waits for the result of an attempt, and returns the changes for all results that have arrived. Safe to cancel.
     pub async fn next(&mut self) -> Vec<Change> {
         // The channel cannot close, since `self` has a sender.
-        let first = self.results.recv().await;
-        let results: Vec<_> =
-            first.into_iter().chain(std::iter::from_fn(|| self.results.try_recv().ok())).collect();
+        let mut results = Vec::from_iter(self.results.recv().await);
+        while let Ok(result) = self.results.try_recv() {
+            results.push(result);
+        }
         results.into_iter().filter_map(|result| self.record(result)).collect()
     }
 
@@ -119,22 +126,27 @@ impl Downloader {
         changes
     }
 
-    /// Records the result of an attempt. A failure is reported only if there is no good result to keep.
+    /// Records the result of an attempt, and returns the change for the store, if any.
+    ///
+    /// A failure is reported only if it differs from the last one, and there is no good result to keep.
     fn record(&mut self, (key, result): AttemptResult) -> Option<Change> {
         let entry = self.entries.get_mut(&key)?;
-        let (namespace, source) = (&key.namespace, &key.source);
+        let namespace = &key.namespace;
+        let source = &key.source;
         match result {
             Ok(stored) => {
                 let content = stored.content.clone();
                 if entry.stored.as_ref().is_none_or(|previous| previous.content != content) {
                     tracing::info!(%namespace, %source, sha256 = %content.sha256(), "downloaded");
                 }
-                (entry.stored, entry.error) = (Some(stored), None);
+                entry.stored = Some(stored);
+                entry.error = None;
                 Some(report(&key, DownloadOutcome::Done(content)))
             }
             Err(error) => {
                 let error: Arc<str> = error.to_string().into();
-                if entry.error.replace(Arc::clone(&error)).as_ref() == Some(&error) {
+                let previous_error = entry.error.replace(Arc::clone(&error));
+                if previous_error.as_ref() == Some(&error) {
                     return None;
                 }
                 if entry.stored.is_some() {
@@ -146,6 +158,7 @@ impl Downloader {
         }
     }
 
+    /// Starts the task for a download. Dropping the result aborts it.
     fn spawn(&mut self, key: &DownloadKey) -> JoinSet<()> {
         let quota = self.quotas.entry(Arc::clone(&key.namespace)).or_insert_with(|| {
             let attempts = Semaphore::new(MAX_CONCURRENT_PER_NAMESPACE);
@@ -158,14 +171,16 @@ impl Downloader {
             quota: Arc::clone(quota),
             results: self.sender.clone(),
         };
+
         let mut tasks = JoinSet::new();
         tasks.spawn(task.run());
         tasks
     }
 }
 
+/// Whether two downloads give the same content, although they may differ in credentials or trust.
 fn is_same_content(one: &DownloadKey, other: &DownloadKey) -> bool {
-    (&one.namespace, &one.source, &one.sha256) == (&other.namespace, &other.source, &other.sha256)
+    one.namespace == other.namespace && one.source == other.source && one.sha256 == other.sha256
 }
 
 fn report(key: &DownloadKey, outcome: DownloadOutcome) -> Change {
@@ -188,6 +203,7 @@ impl DownloadTask {
             let result = self.attempt().await;
             let retry_delay = result.as_ref().err().map(|error| delays.after(error));
             let _ = self.results.send((Arc::clone(&self.key), result));
+
             if let Some(delay) = retry_delay {
                 sleep(delay).await;
             } else if matches!(self.key.source, DownloadSource::Document(_)) {
@@ -199,11 +215,17 @@ impl DownloadTask {
         }
     }
 
+    /// Downloads the content once, as soon as the limits on concurrent attempts allow, and charges it to the quota.
     async fn attempt(&self) -> Result<StoredContent, DownloadError> {
-        let _permits = (self.quota.attempts.acquire().await, self.attempts.acquire().await);
+        // The namespace's permit comes first, so that its waiting downloads hold none of the shared ones.
+        let _namespace_permit = self.quota.attempts.acquire().await;
+        let _shared_permit = self.attempts.acquire().await;
         let content = fetch(&self.key, &self.scope).await?;
+
         let size = u32::try_from(content.bytes().len()).unwrap_or(u32::MAX);
-        let bytes = Arc::clone(&self.quota.bytes).try_acquire_many_owned(size);
-        Ok(StoredContent { content, _bytes: Arc::new(bytes.map_err(|_| DownloadError::OverQuota)?) })
+        let bytes = Arc::clone(&self.quota.bytes)
+            .try_acquire_many_owned(size)
+            .map_err(|_| DownloadError::OverQuota)?;
+        Ok(StoredContent { content, _bytes: Arc::new(bytes) })
     }
 }

@@ -22,26 +22,33 @@ pub(crate) async fn fetch(
     timeout(limit, content(&client, request)).await.unwrap_or(Err(DownloadError::TimedOut(limit)))
 }
 
+/// Downloads, verifies and unpacks content as its kind of source requires.
 async fn content(client: &Client<'_>, request: &DownloadRequest) -> Result<Content, DownloadError> {
     let expected = request.sha256.as_deref();
     match &request.source {
         DownloadSource::Document(url) => {
-            let document = file(client, url, MAX_DOCUMENT_BYTES).await?;
+            let document = get_file(client, url, MAX_DOCUMENT_BYTES).await?;
             // An error page with status 200 must not replace the last good document.
-            let object = serde_json::from_slice::<Map<String, Value>>(document.bytes());
-            object.map_err(|_| DownloadError::Malformed("it is not a JSON object"))?;
-            verify(&document, expected).map(|()| document)
+            if serde_json::from_slice::<Map<String, Value>>(document.bytes()).is_err() {
+                return Err(DownloadError::Malformed("it is not a JSON object"));
+            }
+            verify(&document, expected)?;
+            Ok(document)
         }
         DownloadSource::Library(url) => {
-            let library = file(client, url, MAX_MODULE_BYTES).await?;
-            verify(&library, expected).map(|()| library)
+            let library = get_file(client, url, MAX_MODULE_BYTES).await?;
+            verify(&library, expected)?;
+            Ok(library)
         }
         DownloadSource::WasmFile(url) => {
-            let download = file(client, url, MAX_MODULE_BYTES).await?;
+            let download = get_file(client, url, MAX_MODULE_BYTES).await?;
             // The checksum may be that of an archive, or of the module in it.
             let is_verified = verify(&download, expected).is_ok();
             let module = off_runtime(move || wasm::unpack(&download, wasm::has_wasm_extension)).await??;
-            verify(&module, expected.filter(|_| !is_verified)).map(|()| module)
+            if !is_verified {
+                verify(&module, expected)?;
+            }
+            Ok(module)
         }
         DownloadSource::WasmImage(image) => {
             let layer = registry::wasm_layer(client, image, request).await?;
@@ -50,23 +57,24 @@ async fn content(client: &Client<'_>, request: &DownloadRequest) -> Result<Conte
     }
 }
 
-async fn file(client: &Client<'_>, url: &str, max_bytes: usize) -> Result<Content, DownloadError> {
-    hashed(client.get(&GetRequest::new(url, max_bytes)?).await?).await
+/// Downloads the file at `url`, without credentials.
+async fn get_file(client: &Client<'_>, url: &str, max_bytes: usize) -> Result<Content, DownloadError> {
+    let bytes = client.get(&GetRequest::new(url, max_bytes)?).await?;
+    hashed(bytes).await
 }
 
-/// The bytes with their digest.
+/// Computes the digest of some bytes, on another thread, and returns them together.
 pub(crate) async fn hashed(bytes: Vec<u8>) -> Result<Content, DownloadError> {
     off_runtime(move || Content::new(bytes)).await
 }
 
 /// Checks the content against a SHA-256 digest in hexadecimal, if there is one.
 pub(crate) fn verify(content: &Content, expected: Option<&str>) -> Result<(), DownloadError> {
-    match expected.filter(|expected| !expected.eq_ignore_ascii_case(content.sha256())) {
-        Some(expected) => {
-            Err(DownloadError::DigestMismatch { expected: expected.into(), actual: content.sha256().clone() })
-        }
-        None => Ok(()),
+    let Some(expected) = expected else { return Ok(()) };
+    if expected.eq_ignore_ascii_case(content.sha256()) {
+        return Ok(());
     }
+    Err(DownloadError::DigestMismatch { expected: expected.into(), actual: content.sha256().clone() })
 }
 
 /// Runs work on another thread, because the control loop shares this one.

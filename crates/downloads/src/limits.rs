@@ -17,10 +17,11 @@ pub const MAX_NAMESPACE_BYTES: usize = 256 << 20;
 /// The redirects that one request follows.
 pub const MAX_REDIRECTS: usize = 5;
 
-/// Concurrent attempts.
+/// The most attempts that are in progress at once.
 pub const MAX_CONCURRENT: usize = 16;
 
-/// Concurrent attempts of one namespace, so that its slow servers do not delay other namespaces.
+/// The most attempts of one namespace that are in progress at once, so that its slow servers do not delay other
+/// namespaces.
 pub const MAX_CONCURRENT_PER_NAMESPACE: usize = 4;
 
 /// The time to connect to one address of a server.
@@ -41,7 +42,7 @@ pub const MAX_RETRY_DELAY: Duration = Duration::from_secs(30);
 /// The delay after a module's content was first found unusable, before jitter.
 pub const FIRST_INVALID_RETRY_DELAY: Duration = Duration::from_secs(5 * 60);
 
-/// The growth of that delay, which leaves three pulls in the first hour.
+/// The factor by which the delay for unusable content grows, which leaves three pulls in the first hour.
 pub const INVALID_RETRY_FACTOR: f32 = 4.0;
 
 /// The longest delay after a module was refused or unusable, before jitter.

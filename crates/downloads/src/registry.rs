@@ -15,6 +15,7 @@ use crate::error::DownloadError;
 use crate::fetch::{hashed, verify};
 use crate::limits::{MAX_DOCUMENT_BYTES, MAX_MODULE_BYTES};
 
+/// The `Accept` header for a manifest: an image manifest or an index, in OCI's format or in Docker's.
 const MANIFEST_TYPES: &str = "application/vnd.oci.image.manifest.v1+json, application/vnd.oci.image.index.v1+json, \
     application/vnd.docker.distribution.manifest.v2+json, application/vnd.docker.distribution.manifest.list.v2+json";
 
@@ -27,6 +28,7 @@ struct Manifest {
     manifests: Vec<Descriptor>,
 }
 
+/// A reference to a layer or to another manifest.
 #[derive(Deserialize)]
 #[serde(rename_all = "camelCase")]
 struct Descriptor {
@@ -48,7 +50,7 @@ struct TokenResponse {
     access_token: Option<String>,
 }
 
-/// The layer of an image that holds its module. Its digest and those of the manifests are verified.
+/// Pulls the layer of an image that holds its module. The digests of that layer and of the manifests are verified.
 pub(crate) async fn wasm_layer(
     client: &Client<'_>,
     image: &ImageReference,
@@ -63,16 +65,25 @@ pub(crate) async fn wasm_layer(
         }
         other => other?,
     };
+
+    // If that is an index, the image's own manifest is one of its entries.
     let mut selected = first.clone();
     if let Some(entry) = manifest.entry_for_wasm() {
         let digest = format!("sha256:{}", entry.sha256()?);
         (selected, manifest) = session.manifest(&digest).await?;
     }
-    verify(&selected, request.sha256.as_deref()).or_else(|_| verify(&first, request.sha256.as_deref()))?;
-    let sha256 =
-        manifest.layer_with_module().ok_or(DownloadError::Malformed("the image has no layers"))?.sha256()?;
-    let layer =
-        hashed(session.get(&format!("blobs/sha256:{sha256}"), "*/*", MAX_MODULE_BYTES).await?).await?;
+
+    // The user's checksum may be that of either.
+    let expected = request.sha256.as_deref();
+    if verify(&selected, expected).is_err() {
+        verify(&first, expected)?;
+    }
+
+    let descriptor =
+        manifest.layer_with_module().ok_or(DownloadError::Malformed("the image has no layers"))?;
+    let sha256 = descriptor.sha256()?;
+    let bytes = session.get(&format!("blobs/sha256:{sha256}"), "*/*", MAX_MODULE_BYTES).await?;
+    let layer = hashed(bytes).await?;
     verify(&layer, Some(sha256))?;
     Ok(layer)
 }
@@ -81,16 +92,20 @@ pub(crate) async fn wasm_layer(
 fn lacks_tls(error: &DownloadError) -> bool {
     match error {
         DownloadError::Connect(_) => true,
-        DownloadError::Handshake(error) => !matches!(
-            error.get_ref().and_then(|cause| cause.downcast_ref()),
-            Some(rustls::Error::InvalidCertificate(_))
-        ),
+        DownloadError::Handshake(error) => {
+            // A server that presents a certificate does speak TLS.
+            let tls_error = error.get_ref().and_then(|cause| cause.downcast_ref());
+            !matches!(tls_error, Some(rustls::Error::InvalidCertificate(_)))
+        }
         _ => false,
     }
 }
 
-/// Whether an image may be pulled over HTTP. Anybody on the way to the registry can make TLS fail, so beyond this machine
-/// there must be nothing to gain from that: a digest fixes the content, and no credentials are sent.
+/// Whether an image may be pulled over HTTP if TLS fails.
+///
+/// A registry on this machine may be. Beyond that, anybody on the way can make TLS fail, so there must be nothing to gain
+/// from it: the address is private, a digest fixes the content, and no credentials are sent. A request with TLS settings
+/// of its own never falls back.
 pub(crate) fn may_use_plaintext(image: &ImageReference, request: &DownloadRequest) -> bool {
     let Ok(url) = Url::parse(&format!("https://{}", image.registry)) else { return false };
     let is_pinned = request.sha256.is_some() || image.version.starts_with("sha256:");
@@ -105,29 +120,37 @@ pub(crate) fn may_use_plaintext(image: &ImageReference, request: &DownloadReques
 }
 
 impl Manifest {
-    /// The entry of an index to use. A module runs anywhere, but tools label it with the platform that built it.
+    /// The entry of an index to use. `None` if this is not an index.
+    ///
+    /// A module runs anywhere, but tools label it with the platform that built it.
     fn entry_for_wasm(&self) -> Option<&Descriptor> {
-        let is_for = |entry: &Descriptor, name: &str| {
-            entry.platform.as_ref().is_some_and(|platform| platform.architecture == name)
-        };
-        let find = |name: &str| self.manifests.iter().find(|entry| is_for(entry, name));
-        find("wasm").or_else(|| find("amd64")).or_else(|| self.manifests.first())
+        self.entry_for("wasm").or_else(|| self.entry_for("amd64")).or_else(|| self.manifests.first())
     }
 
+    /// The first entry of an index for this architecture.
+    fn entry_for(&self, architecture: &str) -> Option<&Descriptor> {
+        let mut entries = self.manifests.iter();
+        entries.find(|entry| {
+            entry.platform.as_ref().is_some_and(|platform| platform.architecture == architecture)
+        })
+    }
+
+    /// The layer that is a Wasm module by its media type, or else the last layer, which may have one as a file.
     fn layer_with_module(&self) -> Option<&Descriptor> {
-        let is_module = |layer: &&Descriptor| {
-            layer.media_type.ends_with("+wasm") || layer.media_type == "application/wasm"
-        };
-        self.layers.iter().find(is_module).or_else(|| self.layers.last())
+        let mut layers = self.layers.iter();
+        let module = layers
+            .find(|layer| layer.media_type.ends_with("+wasm") || layer.media_type == "application/wasm");
+        module.or_else(|| self.layers.last())
     }
 }
 
 impl Descriptor {
-    /// Its digest in hexadecimal. It becomes part of a URL, so nothing else is accepted.
+    /// The SHA-256 digest in hexadecimal. It becomes part of a URL, so nothing else is accepted.
     fn sha256(&self) -> Result<&str, DownloadError> {
-        let is_hex = |hex: &&str| hex.len() == 64 && hex.bytes().all(|byte| byte.is_ascii_hexdigit());
-        let hex = self.digest.strip_prefix("sha256:").filter(is_hex);
-        hex.ok_or(DownloadError::Malformed("the manifest has a digest that is not SHA-256"))
+        match self.digest.strip_prefix("sha256:") {
+            Some(hex) if hex.len() == 64 && hex.bytes().all(|byte| byte.is_ascii_hexdigit()) => Ok(hex),
+            _ => Err(DownloadError::Malformed("the manifest has a digest that is not SHA-256")),
+        }
     }
 }
 
@@ -141,14 +164,15 @@ struct Session<'a> {
 }
 
 impl Session<'_> {
-    /// The manifest with a tag or digest, both as sent and parsed.
+    /// Gets the manifest with a tag or digest, and returns it both as it was sent and parsed.
     async fn manifest(&mut self, version: &str) -> Result<(Content, Manifest), DownloadError> {
-        let content =
-            hashed(self.get(&format!("manifests/{version}"), MANIFEST_TYPES, MAX_DOCUMENT_BYTES).await?)
-                .await?;
+        let bytes = self.get(&format!("manifests/{version}"), MANIFEST_TYPES, MAX_DOCUMENT_BYTES).await?;
+        let content = hashed(bytes).await?;
         verify(&content, version.strip_prefix("sha256:"))?;
-        let manifest = serde_json::from_slice(content.bytes());
-        Ok((content, manifest.map_err(|_| DownloadError::Malformed("the image's manifest is not valid"))?))
+
+        let manifest = serde_json::from_slice(content.bytes())
+            .map_err(|_| DownloadError::Malformed("the image's manifest is not valid"))?;
+        Ok((content, manifest))
     }
 
     /// Gets a path within the repository, and authenticates if the registry asks for it.
@@ -166,18 +190,23 @@ impl Session<'_> {
             ..GetRequest::new(&url, max_bytes)?
         };
         let (responder, response) = self.client.send(&request).await?;
+
         // Only the registry may say where the credentials go, and not a server that it redirects to.
-        let is_challenge =
-            response.status() == StatusCode::UNAUTHORIZED && responder.origin() == request.url.origin();
+        if response.status() != StatusCode::UNAUTHORIZED || responder.origin() != request.url.origin() {
+            return body_of_ok(response);
+        }
         let mut challenges = response.headers().get_all(WWW_AUTHENTICATE).iter();
-        let challenge = challenges.find_map(|value| Challenge::parse(value.to_str().ok()?));
-        let Some(challenge) = challenge.filter(|_| is_challenge) else { return body_of_ok(response) };
+        let Some(challenge) = challenges.find_map(|value| Challenge::parse(value.to_str().ok()?)) else {
+            return body_of_ok(response);
+        };
         self.authorization = self.authenticate(&request.url, challenge).await?;
         request.authorization.clone_from(&self.authorization);
         self.client.get(&request).await
     }
 
-    /// The `Authorization` that meets a challenge for `url`.
+    /// The `Authorization` that meets a challenge for `url`. For a Bearer challenge, this gets a token from the token server.
+    ///
+    /// `None` for a Basic challenge without a login.
     async fn authenticate(
         &self,
         url: &Url,
@@ -189,23 +218,28 @@ impl Session<'_> {
             None => None,
         };
         let Challenge::Bearer { realm, service } = challenge else { return Ok(basic) };
+
         let mut url = follow(url, &realm)?;
-        url.query_pairs_mut()
-            .extend_pairs(service.map(|service| ("service", service)))
-            .append_pair("scope", &format!("repository:{}:pull", self.image.repository));
+        if let Some(service) = service {
+            url.query_pairs_mut().append_pair("service", &service);
+        }
+        url.query_pairs_mut().append_pair("scope", &format!("repository:{}:pull", self.image.repository));
         let request = GetRequest {
             url,
             accept: "application/json",
             authorization: basic,
             max_bytes: MAX_DOCUMENT_BYTES,
         };
+
         let response = serde_json::from_slice::<TokenResponse>(&self.client.get(&request).await?).ok();
-        let token = response.and_then(|response| response.token.or(response.access_token));
-        authorization("Bearer", &token.ok_or(DownloadError::Malformed("the token server sent no token"))?)
-            .map(Some)
+        let Some(token) = response.and_then(|response| response.token.or(response.access_token)) else {
+            return Err(DownloadError::Malformed("the token server sent no token"));
+        };
+        authorization("Bearer", &token).map(Some)
     }
 }
 
+/// The value of an `Authorization` header, marked so that it is not logged.
 fn authorization(scheme: &str, credentials: &str) -> Result<HeaderValue, DownloadError> {
     let value = HeaderValue::try_from(format!("{scheme} {credentials}"));
     let mut value = value.map_err(|_| DownloadError::Malformed("the credentials have control characters"))?;

@@ -14,12 +14,13 @@ use crate::limits::{
 
 /// The delays after one download's consecutive failures. Each class of error has its own.
 pub(crate) struct RetryDelays {
+    /// Whether the download is a module or a library. A document is always retried as after a transient error.
     is_module: bool,
-    /// The server or the network is down.
+    /// The delays while the server or the network is down.
     transient: ExponentialBackoff,
-    /// The request is refused. That is cheap, and may end soon, as when the image has yet to be pushed.
+    /// The delays while the request is refused. That is cheap, and may end soon, as when the image has yet to be pushed.
     refused: ExponentialBackoff,
-    /// The content is unusable. Each attempt is a whole pull, which registries count against a quota.
+    /// The delays while the content is unusable. Each attempt is a whole pull, which registries count against a quota.
     invalid: ExponentialBackoff,
 }
 
@@ -37,7 +38,7 @@ impl RetryDelays {
         }
     }
 
-    /// The delay after this failure.
+    /// The delay after this failure, which is at least the server's `Retry-After`.
     pub(crate) fn after(&mut self, error: &DownloadError) -> Duration {
         use DownloadError::{
             DigestMismatch, Downgrade, InvalidUrl, Malformed, OverQuota, RetryAfter, Status, TooLarge,
@@ -51,6 +52,7 @@ impl RetryDelays {
             DigestMismatch { .. } | Malformed(_) | TooLarge(_) => &mut self.invalid,
             _ => &mut self.transient,
         };
+
         let delay = delays.next().unwrap_or(MAX_RETRY_DELAY);
         match error {
             RetryAfter(_, requested) => delay.max(*requested),
@@ -59,6 +61,7 @@ impl RetryDelays {
     }
 }
 
+/// Whether a status means that the server declines the request, as opposed to being in trouble.
 fn is_refusal(status: StatusCode) -> bool {
     !status.is_server_error() && status != StatusCode::REQUEST_TIMEOUT
 }

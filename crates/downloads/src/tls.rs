@@ -22,6 +22,7 @@ pub(crate) fn config(trust: &ServerTrust) -> Result<Arc<ClientConfig>, Error> {
     ))
 }
 
+/// The CAs that `trust` stands for. `None` if any certificate is accepted.
 fn roots(trust: &ServerTrust) -> Option<Arc<RootCertStore>> {
     match trust {
         ServerTrust::System => Some(portcullis_io::system_roots()),
@@ -39,7 +40,7 @@ fn root_store<'a>(certificates: impl IntoIterator<Item = CertificateDer<'a>>) ->
 /// rustls's usual verification, which a Backend's `insecureSkipVerify` can turn off.
 #[derive(Debug)]
 struct Verifier {
-    /// `None` if any certificate is accepted.
+    /// The trusted CAs. `None` if any certificate is accepted.
     roots: Option<Arc<RootCertStore>>,
     algorithms: WebPkiSupportedAlgorithms,
 }

@@ -30,13 +30,17 @@ pub(crate) fn has_wasm_extension(path: &Path) -> bool {
     path.extension() == Some(OsStr::new("wasm"))
 }
 
-/// The module in a download. Of a tar archive, it is the first file whose path satisfies `is_module`.
+/// Takes the module out of a download, and checks that it is a Proxy-Wasm module.
+///
+/// In a tar archive, the module is the first file whose path satisfies `is_module`.
 pub(crate) fn unpack(download: &Content, is_module: fn(&Path) -> bool) -> Result<Content, DownloadError> {
     let bytes: &[u8] = download.bytes();
-    let module = match bytes {
-        _ if bytes.starts_with(WASM_HEADER) => download.clone(),
-        _ if bytes.starts_with(GZIP_HEADER) => Content::new(extract(GzDecoder::new(bytes), is_module)?),
-        _ => Content::new(extract(bytes, is_module)?),
+    let module = if bytes.starts_with(WASM_HEADER) {
+        download.clone()
+    } else if bytes.starts_with(GZIP_HEADER) {
+        Content::new(extract(GzDecoder::new(bytes), is_module)?)
+    } else {
+        Content::new(extract(bytes, is_module)?)
     };
     // Envoy would reject these too, but only after it has accepted the routes that use them.
     if !module.bytes().starts_with(WASM_HEADER) {
@@ -54,10 +58,13 @@ fn extract(stream: impl Read, is_module: fn(&Path) -> bool) -> Result<Vec<u8>, D
     if stream.fill_buf().is_ok_and(|start| start.starts_with(WASM_HEADER)) {
         return read_module(stream);
     }
+
     let module = find_in_tar(&mut stream, is_module);
+    // At the limit the stream just ends, so whatever was found may be cut short.
     if stream.limit() == 0 { Err(DownloadError::TooLarge(MAX_ARCHIVE_BYTES)) } else { module }
 }
 
+/// Reads the first file of a tar archive whose path satisfies `is_module`.
 fn find_in_tar(stream: impl Read, is_module: fn(&Path) -> bool) -> Result<Vec<u8>, DownloadError> {
     let mut archive = tar::Archive::new(stream);
     for entry in archive.entries().map_err(|_| NOT_A_MODULE)? {
@@ -69,6 +76,7 @@ fn find_in_tar(stream: impl Read, is_module: fn(&Path) -> bool) -> Result<Vec<u8
     Err(NOT_A_MODULE)
 }
 
+/// Reads a module to its end. Fails if it exceeds the size limit.
 fn read_module(stream: impl Read) -> Result<Vec<u8>, DownloadError> {
     let mut module = Vec::new();
     stream.take(MAX_MODULE_BYTES as u64 + 1).read_to_end(&mut module).map_err(|_| NOT_A_MODULE)?;
