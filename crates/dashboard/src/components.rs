@@ -19,11 +19,11 @@ use crate::pages::changes::{age, change_link};
 use crate::paging::Excerpt;
 use crate::parameters::link;
 
-/// Health as a shape, a colour and a word, so that no one of them has to be perceived.
+/// Shows health as a shape, a colour and a word, so that a user need not perceive any particular one of them.
 #[derive(Clone, Copy, Debug, Template)]
 #[template(path = "components/badge.html")]
 pub(crate) struct HealthBadge {
-    /// Also the CSS class, and the ID of the icon.
+    /// The name of the health, which is also the CSS class and the ID of the icon.
     pub(crate) name: &'static str,
     word: &'static str,
     /// Whether the word is visible, and not only for screen readers.
@@ -31,6 +31,7 @@ pub(crate) struct HealthBadge {
 }
 
 impl HealthBadge {
+    /// A badge whose word is only for screen readers.
     pub(crate) fn icon(health: Health) -> HealthBadge {
         let name = match health {
             Health::Healthy => "healthy",
@@ -40,11 +41,13 @@ impl HealthBadge {
         HealthBadge { name, word: name, has_label: false }
     }
 
+    /// A badge whose word is visible.
     pub(crate) fn labelled(health: Health) -> HealthBadge {
         HealthBadge { has_label: true, ..HealthBadge::icon(health) }
     }
 
-    pub(crate) fn of_backend(overview: &Overview, backend: &BackendSummary) -> HealthBadge {
+    /// A labelled badge for a backend, which says "unknown" if the backend's state is not known.
+    pub(crate) fn for_backend(overview: &Overview, backend: &BackendSummary) -> HealthBadge {
         let badge = HealthBadge::labelled(overview.backend_health(backend));
         if backend.is_unknown() { HealthBadge { word: "unknown", ..badge } } else { badge }
     }
@@ -59,7 +62,7 @@ pub(crate) struct NameLink {
 }
 
 impl NameLink {
-    /// Any object, with its kind.
+    /// A link for any object, with its kind in the text. It leads to the object's page, or to a list that is searched for it.
     pub(crate) fn object(overview: &Overview, object: &Origin) -> NameLink {
         let id = object.to_string();
         let page = if overview.route(object).is_some() {
@@ -75,6 +78,7 @@ impl NameLink {
         } else {
             None
         };
+
         let name = if object.namespace.is_empty() {
             object.name.to_string()
         } else {
@@ -104,13 +108,15 @@ impl NameLink {
         )
     }
 
-    /// A backend. One that does not exist has no page.
+    /// A link for a backend. A backend that does not exist has no page, and gets only its name.
     pub(crate) fn backend(overview: &Overview, id: &BackendId) -> NameLink {
         let port = id.port.map(|port| format!(":{port}")).unwrap_or_default();
-        let href = overview.backend(id).map(|_| link("/ui/backends", [("q", id.to_string().as_str())]));
+        let exists = overview.backend(id).is_some();
+        let href = exists.then(|| link("/ui/backends", [("q", id.to_string().as_str())]));
         NameLink { text: format!("{}{port}", id.object.qualified_name()), href }
     }
 
+    /// A link to `path` with one query parameter.
     fn new(text: String, path: &str, parameter: &str, value: &str) -> NameLink {
         NameLink { text, href: Some(link(path, [(parameter, value)])) }
     }
@@ -131,60 +137,81 @@ pub(crate) struct ProblemRow<'a> {
     object: Option<NameLink>,
     /// A link to the other problems with this code, if they are left out.
     similar: Option<NameLink>,
-    /// Where a problem of traffic leads.
+    /// For a problem with traffic, the links that help to find its cause.
     next_steps: Vec<NameLink>,
 }
 
 impl<'a> ProblemList<'a> {
+    /// A list with a row for each problem.
     pub(crate) fn whole(context: &PageContext<'_>, problems: impl IntoIterator<Item = &'a Problem>) -> Self {
         ProblemList {
             rows: problems.into_iter().map(|problem| ProblemRow::new(context, problem, 0)).collect(),
         }
     }
 
-    /// A long list shows only the first problem of each code, so that a thousand alike do not hide another.
-    pub(crate) fn grouped(context: &PageContext<'_>, mut problems: Vec<&'a Problem>) -> Self {
+    /// A list that, if it is long, shows only the first problem of each code, so that a thousand alike do not hide another.
+    pub(crate) fn grouped(context: &PageContext<'_>, problems: Vec<&'a Problem>) -> Self {
         if problems.len() <= UNGROUPED_PROBLEMS {
             return ProblemList::whole(context, problems);
         }
-        let mut counts: HashMap<&str, usize> = HashMap::new();
-        problems.retain(|problem| {
-            *counts.entry(problem.code).and_modify(|others| *others += 1).or_default() == 0
+
+        let mut shown = Vec::new();
+        let mut hidden_by_code: HashMap<&str, usize> = HashMap::new();
+        for problem in problems {
+            if let Some(hidden) = hidden_by_code.get_mut(problem.code) {
+                *hidden += 1;
+            } else {
+                hidden_by_code.insert(problem.code, 0);
+                shown.push(problem);
+            }
+        }
+
+        let rows = shown.into_iter().map(|problem| {
+            let hidden = hidden_by_code.get(problem.code).copied().unwrap_or_default();
+            ProblemRow::new(context, problem, hidden)
         });
-        let others = |problem: &Problem| counts.get(problem.code).copied().unwrap_or_default();
-        let rows = problems.into_iter().map(|problem| ProblemRow::new(context, problem, others(problem)));
         ProblemList { rows: rows.collect() }
     }
 }
 
 impl<'a> ProblemRow<'a> {
+    /// The row for `problem`. `others` is the number of problems with its code that the list leaves out.
     fn new(context: &PageContext<'_>, problem: &'a Problem, others: usize) -> Self {
         let overview = context.overview;
-        let of_traffic = overview.traffic_problems().iter().find(|found| found.problem == *problem);
+        let traffic_problem =
+            overview.traffic_problems().iter().find(|candidate| candidate.problem == *problem);
+        let hint = match traffic_problem {
+            // With a tap, the row links to the requests, so it needs only the advice.
+            Some(traffic_problem) if context.has_tap => &traffic_problem.advice,
+            _ => &problem.hint,
+        };
         let similar =
             || NameLink::new(format!("{} more like this", count(others)), "/ui/problems", "q", problem.code);
+
         ProblemRow {
             problem,
-            hint: of_traffic.filter(|_| context.has_tap).map_or(&problem.hint, |found| &found.advice).clone(),
+            hint: hint.clone(),
             badge: HealthBadge::icon(problem.health),
             object: problem.object.as_ref().map(|object| NameLink::object(overview, object)),
             similar: (others > 0).then(similar),
-            next_steps: of_traffic.map(|found| next_steps(context, found)).unwrap_or_default(),
+            next_steps: traffic_problem.map(|problem| next_steps(context, problem)).unwrap_or_default(),
         }
     }
 }
 
-/// The tap of its requests, and the change that came just before it.
-fn next_steps(context: &PageContext<'_>, found: &TrafficProblem) -> Vec<NameLink> {
+/// The links for a problem with traffic: to the tap of its requests, and to the changes that came just before it.
+fn next_steps(context: &PageContext<'_>, problem: &TrafficProblem) -> Vec<NameLink> {
     let mut links = Vec::new();
-    if context.has_tap && !found.tap_filter.is_empty() {
-        let filter = found.tap_filter.iter().map(|(name, value)| (*name, value.as_str()));
+    if context.has_tap && !problem.tap_filter.is_empty() {
+        let filter = problem.tap_filter.iter().map(|(name, value)| (*name, value.as_str()));
         links.push(NameLink { text: "Show these requests".to_owned(), href: Some(link("/ui/tap", filter)) });
     }
-    // It began at some time after `since`, and before the next reading.
-    let began_by = found.since.checked_add(READING_INTERVAL).unwrap_or(found.since);
-    let earliest = found.since.checked_sub(SUSPECT_CHANGE_AGE).unwrap_or(found.since);
-    let mut suspects = context.changes.iter().filter(|change| (earliest..=began_by).contains(&change.time));
+
+    // The problem began at some time after `since`, and before the next reading.
+    let began_by = problem.since.checked_add(READING_INTERVAL).unwrap_or(problem.since);
+    let window_start = problem.since.checked_sub(SUSPECT_CHANGE_AGE).unwrap_or(problem.since);
+    let mut suspects =
+        context.changes.iter().filter(|change| (window_start..=began_by).contains(&change.time));
     if let Some(latest) = suspects.next() {
         let mut link = change_link(latest, "What changed just before".to_owned());
         if let Some(earliest) = suspects.next_back() {
@@ -199,6 +226,7 @@ fn next_steps(context: &PageContext<'_>, found: &TrafficProblem) -> Vec<NameLink
 #[derive(Debug, Template)]
 #[template(path = "components/endpoints.html")]
 pub(crate) struct EndpointList<'a> {
+    /// The badge, the address and the state of each endpoint.
     endpoints: Excerpt<(HealthBadge, &'a str, &'static str)>,
 }
 
@@ -206,14 +234,14 @@ impl<'a> EndpointList<'a> {
     pub(crate) fn new(backend: &'a BackendSummary) -> Self {
         let mut endpoints: Vec<_> = backend.endpoints.iter().collect();
         endpoints.sort_by_key(|endpoint| Reverse(endpoint.state.health()));
-        let rows = endpoints
-            .into_iter()
-            .map(|one| (HealthBadge::icon(one.state.health()), one.address.as_str(), one.state.as_str()));
+        let rows = endpoints.into_iter().map(|endpoint| {
+            (HealthBadge::icon(endpoint.state.health()), endpoint.address.as_str(), endpoint.state.as_str())
+        });
         EndpointList { endpoints: Excerpt::new(rows, BACKEND_ENDPOINTS) }
     }
 }
 
-/// Such as `2 of 3 ready`.
+/// How many endpoints of a backend are ready, in words such as `2 of 3 ready`.
 pub(crate) fn readiness(backend: &BackendSummary) -> String {
     let states = backend.endpoints.iter().map(|endpoint| endpoint.state);
     let ready =
@@ -237,6 +265,7 @@ pub(crate) struct PolicyList<'a> {
 pub(crate) struct TrafficCharts {
     /// Where the script gets its samples.
     source: String,
+    /// Why there are no charts, if there are none.
     unavailable: Option<&'static str>,
     has_overflow: bool,
     last_change: Option<NameLink>,
@@ -247,11 +276,14 @@ impl TrafficCharts {
     /// The charts of one route, or of all.
     pub(crate) fn new(context: &PageContext<'_>, route: Option<&Origin>) -> TrafficCharts {
         let id = route.map(ToString::to_string).unwrap_or_default();
-        let unavailable = match route {
-            _ if context.traffic.is_none() => Some("This process serves no traffic."),
-            Some(route) if !is_http_route(route) => Some("Only HTTP requests are counted."),
-            Some(_) if !context.has_route_traffic() => Some("Envoy counts by backend: see the table below."),
-            _ => None,
+        let unavailable = if context.traffic.is_none() {
+            Some("This process serves no traffic.")
+        } else if route.is_some_and(|route| !is_http_route(route)) {
+            Some("Only HTTP requests are counted.")
+        } else if route.is_some() && !context.has_route_traffic() {
+            Some("Envoy counts by backend: see the table below.")
+        } else {
+            None
         };
         let last_change = context.changes.first();
         let has_overflow =

@@ -6,33 +6,36 @@ use portcullis_telemetry::{MissingFigure, TrafficCoverage, Unobserved, UnreadPro
 use crate::format::{count, plural};
 use crate::limits::CELL_ITEMS;
 
-/// One sentence for the proxies that are counted, one for each that is not, and one for the missing figures.
+/// The notes below the charts: a sentence for the proxies that are counted, one for each that is not, and one for the
+/// figures that are missing.
 pub(crate) fn notes(overview: &Overview) -> Vec<String> {
     let Some(TrafficCoverage { proxies, unread, missing }) = overview.traffic_coverage() else {
         return Vec::new();
     };
+
     let mut notes = Vec::new();
     if overview.mode == Mode::Fleets {
         notes.push(format!("The figures are the sums of {}.", plural(*proxies, "proxy pod")));
     }
+
     notes.extend(unread.iter().take(CELL_ITEMS).map(unread_note));
     if unread.len() > CELL_ITEMS {
         notes.push(format!("Neither is that of {} more.", count(unread.len() - CELL_ITEMS)));
     }
+
     if overview.undecided_requests() > 0 {
         notes.push("Requests of a new route have waited for over 5 s. They may be long polls.".to_owned());
     }
-    let figures: Vec<&str> = missing
-        .iter()
-        .map(|figure| name(*figure))
-        .chain(overview.unobserved().map(Unobserved::words))
-        .collect();
+
+    let mut figures: Vec<&str> = missing.iter().map(|figure| name(*figure)).collect();
+    figures.extend(overview.unobserved().map(Unobserved::words));
     if !figures.is_empty() {
         notes.push(format!("Not available here: {}.", figures.join("; ")));
     }
     notes
 }
 
+/// The sentence for a proxy whose figures could not be read.
 fn unread_note(UnreadProxy { gateway, name, reason }: &UnreadProxy) -> String {
     let gateway = gateway.as_ref().map(|gateway| format!(" of {gateway}")).unwrap_or_default();
     format!("The traffic of {name}{gateway} is not included: {reason}.")

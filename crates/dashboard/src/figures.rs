@@ -29,16 +29,17 @@ pub(crate) struct TrafficCells {
 impl HtmlSafe for TrafficCells {}
 
 impl TrafficCells {
+    /// The cells for the latest `sample`, if there is one, and for the requests that are `open` now.
     pub(crate) fn new(sample: Option<Sample>, open: OpenRequests) -> TrafficCells {
         let cell = |text: Option<String>| text.unwrap_or_else(|| "–".to_owned());
-        let errors = sample.and_then(|it| it.errors);
+        let errors = sample.and_then(|sample| sample.errors);
         TrafficCells {
             rate: cell(sample.map(|sample| format!("{}/s", rounded(sample.rate, 3)))),
             // Rounded down, so that a few errors never read as 100%.
             success: cell(errors.map(|errors| format!("{}%", ((100.0 - errors) * 10.0).floor() / 10.0))),
             has_errors: errors.is_some_and(|errors| errors > 0.0),
             rejections: sample
-                .and_then(|it| it.rejections)
+                .and_then(|sample| sample.rejections)
                 .filter(|share| *share > 0.0)
                 .map(|share| format!("{}% 4xx", rounded(share, 3))),
             p50: cell(sample.and_then(|sample| sample.p50).map(percentile)),
@@ -50,28 +51,33 @@ impl TrafficCells {
     }
 }
 
-/// In seconds. Waits below a second are no news.
+/// How long the oldest open request has waited, in seconds. `None` below a second, which is not worth showing.
 pub(crate) fn longest_wait(open: OpenRequests) -> Option<u64> {
     Some(open.longest_wait.as_secs()).filter(|seconds| *seconds > 0)
 }
 
-/// A part of some requests that is not empty. Only all of them read as 100%, and a few never as 0%.
+/// The share that `part`, which is not 0, has of `requests`. Only all of them read as 100%, and a few never as 0%.
 pub(crate) fn percentage(part: u64, requests: u64) -> String {
     let percent = 100.0 * part as f64 / requests.max(part) as f64;
-    match percent {
-        ..0.1 => "< 0.1%".to_owned(),
-        _ if part < requests => format!("{}%", rounded(percent, 2).min(99.0)),
-        _ => "100%".to_owned(),
+    if percent < 0.1 {
+        "< 0.1%".to_owned()
+    } else if part < requests {
+        format!("{}%", rounded(percent, 2).min(99.0))
+    } else {
+        "100%".to_owned()
     }
 }
 
-/// To this many significant digits, but to no more decimals than the number 1 would get.
+/// Rounds to this many significant digits, but to no more decimals than the number 1 would get. The digits before the
+/// point always stay.
 fn rounded(value: f64, digits: i32) -> f64 {
-    let scale = 10_f64.powi((digits - 1 - value.max(1.0).log10() as i32).max(0));
+    let magnitude = value.max(1.0).log10() as i32;
+    let decimals = (digits - 1 - magnitude).max(0);
+    let scale = 10_f64.powi(decimals);
     (value * scale).round() / scale
 }
 
-/// With two digits, because it is an estimate.
+/// A latency percentile as text. It has only two digits, because it is an estimate.
 fn percentile(millis: f64) -> String {
     match millis {
         ..1.0 => format!("{} ms", rounded(millis, 3)),
@@ -87,7 +93,9 @@ fn percentile(millis: f64) -> String {
 #[derive(Template)]
 #[template(path = "components/protection.html")]
 pub(crate) struct ProtectionCell {
+    /// The kinds of protection, in words.
     kinds: Vec<String>,
+    /// The objects that give the protections, other than the route itself.
     protected_by: Excerpt<NameLink>,
     /// Whether any rule lets requests pass.
     has_rules: bool,
@@ -105,7 +113,7 @@ impl ProtectionCell {
     }
 }
 
-/// A kind that some rule or listener lacks says so.
+/// The kinds of protection that a route has, in words. A kind that some rule or listener lacks is marked "in part".
 pub(crate) fn protection_kinds(ProtectionSummary { kinds, rules, .. }: &ProtectionSummary) -> Vec<String> {
     kinds
         .iter()

@@ -57,6 +57,7 @@ struct Source {
 }
 
 impl Source {
+    /// Reads the traffic counters, and records the reading. `None` if this process has no traffic figures.
     fn read_traffic(&self) -> Option<TrafficReport> {
         let report = self.observer.read_traffic()?;
         self.recent().record(&report, Instant::now());
@@ -67,15 +68,21 @@ impl Source {
         self.recent.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Takes readings on a thread of its own, for as long as the dashboard is kept.
+    /// Reads the traffic periodically on a thread of its own, which ends when the dashboard is dropped.
     fn follow_traffic(self: &Arc<Self>) {
         let source = Arc::downgrade(self);
         let follow = move || {
-            while source.upgrade().and_then(|source| source.read_traffic()).is_some() {
+            while let Some(source) = source.upgrade() {
+                if source.read_traffic().is_none() {
+                    return;
+                }
+                // The thread must not keep the dashboard's state alive while it sleeps.
+                drop(source);
                 std::thread::sleep(READING_INTERVAL);
             }
         };
-        // Without the thread, readings are taken only while a page is open.
+
+        // If the thread cannot be started, readings are taken only while a page is open.
         let _ = std::thread::Builder::new().name("dashboard".to_owned()).spawn(follow);
     }
 }
@@ -123,14 +130,17 @@ impl Dashboard {
         }
     }
 
+    /// Responds with the current overview, or with the loading page if there is none yet.
     fn with_overview(&self, respond: impl FnOnce(&Overview) -> Response) -> Response {
         self.source.observer.overview().map_or_else(pages::message::loading, |overview| respond(&overview))
     }
 
+    /// Renders the HTML page at `path`, with a fresh reading of the traffic.
     fn page(&self, path: &str, parameters: &Parameters) -> Response {
         let observer = &self.source.observer;
         let report = self.source.read_traffic();
         let Some(overview) = observer.overview() else { return pages::message::loading() };
+
         let latest = self.source.recent().latest();
         let period = self.source.recent().period();
         let context = PageContext {
@@ -146,7 +156,7 @@ impl Dashboard {
         pages::render(path, &context)
     }
 
-    /// Samples the traffic of the route `id`, or of all routes, and responds with its chart.
+    /// Samples the traffic of the route in the parameter `id`, or of all routes, and responds with its chart.
     fn with_chart(&self, parameters: &Parameters, respond: impl FnOnce(&Chart) -> Response) -> Response {
         let Some(report) = self.source.read_traffic() else {
             return response::text(
@@ -155,9 +165,12 @@ impl Dashboard {
                 "this process has no traffic figures\n",
             );
         };
+
         let route = parameters.object("id");
         let subject = route.clone().map_or(Subject::All, Subject::Route);
         let now = Instant::now();
+
+        // A chart that was not open starts with what the periodic readings have recorded.
         let earlier = |report: &TrafficReport| self.source.recent().steps(&subject, report, now);
         let mut history = self.history.lock().unwrap_or_else(PoisonError::into_inner);
         respond(&history.sample(route, report, now, earlier))

@@ -19,7 +19,7 @@ pub(crate) const PAGE_CHANGES: usize = 10;
 pub(crate) const CHANGE_OBJECTS: usize = 10;
 /// A page starts no comparison after this long. Each takes as long as `portcullis diff`.
 pub(crate) const COMPARISON_TIME: Duration = Duration::from_secs(1);
-/// The text of one comparison.
+/// The longest text of one comparison, in bytes.
 pub(crate) const MAX_COMPARISON_BYTES: usize = 16 * 1024;
 /// A problem links to the changes within this long before it.
 pub(crate) const SUSPECT_CHANGE_AGE: Duration = Duration::from_secs(120);
@@ -35,7 +35,7 @@ pub(crate) const MAP_ROUTES: usize = 5;
 pub(crate) const CHART_WINDOW: Duration = Duration::from_secs(120);
 /// The least time that the figures of a table row cover. It is below the script's refresh interval of five seconds.
 pub(crate) const MIN_ROW_INTERVAL: Duration = Duration::from_secs(4);
-/// The busiest routes and backends, whose history is kept while their charts are closed.
+/// How many of the busiest routes and backends have their history kept while their charts are closed.
 pub(crate) const REMEMBERED_SUBJECTS: usize = 200;
 /// The least time between samples. It is below the script's interval of one second, so that jitter skips none.
 pub(crate) const MIN_SAMPLE_INTERVAL: Duration = Duration::from_millis(800);

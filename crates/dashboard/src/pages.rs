@@ -49,15 +49,17 @@ pub(crate) struct PageContext<'a> {
     pub(crate) overview: &'a Overview,
     /// `None` if this process has no traffic figures.
     pub(crate) traffic: Option<CurrentTraffic>,
+    /// The traffic between the latest readings, from which table rows take their rates.
     pub(crate) latest: Arc<Interval>,
     pub(crate) period: Period,
     pub(crate) has_tap: bool,
-    /// The newest first.
+    /// The recent changes to the configuration, the newest first.
     pub(crate) changes: &'a [Arc<ConfigurationChange>],
     pub(crate) comparisons: &'a Comparisons,
     pub(crate) parameters: &'a Parameters,
 }
 
+/// Renders the page at `path`.
 pub(crate) fn render(path: &str, context: &PageContext<'_>) -> Response {
     match path {
         "/ui/" => overview::render(context),
@@ -77,6 +79,7 @@ pub(crate) fn render(path: &str, context: &PageContext<'_>) -> Response {
 }
 
 impl PageContext<'_> {
+    /// A route's requests since the process started. All counts are zero without traffic figures.
     fn counts(&self, route: &Origin) -> RequestCounts {
         let subject = Subject::Route(route.clone());
         self.traffic.as_ref().map(|traffic| traffic.of(&subject)).unwrap_or_default()
@@ -88,7 +91,9 @@ impl PageContext<'_> {
         coverage.is_some_and(|coverage| !coverage.missing.contains(&MissingFigure::Routes))
     }
 
-    /// `None` if this process has no traffic figures. Only HTTP requests are counted.
+    /// The traffic cells of a row. `None` if this process has no traffic figures.
+    ///
+    /// Only HTTP requests are counted, so the cells are empty unless `is_http`.
     fn figures(&self, subject: &Subject, is_http: bool) -> Option<TrafficCells> {
         let traffic = self.traffic.as_ref()?;
         if !is_http {
@@ -97,13 +102,13 @@ impl PageContext<'_> {
         Some(TrafficCells::new(self.latest.sample(subject, 0.0), traffic.of(subject).open))
     }
 
-    /// Orders routes by how much attention they need: by health, then errors, then requests.
+    /// A key that sorts routes by how much attention they need: by health, then errors, then requests.
     fn urgency(&self, route: &Origin) -> (Health, u64, u64) {
         let counts = self.counts(route);
         (self.overview.health(route), counts.errors, counts.requests)
     }
 
-    /// The frame of a page that is a section of its own.
+    /// The frame of a page, with `section` as its title and as the current item of the navigation.
     fn layout(&self, section: &'static str) -> Layout {
         let overview = self.overview;
         let worst = overview.problems.first().map(|problem| HealthBadge::icon(problem.health).name);
@@ -136,12 +141,12 @@ struct NavigationItem {
     problems: Option<(&'static str, String)>,
 }
 
+/// The items of the navigation. The one for problems gets `problems` as its badge.
 fn navigation(current: &str, mut problems: Option<(&'static str, String)>) -> Vec<NavigationItem> {
-    let item = |(name, path)| NavigationItem {
-        name,
-        path,
-        is_current: name == current,
-        problems: problems.take_if(|_| name == "Problems"),
-    };
-    SECTIONS.into_iter().map(item).collect()
+    let mut items = Vec::new();
+    for (name, path) in SECTIONS {
+        let problems = if name == "Problems" { problems.take() } else { None };
+        items.push(NavigationItem { name, path, is_current: name == current, problems });
+    }
+    items
 }

@@ -44,7 +44,7 @@ impl<'a> BackendRow<'a> {
     pub(super) fn new(context: &PageContext<'_>, backend: &'a BackendSummary) -> Self {
         let overview = context.overview;
         BackendRow {
-            badge: HealthBadge::of_backend(overview, backend),
+            badge: HealthBadge::for_backend(overview, backend),
             name: NameLink::backend(overview, &backend.id).text,
             kind: &backend.id.object.kind,
             readiness: readiness(backend),
@@ -57,9 +57,12 @@ impl<'a> BackendRow<'a> {
     }
 }
 
+/// Renders the backends that match the search, the least healthy first.
 pub(super) fn render(context: &PageContext<'_>) -> Response {
-    let (overview, search) = (context.overview, context.parameters.search());
-    let mut backends: Vec<_> = overview.backends.iter().filter(|one| search.matches(|| texts(one))).collect();
+    let overview = context.overview;
+    let search = context.parameters.search();
+    let mut backends: Vec<_> =
+        overview.backends.iter().filter(|backend| search.matches(|| search_texts(backend))).collect();
     backends.sort_by_cached_key(|backend| Reverse(overview.backend_health(backend)));
     let total = plural(backends.len(), "backend");
     let (backends, pager) = paginate(backends, PAGE_ROWS, context.parameters);
@@ -75,11 +78,9 @@ pub(super) fn render(context: &PageContext<'_>) -> Response {
     response::html(StatusCode::OK, &page)
 }
 
-fn texts(backend: &BackendSummary) -> Vec<String> {
-    backend
-        .endpoints
-        .iter()
-        .map(|endpoint| endpoint.address.clone())
-        .chain([backend.id.to_string()])
-        .collect()
+/// The texts in which a search looks for a backend: the addresses of its endpoints, and its name.
+fn search_texts(backend: &BackendSummary) -> Vec<String> {
+    let mut texts: Vec<String> = backend.endpoints.iter().map(|endpoint| endpoint.address.clone()).collect();
+    texts.push(backend.id.to_string());
+    texts
 }

@@ -30,17 +30,30 @@ struct CertificateRow<'a> {
     listeners: Excerpt<NameLink>,
 }
 
+/// Renders the certificates that match the search.
 pub(super) fn render(context: &PageContext<'_>) -> Response {
-    let (overview, search) = (context.overview, context.parameters.search());
-    let found: Vec<_> = overview.certificates.iter().filter(|one| search.matches(|| texts(one))).collect();
-    let total = plural(found.len(), "certificate");
-    let (found, pager) = paginate(found, PAGE_ROWS, context.parameters);
-    let rows = found.into_iter().map(|certificate| row(certificate, overview.taken_at)).collect();
-    let (layout, search) = (context.layout("Certificates"), context.parameters.get("q"));
-    response::html(StatusCode::OK, &CertificatesPage { layout, search, total, rows, pager })
+    let overview = context.overview;
+    let search = context.parameters.search();
+    let matching: Vec<_> = overview
+        .certificates
+        .iter()
+        .filter(|certificate| search.matches(|| search_texts(certificate)))
+        .collect();
+
+    let total = plural(matching.len(), "certificate");
+    let (shown, pager) = paginate(matching, PAGE_ROWS, context.parameters);
+    let page = CertificatesPage {
+        layout: context.layout("Certificates"),
+        search: context.parameters.get("q"),
+        total,
+        rows: shown.into_iter().map(|certificate| row(certificate, overview.taken_at)).collect(),
+        pager,
+    };
+    response::html(StatusCode::OK, &page)
 }
 
-fn texts(certificate: &CertificateSummary) -> Vec<String> {
+/// The texts in which a search looks for a certificate: its DNS names, and the name of its object.
+fn search_texts(certificate: &CertificateSummary) -> Vec<String> {
     certificate.names.iter().cloned().chain([certificate.object.to_string()]).collect()
 }
 

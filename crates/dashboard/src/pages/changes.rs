@@ -1,6 +1,7 @@
 //! The recent changes to the configuration, each with what `diff` says about it.
 
 use std::collections::HashMap;
+use std::ops::RangeInclusive;
 use std::sync::{Arc, Mutex, PoisonError, Weak};
 use std::time::Instant;
 
@@ -15,7 +16,7 @@ use crate::components::NameLink;
 use crate::format::{plural, relative_time};
 use crate::limits::{CHANGE_OBJECTS, COMPARISON_TIME, MAX_COMPARISON_BYTES, PAGE_CHANGES};
 use crate::paging::{Excerpt, Pager, paginate};
-use crate::parameters::link;
+use crate::parameters::{Parameters, link};
 use crate::response::{self, Response};
 
 #[derive(Template)]
@@ -23,7 +24,7 @@ use crate::response::{self, Response};
 struct ChangesPage {
     layout: Layout,
     total: String,
-    /// Whether `number` has selected one, or with `from` several.
+    /// Whether the parameters select changes: one by `number`, or a range by `from` and `number`.
     is_selection: bool,
     rows: Vec<ChangeRow>,
     pager: Pager,
@@ -34,22 +35,23 @@ struct ChangeRow {
     age: String,
     /// What happened to each object.
     objects: Excerpt<(&'static str, NameLink)>,
-    /// `None` if there was no time for it.
+    /// What `diff` says about the change. `None` if the comparison was not made, as when the page ran out of time.
     comparison: Option<Arc<str>>,
 }
 
-/// The text of each change that has been compared. A comparison resolves two whole configurations.
+/// A cache of the text for each change that has been compared, by its number. A comparison is slow, since it resolves
+/// two whole configurations.
 #[derive(Default)]
 pub(crate) struct Comparisons(Mutex<HashMap<u64, Comparison>>);
 
 struct Comparison {
-    /// Another edit may have joined the change since.
+    /// The version of the change that was compared. Another edit may have joined the change since, under the same number.
     compared: Weak<ConfigurationChange>,
     text: Arc<str>,
 }
 
 impl Comparisons {
-    /// Starts no comparison after `deadline`.
+    /// What `diff` says about a change, from the cache or by comparing now. After `deadline`, no comparison is started.
     fn text(
         &self,
         context: &PageContext<'_>,
@@ -57,22 +59,26 @@ impl Comparisons {
         deadline: Instant,
     ) -> Option<Arc<str>> {
         let mut texts = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+
+        // Changes that have left the history are forgotten.
         texts.retain(|_, comparison| comparison.compared.strong_count() > 0);
         if let Some(Comparison { compared, text }) = texts.get(&change.number)
             && Weak::as_ptr(compared) == Arc::as_ptr(change)
         {
             return Some(Arc::clone(text));
         }
+
         if Instant::now() > deadline {
             return None;
         }
-        let text: Arc<str> =
-            shortened(&Diff::of_change(context.overview, context.changes, change.number)?).into();
+        let diff = Diff::of_change(context.overview, context.changes, change.number)?;
+        let text: Arc<str> = shortened(&diff).into();
         texts.insert(change.number, Comparison { compared: Arc::downgrade(change), text: Arc::clone(&text) });
         Some(text)
     }
 }
 
+/// The text of a comparison, cut off at the size limit.
 fn shortened(diff: &Diff) -> String {
     if diff.is_empty() {
         return "No request changes.".to_owned();
@@ -85,13 +91,21 @@ fn shortened(diff: &Diff) -> String {
     text
 }
 
+/// The numbers of the changes that the parameters select. `None` selects all.
+fn selected_numbers(parameters: &Parameters) -> Option<RangeInclusive<u64>> {
+    let last: u64 = parameters.get("number").parse().ok()?;
+    let first = parameters.get("from").parse().unwrap_or(last);
+    Some(first..=last)
+}
+
+/// Renders the selected changes, the newest first.
 pub(super) fn render(context: &PageContext<'_>) -> Response {
-    let selected: Option<u64> = context.parameters.get("number").parse().ok();
-    let selected = selected.map(|last| context.parameters.get("from").parse().unwrap_or(last)..=last);
-    let is_shown = |change: &&Arc<ConfigurationChange>| {
-        selected.as_ref().is_none_or(|numbers| numbers.contains(&change.number))
-    };
-    let changes: Vec<_> = context.changes.iter().filter(is_shown).collect();
+    let selected = selected_numbers(context.parameters);
+    let mut changes: Vec<_> = context.changes.iter().collect();
+    if let Some(numbers) = &selected {
+        changes.retain(|change| numbers.contains(&change.number));
+    }
+
     let total = plural(changes.len(), "change");
     let (changes, pager) = paginate(changes, PAGE_CHANGES, context.parameters);
     let deadline = Instant::now() + COMPARISON_TIME;
@@ -118,12 +132,13 @@ fn row(context: &PageContext<'_>, change: &Arc<ConfigurationChange>, deadline: I
     }
 }
 
-/// Such as `3 minutes ago`.
+/// How long ago a change was, in words such as `3 minutes ago`.
 pub(crate) fn age(context: &PageContext<'_>, change: &ConfigurationChange) -> String {
     let seconds = change.time.as_second() - context.overview.taken_at.as_second();
     relative_time(seconds.min(0))
 }
 
+/// A link with this `text` to the page for one change.
 pub(crate) fn change_link(change: &ConfigurationChange, text: String) -> NameLink {
     NameLink { text, href: Some(link("/ui/changes", [("number", change.number.to_string().as_str())])) }
 }

@@ -6,7 +6,7 @@ use askama::Template;
 use http::StatusCode;
 use portcullis_inspect::explain::{
     BackendView, Candidate, CandidateVerdict, ConnectionQuery, Explanation, Outcome, Query, QueryError,
-    Report, RequestQuery,
+    RequestQuery,
 };
 use portcullis_inspect::overview::{BackendId, Health, Overview};
 use portcullis_inspect::render::Paint;
@@ -35,6 +35,7 @@ struct ExplainPage<'a> {
     connection: Option<String>,
 }
 
+/// The explanation of an HTTP request, prepared for the template.
 struct RequestResult<'a> {
     explanation: &'a Explanation,
     badge: HealthBadge,
@@ -49,15 +50,17 @@ struct RequestResult<'a> {
 
 struct BackendResult<'a> {
     name: NameLink,
-    /// Its share, and the request that it would get or the response in its place.
+    /// The backend's share, and the request that it would get or the response in its place.
     detail: String,
     health: Health,
     endpoints: Option<EndpointList<'a>>,
 }
 
+/// A rule that does not get the request.
 struct LosingRule<'a> {
     candidate: &'a Candidate,
     route: NameLink,
+    /// Whether the rule matches the request too, and loses only by precedence.
     also_matches: bool,
 }
 
@@ -82,75 +85,106 @@ impl fmt::Display for FormError {
     }
 }
 
+/// Renders the form and, if it has a URL, the explanation or the error for it.
 pub(super) fn render(context: &PageContext<'_>) -> Response {
-    let (overview, parameters) = (context.overview, context.parameters);
-    let (method, url, headers) = (method(parameters), &url(overview, parameters), parameters.get("headers"));
-    let client = overview.has_mesh().then(|| parameters.get("client"));
-    let query = (!url.is_empty()).then(|| query(overview, parameters)).transpose();
-    let report = query.as_ref().ok().and_then(Option::as_ref).map(|query| overview.explain(query));
+    let overview = context.overview;
+    let parameters = context.parameters;
+    let url = &url(overview, parameters);
+
+    let mut report = None;
+    let mut error = None;
+    if !url.is_empty() {
+        match query(overview, parameters) {
+            Ok(query) => report = Some(overview.explain(&query)),
+            Err(form_error) => error = Some(form_error.to_string()),
+        }
+    }
+
+    let mut request = None;
+    let mut connection = None;
+    if let Some(report) = &report {
+        match report.http() {
+            Some(explanation) => request = Some(result(context, explanation)),
+            None => connection = Some(report.text(Paint::PLAIN)),
+        }
+    }
+
+    let status = if error.is_none() { StatusCode::OK } else { StatusCode::BAD_REQUEST };
     let page = ExplainPage {
         layout: context.layout("Explain"),
-        method,
+        method: method(parameters),
         url,
-        headers,
+        headers: parameters.get("headers"),
         client_address: parameters.get("clientAddress"),
-        client,
+        client: overview.has_mesh().then(|| parameters.get("client")),
         port_offset: overview.port_offset,
-        error: query.as_ref().err().map(ToString::to_string),
-        request: report.as_ref().and_then(Report::http).map(|explanation| result(context, explanation)),
-        connection: report
-            .as_ref()
-            .filter(|report| report.http().is_none())
-            .map(|one| one.text(Paint::PLAIN)),
+        error,
+        request,
+        connection,
     };
-    response::html(if query.is_ok() { StatusCode::OK } else { StatusCode::BAD_REQUEST }, &page)
+    response::html(status, &page)
 }
 
+/// The form's method, which defaults to GET.
 fn method(parameters: &Parameters) -> &str {
-    Some(parameters.get("method")).filter(|method| !method.is_empty()).unwrap_or("GET")
+    match parameters.get("method") {
+        "" => "GET",
+        method => method,
+    }
 }
 
-/// The tap knows a request's listener, but not its scheme.
+/// The form's URL.
+///
+/// A link from the tap has a URL without a scheme, and the request's `listener`. Unless that listener is for plain
+/// HTTP, the URL gets the scheme `https`.
 fn url(overview: &Overview, parameters: &Parameters) -> String {
-    let (url, name) = (parameters.get("url"), parameters.get("listener"));
-    let mut listeners = overview.gateways.iter().flat_map(|gateway| &gateway.listeners);
+    let url = parameters.get("url");
+    let name = parameters.get("listener");
+    if name.is_empty() {
+        return url.to_owned();
+    }
+
     // The copy of a listener for a host with owners is named `listener@host`.
     let declared = name.split_once('@').map_or(name, |(declared, _)| declared);
-    let is_https = !name.is_empty()
-        && listeners.any(|listener| listener.protocol != "HTTP" && listener.id.to_string() == declared);
+    let mut listeners = overview.gateways.iter().flat_map(|gateway| &gateway.listeners);
+    let is_https =
+        listeners.any(|listener| listener.protocol != "HTTP" && listener.id.to_string() == declared);
     if is_https { format!("https://{url}") } else { url.to_owned() }
 }
 
 /// The query that the form's parameters describe. `headers` and `granted` have one header on each line.
 pub(crate) fn query(overview: &Overview, parameters: &Parameters) -> Result<Query, FormError> {
-    let lines = |name| -> Vec<String> {
-        parameters
-            .get(name)
-            .lines()
-            .map(str::trim)
-            .filter(|line| !line.is_empty())
-            .map(str::to_owned)
-            .collect()
-    };
     let url = &url(overview, parameters);
-    let mut query = match ConnectionQuery::parse(url) {
-        Some(connection) => Query::Connection(connection?),
-        None => Query::Request(
-            RequestQuery::new(method(parameters), url, &lines("headers"))?.granted(&lines("granted"))?,
-        ),
+    let mut query = if let Some(connection) = ConnectionQuery::parse(url) {
+        Query::Connection(connection?)
+    } else {
+        let request = RequestQuery::new(method(parameters), url, &lines(parameters.get("headers")))?;
+        Query::Request(request.granted(&lines(parameters.get("granted")))?)
     };
+
     let address = parameters.get("clientAddress");
     if !address.is_empty() {
         query = query.with_client_address(address.parse().map_err(|_| FormError::ClientAddress)?);
     }
-    let client = Some(parameters.get("client")).filter(|namespace| !namespace.is_empty());
-    Ok(client.into_iter().fold(query, Query::with_client))
+    let namespace = parameters.get("client");
+    if !namespace.is_empty() {
+        query = query.with_client(namespace);
+    }
+    Ok(query)
 }
 
+/// The lines of a text area, trimmed, and without the empty ones.
+fn lines(text: &str) -> Vec<String> {
+    text.lines().map(str::trim).filter(|line| !line.is_empty()).map(str::to_owned).collect()
+}
+
+/// Prepares the explanation of a request for the template.
 fn result<'a>(context: &PageContext<'a>, explanation: &'a Explanation) -> RequestResult<'a> {
     let overview = context.overview;
     let backends: Vec<_> =
         explanation.backends.iter().map(|backend| backend_result(overview, backend)).collect();
+
+    // The rules that match too come first.
     let also_matches = |candidate: &Candidate| candidate.verdict == CandidateVerdict::Lost;
     let mut candidates: Vec<_> = explanation.candidates.iter().collect();
     candidates.sort_by_key(|candidate| !also_matches(candidate));
@@ -160,10 +194,14 @@ fn result<'a>(context: &PageContext<'a>, explanation: &'a Explanation) -> Reques
         route: NameLink::object(overview, &candidate.route.origin()),
         also_matches: also_matches(candidate),
     };
-    let shifted_listener = explanation.listener.as_ref().filter(|_| overview.port_offset > 0);
+
+    let client_port = match &explanation.listener {
+        Some(listener) if overview.port_offset > 0 => overview.client_port(listener.port),
+        _ => None,
+    };
     RequestResult {
         explanation,
-        client_port: shifted_listener.and_then(|listener| overview.client_port(listener.port)),
+        client_port,
         badge: HealthBadge::icon(verdict(explanation, &backends)),
         route: explanation.route.as_ref().map(|route| NameLink::object(overview, &route.origin())),
         backends,
@@ -173,6 +211,7 @@ fn result<'a>(context: &PageContext<'a>, explanation: &'a Explanation) -> Reques
     }
 }
 
+/// What one backend of the winning rule would get, and how healthy it is.
 fn backend_result<'a>(overview: &'a Overview, backend: &BackendView) -> BackendResult<'a> {
     let share = if let Some(label) = backend.fallback_label() {
         label
@@ -183,11 +222,11 @@ fn backend_result<'a>(overview: &'a Overview, backend: &BackendView) -> BackendR
         (Some(status), Some(message)) => format!("{share}, fails with {status}: {message}"),
         _ => format!("{share}, as {}{}", backend.host, backend.path),
     };
+
     let object = backend.object.origin();
+    let summary_for = |port| overview.backend(&BackendId { object: object.clone(), port });
     // A `Backend` is known without a port, even if the reference has one.
-    let summary = [backend.port, None]
-        .into_iter()
-        .find_map(|port| overview.backend(&BackendId { object: object.clone(), port }));
+    let summary = summary_for(backend.port).or_else(|| summary_for(None));
     BackendResult {
         name: NameLink::object(overview, &object),
         detail,
@@ -199,11 +238,14 @@ fn backend_result<'a>(overview: &'a Overview, backend: &BackendView) -> BackendR
 /// Whether the request would succeed. A matching rule is not enough if its certificate has expired or its backends are down.
 fn verdict(explanation: &Explanation, backends: &[BackendResult<'_>]) -> Health {
     let certificate = explanation.tls.as_ref().and_then(|tls| tls.certificate.as_ref());
-    let best_backend = backends.iter().map(|backend| backend.health).min();
+    if certificate.is_some_and(|certificate| certificate.expired) {
+        return Health::Failing;
+    }
+
     match (explanation.outcome, explanation.status) {
-        _ if certificate.is_some_and(|certificate| certificate.expired) => Health::Failing,
         (Outcome::Reject, _) | (_, Some(500..)) => Health::Failing,
         (Outcome::Bypass, _) | (_, Some(400..)) => Health::Degraded,
-        _ => best_backend.unwrap_or(Health::Healthy),
+        // The healthiest backend decides.
+        _ => backends.iter().map(|backend| backend.health).min().unwrap_or(Health::Healthy),
     }
 }

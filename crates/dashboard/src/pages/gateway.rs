@@ -38,15 +38,22 @@ struct ListenerRow<'a> {
     certificates: Vec<NameLink>,
 }
 
+/// Renders the Gateway in the parameter `id`, with its listeners that match the search, the least healthy first.
 pub(super) fn render(context: &PageContext<'_>) -> Response {
-    let (overview, id) = (context.overview, context.parameters.object("id"));
+    let overview = context.overview;
+    let id = context.parameters.object("id");
     let Some(gateway) = overview.gateways.iter().find(|gateway| Some(&gateway.object) == id.as_ref()) else {
         return message::not_found(context, "This process serves no such Gateway.");
     };
+
     let search = context.parameters.search();
-    let mut listeners: Vec<_> =
-        gateway.listeners.iter().filter(|one| search.matches(|| texts(overview, one))).collect();
+    let mut listeners: Vec<_> = gateway
+        .listeners
+        .iter()
+        .filter(|listener| search.matches(|| search_texts(overview, listener)))
+        .collect();
     listeners.sort_by_key(|listener| Reverse(listener.health));
+
     let total = plural(listeners.len(), "listener");
     let (listeners, pager) = paginate(listeners, PAGE_ROWS, context.parameters);
     let policies = listeners.iter().flat_map(|listener| &listener.policies).collect();
@@ -65,28 +72,29 @@ pub(super) fn render(context: &PageContext<'_>) -> Response {
     response::html(StatusCode::OK, &page)
 }
 
-/// Those of the Gateway, its ListenerSets and their certificates.
+/// The problems of the Gateway, of its ListenerSets and of their certificates.
 fn problems<'a>(context: &PageContext<'a>, gateway: &GatewaySummary) -> ProblemList<'a> {
-    let overview = context.overview;
-    let used = gateway
-        .listeners
-        .iter()
-        .flat_map(|listener| listener.certificates.iter().chain([&listener.id.owner]));
-    let objects: BTreeSet<_> = used.chain([&gateway.object]).collect();
-    let found = overview
-        .problems
-        .iter()
-        .filter(|one| one.object.as_ref().is_some_and(|object| objects.contains(object)));
-    ProblemList::grouped(context, found.collect())
+    let mut objects = BTreeSet::from([&gateway.object]);
+    for listener in &gateway.listeners {
+        objects.insert(&listener.id.owner);
+        objects.extend(&listener.certificates);
+    }
+
+    let all = context.overview.problems.iter();
+    let related =
+        all.filter(|problem| problem.object.as_ref().is_some_and(|object| objects.contains(object)));
+    ProblemList::grouped(context, related.collect())
 }
 
-/// Such as `HTTPS :8443`, with the port that clients use. A listener that the port offset leaves without one has only its protocol.
+/// A listener's protocol and the port that clients use, such as `HTTPS :8443`. If the port offset leaves the listener
+/// without a port, this is only its protocol.
 pub(super) fn protocol_and_port(overview: &Overview, listener: &ListenerSummary) -> String {
     let port = overview.client_port(listener.port).map(|port| format!(" :{port}")).unwrap_or_default();
     format!("{}{port}", listener.protocol)
 }
 
-fn texts(overview: &Overview, listener: &ListenerSummary) -> Vec<String> {
+/// The texts in which a search looks for a listener: its name, protocol, ports and hostname.
+fn search_texts(overview: &Overview, listener: &ListenerSummary) -> Vec<String> {
     let texts = [listener.id.to_string(), protocol_and_port(overview, listener), listener.port.to_string()];
     texts.into_iter().chain(listener.hostname.clone()).collect()
 }
