@@ -82,7 +82,7 @@ impl PageContext<'_> {
     /// A route's requests since the process started. All counts are zero without traffic figures.
     fn counts(&self, route: &Origin) -> RequestCounts {
         let subject = Subject::Route(route.clone());
-        self.traffic.as_ref().map(|traffic| traffic.of(&subject)).unwrap_or_default()
+        self.traffic.as_ref().map(|traffic| traffic.counts(&subject)).unwrap_or_default()
     }
 
     /// Whether the engine counts requests by route.
@@ -99,7 +99,7 @@ impl PageContext<'_> {
         if !is_http {
             return Some(TrafficCells::new(None, OpenRequests::default()));
         }
-        Some(TrafficCells::new(self.latest.sample(subject, 0.0), traffic.of(subject).open))
+        Some(TrafficCells::new(self.latest.sample(subject, 0.0), traffic.counts(subject).open))
     }
 
     /// A key that sorts routes by how much attention they need: by health, then errors, then requests.

@@ -10,7 +10,7 @@ use crate::parameters::Parameters;
 #[derive(Debug, Template)]
 #[template(path = "components/pager.html")]
 pub(crate) struct Pager {
-    /// Such as `51–100 of 5,000`.
+    /// The range of the items that are shown, such as `51–100 of 5,000`.
     position: String,
     previous: Option<String>,
     next: Option<String>,
@@ -18,12 +18,14 @@ pub(crate) struct Pager {
 
 impl HtmlSafe for Pager {}
 
-/// The items on the page that `page` names, from 1. A number out of range gives the nearest page.
+/// The items on the page that the parameter `page` names, counting from 1, and the pager for it. A number out of range
+/// gives the nearest page.
 pub(crate) fn paginate<T>(items: Vec<T>, size: usize, parameters: &Parameters) -> (Vec<T>, Pager) {
     let total = items.len();
     let last = total.div_ceil(size).max(1);
     let page = parameters.get("page").parse::<usize>().unwrap_or(1).clamp(1, last);
     let skipped = (page - 1) * size;
+
     let pager = Pager {
         position: format!("{}–{} of {}", count(skipped + 1), count(total.min(skipped + size)), count(total)),
         previous: (page > 1).then(|| parameters.page_link(page - 1)),
@@ -41,6 +43,7 @@ pub(crate) struct Excerpt<T> {
 }
 
 impl<T> Excerpt<T> {
+    /// Keeps the first `limit` of `items`.
     pub(crate) fn new(items: impl ExactSizeIterator<Item = T>, limit: usize) -> Excerpt<T> {
         let more = (items.len() > limit).then(|| count(items.len() - limit));
         Excerpt { items: items.take(limit).collect(), more }

@@ -25,7 +25,7 @@ impl Parameters {
         parse_origin(self.get(name))
     }
 
-    /// The search in `q`.
+    /// The search that the parameter `q` asks for.
     pub(crate) fn search(&self) -> Search {
         Search(self.get("q").split_whitespace().map(str::to_lowercase).collect())
     }
@@ -43,12 +43,13 @@ impl Parameters {
 pub(crate) struct Search(Vec<String>);
 
 impl Search {
-    /// `texts` is not called for an empty search, which matches everything.
+    /// Whether an item with these `texts` has all words. An empty search matches everything, without calling `texts`.
     pub(crate) fn matches(&self, texts: impl FnOnce() -> Vec<String>) -> bool {
-        self.0.is_empty() || {
-            let text = texts().join("\n").to_lowercase();
-            self.0.iter().all(|word| text.contains(word))
+        if self.0.is_empty() {
+            return true;
         }
+        let text = texts().join("\n").to_lowercase();
+        self.0.iter().all(|word| text.contains(word))
     }
 }
 

@@ -1,4 +1,7 @@
-//! The traffic of the last minutes, by route and backend: the current figures of table rows, and the start of a chart.
+//! The traffic of the last minutes, by route and backend. It gives the current figures of table rows, and the start of a
+//! chart that has just been opened.
+//!
+//! The proxy's counters only grow. A *reading* is a copy of them, and an *interval* the difference between two readings.
 
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, HashMap, VecDeque};
@@ -21,8 +24,8 @@ pub(crate) enum Subject {
 }
 
 impl Subject {
-    /// Those that a series counts towards.
-    pub(crate) fn all_of(key: &SeriesKey) -> impl Iterator<Item = Subject> {
+    /// The subjects that a series counts towards: all traffic, and its route and its backend if it has them.
+    pub(crate) fn for_series(key: &SeriesKey) -> impl Iterator<Item = Subject> {
         let backend = key.backend.clone().map(|(object, port)| Subject::Backend(BackendId { object, port }));
         [Some(Subject::All), key.route.clone().map(Subject::Route), backend].into_iter().flatten()
     }
@@ -32,7 +35,7 @@ impl Subject {
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(crate) struct RouteCounts {
     pub(crate) requests: u64,
-    /// Those with a 4xx status.
+    /// The requests that got a 4xx status.
     pub(crate) rejections: u64,
     pub(crate) errors: u64,
 }
@@ -45,7 +48,7 @@ impl RouteCounts {
     }
 }
 
-/// The key `None` has the requests that did not get as far as a backend.
+/// A route's requests by backend. The key `None` has the requests that did not get as far as a backend.
 type CountsByBackend = BTreeMap<Option<BackendId>, RouteCounts>;
 
 /// The intervals that a chart covers.
@@ -56,6 +59,7 @@ impl Period {
         self.0.is_empty()
     }
 
+    /// A route's requests over all intervals.
     pub(crate) fn route(&self, route: &Origin) -> CountsByBackend {
         let mut sums = CountsByBackend::new();
         for (backend, counts) in self.0.iter().filter_map(|interval| interval.routes.get(route)).flatten() {
@@ -72,21 +76,27 @@ pub(crate) struct Interval {
     added: HashMap<Subject, Finished>,
     /// Whether all but the busiest subjects have been dropped.
     is_truncated: bool,
-    /// Never truncated, since it has no histograms.
+    /// The requests of each route. This is never truncated, since it has no histograms and so is small.
     routes: Arc<HashMap<Origin, CountsByBackend>>,
 }
 
 impl Interval {
-    /// `None` if that is not known.
+    /// The sample of a subject for this interval, at `time` on a chart. `None` if its traffic is not known.
     pub(crate) fn sample(&self, subject: &Subject, time: f64) -> Option<Sample> {
         Some(Sample::new(time, &self.finished(subject)?, self.length))
     }
 
+    /// The requests of a subject that finished in this interval. `None` if they are not known.
     fn finished(&self, subject: &Subject) -> Option<Finished> {
-        let idle = (!self.is_truncated && !self.length.is_zero()).then(Finished::default);
-        self.added.get(subject).cloned().or(idle)
+        if let Some(finished) = self.added.get(subject) {
+            return Some(finished.clone());
+        }
+
+        // An absent subject was idle, unless it may have been dropped, or nothing has been measured yet.
+        if self.is_truncated || self.length.is_zero() { None } else { Some(Finished::default()) }
     }
 
+    /// A copy of this interval with only its busiest subjects, to limit the memory that the history takes.
     fn truncated(&self) -> Interval {
         let mut busiest: Vec<_> = self.added.iter().collect();
         busiest.sort_by_key(|(_, added)| Reverse(added.totals.requests()));
@@ -103,26 +113,30 @@ impl Interval {
     }
 }
 
+/// The intervals within the charts' window, and the reading at which the next one begins.
 #[derive(Default)]
 pub(crate) struct RecentTraffic {
     last_reading: Option<(Instant, TrafficReport)>,
-    /// Each with its end, oldest first.
+    /// Each interval with the time of its end, oldest first.
     intervals: VecDeque<(Instant, Arc<Interval>)>,
 }
 
 impl RecentTraffic {
-    /// Ends an interval, unless that would be too short to mean much.
+    /// Ends the current interval with the reading `report`, unless the interval would be too short to mean much.
     pub(crate) fn record(&mut self, report: &TrafficReport, now: Instant) {
         if self.last_reading.as_ref().is_some_and(|(time, _)| now.duration_since(*time) < MIN_ROW_INTERVAL) {
             return;
         }
+
         if let Some((time, earlier)) = &self.last_reading {
             let difference = report.since(earlier);
             let added = by_subject(&difference);
             let routes = Arc::new(by_route(&difference));
             let interval = Interval { length: now.duration_since(*time), added, routes, is_truncated: false };
-            if let Some((_, previous)) =
-                self.intervals.back_mut().filter(|(_, it)| it.added.len() > REMEMBERED_SUBJECTS)
+
+            // Only the latest interval needs all subjects, for the rows of tables.
+            if let Some((_, previous)) = self.intervals.back_mut()
+                && previous.added.len() > REMEMBERED_SUBJECTS
             {
                 *previous = Arc::new(previous.truncated());
             }
@@ -132,15 +146,19 @@ impl RecentTraffic {
         self.last_reading = Some((now, report.clone()));
     }
 
+    /// The latest complete interval. Before there is one, an empty interval of no length.
     pub(crate) fn latest(&self) -> Arc<Interval> {
         self.intervals.back().map(|(_, interval)| Arc::clone(interval)).unwrap_or_default()
     }
 
+    /// All intervals that are remembered.
     pub(crate) fn period(&self) -> Period {
         Period(self.intervals.iter().map(|(_, interval)| Arc::clone(interval)).collect())
     }
 
-    /// The steps of a subject up to `reading`, which was taken `now` and has only the subject's series. Times are relative to `now`.
+    /// The steps with which the chart of a subject starts, with times relative to `now`.
+    ///
+    /// They lead up to `reading`, which was taken `now` and has only the subject's series.
     pub(crate) fn steps(
         &self,
         subject: &Subject,
@@ -160,7 +178,7 @@ impl RecentTraffic {
         let mut last = steps.pop_back().unwrap_or_default();
         last.time = 0.0;
         last.length += now.duration_since(*read_at);
-        last.finished.merge(&Finished::of(&reading.since(earlier)));
+        last.finished.merge(&Finished::total(&reading.since(earlier)));
         if !last.length.is_zero() {
             steps.push_back(last);
         }
@@ -168,6 +186,7 @@ impl RecentTraffic {
     }
 }
 
+/// Sums the difference of two readings by route and backend.
 fn by_route(added: &TrafficReport) -> HashMap<Origin, CountsByBackend> {
     let mut routes: HashMap<Origin, CountsByBackend> = HashMap::new();
     for series in added.series.iter().filter(|series| series.totals.requests() > 0) {
@@ -183,14 +202,17 @@ fn by_route(added: &TrafficReport) -> HashMap<Origin, CountsByBackend> {
     routes
 }
 
+/// Sums the difference of two readings by subject.
 fn by_subject(added: &TrafficReport) -> HashMap<Subject, Finished> {
     let mut sums: HashMap<Subject, Finished> = HashMap::new();
     for series in added.series.iter().filter(|series| series.totals.requests() > 0) {
-        for subject in Subject::all_of(&series.key) {
+        for subject in Subject::for_series(&series.key) {
             sums.entry(subject).or_default().add(series);
         }
     }
-    sums.insert(Subject::All, Finished::of(added));
+
+    // The total also has the requests that matched no rule, which are in no series.
+    sums.insert(Subject::All, Finished::total(added));
     sums
 }
 

@@ -15,10 +15,12 @@ pub(crate) const SVG: &str = "image/svg+xml";
 pub(crate) const TEXT: &str = "text/plain; charset=utf-8";
 const HTML: &str = "text/html; charset=utf-8";
 
-/// Nothing inline and nothing from elsewhere. Trusted Types also keep the script from parsing a string as HTML.
+/// The Content-Security-Policy, which allows nothing inline and nothing from elsewhere. Trusted Types also keep the
+/// script from parsing a string as HTML.
 const POLICY: &str = "default-src 'none'; script-src 'self'; style-src 'self'; img-src 'self'; connect-src 'self'; \
                       form-action 'self'; base-uri 'none'; frame-ancestors 'none'; require-trusted-types-for 'script'";
 
+/// A response with this body, and with the security headers. All other responses are built by this function.
 pub(crate) fn text(status: StatusCode, content_type: &'static str, body: impl Into<Vec<u8>>) -> Response {
     let mut response = Response::new(body.into());
     *response.status_mut() = status;

@@ -1,7 +1,7 @@
 //! Traffic figures: the current ones by route and backend, and the samples of the live charts.
 //!
-//! The proxy only counts. A sample is the difference between two readings. An open chart has one for each second, after
-//! those that [`recent`](crate::recent) has.
+//! The proxy only counts. A *sample* is the difference between two readings of its counters. An open chart gets one
+//! sample each second. It starts with the coarser ones that [`recent`](crate::recent) has.
 
 use std::collections::{HashMap, VecDeque};
 use std::time::{Duration, Instant};
@@ -17,7 +17,7 @@ use crate::recent::Subject;
 #[derive(Clone, Copy, Debug, Default)]
 pub(crate) struct RequestCounts {
     pub(crate) requests: u64,
-    /// Those with a 5xx status, a gRPC error or an incomplete response.
+    /// The requests with a 5xx status, a gRPC error or an incomplete response.
     pub(crate) errors: u64,
     pub(crate) open: OpenRequests,
 }
@@ -31,21 +31,24 @@ pub(crate) struct CurrentTraffic {
 }
 
 impl CurrentTraffic {
+    /// Sums the series of a reading by subject.
     pub(crate) fn new(report: &TrafficReport) -> CurrentTraffic {
         let mut counts: HashMap<Subject, RequestCounts> = HashMap::new();
         for series in &report.series {
-            for subject in Subject::all_of(&series.key) {
+            for subject in Subject::for_series(&series.key) {
                 let sum = counts.entry(subject).or_default();
                 sum.requests = sum.requests.saturating_add(series.totals.requests());
                 sum.errors = sum.errors.saturating_add(series.failed_requests());
                 sum.open.add(&series.open);
             }
         }
+
         let has_overflow = report.series.iter().any(|series| series.key == SeriesKey::default());
         CurrentTraffic { counts, has_overflow }
     }
 
-    pub(crate) fn of(&self, subject: &Subject) -> RequestCounts {
+    /// The counts of a subject, which are zero if it has had no traffic.
+    pub(crate) fn counts(&self, subject: &Subject) -> RequestCounts {
         self.counts.get(subject).copied().unwrap_or_default()
     }
 }
@@ -58,12 +61,17 @@ pub(crate) struct Finished {
 }
 
 impl Finished {
-    /// All in the difference of two reports. Those that matched no rule count as the 404 responses that they got.
-    pub(crate) fn of(added: &TrafficReport) -> Finished {
+    /// All requests in `added`, the difference of two readings. Those that matched no rule count as the 404 responses
+    /// that they got.
+    pub(crate) fn total(added: &TrafficReport) -> Finished {
         let mut all = Finished::default();
-        added.series.iter().for_each(|series| all.add(series));
-        let unmatched = added.unmatched.iter().map(|unmatched| unmatched.requests);
-        all.totals.responses[4] = unmatched.fold(all.totals.responses[4], u64::saturating_add);
+        for series in &added.series {
+            all.add(series);
+        }
+        for unmatched in &added.unmatched {
+            // The responses are counted by the first digit of their status.
+            all.totals.responses[4] = all.totals.responses[4].saturating_add(unmatched.requests);
+        }
         all
     }
 
@@ -81,7 +89,7 @@ impl Finished {
 /// What a sample is made from. Percentiles cannot be summed, so a chart keeps these for its whole period.
 #[derive(Clone, Default)]
 pub(crate) struct ChartStep {
-    /// As in [`Sample`].
+    /// When the step ended, in seconds since the chart's first reading.
     pub(crate) time: f64,
     pub(crate) length: Duration,
     pub(crate) finished: Finished,
@@ -90,13 +98,14 @@ pub(crate) struct ChartStep {
 /// What the script draws.
 #[derive(Debug, Serialize)]
 pub(crate) struct Chart {
-    /// Oldest first.
+    /// The samples, oldest first.
     pub(crate) samples: Vec<Sample>,
     /// The traffic of all samples together. Its `time` is the length of the period. `None` without samples.
     period: Option<Sample>,
 }
 
 impl Chart {
+    /// A chart with a sample for each step, and one for all of them together.
     fn new(steps: &VecDeque<ChartStep>) -> Chart {
         let mut all = Finished::default();
         let mut length = Duration::ZERO;
@@ -124,14 +133,15 @@ pub(crate) struct Sample {
     pub(crate) errors: Option<f64>,
     /// The median duration, in milliseconds.
     pub(crate) p50: Option<f64>,
-    /// The 95th percentile, likewise.
+    /// The 95th percentile of the durations, in milliseconds.
     #[serde(rename = "latency")]
     pub(crate) p95: Option<f64>,
-    /// The 99th percentile, likewise.
+    /// The 99th percentile of the durations, in milliseconds.
     pub(crate) p99: Option<f64>,
 }
 
 impl Sample {
+    /// The sample at `time` for the requests that finished within an `interval`.
     pub(crate) fn new(
         time: f64,
         Finished { totals: added, failed }: &Finished,
@@ -139,7 +149,8 @@ impl Sample {
     ) -> Sample {
         let requests = added.requests() as f64;
         let share = |count: u64| (requests > 0.0).then(|| 100.0 * count as f64 / requests);
-        let millis = |quantile| added.durations.quantile(quantile).map(|it| it.as_micros() as f64 / 1e3);
+        let millis =
+            |quantile| added.durations.quantile(quantile).map(|duration| duration.as_micros() as f64 / 1e3);
         Sample {
             time,
             rate: requests / interval.as_secs_f64(),
@@ -156,15 +167,19 @@ impl Sample {
 #[derive(Default)]
 pub(crate) struct TrafficHistory(HashMap<Option<Origin>, SampleSeries>);
 
+/// The state of one open chart.
 struct SampleSeries {
     started_at: Instant,
+    /// When `reading`, the last one, was taken.
     read_at: Instant,
     reading: TrafficReport,
     steps: VecDeque<ChartStep>,
 }
 
 impl TrafficHistory {
-    /// Records a reading, and returns the chart so far. A new chart starts with the steps that came `earlier` than the reading.
+    /// Records a reading for the chart of `route`, and returns the chart so far.
+    ///
+    /// If the chart is new, `earlier` gives the steps that it starts with.
     pub(crate) fn sample(
         &mut self,
         route: Option<Origin>,
@@ -173,17 +188,21 @@ impl TrafficHistory {
         earlier: impl FnOnce(&TrafficReport) -> VecDeque<ChartStep>,
     ) -> Chart {
         let reading = narrowed(reading, route.as_ref());
+
+        // A chart that has not been asked for in a while was closed.
         self.0.retain(|_, series| now.duration_since(series.read_at) <= MAX_SAMPLE_INTERVAL);
         if let Some(series) = self.0.get_mut(&route) {
             series.record(reading, now);
             return Chart::new(&series.steps);
         }
+
         if self.0.len() >= MAX_CHARTED_ROUTES
             && let Some((stalest, _)) = self.0.iter().min_by_key(|(_, series)| series.read_at)
         {
             let stalest = stalest.clone();
             self.0.remove(&stalest);
         }
+
         let steps = earlier(&reading);
         let chart = Chart::new(&steps);
         self.0.insert(route, SampleSeries { started_at: now, read_at: now, reading, steps });
@@ -191,7 +210,7 @@ impl TrafficHistory {
     }
 }
 
-/// Only the series of a route, if there is one.
+/// Reduces a reading to the series of `route`. For `None`, the reading stays whole.
 fn narrowed(mut reading: TrafficReport, route: Option<&Origin>) -> TrafficReport {
     if route.is_none() {
         return reading;
@@ -201,15 +220,18 @@ fn narrowed(mut reading: TrafficReport, route: Option<&Origin>) -> TrafficReport
 }
 
 impl SampleSeries {
+    /// Adds the step since the last reading, unless that is too recent, and drops the steps that have left the window.
     fn record(&mut self, reading: TrafficReport, now: Instant) {
         let interval = now.duration_since(self.read_at);
         if interval < MIN_SAMPLE_INTERVAL {
             return;
         }
+
         let time = now.duration_since(self.started_at).as_secs_f64();
-        let finished = Finished::of(&reading.since(&self.reading));
+        let finished = Finished::total(&reading.since(&self.reading));
         self.steps.push_back(ChartStep { time, length: interval, finished });
         self.steps.retain(|step| time - step.time <= CHART_WINDOW.as_secs_f64());
+
         self.reading = reading;
         self.read_at = now;
     }
@@ -240,7 +262,7 @@ mod tests {
             TrafficReport { unmatched: hosts.collect(), ..totals(successes, 0) }
         };
         let added = reading(30, &[("a", 15)]).since(&reading(10, &[("a", 5), ("gone", 100)]));
-        assert_eq!(Finished::of(&added).totals.responses, [0, 0, 20, 0, 10, 0]);
+        assert_eq!(Finished::total(&added).totals.responses, [0, 0, 20, 0, 10, 0]);
     }
 
     #[test]
@@ -304,6 +326,6 @@ mod tests {
         let mut report = totals(10, 0);
         report.series[0].failures = [("grpc_unavailable".to_owned(), 4), ("idle".to_owned(), 1)].into();
         report.series[0].failures_without_5xx = 5;
-        assert_eq!(Sample::new(0.0, &Finished::of(&report), Duration::from_secs(1)).errors, Some(40.0));
+        assert_eq!(Sample::new(0.0, &Finished::total(&report), Duration::from_secs(1)).errors, Some(40.0));
     }
 }

@@ -36,12 +36,14 @@ struct HostRow<'a> {
     name: NameLink,
     /// The protocols and ports.
     listeners: Excerpt<String>,
-    /// Only for a host without a name.
+    /// The host's Gateway. It is shown only for a host without a name, which nothing else would identify.
     gateway: Option<NameLink>,
     badge: HealthBadge,
+    /// What is wrong with the host, with a link to the problem.
     fault: Option<NameLink>,
     traffic: HostTraffic,
-    /// Each category, and the part of the host that it covers unless that is all. `None` if there is nothing to protect.
+    /// Each category of protection, with the part of the host that it covers unless that is all of it. `None` if there is
+    /// nothing to protect.
     protections: Option<Vec<(&'a str, Option<String>)>>,
     certificate: CertificateCell,
     /// What happens to requests in place of forwarding.
@@ -49,16 +51,19 @@ struct HostRow<'a> {
     backends: Excerpt<BackendLine>,
 }
 
+/// The traffic cell of a host.
 enum HostTraffic {
-    /// Why there are no figures.
+    /// A note on why there are no figures.
     Note(&'static str),
     Lines(Vec<TrafficLine>),
 }
 
+/// Some requests of a host, and the percentages of them that got a 4xx response or failed.
 struct TrafficLine {
     requests: String,
     rejections: Option<String>,
     errors: Option<String>,
+    /// The other hosts whose requests are among these. `None` if they are all this host's.
     shared_with: Option<String>,
 }
 
@@ -75,9 +80,10 @@ struct BackendLine {
 }
 
 impl<'a> HostTable<'a> {
+    /// The table with the current page of the `hosts` that match the search.
     pub(super) fn new(context: &PageContext<'a>, mut hosts: Vec<HostSummary<'a>>) -> HostTable<'a> {
         let search = context.parameters.search();
-        hosts.retain(|host| search.matches(|| texts(context.overview, host)));
+        hosts.retain(|host| search.matches(|| search_texts(context.overview, host)));
         let (hosts, pager) = paginate(hosts, PAGE_HOSTS, context.parameters);
         HostTable {
             search: context.parameters.get("q"),
@@ -88,7 +94,7 @@ impl<'a> HostTable<'a> {
     }
 }
 
-/// Names a host in a URL.
+/// The value by which a URL's parameter `host` names a host.
 pub(super) fn host_id(name: &HostName) -> String {
     match name {
         HostName::Name(name) => name.clone(),
@@ -97,6 +103,7 @@ pub(super) fn host_id(name: &HostName) -> String {
     }
 }
 
+/// The name under which a host is shown.
 fn host_text(overview: &Overview, name: &HostName) -> String {
     match name {
         HostName::Name(name) => name.clone(),
@@ -108,7 +115,8 @@ fn host_text(overview: &Overview, name: &HostName) -> String {
     }
 }
 
-fn texts(overview: &Overview, host: &HostSummary<'_>) -> Vec<String> {
+/// The texts in which a search looks for a host: its name, health, backends and protections.
+fn search_texts(overview: &Overview, host: &HostSummary<'_>) -> Vec<String> {
     let mut texts = vec![host_text(overview, host.name), HealthBadge::icon(host.health()).name.to_owned()];
     for share in host.backends() {
         texts.push(share.backend.to_string());
@@ -145,12 +153,13 @@ fn row<'a>(context: &PageContext<'a>, host: &HostSummary<'a>) -> HostRow<'a> {
     }
 }
 
+/// The protocol and port of each listener of a host, such as `HTTPS :443`. Empty for a host that is named by its port.
 fn listeners(overview: &Overview, host: &HostSummary<'_>) -> Vec<String> {
     if matches!(host.name, HostName::Port { .. }) {
         return Vec::new();
     }
     let mut ports: Vec<(u16, &str)> =
-        host.listeners().iter().map(|one| (one.port, one.protocol.as_str())).collect();
+        host.listeners().iter().map(|listener| (listener.port, listener.protocol.as_str())).collect();
     ports.sort_unstable();
     ports.dedup();
 
@@ -162,6 +171,7 @@ fn listeners(overview: &Overview, host: &HostSummary<'_>) -> Vec<String> {
     ports.into_iter().map(text).collect()
 }
 
+/// The summary of a host's fault, which links to its problem if it has one.
 fn fault_link(fault: &HostFault<'_>) -> NameLink {
     let href = fault.problem.map(|problem| {
         let object = problem.object.as_ref().map(ToString::to_string).unwrap_or_default();
@@ -170,7 +180,10 @@ fn fault_link(fault: &HostFault<'_>) -> NameLink {
     NameLink { text: fault.summary.to_owned(), href }
 }
 
-/// The proxies count by route and backend. So the requests that may be those of other hosts too are shown apart, and as shared.
+/// The traffic of a host within the charts' period.
+///
+/// The proxies count by route and backend, not by host. So the requests that may be those of other hosts too get a line of
+/// their own, which says that they are shared.
 fn traffic(context: &PageContext<'_>, host: &HostSummary<'_>) -> HostTraffic {
     let all_routes = host.routes();
     let routes: Vec<&Origin> = all_routes.iter().copied().filter(|route| is_http_route(route)).collect();
@@ -181,14 +194,15 @@ fn traffic(context: &PageContext<'_>, host: &HostSummary<'_>) -> HostTraffic {
         return HostTraffic::Note("not counted");
     }
 
-    let mut own = RouteCounts::default();
+    let mut exclusive = RouteCounts::default();
     let mut shared = RouteCounts::default();
     let mut others = SharedWith::Nobody;
     for route in routes {
         for (backend, counts) in context.period.route(route) {
             match host.shared_with(route, backend.as_ref()) {
+                // None of these requests can be this host's.
                 None => {}
-                Some(SharedWith::Nobody) => own.add(counts),
+                Some(SharedWith::Nobody) => exclusive.add(counts),
                 Some(hosts) => {
                     shared.add(counts);
                     others = others.union(hosts);
@@ -197,18 +211,25 @@ fn traffic(context: &PageContext<'_>, host: &HostSummary<'_>) -> HostTraffic {
         }
     }
 
-    let others = match others {
-        SharedWith::One(name @ HostName::Name(_)) => host_text(context.overview, name),
-        SharedWith::Nobody | SharedWith::One(_) | SharedWith::Several => "other hosts".to_owned(),
-    };
-    let lines = [(own, None), (shared, Some(others))].into_iter().filter(|(counts, _)| counts.requests > 0);
-    let lines: Vec<TrafficLine> = lines.map(|(counts, others)| TrafficLine::new(counts, others)).collect();
+    let mut lines = Vec::new();
+    if exclusive.requests > 0 {
+        lines.push(TrafficLine::new(exclusive, None));
+    }
+    if shared.requests > 0 {
+        let other_hosts = match others {
+            SharedWith::One(name @ HostName::Name(_)) => host_text(context.overview, name),
+            SharedWith::Nobody | SharedWith::One(_) | SharedWith::Several => "other hosts".to_owned(),
+        };
+        lines.push(TrafficLine::new(shared, Some(other_hosts)));
+    }
     if !lines.is_empty() {
         return HostTraffic::Lines(lines);
     }
 
+    // If the figures are incomplete, there may have been requests all the same.
     let has_overflow = context.traffic.as_ref().is_some_and(|traffic| traffic.has_overflow);
-    let has_unread_proxies = context.overview.traffic_coverage().is_some_and(|it| !it.unread.is_empty());
+    let has_unread_proxies =
+        context.overview.traffic_coverage().is_some_and(|coverage| !coverage.unread.is_empty());
     HostTraffic::Note(if has_overflow || has_unread_proxies { "none counted" } else { "no requests" })
 }
 
@@ -226,6 +247,7 @@ impl TrafficLine {
     }
 }
 
+/// The category of a protection, and in words the part of the host that it covers. That is `None` for the whole host.
 fn protection(protection: &HostProtection) -> (&'static str, Option<String>) {
     let extent = match &protection.extent {
         ProtectionExtent::Whole => None,
@@ -236,6 +258,7 @@ fn protection(protection: &HostProtection) -> (&'static str, Option<String>) {
     (protection.category.as_str(), extent)
 }
 
+/// The cell that says when a host's certificate expires, or why it has none.
 fn certificate(overview: &Overview, host: &HostSummary<'_>) -> CertificateCell {
     let cell = |text: &str, object: Option<&Origin>, class| {
         let href = object.map(|object| link("/ui/certificates", [("q", object.to_string().as_str())]));
@@ -261,13 +284,14 @@ fn certificate(overview: &Overview, host: &HostSummary<'_>) -> CertificateCell {
     }
 }
 
-/// Beside a backend only an abort is worth a line, since the backend then gets nothing. Nor is the redirect to HTTPS beside
-/// any other response.
+/// The responses that the gateway itself gives for a host, in words, as far as they are worth a line.
 fn responses(host: &HostSummary<'_>, has_backends: bool) -> Vec<String> {
     let mut responses = host.local_responses();
     if has_backends {
+        // Beside a backend only an abort matters, since the backend then gets nothing.
         responses.retain(|response| matches!(response, LocalResponse::Abort(_)));
     } else if responses.len() > 1 {
+        // Beside any other response, the redirect to HTTPS is no news.
         responses.remove(&LocalResponse::RedirectToHttps);
     } else if responses.is_empty() {
         let is_served = host.listeners().iter().any(|listener| listener.is_served);
@@ -283,6 +307,7 @@ fn responses(host: &HostSummary<'_>, has_backends: bool) -> Vec<String> {
     responses.into_iter().map(text).collect()
 }
 
+/// The line for one backend of a host: its address if the host knows one, or else its name and how many endpoints are ready.
 fn backend(overview: &Overview, host: &HostSummary<'_>, share: &BackendShare) -> BackendLine {
     let mut name = NameLink::backend(overview, &share.backend);
     let mut detail = None;

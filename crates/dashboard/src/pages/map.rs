@@ -64,20 +64,25 @@ pub(super) fn render(context: &PageContext<'_>) -> Response {
 }
 
 impl GatewayMap {
+    /// The current page of Gateways, sorted by the worst health anywhere in their trees.
     fn new(context: &PageContext<'_>) -> GatewayMap {
         let overview = context.overview;
         let mut routes = RoutesByListener::new();
         for route in overview.routes.iter() {
-            route.listeners.iter().for_each(|listener| routes.entry(listener).or_default().push(route));
+            for listener in &route.listeners {
+                routes.entry(listener).or_default().push(route);
+            }
         }
+
         let mut gateways: Vec<_> = overview.gateways.iter().collect();
         gateways.sort_by_cached_key(|gateway| {
             let below = gateway.listeners.iter().map(|listener| branch_health(overview, listener, &routes));
             Reverse(below.fold(overview.health(&gateway.object), Health::max))
         });
+
         let (gateways, pager) = paginate(gateways, MAP_GATEWAYS, context.parameters);
         GatewayMap {
-            gateways: gateways.into_iter().map(|one| gateway_node(context, one, &routes)).collect(),
+            gateways: gateways.into_iter().map(|gateway| gateway_node(context, gateway, &routes)).collect(),
             pager,
         }
     }
@@ -88,12 +93,15 @@ impl MapNode {
         MapNode { badge: Some(HealthBadge::icon(health)), name, detail, children }
     }
 
+    /// A node without health or children, which only has something to say.
     fn note(text: String, href: Option<String>, detail: String) -> MapNode {
         MapNode { badge: None, name: NameLink { text, href }, detail, children: Vec::new() }
     }
 }
 
-/// Nodes for the first `limit` items, which are sorted worst first, and one that links to the rest.
+/// The nodes for the first `limit` of `items`, which must be sorted worst first.
+///
+/// If there are more, a last node counts them, and links to the page of `parent`.
 fn first_nodes<T>(
     items: &[(Health, T)],
     limit: usize,
@@ -122,6 +130,7 @@ fn branch_health(overview: &Overview, listener: &ListenerSummary, routes: &Route
     routes.map(|route| overview.health(&route.object)).fold(listener.health, Health::max)
 }
 
+/// The node of a Gateway, with its least healthy listeners.
 fn gateway_node(
     context: &PageContext<'_>,
     gateway: &GatewaySummary,
@@ -133,25 +142,31 @@ fn gateway_node(
         .map(|listener| (branch_health(context.overview, listener, routes), listener))
         .collect();
     listeners.sort_by_key(|(health, listener)| Reverse((*health, listener.health)));
+
     let name = NameLink::gateway(&gateway.object);
-    let children = first_nodes(&listeners, MAP_LISTENERS, &name, |one| {
-        listener_node(context, one, routes_of(one, routes))
+    let children = first_nodes(&listeners, MAP_LISTENERS, &name, |listener| {
+        listener_node(context, listener, routes_of(listener, routes))
     });
     MapNode::new(context.overview.health(&gateway.object), name, gateway.addresses.join(", "), children)
 }
 
+/// The node of a listener, with those of its `routes` that need the most attention.
 fn listener_node(context: &PageContext<'_>, listener: &ListenerSummary, routes: &[&RouteSummary]) -> MapNode {
     let mut routes: Vec<_> =
         routes.iter().map(|route| (context.overview.health(&route.object), *route)).collect();
     routes.sort_by_cached_key(|(_, route)| Reverse(context.urgency(&route.object)));
+
+    // A Gateway's own listener needs only its name, while one of a ListenerSet keeps its owner.
     let mut name = NameLink::listener(&listener.id);
     if listener.id.owner == listener.id.gateway {
         name.text = listener.id.name.to_string();
     }
+
     let mut children = first_nodes(&routes, MAP_ROUTES, &name, |route| route_node(context, route));
     if children.is_empty() {
         children.push(MapNode::note("no routes".to_owned(), None, String::new()));
     }
+
     let hostname = listener.hostname.as_deref().unwrap_or("any host");
     MapNode::new(
         listener.health,
@@ -161,38 +176,51 @@ fn listener_node(context: &PageContext<'_>, listener: &ListenerSummary, routes: 
     )
 }
 
+/// The node of a route, with its least healthy backends. A route without backends shows what its first rule does instead.
 fn route_node(context: &PageContext<'_>, route: &RouteSummary) -> MapNode {
     let overview = context.overview;
     let mut backends: Vec<_> =
         backend_shares(route).map(|share| (backend_health(overview, share), share)).collect();
     backends.sort_by_key(|(health, _)| Reverse(*health));
+
     let name = NameLink::route(&route.object);
     let mut children = first_nodes(&backends, CELL_ITEMS, &name, |share| backend_node(overview, share));
-    if children.is_empty() {
-        let action = route.rules.first().map(|rule| &rule.action);
-        let local = action.filter(|action| !matches!(action, RuleAction::Forward(_)));
-        children.extend(local.map(|action| MapNode::note(action_text(action), None, String::new())));
+    if children.is_empty()
+        && let Some(rule) = route.rules.first()
+        && !matches!(rule.action, RuleAction::Forward(_))
+    {
+        children.push(MapNode::note(action_text(&rule.action), None, String::new()));
     }
-    let mut detail = route.hostnames.first().cloned().unwrap_or_else(|| route.object.kind.to_string());
+    MapNode::new(overview.health(&route.object), name, route_detail(context, route), children)
+}
+
+/// The line below a route's name: its first hostname or else its kind, its protections, and any waiting or failed requests.
+fn route_detail(context: &PageContext<'_>, route: &RouteSummary) -> String {
+    let mut parts = vec![route.hostnames.first().cloned().unwrap_or_else(|| route.object.kind.to_string())];
+
     let kinds = protection_kinds(&route.protection);
     if !kinds.is_empty() {
+        parts.push(kinds.join(", "));
         let origins =
             route.protection.guards.iter().filter(|origin| **origin != route.object).take(CELL_ITEMS);
         let names: Vec<&str> = origins.map(|origin| &*origin.name).collect();
-        let by = if names.is_empty() { "" } else { " · protected by " };
-        detail = format!("{detail} · {}{by}{}", kinds.join(", "), names.join(", "));
+        if !names.is_empty() {
+            parts.push(format!("protected by {}", names.join(", ")));
+        }
     }
+
     let RequestCounts { errors, open, .. } = context.counts(&route.object);
     if longest_wait(open).is_some() {
-        detail = format!("{detail} · {} waiting", counter(open.waiting));
+        parts.push(format!("{} waiting", counter(open.waiting)));
     }
     // The count is that of the process's lifetime, so beside a green tick it would only confuse.
-    if errors > 0 && overview.health(&route.object) != Health::Healthy {
-        detail = format!("{detail} · {} failed", counter(errors));
+    if errors > 0 && context.overview.health(&route.object) != Health::Healthy {
+        parts.push(format!("{} failed", counter(errors)));
     }
-    MapNode::new(overview.health(&route.object), name, detail, children)
+    parts.join(" · ")
 }
 
+/// The node of a backend, which says why the backend cannot be used, or else how many endpoints are ready.
 fn backend_node(overview: &Overview, share: &BackendShare) -> MapNode {
     let detail = share.error.clone().or_else(|| overview.backend(&share.backend).map(readiness));
     let name = NameLink::backend(overview, &share.backend);

@@ -13,6 +13,7 @@ struct MessagePage {
     message: &'static str,
 }
 
+/// The page that is shown until the configuration is loaded. It reloads itself every two seconds.
 pub(crate) fn loading() -> Response {
     let layout =
         Layout { title: "Starting".to_owned(), navigation: navigation("", None), footer: String::new() };

@@ -31,17 +31,21 @@ struct OverviewPage<'a> {
 struct HealthTally {
     total: String,
     href: &'static str,
+    /// The number of failing objects, and that of degraded ones, unless it is 0.
     unhealthy: Vec<(HealthBadge, String)>,
 }
 
 impl HealthTally {
+    /// Counts the objects with these `healths`. `noun` is their kind in the singular, and `href` the page that lists them.
     fn new(noun: &str, href: &'static str, healths: impl Iterator<Item = Health>) -> HealthTally {
         let healths: Vec<Health> = healths.collect();
-        let tally = |health: Health| {
-            let number = healths.iter().filter(|one| **one == health).count();
-            (number > 0).then(|| (HealthBadge::icon(health), count(number)))
-        };
-        let unhealthy = [Health::Failing, Health::Degraded].into_iter().filter_map(tally).collect();
+        let mut unhealthy = Vec::new();
+        for health in [Health::Failing, Health::Degraded] {
+            let number = healths.iter().filter(|other| **other == health).count();
+            if number > 0 {
+                unhealthy.push((HealthBadge::icon(health), count(number)));
+            }
+        }
         HealthTally { total: plural(healths.len(), noun), href, unhealthy }
     }
 }
@@ -66,22 +70,22 @@ pub(super) fn render(context: &PageContext<'_>) -> Response {
             HealthTally::new(
                 "Gateway",
                 "/ui/map",
-                overview.gateways.iter().map(|one| overview.health(&one.object)),
+                overview.gateways.iter().map(|gateway| overview.health(&gateway.object)),
             ),
             HealthTally::new(
                 "route",
                 "/ui/routes",
-                overview.routes.iter().map(|one| overview.health(&one.object)),
+                overview.routes.iter().map(|route| overview.health(&route.object)),
             ),
             HealthTally::new(
                 "backend",
                 "/ui/backends",
-                overview.backends.iter().map(|one| overview.backend_health(one)),
+                overview.backends.iter().map(|backend| overview.backend_health(backend)),
             ),
             HealthTally::new(
                 "certificate",
                 "/ui/certificates",
-                overview.certificates.iter().map(|one| one.health),
+                overview.certificates.iter().map(|certificate| certificate.health),
             ),
         ],
         search,

@@ -27,27 +27,38 @@ struct PoliciesPage<'a> {
 struct PolicyRow<'a> {
     policy: &'a PolicyUse,
     badge: HealthBadge,
-    /// Set if it has problems.
+    /// The link to the policy's problems, if it has any.
     problems_link: Option<String>,
     targets: Excerpt<String>,
     applies_to: Excerpt<NameLink>,
-    /// Each object, and the policy that is in effect there.
+    /// Each object on which the policy is overridden, and the policy that is in effect there.
     overridden_on: Excerpt<(NameLink, NameLink)>,
 }
 
+/// Renders the policies that match the search, the least healthy first.
 pub(super) fn render(context: &PageContext<'_>) -> Response {
-    let (overview, search) = (context.overview, context.parameters.search());
-    let texts = |policy: &PolicyUse| {
-        policy.applies_to.iter().chain([&policy.object]).map(ToString::to_string).collect()
+    let overview = context.overview;
+    let search = context.parameters.search();
+    let mut matching: Vec<_> =
+        overview.policies().iter().filter(|policy| search.matches(|| search_texts(policy))).collect();
+    matching.sort_by_cached_key(|policy| Reverse(overview.health(&policy.object)));
+
+    let total =
+        format!("{} {}", count(matching.len()), if matching.len() == 1 { "policy" } else { "policies" });
+    let (shown, pager) = paginate(matching, PAGE_ROWS, context.parameters);
+    let page = PoliciesPage {
+        layout: context.layout("Policies"),
+        search: context.parameters.get("q"),
+        total,
+        rows: shown.into_iter().map(|policy| row(overview, policy)).collect(),
+        pager,
     };
-    let mut found: Vec<_> =
-        overview.policies().iter().filter(|policy| search.matches(|| texts(policy))).collect();
-    found.sort_by_cached_key(|policy| Reverse(overview.health(&policy.object)));
-    let total = format!("{} {}", count(found.len()), if found.len() == 1 { "policy" } else { "policies" });
-    let (found, pager) = paginate(found, PAGE_ROWS, context.parameters);
-    let rows = found.into_iter().map(|policy| row(overview, policy)).collect();
-    let (layout, search) = (context.layout("Policies"), context.parameters.get("q"));
-    response::html(StatusCode::OK, &PoliciesPage { layout, search, total, rows, pager })
+    response::html(StatusCode::OK, &page)
+}
+
+/// The texts in which a search looks for a policy: the objects that it applies to, and its own name.
+fn search_texts(policy: &PolicyUse) -> Vec<String> {
+    policy.applies_to.iter().chain([&policy.object]).map(ToString::to_string).collect()
 }
 
 fn row<'a>(overview: &Overview, policy: &'a PolicyUse) -> PolicyRow<'a> {

@@ -19,33 +19,44 @@ struct ProblemsPage<'a> {
     total: String,
     problems: ProblemList<'a>,
     pager: Pager,
-    /// The first of those that match the search.
+    /// The first of the acknowledged warnings that match the search.
     acknowledged: Vec<&'a AcknowledgedWarning>,
     acknowledged_total: usize,
 }
 
+/// Renders the problems that match the search, and below them the acknowledged warnings that do.
 pub(super) fn render(context: &PageContext<'_>) -> Response {
     let search = context.parameters.search();
-    let found: Vec<_> =
-        context.overview.problems.iter().filter(|one| search.matches(|| texts(one))).collect();
-    let total = plural(found.len(), "problem");
-    let (found, pager) = paginate(found, PAGE_ROWS, context.parameters);
-    let problems = ProblemList::whole(context, found);
+    let matching: Vec<_> =
+        context.overview.problems.iter().filter(|problem| search.matches(|| search_texts(problem))).collect();
+    let total = plural(matching.len(), "problem");
+    let (shown, pager) = paginate(matching, PAGE_ROWS, context.parameters);
 
-    let acknowledged = context.overview.acknowledged_warnings().iter();
-    let mut acknowledged: Vec<_> =
-        acknowledged.filter(|one| search.matches(|| texts(&one.warning))).collect();
+    let mut acknowledged: Vec<_> = context.overview.acknowledged_warnings().iter().collect();
+    acknowledged.retain(|entry| search.matches(|| search_texts(&entry.warning)));
     let acknowledged_total = acknowledged.len();
     acknowledged.truncate(PAGE_ROWS);
 
-    let (layout, search) = (context.layout("Problems"), context.parameters.get("q"));
-    response::html(
-        StatusCode::OK,
-        &ProblemsPage { layout, search, total, problems, pager, acknowledged, acknowledged_total },
-    )
+    let page = ProblemsPage {
+        layout: context.layout("Problems"),
+        search: context.parameters.get("q"),
+        total,
+        problems: ProblemList::whole(context, shown),
+        pager,
+        acknowledged,
+        acknowledged_total,
+    };
+    response::html(StatusCode::OK, &page)
 }
 
-fn texts(problem: &Problem) -> Vec<String> {
-    let texts = [problem.code, problem.summary, problem.message.as_str()].map(str::to_owned).into_iter();
-    texts.chain(problem.object.iter().map(ToString::to_string)).chain(problem.position.clone()).collect()
+/// The texts in which a search looks for a problem: its code, summary, message, object and position.
+fn search_texts(problem: &Problem) -> Vec<String> {
+    let mut texts = vec![problem.code.to_owned(), problem.summary.to_owned(), problem.message.clone()];
+    if let Some(object) = &problem.object {
+        texts.push(object.to_string());
+    }
+    if let Some(position) = &problem.position {
+        texts.push(position.clone());
+    }
+    texts
 }

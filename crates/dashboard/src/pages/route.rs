@@ -41,11 +41,13 @@ struct RuleRow<'a> {
     backends: Vec<(HealthBadge, NameLink, String)>,
 }
 
+/// Renders the route in the parameter `id`.
 pub(super) fn render(context: &PageContext<'_>) -> Response {
     let overview = context.overview;
     let Some(route) = context.parameters.object("id").and_then(|id| overview.route(&id)) else {
         return message::not_found(context, "This process serves no such route.");
     };
+
     let name = route.object.qualified_name().to_string();
     let can_tap = context.has_tap && is_http_route(&route.object);
     let backends = backend_shares(route).filter_map(|share| overview.backend(&share.backend));
@@ -67,12 +69,13 @@ pub(super) fn render(context: &PageContext<'_>) -> Response {
     response::html(StatusCode::OK, &page)
 }
 
-/// One reference to each backend of a route.
+/// One reference to each backend of a route, sorted by backend. Of several references to a backend, the last one counts.
 pub(super) fn backend_shares(route: &RouteSummary) -> impl ExactSizeIterator<Item = &BackendShare> {
     let shares = route.rules.iter().flat_map(shares_of);
     shares.map(|share| (&share.backend, share)).collect::<BTreeMap<_, _>>().into_values()
 }
 
+/// The backends of a rule, each with its weight. Empty unless the rule forwards.
 fn shares_of(rule: &RuleSummary) -> &[BackendShare] {
     match &rule.action {
         RuleAction::Forward(shares) => shares,
@@ -80,9 +83,12 @@ fn shares_of(rule: &RuleSummary) -> &[BackendShare] {
     }
 }
 
+/// The health of a backend as a rule refers to it. It is failing if the reference is invalid, or the backend unknown.
 pub(super) fn backend_health(overview: &Overview, share: &BackendShare) -> Health {
-    let usable = overview.backend(&share.backend).filter(|_| share.error.is_none());
-    usable.map_or(Health::Failing, |backend| overview.backend_health(backend))
+    if share.error.is_some() {
+        return Health::Failing;
+    }
+    overview.backend(&share.backend).map_or(Health::Failing, |backend| overview.backend_health(backend))
 }
 
 /// What a rule does instead of forwarding; empty if it forwards.
@@ -95,28 +101,38 @@ pub(super) fn action_text(action: &RuleAction) -> String {
     }
 }
 
-/// Those of the route and of its backends.
+/// The problems of the route and of its backends.
 fn problems<'a>(context: &PageContext<'a>, route: &RouteSummary) -> ProblemList<'a> {
     let overview = context.overview;
     let objects: BTreeSet<_> =
         backend_shares(route).map(|share| &share.backend.object).chain([&route.object]).collect();
-    let found = overview
+    let related = overview
         .problems
         .iter()
-        .filter(|one| one.object.as_ref().is_some_and(|object| objects.contains(object)));
-    ProblemList::whole(context, found)
+        .filter(|problem| problem.object.as_ref().is_some_and(|object| objects.contains(object)));
+    ProblemList::whole(context, related)
 }
 
 fn rule_row<'a>(overview: &Overview, rule: &'a RuleSummary) -> RuleRow<'a> {
     let shares = shares_of(rule);
     let total: f64 = shares.iter().map(|share| f64::from(share.weight)).sum();
-    let backend = |share: &BackendShare| {
-        let percent = (1e3 * f64::from(share.weight) / total.max(1.0)).round() / 10.0;
-        let notes = (shares.len() > 1).then(|| format!("{percent}%")).into_iter().chain(share.error.clone());
+
+    let mut backends = Vec::new();
+    for share in shares {
+        let mut notes = Vec::new();
+        if shares.len() > 1 {
+            // A percentage with one decimal.
+            let percent = (1e3 * f64::from(share.weight) / total.max(1.0)).round() / 10.0;
+            notes.push(format!("{percent}%"));
+        }
+        if let Some(error) = &share.error {
+            notes.push(error.clone());
+        }
+
         let badge = HealthBadge::icon(backend_health(overview, share));
-        (badge, NameLink::backend(overview, &share.backend), notes.collect::<Vec<_>>().join(" · "))
-    };
-    RuleRow { rule, action: action_text(&rule.action), backends: shares.iter().map(backend).collect() }
+        backends.push((badge, NameLink::backend(overview, &share.backend), notes.join(" · ")));
+    }
+    RuleRow { rule, action: action_text(&rule.action), backends }
 }
 
 /// A URL for the route's first listener and hostname, as a start for the explain form.
@@ -124,6 +140,7 @@ fn sample_url(overview: &Overview, route: &RouteSummary) -> Option<String> {
     let id = route.listeners.first()?;
     let gateway = overview.gateways.iter().find(|gateway| gateway.object == id.gateway)?;
     let listener = gateway.listeners.iter().find(|listener| listener.id == *id)?;
+
     let host = route.hostnames.first().or(listener.hostname.as_ref()).map_or("localhost", String::as_str);
     let (scheme, path) = match listener.protocol.as_str() {
         "HTTP" => ("http", "/"),

@@ -30,7 +30,7 @@ struct RoutesPage<'a> {
     search: &'a str,
     listener: &'a str,
     host: &'a str,
-    /// The value, the label, and whether it is selected.
+    /// For each order that can be chosen: its value, its label, and whether it is selected.
     orders: Vec<(&'static str, &'static str, bool)>,
     has_traffic: bool,
     total: String,
@@ -49,27 +49,31 @@ struct RouteRow<'a> {
     figures: Option<TrafficCells>,
 }
 
+/// Renders the routes that the parameters select, in the order of the parameter `sort`.
 pub(super) fn render(context: &PageContext<'_>) -> Response {
     let parameters = context.parameters;
-    let (search, listener, order) = (parameters.search(), parameters.get("listener"), parameters.get("sort"));
-    let is_attached = |route: &RouteSummary| {
-        listener.is_empty() || route.listeners.iter().any(|id| id.to_string() == listener)
-    };
+    let listener = parameters.get("listener");
     let host = parameters.get("host");
-    let of_host = (!host.is_empty()).then(|| routes_of_host(context.overview, host));
-    let mut routes: Vec<_> = context
-        .overview
-        .routes
-        .iter()
-        .filter(|route| of_host.as_ref().is_none_or(|routes| routes.contains(&route.object)))
-        .filter(|route| is_attached(route) && search.matches(|| texts(route)))
-        .collect();
+    let search = parameters.search();
+
+    let mut routes: Vec<_> = context.overview.routes.iter().collect();
+    if !host.is_empty() {
+        let host_routes = routes_of_host(context.overview, host);
+        routes.retain(|route| host_routes.contains(&route.object));
+    }
+    if !listener.is_empty() {
+        routes.retain(|route| route.listeners.iter().any(|id| id.to_string() == listener));
+    }
+    routes.retain(|route| search.matches(|| search_texts(route)));
+
+    let order = parameters.get("sort");
     match order {
         "name" => routes.sort_by_key(|route| route.object.qualified_name()),
         "requests" => routes.sort_by_cached_key(|route| Reverse(context.counts(&route.object).requests)),
         "errors" => routes.sort_by_cached_key(|route| Reverse(context.counts(&route.object).errors)),
         _ => routes.sort_by_cached_key(|route| Reverse(context.overview.health(&route.object))),
     }
+
     let total = plural(routes.len(), "route");
     let has_traffic = context.has_route_traffic();
     let (routes, pager) = paginate(routes, PAGE_ROWS, parameters);
@@ -88,18 +92,22 @@ pub(super) fn render(context: &PageContext<'_>) -> Response {
     response::html(StatusCode::OK, &page)
 }
 
+/// The routes of the host with this ID, including those that are not served. Empty for an unknown host.
 fn routes_of_host<'o>(overview: &'o Overview, id: &str) -> BTreeSet<&'o Origin> {
     let hosts = overview.hosts();
     let Some(host) = hosts.iter().find(|host| host_id(host.name) == id) else { return BTreeSet::new() };
     host.routes().into_iter().chain(host.unserved_routes()).collect()
 }
 
-fn texts(route: &RouteSummary) -> Vec<String> {
-    let matches = route.rules.iter().flat_map(|rule| &rule.matches);
-    let backends = backend_shares(route).map(|share| share.backend.to_string());
-    let objects = route.protection.guards.iter().chain([&route.object]).map(ToString::to_string);
-    let own = route.hostnames.iter().chain(&route.inherited_hostnames).chain(matches).cloned();
-    own.chain(backends).chain(objects).chain(protection_kinds(&route.protection)).collect()
+/// The texts in which a search looks for a route: its hostnames, matches, backends, name and protections.
+fn search_texts(route: &RouteSummary) -> Vec<String> {
+    let mut texts: Vec<String> = route.hostnames.iter().chain(&route.inherited_hostnames).cloned().collect();
+    texts.extend(route.rules.iter().flat_map(|rule| &rule.matches).cloned());
+    texts.extend(backend_shares(route).map(|share| share.backend.to_string()));
+    texts.extend(route.protection.guards.iter().map(ToString::to_string));
+    texts.push(route.object.to_string());
+    texts.extend(protection_kinds(&route.protection));
+    texts
 }
 
 fn row<'a>(context: &PageContext<'_>, route: &'a RouteSummary) -> RouteRow<'a> {
@@ -109,6 +117,11 @@ fn row<'a>(context: &PageContext<'_>, route: &'a RouteSummary) -> RouteRow<'a> {
         (HealthBadge::icon(backend_health(overview, share)), NameLink::backend(overview, &share.backend))
     });
     let hostnames: Vec<_> = route.hostnames.iter().chain(&route.inherited_hostnames).collect();
+    let figures = if context.has_route_traffic() {
+        context.figures(&Subject::Route(route.object.clone()), is_http_route(&route.object))
+    } else {
+        None
+    };
     RouteRow {
         route,
         badge: HealthBadge::labelled(overview.health(&route.object)),
@@ -117,8 +130,6 @@ fn row<'a>(context: &PageContext<'_>, route: &'a RouteSummary) -> RouteRow<'a> {
         matches: Excerpt::new(matches.into_iter(), CELL_ITEMS),
         backends: Excerpt::new(backends, CELL_ITEMS),
         protection: ProtectionCell::new(overview, route),
-        figures: context
-            .figures(&Subject::Route(route.object.clone()), is_http_route(&route.object))
-            .filter(|_| context.has_route_traffic()),
+        figures,
     }
 }
