@@ -56,7 +56,9 @@ pub fn main() -> ExitCode {
     #[cfg(target_os = "linux")]
     crate::capabilities::raise_net_bind_service();
     let cli = Cli::parse();
-    if matches!(cli.command, Command::Run(_) | Command::Controller(_) | Command::Proxy(_)) {
+
+    let is_long_running = matches!(cli.command, Command::Run(_) | Command::Controller(_) | Command::Proxy(_));
+    if is_long_running {
         crate::memory::release_periodically();
     }
     exit::code(match cli.command {

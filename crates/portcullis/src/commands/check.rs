@@ -78,14 +78,13 @@ impl Check {
             Format::Json => output::print_json(&report.json())?,
             Format::Sarif => output::print_json(&report.sarif())?,
         }
+
         let failing = if self.strict { Severity::Warning } else { Severity::Error };
-        Ok(if report.diagnostics.iter().any(|found| found.severity() >= failing) {
-            Outcome::Errors
-        } else {
-            Outcome::Clean
-        })
+        let has_failed = report.diagnostics.iter().any(|diagnostic| diagnostic.severity() >= failing);
+        Ok(if has_failed { Outcome::Errors } else { Outcome::Clean })
     }
 
+    /// Loads the manifests, from the command of `--render` or from the paths, and checks them for their target.
     fn report(&self) -> Result<Report, FatalError> {
         if let Some(command) = &self.render {
             let rendered = Rendered::by_command(command, ".".as_ref())?;

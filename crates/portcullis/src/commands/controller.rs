@@ -69,6 +69,7 @@ pub(crate) struct Controller {
 impl Controller {
     pub(crate) fn run(&self) -> Result<Outcome, FatalError> {
         self.logs.start()?;
+
         let addresses = AddressConfig {
             pool: self.address_pool.clone(),
             publish_service: self.publish_service.clone(),
@@ -84,6 +85,7 @@ impl Controller {
             addresses,
             controller_names: self.access.controller_names(),
         };
+
         let installation = self.access.installation();
         match self.mode {
             DataPlaneMode::Embedded => {
@@ -126,7 +128,7 @@ impl Controller {
         }
     }
 
-    /// The proxy options.
+    /// The options of a proxy in this process, with the addresses that it may connect to.
     fn proxy(&self) -> Result<ProxyOptions, FatalError> {
         Ok(ProxyOptions { upstreams: self.upstreams.scope(), ..self.data_plane.proxy(0)? })
     }
@@ -135,22 +137,8 @@ impl Controller {
     ///
     /// Fails if an option was given that does not apply to fleets, so that it is not silently ignored.
     fn fleet_engine(&self) -> Result<FleetEngine, FatalError> {
-        let engine = self.fleets.engine();
-        let first_per_process_option =
-            self.data_plane.first_per_process_option().filter(|_| engine == EngineName::Native);
-        let unsupported = [
-            ("--address-pool", !self.address_pool.is_empty()),
-            ("--publish-service", self.publish_service.is_some()),
-            ("--workers", self.data_plane.has_workers()),
-            (first_per_process_option.unwrap_or_default(), first_per_process_option.is_some()),
-        ];
-        if let Some((option, _)) = unsupported.into_iter().find(|(_, given)| *given) {
-            let failure = FatalError::usage(format!("{option} cannot be used with --data-plane fleet"));
-            return Err(failure.hint(
-                "a fleet's addresses come from its Service, and its process settings from its EnvoyProxy",
-            ));
-        }
-        match engine {
+        self.reject_options_without_effect_on_fleets()?;
+        match self.fleets.engine() {
             EngineName::Envoy if self.fleets.has_mesh() => {
                 let failure = FatalError::usage("--mesh needs --engine native");
                 Err(failure
@@ -172,6 +160,24 @@ impl Controller {
         }
     }
 
+    /// Fails for the first given option that only an embedded proxy can use.
+    fn reject_options_without_effect_on_fleets(&self) -> Result<(), FatalError> {
+        let option = if !self.address_pool.is_empty() {
+            Some("--address-pool")
+        } else if self.publish_service.is_some() {
+            Some("--publish-service")
+        } else if self.data_plane.has_workers() {
+            Some("--workers")
+        } else if self.fleets.engine() == EngineName::Native {
+            self.data_plane.first_per_process_option()
+        } else {
+            None
+        };
+
+        let Some(option) = option else { return Ok(()) };
+        Err(FatalError::usage(format!("{option} cannot be used with --data-plane fleet"))
+            .hint("a fleet's addresses come from its Service, and its process settings from its EnvoyProxy"))
+    }
     /// The arguments that are passed on to native proxies.
     fn proxy_args(&self) -> Vec<String> {
         [self.upstreams.arguments(), self.data_plane.arguments()].concat()

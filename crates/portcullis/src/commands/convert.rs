@@ -65,9 +65,16 @@ impl Convert {
             tcp_services: self.tcp_services.clone(),
             udp_services: self.udp_services.clone(),
         };
-        let mut input =
-            self.access.read_cluster_or(&paths, &self.paths.loading, false, ServingOptions::default())?;
+
+        let is_for_envoy = false;
+        let mut input = self.access.read_cluster_or(
+            &paths,
+            &self.paths.loading,
+            is_for_envoy,
+            ServingOptions::default(),
+        )?;
         if paths.is_empty() {
+            // Of a cluster's ConfigMaps, only those that objects refer to have been read.
             input.read_config_maps(&self.access.access(), options.config_maps())?;
         }
         let conversion = convert(&input, &options)?;
@@ -80,6 +87,7 @@ impl Convert {
     }
 }
 
+/// Parses `NAMESPACE/NAME` as the key of an object of this kind.
 fn key(kind: Kind, text: &str) -> Result<ObjectKey, &'static str> {
     qualified_object(kind, text).ok_or("expected NAMESPACE/NAME")
 }

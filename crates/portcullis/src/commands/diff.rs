@@ -103,6 +103,7 @@ enum FailOn {
 }
 
 impl FailOn {
+    /// Whether `diff` has a change in this group.
     fn applies_to(self, diff: &diff::Diff) -> bool {
         match self {
             FailOn::ChangedProtection => diff.has(Group::ChangedProtection),
@@ -123,8 +124,11 @@ impl Diff {
         let acceptance = self.acceptance()?;
         let ([old, new], supplied) = progress::show("Reading both configurations", || self.read())?;
         let diff = progress::show("Comparing", || diff::Diff::accepting(&old, &new, &acceptance))?;
-        // Otherwise a folder of routes whose Gateway is elsewhere would pass every review.
-        if [&old, &new].iter().all(|it| it.is_without_listeners() && it.errors().is_empty()) {
+
+        // This is an error, or else a folder of routes whose Gateway is elsewhere would pass every review.
+        let has_nothing_to_compare =
+            [&old, &new].iter().all(|side| side.is_without_listeners() && side.errors().is_empty());
+        if has_nothing_to_compare {
             if diff.has_uncompared_input() {
                 self.print(&diff)?;
             }
@@ -132,28 +136,12 @@ impl Diff {
                 FatalError::usage("neither side has a listener that is served").hint(NO_LISTENER_HINT)
             );
         }
+
         self.print(&diff)?;
+        let has_new_errors = print_errors(&old, &new, &diff);
+        print_secret_notes(&old, &new, supplied);
 
-        // An error that both sides have fails nothing, unless it leaves nothing to compare.
-        let has_no_listener = old.is_without_listeners() && new.is_without_listeners();
-        let (old_errors, errors) = if has_no_listener {
-            (old.errors(), new.errors())
-        } else {
-            (diff.old_errors().to_vec(), diff.new_errors().to_vec())
-        };
-        output::print_error(&diagnostics_text(&[old_errors, errors.clone()].concat(), Paint::stderr()));
-        let assumed: BTreeSet<String> = old.assumed_secrets().chain(new.assumed_secrets()).collect();
-        let (unknown, read): (Vec<_>, Vec<_>) = supplied.into_iter().partition(|name| assumed.contains(name));
-        for (names, note) in [
-            (read, "not in git, so read from the work tree for both sides"),
-            (unknown, "assumed to exist, with unknown content"),
-        ] {
-            if !names.is_empty() {
-                output::print_error(&format!("note: {note}: {}\n", names.join(", ")));
-            }
-        }
-
-        if !errors.is_empty() {
+        if has_new_errors {
             return Ok(Outcome::Errors);
         }
         if diff.loses_protection() {
@@ -169,6 +157,7 @@ impl Diff {
         Ok(Outcome::Clean)
     }
 
+    /// What the `--accept` options accept. Fails if any is given, but the manifests are not for a cluster.
     fn acceptance(&self) -> Result<Acceptance, FatalError> {
         let acceptance =
             Acceptance::of_options(&self.accept_kind, &self.accept_path, self.accept_chart_versions)?;
@@ -193,27 +182,34 @@ impl Diff {
         Ok(())
     }
 
-    /// Also returns the names of the Secrets that were missing.
+    /// Reads the old and the new configuration, in parallel.
+    ///
+    /// Also returns the names of the Secrets that were missing, and have been supplied to both sides.
     fn read(&self) -> Result<([Configuration; 2], BTreeSet<String>), FatalError> {
         if self.old == "-" && self.new == "-" {
             return Err(FatalError::usage("only one side can be standard input"));
         }
         let inputs = [Input::parse(&self.old, &self.new), Input::parse(&self.new, &self.old)];
-        let has_cluster = inputs.iter().any(|input| matches!(input, Input::Cluster(_)));
         let access = ConnectOptions { kubeconfig: self.kubeconfig.clone(), context: None };
         let source = self.controller_names.source(&access, self.envoy);
-        if !has_cluster && (access.kubeconfig.is_some() || !source.controller_names.is_empty()) {
-            return Err(FatalError::usage("--kubeconfig and --controller-name need a side that is cluster:"));
-        }
-        if !has_cluster && self.controller_names.has_own_name() {
-            return Err(FatalError::usage("--own-controller-name needs a side that is cluster:"));
-        }
+
+        // An option that would have no effect on these inputs is an error.
+        let has_cluster = inputs.iter().any(|input| matches!(input, Input::Cluster(_)));
         if !has_cluster {
+            if access.kubeconfig.is_some() || !source.controller_names.is_empty() {
+                return Err(FatalError::usage(
+                    "--kubeconfig and --controller-name need a side that is cluster:",
+                ));
+            }
+            if self.controller_names.has_own_name() {
+                return Err(FatalError::usage("--own-controller-name needs a side that is cluster:"));
+            }
             self.controller_names.forbid_namespaces("a side that is cluster:")?;
         }
         if inputs.iter().all(|input| matches!(input, Input::Cluster(_))) {
             self.loading.forbid_without_files()?;
         }
+
         let for_cluster = has_cluster || self.target == Target::Cluster;
         let mut reading = ReadOptions::new(&source);
         reading.serving = self.resolution.settings();
@@ -221,14 +217,44 @@ impl Diff {
         reading.for_cluster = for_cluster;
         reading.loader = self.loading.loader();
         let read = |input| Configuration::load(input, &reading);
-        let [old, new] = &inputs;
+        let [old_input, new_input] = &inputs;
         let (old, new) = thread::scope(|scope| {
-            let old = scope.spawn(|| read(old));
-            let new = read(new);
-            (old.join().unwrap_or_else(|panic| std::panic::resume_unwind(panic)), new)
+            let old_reader = scope.spawn(|| read(old_input));
+            let new = read(new_input);
+            let old = old_reader.join().unwrap_or_else(|panic| std::panic::resume_unwind(panic));
+            (old, new)
         });
+
         let mut both = [old?, new?];
         let supplied = Configuration::supply_secrets(&mut both)?;
         Ok((both, supplied))
+    }
+}
+
+/// Prints the errors in loading the two sides, and returns whether the new side has any that fail the command.
+///
+/// An error that both sides have fails nothing, unless it leaves nothing to compare.
+fn print_errors(old: &Configuration, new: &Configuration, diff: &diff::Diff) -> bool {
+    let has_no_listener = old.is_without_listeners() && new.is_without_listeners();
+    let mut errors = if has_no_listener { old.errors() } else { diff.old_errors().to_vec() };
+    let new_errors = if has_no_listener { new.errors() } else { diff.new_errors().to_vec() };
+
+    let has_new_errors = !new_errors.is_empty();
+    errors.extend(new_errors);
+    output::print_error(&diagnostics_text(&errors, Paint::stderr()));
+    has_new_errors
+}
+
+/// Tells the user where the `supplied` Secrets came from: the work tree, or nowhere.
+fn print_secret_notes(old: &Configuration, new: &Configuration, supplied: BTreeSet<String>) {
+    let assumed: BTreeSet<String> = old.assumed_secrets().chain(new.assumed_secrets()).collect();
+    let (unknown, read): (Vec<_>, Vec<_>) = supplied.into_iter().partition(|name| assumed.contains(name));
+    for (names, note) in [
+        (read, "not in git, so read from the work tree for both sides"),
+        (unknown, "assumed to exist, with unknown content"),
+    ] {
+        if !names.is_empty() {
+            output::print_error(&format!("note: {note}: {}\n", names.join(", ")));
+        }
     }
 }

@@ -10,6 +10,7 @@ use crate::cli::Cli;
 /// The first command that has each option, by the option's [`description`].
 type Described<'c> = BTreeMap<String, &'c str>;
 
+/// The text of `commands.md`.
 pub(super) fn page() -> String {
     let mut page = String::from(
         "# Commands\n\n<!-- Generated from the source by `cargo xtask docs`. -->\n\n\
@@ -18,15 +19,18 @@ pub(super) fn page() -> String {
     );
     let mut cli = Cli::command();
     cli.build();
+
     let mut described = Described::new();
-    for command in
-        cli.get_subcommands().filter(|command| !command.is_hide_set() && command.get_name() != "help")
-    {
-        section(&mut page, command, &mut described);
+    for command in cli.get_subcommands() {
+        if !command.is_hide_set() && command.get_name() != "help" {
+            section(&mut page, command, &mut described);
+        }
     }
     page
 }
 
+/// Appends the help of one command to `page`. An option that an earlier command has too is left out of it, and listed
+/// below it with a link to that command.
 fn section<'c>(page: &mut String, command: &'c Command, described: &mut Described<'c>) {
     let name = command.get_name();
     let mut hidden = Vec::new();
@@ -53,7 +57,7 @@ fn section<'c>(page: &mut String, command: &'c Command, described: &mut Describe
     }
 }
 
-/// All that `--help` says about an option.
+/// All that `--help` says about an option, as a text that is equal only for the same option.
 fn description(option: &Arg) -> String {
     let values: Vec<_> =
         option.get_possible_values().iter().map(|value| value.get_name().to_owned()).collect();

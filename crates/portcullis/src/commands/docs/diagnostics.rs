@@ -19,24 +19,28 @@ const GROUPS: [(&str, &str); 10] = [
     ("PC10", "Mesh"),
 ];
 
+/// The text of `diagnostics.md`, with a table for each group of codes.
 pub(super) fn page() -> String {
     let mut page = String::from(
         "# Diagnostics\n\n<!-- Generated from the source by `cargo xtask docs`. -->\n\n\
          These diagnostics appear in `portcullis check`, the log and condition messages. Codes are stable. An **error** rejects\n\
          something or keeps it from being served, a **warning** marks something that has no effect or may surprise you, and **info** needs no action.\n",
     );
+
     let rules = rules::all();
     for (prefix, title) in GROUPS {
         let group: Vec<&Rule> = rules.iter().copied().filter(|rule| rule.code.starts_with(prefix)).collect();
         if group.is_empty() {
             continue;
         }
+
         let _ = write!(
             page,
             "\n## {title}\n\n| code | severity | what is wrong | what to do |\n|---|---|---|---|\n"
         );
         for rule in group {
-            let (summary, hint) = (cell(rule.summary), cell(rule.hint));
+            let summary = cell(rule.summary);
+            let hint = cell(rule.hint);
             let _ = writeln!(page, "| {} | {} | {summary} | {hint} |", rule.code, rule.severity);
         }
     }

@@ -1,5 +1,6 @@
 //! The page of Ingress annotations.
 
+/// The text of `ingress-annotations.md`.
 pub(super) fn page() -> String {
     let [annotations, keys] = portcullis_resolve::ingress_reference();
     format!(

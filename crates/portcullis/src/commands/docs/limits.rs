@@ -11,6 +11,7 @@ use portcullis_proxy::LimitValue;
 use portcullis_resolve::{MAX_MESSAGE_BYTES, MAX_STATUS_MESSAGE_BYTES};
 use portcullis_telemetry::LogWriter;
 
+/// The text of `limits.md`.
 pub(super) fn page() -> String {
     let mut page = String::from(
         "# Limits and timeouts\n\n<!-- Generated from the source by `cargo xtask docs`. -->\n\n\
@@ -27,7 +28,7 @@ pub(super) fn page() -> String {
     page
 }
 
-/// The fixed limit of the check for ambiguous paths.
+/// The section on the fixed limit of the check for ambiguous paths.
 fn paths() -> String {
     format!(
         "\n## Paths\n\nOn a host whose paths are not all protected alike, a path with more than 256 \
@@ -36,7 +37,7 @@ fn paths() -> String {
     )
 }
 
-/// The fixed limits of the log and of statuses.
+/// The section on the fixed limits of the log and of statuses.
 fn output() -> String {
     let bytes = |bytes| value(LimitValue::Bytes(bytes));
     format!(
@@ -52,7 +53,7 @@ fn output() -> String {
     )
 }
 
-/// The fixed limits that apply only to Envoy.
+/// The section on the fixed limits that apply only to Envoy.
 fn envoy() -> String {
     format!(
         "\n## With Envoy\n\nThese are fixed.\n\n| limit | meaning |\n|---|---|\n\
@@ -69,6 +70,7 @@ fn envoy() -> String {
     )
 }
 
+/// A limit as the page shows it, in the largest unit that keeps it exact. Zero turns a limit off.
 fn value(value: LimitValue) -> String {
     match value {
         LimitValue::Time(Duration::ZERO) | LimitValue::Bytes(0) | LimitValue::Count(0) => "off".to_owned(),

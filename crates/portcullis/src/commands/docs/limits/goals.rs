@@ -106,6 +106,7 @@ const GOALS: [(&str, &[&str]); 11] = [
     ("Limit a pod of the mesh", &["pod-connections", "pod-upstream-connections", "pod-frontends"]),
 ];
 
+/// A section for each goal, with a table of its limits.
 pub(super) fn sections() -> String {
     let limits = Limits::table();
     let mut text = String::new();

@@ -34,17 +34,22 @@ left open (`x{5000}` as `x{32,}`), so the rule may match more requests than it s
 const HOST_OWNERS: &str = "\n### Host owners\n\n\
 This applies to the [list of a Gateway](../tasks/share-a-gateway.md#the-list), in a cluster too.\n";
 
+/// The section, in which each introduction is followed by its table.
 pub(super) fn section() -> String {
-    let (object, file) = (admission::MAX_DIAGNOSTICS_PER_RULE, files::MAX_DIAGNOSTICS_PER_RULE);
     let diagnostics = [
-        ("Diagnostics of one code for an object", with_separators(object), "counted"),
-        ("Diagnostics of one code for a file", with_separators(file), "counted"),
+        (
+            "Diagnostics of one code for an object",
+            with_separators(admission::MAX_DIAGNOSTICS_PER_RULE),
+            "counted",
+        ),
+        ("Diagnostics of one code for a file", with_separators(files::MAX_DIAGNOSTICS_PER_RULE), "counted"),
         (
             "Warnings about kustomizations, and about Helm charts",
             with_separators(files::MAX_TOOL_WARNINGS),
             "counted",
         ),
     ];
+
     let reloads = [
         ("Time without a change to any file", format!("{} s", files::SETTLE_TIME.as_secs()), "it applies"),
         (
@@ -53,6 +58,7 @@ pub(super) fn section() -> String {
             "it applies",
         ),
     ];
+
     let free = format!("{} KiB", Pattern::FREE_REPETITION_BYTES >> 10);
     let patterns = [
         ("Automaton of one expression", format!("{} KiB", Pattern::MAX_BYTES >> 10), "PC0410"),
@@ -69,6 +75,7 @@ pub(super) fn section() -> String {
             "they are built anew for each request",
         ),
     ];
+
     [
         FILES,
         &table(&file_rows()),
@@ -88,6 +95,7 @@ pub(super) fn section() -> String {
 /// What is limited, the limit, and what happens beyond it.
 type Row = (&'static str, String, &'static str);
 
+/// The limits on the size and structure of input files.
 fn file_rows() -> [Row; 8] {
     let alias_nodes = format!(
         "{}, and 1 for each {} bytes of the file; `{{}}` counts as {}",

@@ -1,4 +1,4 @@
-//! The limits that keep one namespace from taking what others need.
+//! The section on the limits that keep one namespace from taking what others need.
 
 use portcullis_api::diagnostic::with_separators;
 use portcullis_model::{CpuLimit, EncoderOptions, FormatString, GrpcJsonTranscoder, Retry};
@@ -14,6 +14,7 @@ pub(super) fn section() -> String {
     budgets() + &fixed_limits() + &native_limits() + &cpu_limit()
 }
 
+/// The introduction, on the budgets that namespaces share.
 fn budgets() -> String {
     format!(
         "\n## Namespaces\n\n\
@@ -36,6 +37,7 @@ fn budgets() -> String {
     )
 }
 
+/// The table of the fixed limits that both engines have.
 fn fixed_limits() -> String {
     let bytes = |bytes| value(LimitValue::Bytes(bytes));
     format!(
@@ -59,6 +61,7 @@ fn fixed_limits() -> String {
     )
 }
 
+/// The table of the fixed limits that only the native proxy has.
 fn native_limits() -> String {
     let bytes = |bytes| value(LimitValue::Bytes(bytes));
     let tasks = |TaskLimit { count, period }| {
@@ -78,6 +81,7 @@ fn native_limits() -> String {
     )
 }
 
+/// The subsection on the CPU time that one request may take.
 fn cpu_limit() -> String {
     format!(
         "\n### CPU time of one request\n\n\
