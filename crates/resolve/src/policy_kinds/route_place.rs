@@ -28,7 +28,7 @@ pub(crate) struct PolicyEffects {
     pub(crate) picker_findings: Vec<Finding>,
     /// The policies that fail traffic on the current listener, because they cannot be enforced.
     pub(crate) failed_policies: BTreeSet<ObjectKey>,
-    /// Whether any policy applies to the route.
+    /// Whether the route needs variants: a policy applies to it, or it differs between listeners for another reason.
     pub(crate) has_applied: bool,
 }
 

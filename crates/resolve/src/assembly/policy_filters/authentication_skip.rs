@@ -180,7 +180,9 @@ mod tests {
         let list = |length: u16| {
             (0..length).map(|index| format!("2001:db8::{index:x}")).collect::<Vec<_>>().join(",")
         };
-        assert!(matches!(parse(&list(256)), Ok(SkippingClients::Networks(it)) if it.as_slice().len() == 256));
-        assert_eq!(parse(&list(257)).unwrap_err().to_string(), "it has more than 256 entries");
+        assert!(
+            matches!(parse_clients(&list(256)), Ok(SkippingClients::Networks(it)) if it.as_slice().len() == 256)
+        );
+        assert_eq!(parse_clients(&list(257)).unwrap_err().to_string(), "it has more than 256 entries");
     }
 }
