@@ -1,4 +1,4 @@
-//! `portcullis explain`.
+//! `portcullis explain`: shows how a request or a connection would be routed.
 
 use std::net::{IpAddr, SocketAddr};
 use std::path::PathBuf;
@@ -72,10 +72,19 @@ pub(crate) struct Explain {
     resolution: ResolutionOptions,
 }
 
+/// The positional arguments of `explain`.
+struct Positionals<'a> {
+    method: Option<&'a str>,
+    url: &'a str,
+    /// Further paths, which count like those of `--from`.
+    extra_paths: &'a [String],
+}
+
 impl Explain {
     pub(crate) fn run(&self) -> Result<Outcome, FatalError> {
-        let (method, url, extra_paths) = self.request()?;
-        let (mut query, mut settings) = (self.query(method, url)?, self.resolution.settings());
+        let Positionals { method, url, extra_paths } = self.positionals()?;
+        let mut query = self.query(method, url)?;
+        let mut settings = self.resolution.settings();
         if let Some(namespace) = &self.client {
             query = query.with_client(namespace);
             settings.mesh.get_or_insert_default();
@@ -83,21 +92,27 @@ impl Explain {
         if let Some(address) = self.client_address {
             query = query.with_client_address(address);
         }
+
         let paths: Vec<PathBuf> =
             self.from.iter().cloned().chain(extra_paths.iter().map(PathBuf::from)).collect();
-        match (self.access.names_cluster(), paths.is_empty(), self.admin) {
-            (true, false, _) => return Err(FatalError::usage("name either files or a cluster")),
-            (false, true, Some(admin)) => return self.of_running(admin, method, url),
-            (false, true, None) => {
-                return Err(FatalError::usage("the configuration is missing")
-                    .hint("add a PATH, --context NAME or --admin ADDR"));
-            }
-            _ => {}
+        let names_cluster = self.access.names_cluster();
+        let names_files = !paths.is_empty();
+        if names_cluster && names_files {
+            return Err(FatalError::usage("name either files or a cluster"));
         }
+        if !names_cluster && !names_files {
+            return match self.admin {
+                Some(admin) => self.ask_running_proxy(admin, method, url),
+                None => Err(FatalError::usage("the configuration is missing")
+                    .hint("add a PATH, --context NAME or --admin ADDR")),
+            };
+        }
+
         let mut offline = self.access.read_cluster_or(&paths, &self.loading, self.envoy, settings)?;
         if let Some(admin) = self.admin {
             offline.read_acme_states(admin)?;
         }
+
         let report = progress::show("Explaining", || query.explain(&offline, self.admin))?;
         match self.output {
             Output::Text => output::print(&report.text(Paint::stdout()))?,
@@ -106,6 +121,7 @@ impl Explain {
                     .map_err(|error| FatalError::new(format!("cannot write JSON: {error}")))?,
             )?,
         }
+
         if !self.granted.is_empty() && !report.uses_granted() {
             output::print_error(
                 "note: no protection of the request sets these headers, so --granted has no effect\n",
@@ -114,11 +130,21 @@ impl Explain {
         Ok(exit::report_rejected(offline))
     }
 
-    fn of_running(&self, admin: SocketAddr, method: Option<&str>, url: &str) -> Result<Outcome, FatalError> {
-        let has_place = self.port_offset > 0 || self.locality.node.is_some() || self.locality.zone.is_some();
+    /// Has the proxy at `admin` explain the request with the configuration that it serves, and prints its answer.
+    fn ask_running_proxy(
+        &self,
+        admin: SocketAddr,
+        method: Option<&str>,
+        url: &str,
+    ) -> Result<Outcome, FatalError> {
+        // The proxy has loaded and resolved its configuration already, so options for those steps cannot apply.
+        let sets_offset_or_locality =
+            self.port_offset > 0 || self.locality.node.is_some() || self.locality.zone.is_some();
         self.loading.forbid_without_files()?;
-        self.resolution.forbid_without_files(self.envoy || has_place)?;
-        let (headers, granted) = (self.headers.join("\n"), self.granted.join("\n"));
+        self.resolution.forbid_without_files(self.envoy || sets_offset_or_locality)?;
+
+        let headers = self.headers.join("\n");
+        let granted = self.granted.join("\n");
         let client_address = self.client_address.map(|address| address.to_string()).unwrap_or_default();
         let request = [
             ("method", method.unwrap_or_default()),
@@ -128,6 +154,7 @@ impl Explain {
             ("clientAddress", &client_address),
             ("client", self.client.as_deref().unwrap_or_default()),
         ];
+
         let fetch =
             |format| RunningView::Explain.fetch(admin, &[&request[..], &[("format", format)]].concat());
         match self.output {
@@ -137,7 +164,8 @@ impl Explain {
         Ok(Outcome::Clean)
     }
 
-    /// Builds the query from the command line.
+    /// Builds the query from the command line: for a connection if the URL is a `tls://`, `tcp://` or `udp://`
+    /// address, and otherwise for an HTTP request.
     fn query(&self, method: Option<&str>, url: &str) -> Result<Query, FatalError> {
         let locality = self.locality.locality();
         let query = match ConnectionQuery::parse(url) {
@@ -149,22 +177,27 @@ impl Explain {
                 .and_then(|parsed| parsed.granted(&self.granted))
                 .map(|parsed| Query::Request(parsed.with_port_offset(self.port_offset).at(locality))),
         };
+
         query.map_err(|error| {
             let failure = FatalError::usage(error.to_string());
-            match error.is_in_url() {
-                true => failure
-                    .hint("write explain [METHOD] URL, such as http://a.example/path or tls://a.example:443"),
-                false => failure,
+            if error.is_in_url() {
+                failure
+                    .hint("write explain [METHOD] URL, such as http://a.example/path or tls://a.example:443")
+            } else {
+                failure
             }
         })
     }
 
     /// Splits the positional arguments into the optional method, the URL, and further paths for `--from`.
-    fn request(&self) -> Result<(Option<&str>, &str, &[String]), FatalError> {
+    fn positionals(&self) -> Result<Positionals<'_>, FatalError> {
+        // A URL has at least one of these characters.
         let is_method = |word: &str| !word.contains(['/', ':', '.']);
         match self.request.as_slice() {
-            [method, url, extra_paths @ ..] if is_method(method) => Ok((Some(method), url, extra_paths)),
-            [url, extra_paths @ ..] => Ok((None, url, extra_paths)),
+            [method, url, extra_paths @ ..] if is_method(method) => {
+                Ok(Positionals { method: Some(method), url, extra_paths })
+            }
+            [url, extra_paths @ ..] => Ok(Positionals { method: None, url, extra_paths }),
             [] => Err(FatalError::usage("a URL is missing")),
         }
     }
@@ -184,7 +217,7 @@ mod tests {
 
     fn parsed(words: &[&str]) -> (Option<String>, String, Vec<String>) {
         let line = Line::try_parse_from([&["explain"], words].concat()).unwrap();
-        let (method, url, extra_paths) = line.explain.request().unwrap();
+        let Positionals { method, url, extra_paths } = line.explain.positionals().unwrap();
         (method.map(str::to_owned), url.to_owned(), extra_paths.to_vec())
     }
 

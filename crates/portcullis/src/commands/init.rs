@@ -99,10 +99,13 @@ impl Init {
 }
 
 impl NewSiteOptions {
+    /// Joins all `--to` options into one address, over whose endpoints requests are balanced.
     pub(super) fn backend(&self) -> Result<BackendAddress, FatalError> {
         BackendAddress::joined(&self.to).map_err(FatalError::usage)
     }
 
+    /// Describes the new site. A port that no option names is that of the other sites in `destination`, or else the
+    /// standard one.
     pub(super) fn to_site(
         &self,
         host: &SiteHost,
@@ -123,13 +126,16 @@ impl NewSiteOptions {
 }
 
 impl CertificateOptions {
+    /// Returns where the certificate comes from, or `None` if neither `--cert` nor `--acme` is given.
     pub(super) fn source(&self) -> Option<CertificateSource> {
-        match self.cert.clone().zip(self.key.clone()) {
-            Some((certificate, key)) => Some(CertificateSource::Files(PemFiles { certificate, key })),
-            None => self.acme.acme.then(|| self.acme_source()),
+        if let (Some(certificate), Some(key)) = (&self.cert, &self.key) {
+            let files = PemFiles { certificate: certificate.clone(), key: key.clone() };
+            return Some(CertificateSource::Files(files));
         }
+        self.acme.acme.then(|| self.acme_source())
     }
 
+    /// Returns ACME with the `--acme-*` options as the source, whether or not `--acme` itself is given.
     pub(super) fn acme_source(&self) -> CertificateSource {
         CertificateSource::Acme(AcmeSettings {
             directory: self.acme.acme_directory.clone(),

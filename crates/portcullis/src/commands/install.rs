@@ -21,15 +21,16 @@ pub(crate) struct Install {
 impl Install {
     pub(crate) fn run(&self) -> Result<Outcome, FatalError> {
         let target = self.directory.join("portcullis");
-        let failed =
-            |error: io::Error| FatalError::new(format!("cannot write {}: {error}", target.display()));
-        copy(&target).map_err(failed)?;
+        copy_executable(&target)
+            .map_err(|error| FatalError::new(format!("cannot write {}: {error}", target.display())))?;
         Ok(Outcome::Clean)
     }
 }
 
-/// Replaces the file by renaming, because a restarted container may find its earlier copy still running.
-fn copy(target: &Path) -> io::Result<()> {
+/// Copies the running executable to `target`.
+///
+/// An existing file is replaced by renaming, because a restarted container may find its earlier copy still running.
+fn copy_executable(target: &Path) -> io::Result<()> {
     let temporary = target.with_extension("new");
     fs::copy(std::env::current_exe()?, &temporary)?;
     fs::set_permissions(&temporary, Permissions::from_mode(0o755))?;

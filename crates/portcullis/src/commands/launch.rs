@@ -23,6 +23,7 @@ pub(crate) struct Launch {
 
 impl Launch {
     pub(crate) fn run(&self) -> Result<Outcome, FatalError> {
+        // The call replaces this process with the program, so it returns only if it fails.
         let error = host::exec_with_parent_death_signal(self.parent, &self.program, &self.arguments);
         Err(FatalError::new(format!("cannot run {}: {error}", Path::new(&self.program).display())))
     }

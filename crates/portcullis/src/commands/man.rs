@@ -1,4 +1,4 @@
-//! `portcullis man`.
+//! `portcullis man`: generates man pages from the help texts.
 
 use std::fs;
 use std::io;
@@ -30,20 +30,26 @@ impl Man {
     }
 }
 
+/// Writes a page for each visible subcommand, and one for `portcullis` itself.
 fn write_pages(directory: &Path) -> io::Result<()> {
     fs::create_dir_all(directory)?;
     let mut cli = Cli::command().disable_help_subcommand(true);
     cli.build();
-    let visible = cli.get_subcommands().filter(|command| !command.is_hide_set());
-    visible.chain([&cli]).try_for_each(|command| write_page(command, directory))
+
+    for command in cli.get_subcommands().filter(|command| !command.is_hide_set()) {
+        write_page(command, directory)?;
+    }
+    write_page(&cli, directory)
 }
 
 fn write_page(command: &Command, directory: &Path) -> io::Result<()> {
-    // The library would reflow the examples, under the heading "EXTRA".
+    // The text after the options is rendered separately, because the library would reflow its examples and put them
+    // under the heading "EXTRA".
     let man = clap_mangen::Man::new(command.clone().after_help(None))
         .source(concat!("portcullis ", env!("CARGO_PKG_VERSION")));
     let mut page = Vec::new();
     man.render(&mut page)?;
+
     let text = command.get_after_help().map(ToString::to_string).unwrap_or_default();
     notes_and_examples(&text).to_writer(&mut page)?;
     fs::write(directory.join(man.get_filename()), page)
@@ -53,12 +59,15 @@ fn write_page(command: &Command, directory: &Path) -> io::Result<()> {
 fn notes_and_examples(text: &str) -> Roff {
     let is_example = |paragraph: &&str| paragraph.lines().any(|line| line.starts_with(' '));
     let (examples, notes): (Vec<_>, Vec<_>) = text.split_terminator("\n\n").partition(is_example);
+
     let mut roff = Roff::new();
     if !notes.is_empty() {
         roff.control("SH", ["NOTES"]).text([roman(notes.join("\n\n"))]);
     }
     if !examples.is_empty() {
         let examples = roman(examples.join("\n\n").trim_start_matches("Examples:\n"));
+
+        // Between `.nf` and `.fi`, roff keeps the lines as they are.
         roff.control("SH", ["EXAMPLES"]).control("nf", []).text([examples]).control("fi", []);
     }
     roff

@@ -50,7 +50,9 @@ pub(crate) struct Proxy {
 impl Proxy {
     pub(crate) fn run(self) -> Result<Outcome, FatalError> {
         self.logs.start()?;
-        let options = ProxyOptions { upstreams: self.upstreams.scope(), ..self.data_plane.proxy(0)? };
+        let port_offset = 0;
+        let options =
+            ProxyOptions { upstreams: self.upstreams.scope(), ..self.data_plane.proxy(port_offset)? };
         let proxy = RemoteProxy {
             controller: self.controller,
             certificates: self.certificates,
@@ -59,6 +61,7 @@ impl Proxy {
             state_dir: self.state_dir,
             drain: self.data_plane.overrides().drain(None),
         };
+
         let mut run = ProxyRun::new(options);
         if let Some(socket) = self.mesh_agent {
             run = run.mesh_agent(socket);

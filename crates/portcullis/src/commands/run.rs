@@ -65,29 +65,34 @@ pub(crate) struct Run {
 
 impl Run {
     pub(crate) fn run(&self) -> Result<Outcome, FatalError> {
-        let level = self.logs.start()?;
+        let log_level = self.logs.start()?;
         let runtime = runtime()?;
         let _context = runtime.enter();
+
         let engine = match &self.envoy {
             Some(program) => {
                 EngineOptions::Envoy(program, Box::new(self.data_plane.envoy(self.port_offset)?))
             }
             None => EngineOptions::Native(Box::new(self.data_plane.proxy(self.port_offset)?)),
         };
+
         let manifests =
             progress::show_load(|| Manifests::open(&self.paths.loading.loader(), &self.paths.all()))?;
         let manifests = manifests.with_dns_program(self.acme_dns_program.clone());
         if manifests.diagnostics().iter().any(Diagnostic::is_error) {
             return Ok(reject(manifests.diagnostics()));
         }
-        let (gateway, print_banner) = (self.gateway(), |startup: &Startup| self.print_banner(startup));
+
+        let gateway = self.gateway();
+        let print_banner = |startup: &Startup| self.print_banner(startup);
         match engine {
             EngineOptions::Native(options) => {
-                level.set(manifests.native_log_level().as_deref());
+                log_level.set(manifests.native_log_level().as_deref());
                 runtime.block_on(gateway.run_native(manifests, *options, print_banner))?;
             }
             EngineOptions::Envoy(program, settings) => {
-                let (admin, access) = (self.data_plane.admin(), self.data_plane.admin_access());
+                let admin = self.data_plane.admin();
+                let access = self.data_plane.admin_access();
                 runtime.block_on(gateway.run_envoy(
                     manifests,
                     program,
@@ -117,7 +122,8 @@ impl Run {
         }
     }
 
-    /// Prints to standard output, unless a machine-readable access log goes there.
+    /// Prints the startup banner to standard output. If a machine-readable access log goes there, the banner goes to
+    /// standard error instead.
     fn print_banner(&self, startup: &Startup) -> Result<(), FatalError> {
         let is_native = self.envoy.is_none();
         if self.data_plane.logs_json_to_stdout() || logs_to_stdout(&startup.model) {
@@ -129,31 +135,44 @@ impl Run {
     }
 }
 
-/// The first directory of systemd's `StateDirectory=`, else that of the XDG Base Directory Specification.
+/// Returns the state directory for when `--state-dir` is not given: the first of systemd's `StateDirectory=`, or else
+/// `portcullis` in the state directory of the XDG Base Directory Specification. Relative paths are ignored.
 fn default_state_dir() -> Option<PathBuf> {
-    let variable = |name| env::var_os(name).map(PathBuf::from).filter(|path| path.is_absolute());
-    let of_systemd = variable("STATE_DIRECTORY").and_then(|list| env::split_paths(&list).next());
-    let of_user = variable("XDG_STATE_HOME").or_else(|| Some(variable("HOME")?.join(".local/state")));
-    of_systemd.or_else(|| Some(of_user?.join("portcullis")))
+    let absolute_path_in =
+        |variable| env::var_os(variable).map(PathBuf::from).filter(|path| path.is_absolute());
+
+    if let Some(list) = absolute_path_in("STATE_DIRECTORY")
+        && let Some(first) = env::split_paths(&list).next()
+    {
+        return Some(first);
+    }
+
+    let state_home = match absolute_path_in("XDG_STATE_HOME") {
+        Some(directory) => directory,
+        None => absolute_path_in("HOME")?.join(".local/state"),
+    };
+    Some(state_home.join("portcullis"))
 }
 
 /// The validated options of the chosen engine.
 enum EngineOptions<'a> {
     Native(Box<ProxyOptions>),
+    /// The path of Envoy's binary, and the settings of its configuration.
     Envoy(&'a Path, Box<Settings>),
 }
 
 /// Prints all errors and warnings, when the manifests prevent startup. Notes are only for `check`.
 fn reject(diagnostics: &[Diagnostic]) -> Outcome {
     let is_problem = |diagnostic: &&Diagnostic| diagnostic.severity() > Severity::Info;
-    let invalid: Vec<Diagnostic> = diagnostics.iter().filter(is_problem).cloned().collect();
+    let problems: Vec<Diagnostic> = diagnostics.iter().filter(is_problem).cloned().collect();
+
     // Write directly, so that a slow reader gets everything. No signal handler is installed yet, so SIGTERM still
     // ends the wait.
     logs::flush();
     output::print_error(&format!(
         "{}{}: nothing is served\n",
-        diagnostics_text(&invalid, Paint::stderr()),
-        tally(&invalid)
+        diagnostics_text(&problems, Paint::stderr()),
+        tally(&problems)
     ));
     Outcome::Errors
 }
@@ -166,10 +185,16 @@ impl FromStr for EchoAddress {
     type Err = String;
 
     fn from_str(text: &str) -> Result<Self, String> {
-        let address = text.parse().or_else(|_| text.parse().map(|ip: IpAddr| SocketAddr::new(ip, 0)));
-        address.map(Self).map_err(|_| {
-            "expected no value, or an address as in --echo=127.0.0.1:3000; put paths before --echo".to_owned()
-        })
+        if let Ok(address) = text.parse::<SocketAddr>() {
+            return Ok(Self(address));
+        }
+        if let Ok(ip) = text.parse::<IpAddr>() {
+            return Ok(Self(SocketAddr::new(ip, 0)));
+        }
+
+        // The value is optional, so a path that follows `--echo` is taken for it.
+        Err("expected no value, or an address as in --echo=127.0.0.1:3000; put paths before --echo"
+            .to_owned())
     }
 }
 

@@ -73,16 +73,19 @@ pub(super) enum Hash {
 impl Secret {
     pub(crate) fn run(&self) -> Result<Outcome, FatalError> {
         let namespace = self.namespace.as_deref();
-        let manifest = if let Some((certificate, key)) = self.cert.clone().zip(self.key.clone()) {
-            tls_secret(&self.name, namespace, &PemFiles { certificate, key })?
+        let manifest = if let (Some(certificate), Some(key)) = (&self.cert, &self.key) {
+            let files = PemFiles { certificate: certificate.clone(), key: key.clone() };
+            tls_secret(&self.name, namespace, &files)?
         } else {
             let credentials = self.credentials();
-            credential_secret(&self.name, namespace, &credentials, &self.values(&credentials)?)?
+            let values = self.read_values(&credentials)?;
+            credential_secret(&self.name, namespace, &credentials, &values)?
         };
         output::print_verbatim(&manifest)?;
         Ok(Outcome::Clean)
     }
 
+    /// Returns which kind of credentials the options ask for, if the Secret is not for a certificate.
     fn credentials(&self) -> Credentials {
         let hash = if self.hash == Some(Hash::Sha1) { PasswordHash::Sha1 } else { PasswordHash::Bcrypt };
         match &self.acme_key_id {
@@ -93,7 +96,9 @@ impl Secret {
         }
     }
 
-    fn values(&self, credentials: &Credentials) -> Result<Vec<String>, FatalError> {
+    /// Reads the passwords or keys: the lines of `--from-file` or of standard input, or on a terminal, the answers to
+    /// a prompt for each.
+    fn read_values(&self, credentials: &Credentials) -> Result<Vec<String>, FatalError> {
         let file = self.from_file.as_deref().filter(|path| *path != Path::new("-"));
         let values = match file {
             Some(path) => File::open(path).and_then(lines),
@@ -103,13 +108,17 @@ impl Secret {
             }
             None => lines(io::stdin()),
         };
+
         let source = file.map_or_else(|| "the input".to_owned(), |path| path.display().to_string());
         values
             .map_err(|error| FatalError::new(format!("cannot read {source}: {}", describe_io_error(&error))))
     }
 }
 
-/// A password is asked for twice, since nobody can read it from its hash.
+/// Asks on the terminal for the secret called `name`, without echoing it.
+///
+/// With `is_repeated` it asks twice, and fails if the answers differ. That is for passwords, where a typing error
+/// could not be seen in the hash.
 pub(super) fn prompt(name: &str, is_repeated: bool) -> io::Result<String> {
     let value = rpassword::prompt_password(format!("{}: ", escape::line(name)))?;
     if is_repeated && rpassword::prompt_password("Once more: ")? != value {
@@ -118,11 +127,15 @@ pub(super) fn prompt(name: &str, is_repeated: bool) -> io::Result<String> {
     Ok(value)
 }
 
+/// Reads the lines of a text of at most 1 MiB, without the empty lines at its end.
 pub(super) fn lines(input: impl Read) -> io::Result<Vec<String>> {
     let mut bytes = Vec::new();
-    if input.take(MAX_INPUT_BYTES + 1).read_to_end(&mut bytes)? as u64 > MAX_INPUT_BYTES {
+    // Reading one byte more than the limit shows whether the input exceeds it.
+    let length = input.take(MAX_INPUT_BYTES + 1).read_to_end(&mut bytes)?;
+    if length as u64 > MAX_INPUT_BYTES {
         return Err(io::Error::other("it is larger than 1 MiB"));
     }
+
     let text = decode_text(&bytes).ok_or_else(|| io::Error::other("it is not text"))?;
     Ok(text.trim_end_matches(['\r', '\n']).lines().map(str::to_owned).collect())
 }

@@ -1,4 +1,7 @@
 //! `portcullis site`: adds, changes and removes the sites of a folder.
+//!
+//! A site is a host name with the manifests that serve it. Each subcommand that changes something turns its options
+//! into a `Plan` of changes to the folder's files, and then previews or writes that plan.
 
 mod access;
 mod certificate;
@@ -188,6 +191,7 @@ struct TrustedProxies {
     dry_run: bool,
 }
 
+/// Whether a plan is only shown (`--dry-run`) or carried out.
 #[derive(Clone, Copy)]
 enum Mode {
     Preview,
@@ -195,10 +199,11 @@ enum Mode {
 }
 
 impl Mode {
-    fn of(dry_run: bool) -> Mode {
+    fn from_dry_run(dry_run: bool) -> Mode {
         if dry_run { Mode::Preview } else { Mode::Write }
     }
 
+    /// Previews or writes the plan, and returns the report to print.
     fn apply(self, plan: &Plan<'_>) -> Result<String, FatalError> {
         match self {
             Mode::Preview => Ok(plan.preview(Paint::stdout())),
@@ -209,6 +214,7 @@ impl Mode {
 
 /// What the options of `add` or `set` ask for.
 struct Wanted {
+    /// The site to add; `None` for `set`.
     new_site: Option<init::Site>,
     settings: Settings,
     edits: Vec<Edit>,
@@ -216,37 +222,43 @@ struct Wanted {
 
 impl Site {
     pub(crate) fn run(&self) -> Result<Outcome, FatalError> {
-        output::print(&match &self.action {
-            Action::Add(add) => self.change(&add.target, |secrets| add.read(&self.dir, secrets))?,
-            Action::Set(set) => self.change(&set.target, |secrets| set.read(secrets))?,
+        let report = match &self.action {
+            Action::Add(add) => self.add_or_set(&add.target, |secrets| add.read(&self.dir, secrets))?,
+            Action::Set(set) => self.add_or_set(&set.target, |secrets| set.read(secrets))?,
             Action::Unset(unset) => {
                 let Unset { target, settings } = &**unset;
                 let plan = Plan::unset(&self.dir, &target.host, &settings.to_edits(&target.host)?)?;
-                Mode::of(target.dry_run).apply(&plan)?
+                Mode::from_dry_run(target.dry_run).apply(&plan)?
             }
             Action::Remove(remove) => remove.run(&self.dir)?,
             Action::TrustedProxies(proxies) => {
-                Mode::of(proxies.dry_run).apply(&Plan::with_trusted_proxies(&self.dir, &proxies.networks)?)?
+                let plan = Plan::with_trusted_proxies(&self.dir, &proxies.networks)?;
+                Mode::from_dry_run(proxies.dry_run).apply(&plan)?
             }
             Action::List => site::list(&self.dir, Paint::stdout())?,
-        })?;
+        };
+
+        output::print(&report)?;
         Ok(Outcome::Clean)
     }
 
-    fn change(
+    /// Carries out `add` or `set`, and returns the report to print. `read` interprets the command's options, with the
+    /// secrets from the source that it is given.
+    fn add_or_set(
         &self,
         target: &Target,
         read: impl Fn(&mut SecretSource) -> Result<Wanted, FatalError>,
     ) -> Result<String, FatalError> {
-        // Nobody should type a secret for a command that then fails.
+        // Plan with placeholders first, because nobody should type a secret for a command that then fails.
         let mut placeholders = SecretSource::Placeholders { is_used: false };
         let trial = read(&mut placeholders)?;
         let plan = trial.plan(&self.dir, &target.host)?;
-        if target.dry_run || matches!(placeholders, SecretSource::Placeholders { is_used: false }) {
-            return Mode::of(target.dry_run).apply(&plan);
+        let needs_secrets = matches!(placeholders, SecretSource::Placeholders { is_used: true });
+        if target.dry_run || !needs_secrets {
+            return Mode::from_dry_run(target.dry_run).apply(&plan);
         }
 
-        let mut secrets = SecretSource::of_user()?;
+        let mut secrets = SecretSource::from_stdin()?;
         let wanted = read(&mut secrets)?;
         secrets.finish()?;
         Mode::Write.apply(&wanted.plan(&self.dir, &target.host)?)
@@ -264,11 +276,12 @@ impl Wanted {
 }
 
 impl Remove {
+    /// Removes the site, and returns the report to print. Objects that the user wrote are deleted only with `--yes`.
     fn run(&self, folder: &Path) -> Result<String, FatalError> {
         let plan = Plan::new(folder, Request::Remove(&self.target.host))?;
         let handwritten = plan.handwritten_removals().join(", ");
         if handwritten.is_empty() {
-            return Mode::of(self.target.dry_run).apply(&plan);
+            return Mode::from_dry_run(self.target.dry_run).apply(&plan);
         }
 
         if self.target.dry_run {
@@ -288,6 +301,7 @@ impl Remove {
 }
 
 impl Add {
+    /// Interprets the options of `site add`, taking the secrets that they need from `secrets`.
     fn read(&self, folder: &Path, secrets: &mut SecretSource) -> Result<Wanted, FatalError> {
         let backend = if self.settings.redirect_to.is_some() {
             PLACEHOLDER_APPLICATION.parse().map_err(FatalError::usage)?
@@ -296,6 +310,8 @@ impl Add {
         };
         let mut site =
             self.site.to_site(&self.target.host, &self.settings.alias, backend, &Destination::read(folder));
+
+        // The order matters for piped input: the secret for DNS is on the line before those of the settings.
         let certificate = self.certificate.to_edit(&self.site.certificate, secrets)?;
         let (settings, mut edits) = self.settings.read(Some(&mut site.backend), secrets)?;
         edits.push(Edit::Certificate(certificate));
@@ -304,15 +320,19 @@ impl Add {
 }
 
 impl Set {
+    /// Interprets the options of `site set`, taking the secrets that they need from `secrets`. Fails if they ask for
+    /// no change.
     fn read(&self, secrets: &mut SecretSource) -> Result<Wanted, FatalError> {
-        let mut to = if self.to.is_empty() {
+        let mut backend = if self.to.is_empty() {
             None
         } else {
             Some(BackendAddress::joined(&self.to).map_err(FatalError::usage)?)
         };
+
+        // The order matters for piped input: the secret for DNS is on the line before those of the settings.
         let certificate = self.certificate.to_edit(&self.common, secrets)?;
-        let (mut settings, mut edits) = self.settings.read(to.as_mut(), secrets)?;
-        if let Some(address) = to {
+        let (mut settings, mut edits) = self.settings.read(backend.as_mut(), secrets)?;
+        if let Some(address) = backend {
             settings.applications.insert(0, Application { path: SitePath::ROOT, address });
         }
         if certificate.source.is_some() || certificate.is_wildcard {

@@ -15,6 +15,7 @@ struct AllowList {
     networks: Vec<IpNet>,
 }
 
+/// Parses a value of `--allow`: `[PATH=]NETWORK,..`. Without a path, the list is for the whole site.
 fn allow_list(text: &str) -> Result<AllowList, String> {
     let (path, list) = match text.split_once('=') {
         Some((path, list)) => (path.parse()?, list),
@@ -57,11 +58,14 @@ impl AccessOptions {
         lists
     }
 
+    /// Returns the networks that may use the whole site; empty if no `--allow` is for the whole site.
     pub(super) fn site_allow_list(&self) -> Vec<IpNet> {
         self.allow_lists().remove(&SitePath::ROOT).unwrap_or_default()
     }
 
-    /// They must follow the edits that set a login.
+    /// Returns the edits for all options but the allow list of the whole site, for which see `site_allow_list`.
+    ///
+    /// These edits must be applied after those that set a login.
     pub(super) fn to_edits(&self) -> Vec<Edit> {
         let mut edits = Vec::new();
         if !self.oidc_allow.is_empty() {
@@ -99,10 +103,12 @@ pub(super) struct UnsetAccessOptions {
 }
 
 impl UnsetAccessOptions {
+    /// Whether the allow list of the whole site is to be removed. `to_edits` does not cover that list.
     pub(super) fn has_site_allow_list(&self) -> bool {
         self.allow.contains(&SitePath::ROOT)
     }
 
+    /// Returns the edits that remove the named settings. An edit with an empty list removes that list.
     pub(super) fn to_edits(&self) -> Vec<Edit> {
         let mut edits = Vec::new();
         if self.oidc_allow {

@@ -40,6 +40,8 @@ enum Provider {
 }
 
 impl SiteCertificateOptions {
+    /// Combines these options with the `common` ones that `init` has too. The edit has no source if no option names
+    /// one.
     pub(super) fn to_edit(
         &self,
         common: &CertificateOptions,
@@ -57,6 +59,9 @@ impl SiteCertificateOptions {
         Ok(edit)
     }
 
+    /// Returns the keys and values of the Secret for the DNS provider, taking the token or key from `secrets`.
+    ///
+    /// Fails if `--dns-server` or `--dns-key` does not fit the provider.
     fn credentials(
         &self,
         provider: Provider,
@@ -69,6 +74,8 @@ impl SiteCertificateOptions {
             }
             (Provider::Rfc2136, Some(server), Some(key)) => {
                 let (algorithm, name) = key.split_once(':').unwrap_or(("hmac-sha256", key));
+
+                // A second colon suggests `ALGORITHM:NAME:SECRET`, as `nsupdate -y` takes it.
                 if name.contains(':') {
                     return Err(
                         FatalError::usage("--dns-key takes no secret").hint("leave it out: it is asked for")

@@ -1,4 +1,4 @@
-//! The passwords and other secrets of one command.
+//! Where `portcullis site` gets the passwords and other secrets that its options need.
 
 use std::collections::VecDeque;
 use std::io::{self, IsTerminal};
@@ -11,33 +11,40 @@ use crate::commands::secret::{lines, prompt};
 /// Stands for each secret in a plan that is not written. It is valid base64, as a TSIG key must be.
 const PLACEHOLDER: &str = "placeholders";
 
+/// Where the secrets of one command come from.
 pub(super) enum SecretSource {
-    /// It records whether any was needed.
-    Placeholders {
-        is_used: bool,
-    },
+    /// Every secret is `PLACEHOLDER`, for a trial run. `is_used` records whether any secret was needed.
+    Placeholders { is_used: bool },
+    /// Each secret is asked for on the terminal.
     Terminal,
-    /// What is left of standard input.
+    /// Each secret is a line of standard input. These are the lines that are not yet taken.
     Lines(VecDeque<String>),
 }
 
 impl SecretSource {
-    pub(super) fn of_user() -> Result<SecretSource, FatalError> {
+    /// Returns the source of the real secrets: prompts if standard input is a terminal, and otherwise its lines.
+    pub(super) fn from_stdin() -> Result<SecretSource, FatalError> {
         if io::stdin().is_terminal() {
             return Ok(SecretSource::Terminal);
         }
-        Ok(SecretSource::Lines(lines(io::stdin()).map_err(|error| unreadable(&error))?.into()))
+        let input = lines(io::stdin()).map_err(|error| unreadable(&error))?;
+        Ok(SecretSource::Lines(input.into()))
     }
 
+    /// Takes the next secret, trimmed, and fails if it is empty or missing. `name` is for the prompt and the error.
     pub(super) fn next(&mut self, name: &str) -> Result<String, FatalError> {
         let value = match self {
             SecretSource::Placeholders { is_used } => {
                 *is_used = true;
                 PLACEHOLDER.to_owned()
             }
-            SecretSource::Terminal => prompt(name, false).map_err(|error| unreadable(&error))?,
+            SecretSource::Terminal => {
+                let is_repeated = false;
+                prompt(name, is_repeated).map_err(|error| unreadable(&error))?
+            }
             SecretSource::Lines(lines) => lines.pop_front().unwrap_or_default(),
         };
+
         if value.trim().is_empty() {
             return Err(FatalError::usage(format!("{name}: it is empty"))
                 .hint("type it when asked, or give it on a line of standard input"));
@@ -45,9 +52,12 @@ impl SecretSource {
         Ok(value.trim().to_owned())
     }
 
-    /// They take the rest of the input, which may be an htpasswd file.
+    /// Takes the passwords of `users`. From standard input it takes all remaining lines, because they may be an
+    /// htpasswd file.
     pub(super) fn passwords(&mut self, users: &[String]) -> Result<Vec<String>, FatalError> {
-        let ask = |user| prompt(&format!("Password for {user}"), true).map_err(|error| unreadable(&error));
+        let is_repeated = true;
+        let ask =
+            |user| prompt(&format!("Password for {user}"), is_repeated).map_err(|error| unreadable(&error));
         match self {
             SecretSource::Placeholders { .. } => users.iter().map(|user| self.next(user)).collect(),
             SecretSource::Terminal => users.iter().map(ask).collect(),
@@ -55,7 +65,8 @@ impl SecretSource {
         }
     }
 
-    /// Further lines mean that the input is something else, such as a whole key file.
+    /// Fails if lines of standard input are left over. They mean that the input is something else than expected, such
+    /// as a whole key file.
     pub(super) fn finish(self) -> Result<(), FatalError> {
         match self {
             SecretSource::Lines(lines) if !lines.is_empty() => {
