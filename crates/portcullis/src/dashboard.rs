@@ -6,7 +6,7 @@ use portcullis_controller::{PageRenderer, ProcessReader};
 use portcullis_dashboard::Dashboard;
 use portcullis_inspect::overview::Observer;
 
-/// The pages below `/ui/`, for `run` and `controller`.
+/// Returns the function that renders the pages below `/ui/`, for `run` and `controller`.
 pub(crate) fn pages(process: ProcessReader) -> Arc<PageRenderer> {
     let dashboard = Dashboard::new(Observer::new(process));
     Arc::new(move |path, query| dashboard.respond(path, query))

@@ -27,7 +27,9 @@ pub(crate) enum Outcome {
 const FAILURE: u8 = 1;
 /// The exit code for usage errors, the same as clap's.
 const USAGE: u8 = 2;
+/// The exit code for `Outcome::LostProtection`.
 const LOST_PROTECTION: u8 = 3;
+/// The exit code for `Outcome::SelectedChange`.
 const SELECTED_CHANGE: u8 = 4;
 
 /// Prints a fatal error to standard error, flushes the log and returns the exit code.
@@ -50,8 +52,8 @@ pub(crate) fn code(result: Result<Outcome, FatalError>) -> ExitCode {
     code
 }
 
-/// Prints the errors of objects that were rejected, and so are missing from the output. They go to standard error, which keeps
-/// standard output parseable.
+/// Prints the errors of objects that were rejected, and so are missing from the output. They go to standard error,
+/// which keeps standard output parseable. The outcome tells whether there were any.
 pub(crate) fn report_rejected(offline: Offline) -> Outcome {
     report_errors(offline.admission)
 }

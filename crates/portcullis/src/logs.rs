@@ -41,15 +41,16 @@ enum LogFormat {
 pub(crate) struct Level(Option<reload::Handle<EnvFilter, Registry>>);
 
 impl LogOptions {
-    /// Initializes logging. Call it once.
+    /// Initializes logging, and returns the handle with which the configuration may change the level. Call it once.
     pub(crate) fn start(&self) -> Result<Level, FatalError> {
         let directives_text = self.log.as_deref().unwrap_or("info");
         let filter = filter(directives_text).map_err(|error| {
             FatalError::usage(format!("--log {directives_text}: {error}"))
                 .hint("for example --log info,portcullis_proxy=debug")
         })?;
-        let (filter, level) = reload::Layer::new(filter);
+        let (filter, level_handle) = reload::Layer::new(filter);
         let log = Registry::default().with(filter);
+
         streams::start().map_err(|error| FatalError::new(format!("cannot start the log: {error}")))?;
         let lines = fmt::layer().with_target(false);
         match self.log_format {
@@ -61,7 +62,9 @@ impl LogOptions {
                 log.with(lines.with_writer(|| EventWriter::Json).json().flatten_event(true)).init();
             }
         }
-        Ok(Level(self.log.is_none().then_some(level)))
+
+        let is_level_fixed = self.log.is_some();
+        Ok(Level(if is_level_fixed { None } else { Some(level_handle) }))
     }
 
     /// Writes human-readable lines to standard error: verbatim, or as events if the log is JSON.
@@ -69,7 +72,9 @@ impl LogOptions {
         match self.log_format {
             LogFormat::Text => print_error(&text(Paint::stderr())),
             LogFormat::Json => {
-                text(Paint::PLAIN).lines().for_each(|line| tracing::info!("{}", line.trim_start()));
+                for line in text(Paint::PLAIN).lines() {
+                    tracing::info!("{}", line.trim_start());
+                }
             }
         }
     }
@@ -87,9 +92,12 @@ impl<'w> FormatFields<'w> for EscapedFields {
 }
 
 impl Level {
-    /// Sets the log level, if `level` is valid.
+    /// Sets the log level. Does nothing if `--log` was given, or if `level` is `None` or invalid.
     pub(crate) fn set(self, level: Option<&str>) {
-        if let (Some(handle), Some(Ok(filter))) = (self.0, level.map(filter)) {
+        if let Some(handle) = self.0
+            && let Some(level) = level
+            && let Ok(filter) = filter(level)
+        {
             let _ = handle.reload(filter); // fails only if the subscriber is gone
         }
     }
@@ -98,33 +106,36 @@ impl Level {
 /// Parses a filter in which a bare word must be a level. [`EnvFilter`] would also accept it as a target, so a
 /// misspelled level would silence the log.
 fn filter(text: &str) -> Result<EnvFilter, String> {
-    let words = text.split(',').map(str::trim);
-    if let Some(word) =
-        words.filter(|word| !word.contains('=')).find(|word| word.parse::<LevelFilter>().is_err())
-    {
+    let mut bare_words = text.split(',').map(str::trim).filter(|word| !word.contains('='));
+    if let Some(word) = bare_words.find(|word| word.parse::<LevelFilter>().is_err()) {
         return Err(format!("{word:?} is not one of off, error, warn, info, debug or trace"));
     }
-    // Of two directives for the same target the later one wins.
-    let directives: Vec<String> =
-        [QUIET_LIBRARIES.to_owned()].into_iter().chain(implied(text)).chain([text.to_owned()]).collect();
+
+    // Of two directives for the same target the later one wins, so the user's come last.
+    let mut directives = vec![QUIET_LIBRARIES.to_owned()];
+    directives.extend(implied_directives(text));
+    directives.push(text.to_owned());
     EnvFilter::try_new(directives.join(",")).map_err(|error| error.to_string())
 }
 
-/// Targets that also cover the crates they are built from. `portcullis` needs no entry: targets match by prefix.
+/// Log targets, each with the crates that it is built from. A directive for the target covers those crates too.
+///
+/// `portcullis` needs no entry, because targets match by prefix.
 const COMPONENTS: [(&str, &[&str]); 2] = [
     ("portcullis_proxy", &["portcullis_filters", "portcullis_telemetry", "portcullis_http_server"]),
     ("portcullis_xds", &["portcullis_ads", "portcullis_wire"]),
 ];
 
-/// The directives that a filter implies through [`COMPONENTS`].
-fn implied(filter: &str) -> impl Iterator<Item = String> {
-    filter.split(',').filter_map(|directive| directive.trim().split_once('=')).flat_map(|(target, level)| {
-        let crates = COMPONENTS
-            .iter()
-            .filter(move |(component, _)| *component == target)
-            .flat_map(|(_, crates)| *crates);
-        crates.map(move |name| format!("{name}={level}"))
-    })
+/// Returns the directives that a filter implies through [`COMPONENTS`]: for `COMPONENT=LEVEL`, the same level for each
+/// crate of the component.
+fn implied_directives(filter: &str) -> Vec<String> {
+    let mut directives = Vec::new();
+    for (target, level) in filter.split(',').filter_map(|directive| directive.trim().split_once('=')) {
+        if let Some((_, crates)) = COMPONENTS.iter().find(|(component, _)| *component == target) {
+            directives.extend(crates.iter().map(|name| format!("{name}={level}")));
+        }
+    }
+    directives
 }
 
 /// Silences library warnings that are redundant, or that a peer can trigger at will to flood the log. `notify`

@@ -61,8 +61,10 @@ impl Status {
         let paths = self.paths.all();
         let default = if std::io::stdout().is_terminal() { Format::Table } else { Format::Text };
         let format = self.output.unwrap_or(default);
-        if let Some(admin) = self.admin.filter(|_| paths.is_empty()) {
-            return self.of_running(admin, format);
+        if let Some(admin) = self.admin
+            && paths.is_empty()
+        {
+            return self.ask_running_process(admin, format);
         }
         let mut offline = self.access.read_cluster_or(
             &paths,
@@ -73,13 +75,16 @@ impl Status {
         if let Some(admin) = self.admin {
             offline.read_acme_states(admin)?;
         }
-        let lacks_ports = self.admin.is_some_and(|admin| !offline.read_unavailable_ports(admin));
+        let lacks_port_report = match self.admin {
+            Some(admin) => !offline.read_unavailable_ports(admin),
+            None => false,
+        };
         let items = conditions::snapshot(offline.resolver.resolved());
         let policies = EffectivePolicies::of(&offline.resolver.resolved().model);
-        let running = self
-            .admin
-            .map(|admin| progress::show(PROGRESS, || Overview::of_running(&offline, admin)))
-            .transpose()?;
+        let running = match self.admin {
+            Some(admin) => Some(progress::show(PROGRESS, || Overview::of_running(&offline, admin))?),
+            None => None,
+        };
         let statuses = StatusList::new(&items).policies(&policies);
         match format {
             Format::Table => {
@@ -93,7 +98,8 @@ impl Status {
             Format::Json => output::print_json(&statuses.json())?,
             Format::Yaml => output::print_yaml(&statuses.json())?,
         }
-        if lacks_ports {
+
+        if lacks_port_report {
             output::print_error(
                 "note: that process does not report its ports, so they are assumed to be bound\n",
             );
@@ -103,15 +109,18 @@ impl Status {
             print_io_failures(admin);
             print_traffic_problems(admin, format);
         }
-        if paths.is_empty() && offline.resolver.engine().mesh.is_some() {
+        let is_from_cluster = paths.is_empty();
+        if is_from_cluster && offline.resolver.engine().mesh.is_some() {
             self.print_mesh_nodes(format)?;
         }
         Ok(exit::report_rejected(offline))
     }
 
-    fn of_running(&self, admin: SocketAddr, format: Format) -> Result<Outcome, FatalError> {
+    /// Prints the statuses that the process at `admin` reports for the configuration that it serves.
+    fn ask_running_process(&self, admin: SocketAddr, format: Format) -> Result<Outcome, FatalError> {
         self.paths.loading.forbid_without_files()?;
         self.resolution.forbid_without_files(self.envoy)?;
+
         let fetch = |name| RunningView::Status.fetch(admin, &[("format", name)]);
         match format {
             Format::Table => output::print(fetch("table")?.as_str().unwrap_or_default())?,
@@ -119,6 +128,7 @@ impl Status {
             Format::Json => output::print_json(&fetch("json")?)?,
             Format::Yaml => output::print_yaml(&fetch("json")?)?,
         }
+
         if format != Format::Table {
             print_io_failures(admin);
         }
@@ -126,7 +136,8 @@ impl Status {
         Ok(Outcome::Clean)
     }
 
-    /// JSON and YAML are left to the statuses.
+    /// Prints the state of the mesh's proxies on the nodes. With JSON or YAML output it goes to standard error, so that
+    /// standard output stays parseable.
     fn print_mesh_nodes(&self, format: Format) -> Result<(), FatalError> {
         let text = progress::show("Asking the mesh's proxies", || mesh_nodes_text(&self.access.access()))?;
         match format {
@@ -137,25 +148,28 @@ impl Status {
     }
 }
 
-/// Says on standard error what a running process fails to read or write. One without a dashboard does not tell.
+/// Says on standard error what a running process fails to read or write. A process without a dashboard does not report
+/// this, so a failed request is ignored.
 fn print_io_failures(admin: SocketAddr) {
     if let Ok(failures) = RunningView::Status.fetch(admin, &[("format", RunningView::IO_FAILURES_FORMAT)]) {
         output::print_error(failures.as_str().unwrap_or_default());
     }
 }
 
-/// On standard error, unless the table has them.
+/// Prints the problems that a running process sees in its traffic to standard error. The table shows them already.
 fn print_traffic_problems(admin: SocketAddr, format: Format) {
     if format != Format::Table {
         output::print_error(&traffic_problems_text(admin, Paint::stderr()));
     }
 }
 
-/// Says on standard error what the output leaves out.
+/// Says on standard error what the output leaves out. `running` is the overview of the process at `--admin`, if that
+/// is given.
 fn print_notes(offline: &Offline, running: Option<&Overview>, format: Format) {
     if format != Format::Table {
         output::print_error(&diagnostics_text(&offline.warnings_without_conditions(), Paint::stderr()));
     }
+
     let Some(running) = running else {
         if offline.uses_acme() {
             output::print_error(
@@ -164,6 +178,7 @@ fn print_notes(offline: &Offline, running: Option<&Overview>, format: Format) {
         }
         return;
     };
+
     if offline.has_duplicates() {
         output::print_error(
             "note: of an object that is defined twice, this shows the first definition; that process keeps the one \

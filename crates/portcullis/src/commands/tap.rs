@@ -1,4 +1,4 @@
-//! `portcullis tap`.
+//! `portcullis tap`: shows the requests that a running proxy serves.
 
 use std::net::SocketAddr;
 use std::num::NonZeroU64;
@@ -14,6 +14,7 @@ use crate::exit::Outcome;
 use crate::options::{DEFAULT_ADMIN, values};
 use crate::output::{self, Output};
 
+/// The reason codes that `--unmatched` selects.
 const UNMATCHED_REASONS: &str = "no_rule,no_listener";
 
 /// Stream live requests from a running native proxy, with the decisions made about each
@@ -74,17 +75,18 @@ impl Tap {
             ("status", &self.status),
             ("reason", if self.unmatched { &unmatched } else { &self.reason }),
         ];
+        // A filter with several values is a repeated query parameter.
         let parameters =
             filters.into_iter().flat_map(|(name, values)| values.iter().map(move |value| (name, value)));
         if self.waiting {
             let limit = self.count.and_then(|count| usize::try_from(count.get()).ok()).unwrap_or(usize::MAX);
-            self.list(&WaitingRequests::read(self.admin, parameters, limit)?)
+            self.print_waiting(&WaitingRequests::read(self.admin, parameters, limit)?)
         } else {
             self.stream(TapClient::open(self.admin, parameters)?)
         }
     }
 
-    fn list(&self, requests: &WaitingRequests) -> Result<Outcome, FatalError> {
+    fn print_waiting(&self, requests: &WaitingRequests) -> Result<Outcome, FatalError> {
         let text =
             if self.output == Output::Text { requests.table(Paint::stdout()) } else { requests.json() };
         output::print_if_open(&text)?;
@@ -92,32 +94,41 @@ impl Tap {
         Ok(Outcome::Clean)
     }
 
+    /// Prints requests as they end, until `--count` is reached, standard output is closed, or the proxy ends the tap.
     fn stream(&self, mut tap: TapClient) -> Result<Outcome, FatalError> {
         output::print_error(&format!("Tapping {}. Press Ctrl-C to stop.\n", self.admin));
+
+        // Without a table, each request is printed as the JSON that the proxy sent.
         let mut table = (self.output == Output::Text).then(|| TapTable::new(Paint::stdout()));
-        let mut is_open = table.as_mut().map_or(Ok(true), |table| output::print_if_open(&table.heading()))?;
+        let mut is_open = match &mut table {
+            Some(table) => output::print_if_open(&table.heading())?,
+            None => true,
+        };
+
         let mut shown = 0;
         while is_open && self.count.is_none_or(|count| shown < count.get()) {
             match tap.next_event()? {
                 (TapEvent::Request(request), json) => {
-                    let line = table
-                        .as_mut()
-                        .map_or_else(|| escape::json(&json).into(), |table| table.row(&request));
+                    let line = match &mut table {
+                        Some(table) => table.row(&request),
+                        None => escape::json(&json).into(),
+                    };
                     is_open = output::print_if_open(&line)?;
                     shown += 1;
                 }
                 (TapEvent::Dropped { count }, _) => {
                     output::print_error(&format!("warning: output is too slow; lines dropped: {count}\n"));
                 }
-                (TapEvent::End { reason }, _) => return self.ended(&reason, shown),
+                (TapEvent::End { reason }, _) => return self.report_end(&reason, shown),
                 (TapEvent::Unknown, _) => {}
             }
         }
         Ok(Outcome::Clean)
     }
 
-    /// The proxy's end is a failure only if `--count` has not been reached.
-    fn ended(&self, reason: &str, shown: u64) -> Result<Outcome, FatalError> {
+    /// Reports that the proxy ended the tap after `shown` requests. That is a failure only with `--count`, which has
+    /// then not been reached.
+    fn report_end(&self, reason: &str, shown: u64) -> Result<Outcome, FatalError> {
         let message = format!("the proxy ended the tap ({})", escape::line(reason));
         if let Some(count) = self.count {
             return Err(FatalError::new(format!("{message} after {shown} of {count} requests")));

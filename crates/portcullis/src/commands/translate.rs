@@ -54,6 +54,7 @@ impl Translate {
             })?,
             Form::Xds => return self.print_xds(),
         };
+
         match self.output {
             Format::Yaml => output::print_yaml(&json)?,
             Format::Json => output::print_json(&json)?,
@@ -61,11 +62,12 @@ impl Translate {
         Ok(exit::report_rejected(offline))
     }
 
-    /// Streams the resources, which are many times larger than the manifests.
+    /// Prints the xDS resources piece by piece, because as one text they would be many times larger than the manifests.
     fn print_xds(&self) -> Result<Outcome, FatalError> {
         let (snapshot, admission) = progress::show_load(|| {
             translate::loaded_to_xds_snapshot(self.paths.load(), self.port_offset, self.resolution.settings())
         });
+
         let syntax = match self.output {
             Format::Yaml => Syntax::Yaml,
             Format::Json => Syntax::Json,

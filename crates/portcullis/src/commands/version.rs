@@ -1,4 +1,4 @@
-//! `portcullis version`.
+//! `portcullis version`: prints the versions of Portcullis and of the Gateway API that it implements.
 
 use clap::Args;
 use portcullis_controller::FatalError;

@@ -18,11 +18,14 @@ pub(super) fn start() -> io::Result<()> {
     Ok(())
 }
 
-/// Queues lines of text for standard output.
+/// Queues lines of text for standard output. The first call starts the writing thread, and fails if it cannot.
 pub(crate) fn print(text: &str) -> io::Result<()> {
     let stdout = match STDOUT.get() {
         Some(stdout) => stdout,
-        None => LogWriter::process_log(Destination::Stdout).map(|started| STDOUT.get_or_init(|| started))?,
+        None => {
+            let writer = LogWriter::process_log(Destination::Stdout)?;
+            STDOUT.get_or_init(|| writer)
+        }
     };
     stdout.write(Paint::stdout().sanitize(text).into_bytes());
     Ok(())
@@ -39,13 +42,16 @@ pub(crate) fn print_error(text: &str) {
 /// Waits for the queued lines to be written, for [`LogWriter::FLUSH_TIMEOUT`] at most.
 pub(crate) fn flush() {
     let deadline = Instant::now() + LogWriter::FLUSH_TIMEOUT;
-    [&STDOUT, &STDERR].into_iter().filter_map(OnceLock::get).for_each(|stream| stream.flush(deadline));
+    for stream in [STDOUT.get(), STDERR.get()].into_iter().flatten() {
+        stream.flush(deadline);
+    }
 }
 
-/// Receives log events, one per write.
+/// Queues formatted log events for standard error. Each write is one whole event.
 pub(super) enum EventWriter {
-    /// Its fields are escaped already.
+    /// Events are text whose fields are escaped already, and are passed on as they are.
     Text,
+    /// Events are JSON, in which unsafe characters are escaped here.
     Json,
 }
 

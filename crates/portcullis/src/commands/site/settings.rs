@@ -1,4 +1,5 @@
-//! The options of `portcullis site` that name settings.
+//! The options of `portcullis site add`, `set` and `unset` that name settings, and their conversion to `Settings` and
+//! `Edit`s.
 
 use std::fs::File;
 use std::path::{Path, PathBuf};
@@ -64,7 +65,7 @@ pub(super) struct SetOptions {
     strip_prefix: Option<Vec<SitePath>>,
     /// Use only the addresses that respond to this path with 200, or without a path, that accept connections; for each
     /// application of the site
-    #[arg(long, value_name = "PATH", num_args = 0..=1, value_parser = check_path)]
+    #[arg(long, value_name = "PATH", num_args = 0..=1, value_parser = health_check_path)]
     #[expect(clippy::option_option, reason = "clap's form of an optional value")]
     health_check: Option<Option<String>>,
     /// Verify the https addresses of this command with these PEM certificates (default: the system's CAs)
@@ -106,6 +107,7 @@ pub(super) struct SetOptions {
     policy: Option<PathBuf>,
 }
 
+/// Parses the value of `--password`. Its error is for users who take that value to be the password.
 fn password_path(text: &str) -> Result<SitePath, &'static str> {
     if !text.starts_with('/') {
         return Err(
@@ -115,21 +117,24 @@ fn password_path(text: &str) -> Result<SitePath, &'static str> {
     text.parse()
 }
 
-fn check_path(text: &str) -> Result<String, &'static str> {
+/// Parses the value of `--health-check`.
+fn health_check_path(text: &str) -> Result<String, &'static str> {
     if text.starts_with('/') { Ok(text.to_owned()) } else { Err("expected a path such as /healthz") }
 }
 
+/// Parses the value of `--header` into a name and a value. An empty value means that the header is removed.
 fn header(text: &str) -> Result<(String, String), &'static str> {
     const EXPECTED: &str = "expected a header such as 'X-Robots-Tag: none', or 'Server:' to remove one";
     let (name, value) = text.split_once(':').ok_or(EXPECTED)?;
-    let is_name =
+    let is_valid_name =
         !name.is_empty() && name.bytes().all(|byte| byte.is_ascii_alphanumeric() || b"-_".contains(&byte));
-    if !is_name || value.contains(char::is_control) {
+    if !is_valid_name || value.contains(char::is_control) {
         return Err(EXPECTED);
     }
     Ok((name.to_owned(), value.trim().to_owned()))
 }
 
+/// Reads a text file that an option names, with each line ending in `\n`.
 fn read_text(file: &Path) -> Result<String, FatalError> {
     match File::open(file).and_then(lines) {
         Ok(lines) => Ok(lines.join("\n") + "\n"),
@@ -141,61 +146,76 @@ fn read_text(file: &Path) -> Result<String, FatalError> {
 }
 
 impl SetOptions {
-    /// What the options ask for. `to` gets their TLS settings too.
+    /// Converts the options to settings and edits, taking the secrets that they need from `secrets`.
+    ///
+    /// `to` is the address of `--to`, if there is one. The `--backend-*` options are applied to it too.
     pub(super) fn read(
         &self,
         to: Option<&mut BackendAddress>,
         secrets: &mut SecretSource,
     ) -> Result<(Settings, Vec<Edit>), FatalError> {
+        // The order matters for piped input: the OIDC secret is on the line before the passwords.
         let mut edits = self.to_edits(secrets)?;
         let mut settings = self.to_settings(secrets)?;
 
         let mut forward_auth = self.forward_auth.clone();
-        let of_paths = settings.applications.iter_mut().map(|application| &mut application.address);
-        self.apply_tls(of_paths.chain(to).chain(forward_auth.as_mut().map(|auth| &mut auth.address)))?;
+        let path_addresses = settings.applications.iter_mut().map(|application| &mut application.address);
+        let auth_address = forward_auth.as_mut().map(|auth| &mut auth.address);
+        self.apply_tls(path_addresses.chain(to).chain(auth_address))?;
         if let Some(mut auth) = forward_auth {
             auth.identity_headers.clone_from(&self.auth_header);
             edits.push(Edit::ForwardAuth(Some(auth)));
         }
         edits.extend(self.access.to_edits());
-        // Last, so that the names get every route and policy that the other edits add.
+        // Aliases come last, so that they get every route and policy that the other edits add.
         edits.extend(self.alias.iter().cloned().map(Edit::Alias));
         Ok((settings, edits))
     }
 
+    /// Applies the `--backend-*` options to those of `addresses` that use TLS. Fails if such an option is given and
+    /// none does.
     fn apply_tls<'a>(
         &self,
         addresses: impl Iterator<Item = &'a mut BackendAddress>,
     ) -> Result<(), FatalError> {
-        let mut wanted =
-            self.backend_ca.as_deref().map(BackendTls::trusting).transpose()?.unwrap_or_default();
+        let mut wanted = match &self.backend_ca {
+            Some(file) => BackendTls::trusting(file)?,
+            None => BackendTls::default(),
+        };
         wanted.server_name.clone_from(&self.backend_sni);
         wanted.skips_verification = self.backend_insecure;
 
-        let mut with_tls = addresses.filter_map(BackendAddress::tls_mut).peekable();
-        if with_tls.peek().is_none() && wanted != BackendTls::default() {
+        let mut tls_settings = addresses.filter_map(BackendAddress::tls_mut).peekable();
+        if tls_settings.peek().is_none() && wanted != BackendTls::default() {
             return Err(FatalError::usage("the --backend options need an https address in the same command")
                 .hint("for example: --to https://10.0.0.5:8443 --backend-ca ca.pem"));
         }
-        with_tls.for_each(|tls| tls.clone_from(&wanted));
+
+        for tls in tls_settings {
+            tls.clone_from(&wanted);
+        }
         Ok(())
     }
 
+    /// Returns the edits for the options that `Settings` has no field for, except those that `read` appends itself.
     fn to_edits(&self, secrets: &mut SecretSource) -> Result<Vec<Edit>, FatalError> {
         let mut edits = Vec::new();
         if let Some(target) = &self.redirect_to {
             edits.push(Edit::Redirect(Some(target.clone())));
         }
-        if let Some((issuer, client_id)) = self.oidc.clone().zip(self.oidc_client_id.clone()) {
+
+        if let (Some(issuer), Some(client_id)) = (&self.oidc, &self.oidc_client_id) {
             let mut oidc = Oidc::default();
+            // The URL of the provider's discovery document is accepted in place of the issuer.
             oidc.issuer = issuer.trim_end_matches("/.well-known/openid-configuration").into();
-            oidc.client_id = client_id;
+            oidc.client_id.clone_from(client_id);
             oidc.client_secret = secrets.next("OIDC client secret")?;
             edits.push(Edit::Oidc(Some(oidc)));
         }
         if self.forward_password {
             edits.push(Edit::ForwardPassword(true));
         }
+
         match self.strip_prefix.as_deref() {
             Some([]) if self.path.is_empty() => {
                 return Err(FatalError::usage("--strip-prefix needs a path, or --path")
@@ -204,18 +224,24 @@ impl SetOptions {
             Some([]) => {
                 edits.extend(self.path.iter().map(|application| Edit::StripPrefix(application.path.clone())));
             }
-            paths => edits.extend(paths.into_iter().flatten().cloned().map(Edit::StripPrefix)),
+            Some(paths) => edits.extend(paths.iter().cloned().map(Edit::StripPrefix)),
+            None => {}
         }
-        edits.extend(self.health_check.clone().map(Edit::HealthCheck));
+        if let Some(path) = &self.health_check {
+            edits.push(Edit::HealthCheck(path.clone()));
+        }
+
         if self.security_headers {
             edits.push(Edit::SecurityHeaders(true));
         }
         edits.extend(self.header.iter().cloned().map(|(name, value)| Edit::Header(name, value)));
+
         if let Some(file) = &self.policy {
             edits.push(Edit::Policy(file.clone(), read_text(file)?));
         }
         if let Some(file) = &self.maintenance {
-            edits.push(Edit::Maintenance(file.as_deref().map(read_text).transpose()?));
+            let page = file.as_deref().map(read_text).transpose()?;
+            edits.push(Edit::Maintenance(page));
         }
         Ok(edits)
     }
@@ -234,6 +260,8 @@ impl SetOptions {
         })
     }
 
+    /// Combines `--password` and `--user`, each of which needs the other, with the users' passwords from `secrets`.
+    /// Returns `None` if neither is given.
     fn passwords(&self, secrets: &mut SecretSource) -> Result<Option<Passwords>, FatalError> {
         let hash = |hash| if hash == Hash::Sha1 { PasswordHash::Sha1 } else { PasswordHash::Bcrypt };
         match (self.password.first(), self.user.first()) {
@@ -355,12 +383,11 @@ impl UnsetOptions {
 
         edits.extend(self.alias.iter().cloned().map(Edit::NoAlias));
         edits.extend(self.strip_prefix.iter().cloned().map(Edit::KeepPrefix));
-        edits.extend(
-            self.header
-                .iter()
-                .filter_map(|text| text.split(':').next())
-                .map(|name| Edit::NoHeader(name.to_owned())),
-        );
+        for header in &self.header {
+            // The `NAME: VALUE` that was given to `site set` is accepted too.
+            let name = header.split_once(':').map_or(header.as_str(), |(name, _value)| name);
+            edits.push(Edit::NoHeader(name.to_owned()));
+        }
         if let Some(file) = &self.policy {
             edits.push(Edit::NoPolicy(file.clone(), read_text(file)?));
         }
