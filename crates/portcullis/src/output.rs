@@ -15,7 +15,8 @@ pub(crate) enum Output {
     Json,
 }
 
-/// Writes lines of text to standard output. Their renderer has to escape line breaks within values.
+/// Writes lines of text to standard output, with control characters escaped. A line break inside a value cannot be told
+/// from the end of a line here, so the code that renders the text has to escape it.
 pub(crate) fn print(text: &str) -> Result<(), FatalError> {
     print_verbatim(&Paint::stdout().sanitize(text))
 }
@@ -34,10 +35,9 @@ pub(crate) fn print_verbatim(text: &str) -> Result<(), FatalError> {
 pub(crate) fn print_if_open(text: &str) -> Result<bool, FatalError> {
     let mut stdout = std::io::stdout().lock();
     match stdout.write_all(text.as_bytes()).and_then(|()| stdout.flush()) {
-        Err(error) if error.kind() != ErrorKind::BrokenPipe => {
-            Err(FatalError::new(format!("cannot write to standard output: {error}")))
-        }
-        written => Ok(written.is_ok()),
+        Ok(()) => Ok(true),
+        Err(error) if error.kind() == ErrorKind::BrokenPipe => Ok(false),
+        Err(error) => Err(FatalError::new(format!("cannot write to standard output: {error}"))),
     }
 }
 

@@ -23,6 +23,7 @@ pub(crate) fn show_load<T>(work: impl FnOnce() -> T) -> T {
     show_with(|| describe(load.stage()), work)
 }
 
+/// The message for a stage of loading, or `None` if no line may be drawn.
 fn describe(stage: LoadStage) -> Option<String> {
     match stage {
         LoadStage::Listing => Some("Looking for manifests".to_owned()),
@@ -33,13 +34,17 @@ fn describe(stage: LoadStage) -> Option<String> {
     }
 }
 
+/// Runs `work` while another thread shows the current result of `message`. `None` hides the line.
 fn show_with<T>(message: impl Fn() -> Option<String> + Send, work: impl FnOnce() -> T) -> T {
     if !std::io::stderr().is_terminal() {
         return work();
     }
+
     thread::scope(|scope| {
+        // The sender is dropped when the work returns, which ends the drawing.
         let (_working, finished) = mpsc::channel();
-        // Without a thread, the work is done without progress.
+
+        // If the thread cannot be started, the work is done without a line of progress.
         let _ = thread::Builder::new().spawn_scoped(scope, move || draw(&finished, message));
         work()
     })
@@ -47,11 +52,16 @@ fn show_with<T>(message: impl Fn() -> Option<String> + Send, work: impl FnOnce()
 
 /// Redraws the line until the sender of `finished` is dropped, then erases it.
 fn draw(finished: &Receiver<()>, message: impl Fn() -> Option<String>) {
-    let (started, mut line) = (Instant::now(), None);
+    let started = Instant::now();
+    let mut line = None;
+
     while finished.recv_timeout(REDRAW_INTERVAL) == Err(RecvTimeoutError::Timeout) {
-        match message().filter(|_| started.elapsed() >= DELAY) {
-            Some(message) => line.get_or_insert_with(|| spinner(started)).set_message(message),
-            None => line = None,
+        match message() {
+            Some(message) if started.elapsed() >= DELAY => {
+                line.get_or_insert_with(|| spinner(started)).set_message(message);
+            }
+            // Dropping the line erases it.
+            _ => line = None,
         }
         if let Some(line) = &line {
             line.tick();

@@ -46,10 +46,12 @@ pub(crate) struct ControllerNames {
 }
 
 impl ControllerNames {
+    /// The names of `--controller-name`, whose classes are served in addition to the installation's own.
     pub(crate) fn shared(&self) -> Vec<Arc<str>> {
         self.controller_name.iter().map(ControllerName::shared).collect()
     }
 
+    /// What sets this installation apart from others in the cluster: its own controller name and its namespaces.
     pub(crate) fn installation(&self) -> Installation {
         let mut installation = Installation::default();
         installation.own_controller_name = self.own_controller_name.as_ref().map(ControllerName::shared);
@@ -65,7 +67,8 @@ impl ControllerNames {
         source
     }
 
-    /// Fails if the namespaces are limited although no cluster is read. `needed` is what would name one.
+    /// Fails if an option limits the namespaces. It is for callers that read no cluster; `needed` names the options
+    /// that would select one, for the message.
     pub(crate) fn forbid_namespaces(&self, needed: &str) -> Result<(), FatalError> {
         if self.namespaces.scope().is_limited() {
             return Err(FatalError::usage(format!(
@@ -110,11 +113,15 @@ impl AccessOptions {
         self.controller_names.installation()
     }
 
+    /// Whether `--kubeconfig` or `--context` was given.
     pub(crate) fn names_cluster(&self) -> bool {
         self.kubeconfig.is_some() || self.context.is_some()
     }
 
-    /// Reads the cluster if an option names one, and `paths` otherwise: for Envoy if `envoy` is set.
+    /// Reads and resolves the objects of the cluster if an option names one, and otherwise those in the files at
+    /// `paths`. `envoy` is whether `--envoy` was given.
+    ///
+    /// Fails if an option was given that applies only to the other source.
     pub(crate) fn read_cluster_or(
         &self,
         paths: &[PathBuf],
@@ -131,6 +138,7 @@ impl AccessOptions {
             self.controller_names.forbid_namespaces("--kubeconfig or --context")?;
             return Ok(progress::show_load(|| Offline::new(loading.loader().load(paths), envoy, options)));
         }
+
         loading.forbid_without_files()?;
         if envoy && !has_own_name {
             return Err(FatalError::usage(
@@ -138,6 +146,7 @@ impl AccessOptions {
             )
             .hint("the built-in controllerNames select the engine"));
         }
+
         let source = self.controller_names.source(&self.access(), envoy);
         progress::show("Reading the cluster", || Offline::read_source(&source, options))
     }

@@ -89,10 +89,13 @@ impl DataPlaneOptions {
         })
     }
 
-    /// The options of the native proxy. Those of the spool and of congestion control are installed for the process.
+    /// Returns the options of the native proxy.
+    ///
+    /// This also installs the options of the spool and of QUIC congestion control, which are global to the process.
     pub(crate) fn proxy(&self, port_offset: u16) -> Result<ProxyOptions, FatalError> {
         self.spool().install();
         self.quic_congestion_control.unwrap_or_default().install();
+
         Ok(ProxyOptions {
             workers: self.overrides().workers(None).unwrap_or_else(default_workers).clamp(1, MAX_WORKERS),
             port_offset,
@@ -118,22 +121,27 @@ impl DataPlaneOptions {
         spool
     }
 
+    /// Derives the key of session persistence from `--session-secret-file`; `None` if that option is not given.
     fn session_key(&self) -> Result<Option<SessionKey>, FatalError> {
         let Some(path) = &self.session_secret_file else { return Ok(None) };
         let failure = |problem: String| {
             FatalError::usage(format!("--session-secret-file {}: {problem}", path.display()))
         };
+
         let secret = std::fs::read(path).map_err(|error| failure(error.to_string()))?;
-        let too_short =
-            || failure(format!("the secret must have at least {} bytes", SessionKey::MIN_SECRET_BYTES));
-        SessionKey::derive(&secret).map(Some).ok_or_else(too_short)
+        match SessionKey::derive(&secret) {
+            Some(key) => Ok(Some(key)),
+            None => {
+                Err(failure(format!("the secret must have at least {} bytes", SessionKey::MIN_SECRET_BYTES)))
+            }
+        }
     }
 
     /// The xDS settings for Envoy.
     ///
     /// Fails if an option was given that only the native proxy supports, so that it is not silently ignored.
     pub(crate) fn envoy(&self, port_offset: u16) -> Result<Settings, FatalError> {
-        let native = [
+        let native_only = [
             ("--access-log", self.access_log.is_some()),
             ("--debug-header", self.debug_header.is_some()),
             ("--session-secret-file", self.session_secret_file.is_some()),
@@ -143,12 +151,13 @@ impl DataPlaneOptions {
             ("--limit", !self.limits.is_empty()),
             ("--trusted-proxies", !self.trusted_proxies.is_empty()),
         ];
-        if let Some((option, _)) = native.into_iter().find(|(_, given)| *given) {
+        if let Some((option, _)) = native_only.into_iter().find(|(_, given)| *given) {
             let failure = FatalError::usage(format!(
                 "{option} is only supported by the native data plane, not by Envoy"
             ));
             return Err(failure.hint(format!("remove {option}, or use the native data plane")));
         }
+
         Ok(Settings {
             port_offset,
             locality: self.locality(),
@@ -207,10 +216,19 @@ impl DataPlaneOptions {
     pub(crate) fn arguments(&self) -> Vec<String> {
         let mut arguments = Vec::new();
         let mut push = |name: &str, value: String| arguments.push(format!("{name}={value}"));
-        self.admin_allow_from.iter().for_each(|network| push("--admin-allow-from", network.to_string()));
-        self.admin_allow_host.iter().for_each(|name| push("--admin-allow-host", name.clone()));
-        self.trusted_proxies.iter().for_each(|network| push("--trusted-proxies", network.to_string()));
-        self.proxy_protocol.iter().for_each(|port| push("--proxy-protocol", port.to_string()));
+
+        for network in &self.admin_allow_from {
+            push("--admin-allow-from", network.to_string());
+        }
+        for name in &self.admin_allow_host {
+            push("--admin-allow-host", name.clone());
+        }
+        for network in &self.trusted_proxies {
+            push("--trusted-proxies", network.to_string());
+        }
+        for port in &self.proxy_protocol {
+            push("--proxy-protocol", port.to_string());
+        }
         if let Some(AccessLogOptions { format, path }) = &self.access_log {
             let format = match format {
                 AccessLogFormat::Text => "text",
@@ -222,6 +240,7 @@ impl DataPlaneOptions {
         if let Some(name) = &self.debug_header {
             push("--debug-header", name.as_str().to_owned());
         }
+
         if let Some(directory) = &self.spool_dir {
             push("--spool-dir", directory.display().to_string());
         }
@@ -231,15 +250,17 @@ impl DataPlaneOptions {
         if let Some(controller) = self.quic_congestion_control {
             push("--quic-congestion-control", controller.name().to_owned());
         }
-        self.limits.iter().for_each(|limit| push("--limit", limit.clone()));
+        for limit in &self.limits {
+            push("--limit", limit.clone());
+        }
         arguments
     }
 
+    /// The default limits, with each `--limit` applied.
     fn limits(&self) -> Result<Limits, FatalError> {
         let mut limits = Limits::default();
         for setting in &self.limits {
-            let parts = setting.split_once('=');
-            let (name, value) = parts.ok_or_else(|| {
+            let (name, value) = setting.split_once('=').ok_or_else(|| {
                 FatalError::usage(format!("--limit {setting}: expected NAME=VALUE"))
                     .hint("for example --limit head-timeout=5s")
             })?;
@@ -292,6 +313,7 @@ impl std::fmt::Display for Admin {
     }
 }
 
+/// Parses the value of `--access-log`: `text` or `json`, optionally followed by `=PATH`.
 fn access_log(text: &str) -> Result<AccessLogOptions, String> {
     const EXPECTED: &str = "expected text or json, and =PATH for a file";
     let (format, path) = match text.split_once('=') {

@@ -118,7 +118,7 @@ impl FleetOptions {
         self.envoy_image.is_some()
     }
 
-    /// These options with their defaults filled in.
+    /// These options with their defaults filled in. `proxy_args` are further arguments for the fleets' proxies.
     pub(crate) fn config(
         &self,
         engine: FleetEngine,
@@ -127,12 +127,12 @@ impl FleetOptions {
     ) -> FleetConfig {
         let listen = self.xds_listen.unwrap_or(DEFAULT_XDS_LISTEN);
         let ca_secret = self.xds_secret.clone().unwrap_or_else(|| NamespacedName::here("portcullis-xds"));
-        let service = || (format!("portcullis-xds.{}.svc", ca_secret.namespace), listen.port());
+        let default_address = || (format!("portcullis-xds.{}.svc", ca_secret.namespace), listen.port());
         FleetConfig {
             engine,
             upstreams,
             listen,
-            advertised: self.xds_address.clone().unwrap_or_else(service),
+            advertised: self.xds_address.clone().unwrap_or_else(default_address),
             ca_secret,
             ca_overlap: self.xds_ca_overlap.unwrap_or(DEFAULT_CA_OVERLAP),
             certificates: self.xds_certificates.clone(),

@@ -14,10 +14,13 @@ pub(crate) struct LoadingOptions {
 
 impl LoadingOptions {
     pub(crate) fn loader(&self) -> Loader {
-        self.namespace.as_ref().map_or_else(Loader::default, |name| Loader::in_namespace(name.as_str()))
+        match &self.namespace {
+            Some(namespace) => Loader::in_namespace(namespace.as_str()),
+            None => Loader::default(),
+        }
     }
 
-    /// Fails if an option was given, although no file is read.
+    /// Fails if `--namespace` was given. It is for callers that read no files, where the option would have no effect.
     pub(crate) fn forbid_without_files(&self) -> Result<(), FatalError> {
         if self.namespace.is_some() {
             return Err(FatalError::usage("--namespace needs files")

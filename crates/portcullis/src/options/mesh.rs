@@ -14,7 +14,7 @@ pub(crate) struct MeshFlags {
 }
 
 impl MeshFlags {
-    /// `None` if the mesh is off.
+    /// The options of the mesh, or `None` if the mesh is off.
     pub(crate) fn options(&self) -> Option<MeshOptions> {
         self.mesh.then_some(MeshOptions { requires_grants: self.mesh_require_grants })
     }

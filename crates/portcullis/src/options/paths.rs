@@ -20,6 +20,7 @@ pub(crate) struct PathOptions {
 }
 
 impl PathOptions {
+    /// The positional paths, followed by those of `--from`.
     pub(crate) fn all(&self) -> Vec<PathBuf> {
         [&self.paths[..], &self.from].concat()
     }
@@ -28,12 +29,15 @@ impl PathOptions {
         self.loading.loader().load(&self.all())
     }
 
-    /// For `mut_args` of a command that has `--render`.
+    /// Makes PATH optional if `--render` is given. Pass it to clap's `mut_args`, in a command that has that option.
     pub(crate) fn or_render(argument: Arg) -> Arg {
         if argument.get_id() == "paths" { argument.required_unless_present("render") } else { argument }
     }
 
-    /// For `mut_args` of a command that can read a cluster instead. With one of `others` it needs no path either.
+    /// Returns a function for clap's `mut_args`, in a command that can read a cluster instead of files.
+    ///
+    /// It makes paths conflict with the options that name a cluster. It also makes PATH optional if one of those is
+    /// given, or one of the arguments with the IDs in `others`.
     pub(crate) fn or_cluster(others: &'static [&'static str]) -> impl Fn(Arg) -> Arg {
         const CLUSTER: [&str; 2] = ["kubeconfig", "context"];
         move |argument| match argument.get_id().as_str() {

@@ -35,6 +35,7 @@ pub(crate) struct RateLimitServingOptions {
 const HEADING: &str = "Global rate limits";
 
 impl RateLimitOptions {
+    /// The service with its timeout and failure mode, or `None` without `--rate-limit-service`.
     pub(crate) fn service(&self) -> Option<RateLimitService> {
         let service = self.rate_limit_service.clone()?;
         let timeout = self.rate_limit_timeout.unwrap_or(service.timeout);
@@ -49,6 +50,7 @@ impl RateLimitServingOptions {
 }
 
 fn service(text: &str) -> Result<RateLimitService, String> {
+    // Only for its check of the form, which also rejects port 0.
     values::host_and_port(text)?;
     RateLimitService::at(text).ok_or_else(|| "expected HOST:PORT".to_owned())
 }

@@ -17,7 +17,8 @@ pub(crate) struct ResolutionOptions {
 }
 
 impl ResolutionOptions {
-    /// Fails if one was given, or `has_others`, although a running process resolves with its own.
+    /// Fails if one of these options was given. It is for callers that ask a running process, which resolves with its
+    /// own options. `has_others` is whether the command has been given further options of that kind.
     pub(crate) fn forbid_without_files(&self, has_others: bool) -> Result<(), FatalError> {
         if has_others || self.settings() != ServingOptions::default() {
             return Err(FatalError::usage(

@@ -19,6 +19,7 @@ pub(crate) struct UpstreamOptions {
 }
 
 impl UpstreamOptions {
+    /// The addresses that backends may have: those that are not blocked, and the exceptions of `--allow-backend`.
     pub(crate) fn scope(&self) -> UpstreamScope {
         let networks = self.allow_backend.iter().filter_map(|allowed| match allowed {
             AllowedBackend::Network(network) => Some(*network),
@@ -34,6 +35,7 @@ impl UpstreamOptions {
     }
 }
 
+/// One value of `--allow-backend`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum AllowedBackend {
     Network(IpNet),

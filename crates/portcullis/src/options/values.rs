@@ -5,17 +5,17 @@ use std::net::{IpAddr, SocketAddr};
 use ipnet::IpNet;
 pub(crate) use portcullis_controller::parse_duration as duration;
 
-/// A port.
+/// Parses a port, which cannot be 0.
 pub(crate) fn port(text: &str) -> Result<u16, String> {
     port_at_least(text, 1)
 }
 
-/// A port offset.
+/// Parses a port offset, which can be 0.
 pub(crate) fn port_offset(text: &str) -> Result<u16, String> {
     port_at_least(text, 0)
 }
 
-/// A number of bytes, such as `2Gi`.
+/// Parses a number of bytes, such as `2Gi`.
 pub(crate) fn size(text: &str) -> Result<u64, String> {
     portcullis_api::quantity::parse_bytes(text).ok_or_else(|| "expected a size such as 2Gi".to_owned())
 }
@@ -25,39 +25,49 @@ fn port_at_least(text: &str, min: u16) -> Result<u16, String> {
     number.ok_or_else(|| format!("expected a number from {min} to {}", u16::MAX))
 }
 
-/// A CIDR, or a single address.
+/// Parses a CIDR, or a single address.
 pub(crate) fn network(text: &str) -> Result<IpNet, String> {
     let network = text.parse().or_else(|_| text.parse::<IpAddr>().map(IpNet::from));
     network.map_err(|_| "expected a network such as 10.0.0.0/8, or an address".to_owned())
 }
 
-/// `HOST:PORT`.
+/// Parses `HOST:PORT`. An IPv6 address is returned without its brackets.
 pub(crate) fn host_and_port(text: &str) -> Result<(String, u16), String> {
-    let parts = text.rsplit_once(':').and_then(|(host, port)| Some((host, port.parse().ok()?)));
-    let host = |host: &str| host.trim_start_matches('[').trim_end_matches(']').to_owned();
-    match parts {
-        Some((name, port)) if !name.is_empty() && port > 0 => Ok((host(name), port)),
-        _ => Err("expected HOST:PORT".to_owned()),
+    if let Some((host, port)) = text.rsplit_once(':')
+        && let Ok(port) = port.parse::<u16>()
+        && !host.is_empty()
+        && port > 0
+    {
+        let host = host.trim_start_matches('[').trim_end_matches(']');
+        return Ok((host.to_owned(), port));
     }
+    Err("expected HOST:PORT".to_owned())
 }
 
-/// `HOST:PORT`, resolved. IPv4 comes first, since `localhost` usually means the default admin address.
+/// Parses `HOST:PORT` and resolves the host. An IPv4 address is preferred, since `localhost` usually means the default
+/// admin address.
 pub(crate) fn resolved_address(text: &str) -> Result<SocketAddr, String> {
     let (host, port) = host_and_port(text)?;
-    let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();
-    let addresses = runtime.and_then(|runtime| runtime.block_on(portcullis_dns::lookup_host(&host, port)));
-    let addresses = addresses.map_err(|error| error.to_string())?;
+
+    // Options are parsed before the command starts a runtime, so the lookup needs its own.
+    let runtime = tokio::runtime::Builder::new_current_thread()
+        .enable_all()
+        .build()
+        .map_err(|error| error.to_string())?;
+    let addresses =
+        runtime.block_on(portcullis_dns::lookup_host(&host, port)).map_err(|error| error.to_string())?;
     addresses.first().copied().ok_or_else(|| "the name has no address".to_owned())
 }
 
-/// A DNS name or an IPv4 address, without a trailing dot.
+/// Parses a DNS name or an IPv4 address, and removes a trailing dot.
 pub(crate) fn host_name(text: &str) -> Result<String, String> {
     let name = text.strip_suffix('.').unwrap_or(text);
     let is_valid =
         !name.is_empty() && name.bytes().all(|byte| byte.is_ascii_alphanumeric() || b"-._".contains(&byte));
-    is_valid
-        .then(|| name.to_owned())
-        .ok_or_else(|| "expected a host name, without a port or wildcard".to_owned())
+    if !is_valid {
+        return Err("expected a host name, without a port or wildcard".to_owned());
+    }
+    Ok(name.to_owned())
 }
 
 #[cfg(test)]
