@@ -86,6 +86,8 @@ impl Controller {
             controller_names: self.access.controller_names(),
         };
 
+        self.data_plane.install_global_options();
+
         let installation = self.access.installation();
         match self.mode {
             DataPlaneMode::Embedded => {

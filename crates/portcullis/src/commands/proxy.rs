@@ -50,6 +50,8 @@ pub(crate) struct Proxy {
 impl Proxy {
     pub(crate) fn run(self) -> Result<Outcome, FatalError> {
         self.logs.start()?;
+        self.data_plane.install_global_options();
+
         let port_offset = 0;
         let options =
             ProxyOptions { upstreams: self.upstreams.scope(), ..self.data_plane.proxy(port_offset)? };

@@ -73,7 +73,10 @@ impl Run {
             Some(program) => {
                 EngineOptions::Envoy(program, Box::new(self.data_plane.envoy(self.port_offset)?))
             }
-            None => EngineOptions::Native(Box::new(self.data_plane.proxy(self.port_offset)?)),
+            None => {
+                self.data_plane.install_global_options();
+                EngineOptions::Native(Box::new(self.data_plane.proxy(self.port_offset)?))
+            }
         };
 
         let manifests =

@@ -89,13 +89,15 @@ impl DataPlaneOptions {
         })
     }
 
-    /// Returns the options of the native proxy.
-    ///
-    /// This also installs the options of the spool and of QUIC congestion control, which are global to the process.
-    pub(crate) fn proxy(&self, port_offset: u16) -> Result<ProxyOptions, FatalError> {
+    /// Installs the options of the spool and of QUIC congestion control, which are global to the process. Call it
+    /// before a native proxy starts in this process.
+    pub(crate) fn install_global_options(&self) {
         self.spool().install();
         self.quic_congestion_control.unwrap_or_default().install();
+    }
 
+    /// Returns the options of the native proxy, except those of `install_global_options`.
+    pub(crate) fn proxy(&self, port_offset: u16) -> Result<ProxyOptions, FatalError> {
         Ok(ProxyOptions {
             workers: self.overrides().workers(None).unwrap_or_else(default_workers).clamp(1, MAX_WORKERS),
             port_offset,
