@@ -1,7 +1,7 @@
 //! The pods whose calls a proxy of the mesh intercepts.
 //!
-//! They are where that proxy accepts connections, so they are resources of the type for ports. Those are sent last, and so a
-//! pod is never enrolled ahead of its routes.
+//! The proxy accepts connections in these pods, so they are sent with the resource type of ports. Ports are sent last,
+//! so a pod is never enrolled before the proxy has its routes.
 
 use std::sync::Arc;
 
@@ -16,14 +16,14 @@ const PREFIX: &str = "pod:";
 /// A client of the mesh.
 #[derive(Clone, Debug, PartialEq, Eq, Deserialize, Serialize)]
 pub struct EnrolledPod {
-    /// Its namespace, which selects the consumer routes.
+    /// The pod's namespace, which selects the consumer routes.
     pub namespace: Arc<str>,
-    /// Its name.
+    /// The pod's name.
     pub name: Arc<str>,
 }
 
 impl EnrolledPod {
-    /// The type of its resource.
+    /// The resource type with which pods are sent.
     pub const KIND: ResourceType = ResourceType::NativePort;
 
     /// Encodes the pod with this UID.
@@ -32,7 +32,7 @@ impl EnrolledPod {
         cbor::resource(EnrolledPod::KIND, format!("{PREFIX}{uid}").into(), self, Vec::new())
     }
 
-    /// The UID in the name of a resource, if that is a pod's.
+    /// The UID in the name of a pod's resource. `None` if the name is that of an ordinary port.
     #[must_use]
     pub fn uid(resource_name: &str) -> Option<&str> {
         resource_name.strip_prefix(PREFIX)

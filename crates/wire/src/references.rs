@@ -31,7 +31,7 @@ impl AnyRoute {
         }
     }
 
-    /// The clusters that it uses, possibly with duplicates.
+    /// The clusters that the route uses, possibly with duplicates.
     pub(crate) fn clusters(&self) -> impl Iterator<Item = &ClusterKey> {
         let l4_clusters = self.as_l4().into_iter().flat_map(|route| route.clusters());
         self.rules().iter().flat_map(|rule| rule.clusters()).chain(l4_clusters)

@@ -40,7 +40,9 @@ pub struct NativeTranslator {
 impl Default for NativeTranslator {
     fn default() -> NativeTranslator {
         let mut snapshot = Snapshot::default();
-        ResourceType::NATIVE.into_iter().for_each(|kind| snapshot.replace(kind, Arc::default()));
+        for kind in ResourceType::NATIVE {
+            snapshot.replace(kind, Arc::default());
+        }
         NativeTranslator {
             model: Arc::default(),
             snapshot,
@@ -61,25 +63,32 @@ impl NativeTranslator {
         NativeTranslator::default()
     }
 
-    /// The resources of a model. They do not depend on earlier models.
+    /// Translates a model, and returns all its resources. The result does not depend on earlier models; only the cost
+    /// does.
     pub fn update(&mut self, model: &Arc<Model>) -> &Snapshot {
         let NativeTranslator { snapshot, ports, listeners, routes, upstreams, secrets, localities, .. } =
             self;
         upstreams.mark_changed(&self.model, model);
         self.model = Arc::clone(model);
-        let changes = ports.update(&model.ports, snapshot);
-        for ListenerUpdate { name, old, new } in listeners.update(changes, snapshot) {
-            let (old, new) = (old.as_deref(), new.as_deref());
+
+        let listener_changes = ports.update(&model.ports, snapshot);
+        for ListenerUpdate { name, old, new } in listeners.update(listener_changes, snapshot) {
+            let old = old.as_deref();
+            let new = new.as_deref();
             routes.replace_listener(&name, old, new);
             secrets.replace_listener(&name.id, old, new);
-            let [old, new] = [old, new].map(|listener| listener.into_iter().flat_map(listener_clusters));
-            upstreams.replace_uses(old, new);
+
+            let old_clusters = old.into_iter().flat_map(listener_clusters);
+            let new_clusters = new.into_iter().flat_map(listener_clusters);
+            upstreams.replace_uses(old_clusters, new_clusters);
         }
+
+        // Each step records what the later ones need: routes use clusters, and clusters use secrets.
         routes.update(upstreams, snapshot);
         upstreams.set_tls_defaults(listeners.tls_defaults());
-        let changes = upstreams.update(model, secrets, snapshot);
+        let upstream_changes = upstreams.update(model, secrets, snapshot);
         secrets.update(snapshot);
-        localities.update(&changes, upstreams, snapshot);
+        localities.update(&upstream_changes, upstreams, snapshot);
         &self.snapshot
     }
 
@@ -88,10 +97,11 @@ impl NativeTranslator {
         self.localities.set(localities, &self.upstreams, &self.snapshot);
     }
 
-    /// The resources of the last model for a proxy in one of those localities. `None` if they are the common ones.
+    /// The resources of the last model for a proxy in one of the localities given to `set_localities`. `None` if that
+    /// proxy gets the common resources, which `update` returns.
     ///
-    /// They differ in backends with topology hints, whose endpoints are selected for the proxy, and in the clusters of
-    /// backends with zone-aware routing, which tell the proxy where it runs.
+    /// A locality's resources differ in backends with topology hints, whose endpoints are selected for the proxy, and in
+    /// the clusters of backends with zone-aware routing, which tell the proxy where it runs.
     #[must_use]
     pub fn snapshot_in(&self, locality: &Locality) -> Option<Snapshot> {
         self.localities.snapshot_in(locality, &self.snapshot)

@@ -18,6 +18,7 @@ use serde::de::DeserializeOwned;
 use crate::body::ListenerBody;
 use crate::cbor;
 
+/// The response of a rule or listener that fails closed.
 pub(crate) fn failure() -> Failure {
     Failure {
         status: 500,
@@ -26,6 +27,7 @@ pub(crate) fn failure() -> Failure {
     }
 }
 
+/// A rule that responds 500 to the requests that it matches.
 pub(crate) fn failing_rule(id: RuleId, matches: Vec<Match>) -> Rule {
     Rule {
         id,
@@ -40,42 +42,65 @@ pub(crate) fn failing_rule(id: RuleId, matches: Vec<Match>) -> Rule {
 
 /// Decodes a rule. If it cannot be decoded and has a protection, or a filter that may be one, it becomes a 500 rule.
 pub(crate) fn decode_rule(body: &[u8]) -> Result<Arc<Rule>, String> {
-    cbor::read(body).or_else(|error| {
-        let Some(rule) = cbor::read(body).ok().as_ref().and_then(fail_closed_rule) else { return Err(error) };
-        let (route, index) = (&rule.id.route, rule.id.index);
-        tracing::warn!(%route, index, error, "cannot decode a rule with filters, so it responds 500; upgrade this proxy");
-        Ok(Arc::new(rule))
-    })
+    let error = match cbor::read(body) {
+        Ok(rule) => return Ok(rule),
+        Err(error) => error,
+    };
+
+    let Ok(untyped) = cbor::read::<Value>(body) else { return Err(error) };
+    let Some(rule) = fail_closed_rule(&untyped) else { return Err(error) };
+    let route = &rule.id.route;
+    let index = rule.id.index;
+    tracing::warn!(%route, index, error, "cannot decode a rule with filters, so it responds 500; upgrade this proxy");
+    Ok(Arc::new(rule))
 }
 
 /// Decodes a listener. If its filters cannot be decoded, it responds 500 to every request.
 pub(crate) fn decode_listener(body: &[u8]) -> Result<ListenerBody, String> {
-    cbor::read(body).or_else(|error| {
-        let Some(listener) = cbor::read(body).ok().and_then(fail_closed_listener) else { return Err(error) };
-        tracing::warn!(listener = %listener.id(), error, "cannot decode a listener's filters, so it responds 500; upgrade this proxy");
-        Ok(listener)
-    })
+    let error = match cbor::read(body) {
+        Ok(listener) => return Ok(listener),
+        Err(error) => error,
+    };
+
+    let Ok(untyped) = cbor::read::<Value>(body) else { return Err(error) };
+    let Some(listener) = fail_closed_listener(untyped) else { return Err(error) };
+    tracing::warn!(listener = %listener.id(), error, "cannot decode a listener's filters, so it responds 500; upgrade this proxy");
+    Ok(listener)
 }
 
-/// The 500 rule that replaces an undecodable one. `None` if that is known to be unprotected, or has no readable ID
-/// or matches.
+/// The 500 rule that replaces the undecodable `rule`. `None` if `rule` is known to be unprotected, or has no readable ID
+/// or no matches.
 fn fail_closed_rule(rule: &Value) -> Option<Rule> {
-    let forward = field(rule, "action").and_then(|action| field(action, "forward"));
-    let backends = forward.into_iter().flat_map(|forward| items(forward, "backends"));
-    let filters = backends.chain([rule]).flat_map(|owner| items(owner, "filters"));
-    let filters: Option<Vec<Filter>> = filters.map(decode).collect();
-    let closed =
-        failing_rule(decode(field(rule, "id")?)?, items(rule, "matches").iter().map(widened_match).collect());
-    let is_harmless = filters.is_some_and(|filters| {
-        let action = field(rule, "action")
-            .and_then(decode)
-            .unwrap_or(Action::Forward(Forward { backends: Vec::new() }));
-        !Rule { filters, action, ..closed.clone() }.is_protected()
-    });
-    (!is_harmless && !closed.matches.is_empty()).then_some(closed)
+    let id = decode(field(rule, "id")?)?;
+    let matches: Vec<Match> = items(rule, "matches").iter().map(widened_match).collect();
+    if matches.is_empty() {
+        return None;
+    }
+    let replacement = failing_rule(id, matches);
+
+    // A filter that cannot be decoded may be a protection.
+    let Some(filters) = decode_all_filters(rule) else { return Some(replacement) };
+    let action =
+        field(rule, "action").and_then(decode).unwrap_or(Action::Forward(Forward { backends: Vec::new() }));
+    let decodable_parts = Rule { filters, action, ..replacement.clone() };
+    decodable_parts.is_protected().then_some(replacement)
 }
 
-/// A match, without the conditions that cannot be decoded. It covers at least the same requests.
+/// Decodes the filters of a rule's backends, and then its own. `None` if one of them cannot be decoded.
+fn decode_all_filters(rule: &Value) -> Option<Vec<Filter>> {
+    let forward = field(rule, "action").and_then(|action| field(action, "forward"));
+    let backends = forward.map(|forward| items(forward, "backends")).unwrap_or_default();
+
+    let mut filters = Vec::new();
+    for owner in backends.iter().chain([rule]) {
+        for filter in items(owner, "filters") {
+            filters.push(decode(filter)?);
+        }
+    }
+    Some(filters)
+}
+
+/// Decodes a match, without the conditions that cannot be decoded. The result covers at least the same requests.
 fn widened_match(matched: &Value) -> Match {
     Match {
         path: field(matched, "path").and_then(decode).unwrap_or_else(|| PathMatch::Prefix("".into())),
@@ -86,13 +111,15 @@ fn widened_match(matched: &Value) -> Match {
     }
 }
 
+/// Decodes a listener with a 500 response in place of its filters. `None` if the rest cannot be decoded either.
 fn fail_closed_listener(mut listener: Value) -> Option<ListenerBody> {
     let (_, filters) = listener.as_map_mut()?.iter_mut().find(|(key, _)| key.as_text() == Some("filters"))?;
     *filters = Value::serialized(&ListenerFilters::Fail(failure())).ok()?;
     decode(&listener)
 }
 
-/// Goes through bytes, so that a part is read exactly as it would be within its resource.
+/// Decodes a part of a resource. It goes through bytes, so that the part is read exactly as it would be within its
+/// resource.
 fn decode<T: DeserializeOwned>(value: &Value) -> Option<T> {
     let mut bytes = Vec::new();
     ciborium::into_writer(value, &mut bytes).ok()?;
@@ -103,6 +130,7 @@ fn field<'v>(map: &'v Value, name: &str) -> Option<&'v Value> {
     map.as_map()?.iter().find(|(key, _)| key.as_text() == Some(name)).map(|(_, value)| value)
 }
 
+/// The items of the array in the field `name`; none if the field is missing or is no array.
 fn items<'v>(map: &'v Value, name: &str) -> &'v [Value] {
     field(map, name).and_then(Value::as_array).map_or(&[], Vec::as_slice)
 }

@@ -24,7 +24,11 @@ impl<K: Clone + Eq + Hash> UseCounts<K> {
     pub(crate) fn remove(&mut self, key: &K) -> bool {
         let Some(count) = self.0.get_mut(key) else { return false };
         *count -= 1;
-        *count == 0 && self.0.remove(key).is_some()
+        let was_last = *count == 0;
+        if was_last {
+            self.0.remove(key);
+        }
+        was_last
     }
 
     /// Whether no key has a user.

@@ -1,4 +1,4 @@
-//! On the controller: encodes listeners. One that is on several ports is one resource.
+//! On the controller: encodes listeners. A listener that is bound at several addresses is still one resource.
 
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::sync::Arc;
@@ -16,7 +16,7 @@ pub(super) struct ListenerName {
     pub(super) resource: Reference,
 }
 
-/// A listener that was added, changed or removed.
+/// A listener that was added (`old` is `None`), changed, or removed (`new` is `None`).
 pub(super) struct ListenerUpdate {
     pub(super) name: Arc<ListenerName>,
     pub(super) old: Option<Arc<Listener>>,
@@ -27,12 +27,13 @@ pub(super) struct ListenerUpdate {
 #[derive(Default)]
 pub(super) struct ListenerIndex {
     by_id: HashMap<ListenerId, IndexedListener>,
-    /// The listeners that have each distinct TLS default. Normally all have the same.
+    /// The listeners, grouped by their defaults for TLS to backends. Normally there is one group.
     by_tls_defaults: Vec<(Option<Arc<BackendTlsDefaults>>, BTreeSet<ListenerId>)>,
 }
 
 struct IndexedListener {
     name: Arc<ListenerName>,
+    /// The listener as it is at each address where it is bound.
     by_address: BTreeMap<BindAddress, Arc<Listener>>,
 }
 
@@ -42,19 +43,21 @@ impl IndexedListener {
         IndexedListener { name: Arc::new(name), by_address: BTreeMap::new() }
     }
 
-    /// The version that is encoded: that of its first address.
+    /// The version of the listener that is encoded: the one at its first address. `None` if it has no address left.
     fn current(&self) -> Option<Arc<Listener>> {
         self.by_address.values().next().cloned()
     }
 }
 
 impl ListenerIndex {
-    /// Applies the changes at each address, and updates the listeners' resources.
+    /// Applies the changes at each address, and updates the listeners' resources. Returns one update for each listener
+    /// that the changes touch.
     pub(super) fn update(
         &mut self,
         changes: Vec<(BindAddress, ListenerChange)>,
         snapshot: &mut Snapshot,
     ) -> Vec<ListenerUpdate> {
+        // A listener may change at several addresses. Its update goes from before the first change to after the last.
         let mut updates: BTreeMap<Arc<ListenerName>, ListenerUpdate> = BTreeMap::new();
         for (address, change) in changes {
             let Some(id) = change.id().cloned() else { continue };
@@ -64,12 +67,14 @@ impl ListenerIndex {
                 old: indexed.current(),
                 new: None,
             });
+
             match change.new {
                 Some(new) => indexed.by_address.insert(address, new),
                 None => indexed.by_address.remove(&address),
             };
             update.new = indexed.current();
         }
+
         for update in updates.values() {
             self.track_tls_defaults(update);
             let old_body = update.old.as_deref().map(ListenerBody::from_model);
@@ -82,6 +87,7 @@ impl ListenerIndex {
                 }
             }
         }
+
         updates.into_values().collect()
     }
 
@@ -90,20 +96,26 @@ impl ListenerIndex {
         self.by_tls_defaults.iter().map(|(defaults, _)| defaults.clone()).collect()
     }
 
+    /// Moves a listener to the group of its new TLS defaults, and keeps the groups sorted by their first listener.
     fn track_tls_defaults(&mut self, ListenerUpdate { name, old, new }: &ListenerUpdate) {
-        let [old, new] = [old, new].map(|listener| listener.as_ref().map(|listener| &listener.backend_tls));
-        if old == new {
+        let old_defaults = old.as_ref().map(|listener| &listener.backend_tls);
+        let new_defaults = new.as_ref().map(|listener| &listener.backend_tls);
+        if old_defaults == new_defaults {
             return;
         }
+
         let groups = &mut self.by_tls_defaults;
         groups.retain_mut(|(_, ids)| {
             ids.remove(&name.id);
             !ids.is_empty()
         });
-        if let Some(new) = new {
-            match groups.iter_mut().find(|(defaults, _)| defaults == new) {
-                Some((_, ids)) => drop(ids.insert(name.id.clone())),
-                None => groups.push((new.clone(), [name.id.clone()].into())),
+
+        if let Some(new_defaults) = new_defaults {
+            match groups.iter_mut().find(|(defaults, _)| defaults == new_defaults) {
+                Some((_, ids)) => {
+                    ids.insert(name.id.clone());
+                }
+                None => groups.push((new_defaults.clone(), [name.id.clone()].into())),
             }
         }
         groups.sort_by(|(_, one), (_, other)| one.first().cmp(&other.first()));

@@ -1,9 +1,13 @@
 //! The resources that differ between the proxies of one fleet, by the node and zone that each runs in.
 //!
-//! There are two mechanisms. For topology hints, the controller selects the endpoints itself, which works with proxies
-//! of every release. A zone-aware policy needs all endpoints in the proxy, so there the backend's clusters tell the proxy
-//! its locality instead. It then divides traffic among zones, or follows the hints in clusters without that policy.
+//! There are two mechanisms:
+//! - For topology hints, the controller selects the endpoints itself, which works with proxies of every release.
+//! - A zone-aware policy needs all endpoints in the proxy, so there the backend's clusters tell the proxy its locality
+//!   instead. The proxy then divides traffic among zones, or follows the hints in clusters without that policy.
+//!
+//! The "common" resources are those for a proxy without a locality.
 
+use std::collections::hash_map::Entry;
 use std::collections::{HashMap, HashSet};
 use std::mem;
 use std::sync::Arc;
@@ -29,50 +33,60 @@ pub(super) struct LocalityIndex {
 #[derive(Default)]
 struct SelectionCache(HashMap<EndpointsKey, HashMap<LocalityKey, Arc<Resource>>>);
 
+/// The resources for the proxies of one locality.
 struct LocalResources {
     locality: Arc<Locality>,
     clusters: Overlay,
     endpoints: Overlay,
 }
 
-/// The common resources of one type, with some replaced.
+/// The common resources of one type, with some replaced by versions for one locality.
 struct Overlay {
     kind: ResourceType,
+    /// The names of the resources that differ from the common ones.
     replaced: HashSet<Reference>,
     /// All resources of the type. `None` while none is replaced.
     resources: Option<Arc<ResourceMap>>,
 }
 
 impl LocalityIndex {
-    /// Keeps the resources of these localities, and builds those that are missing.
+    /// Sets the localities that have a proxy. It keeps the resources of known ones, builds those of new ones, and drops
+    /// the rest.
     pub(super) fn set<'l>(
         &mut self,
         localities: impl IntoIterator<Item = &'l Locality>,
         upstreams: &UpstreamIndex,
         common: &Snapshot,
     ) {
-        let (mut previous, mut all_keys) = (mem::take(&mut self.by_locality), None);
+        let mut previous = mem::take(&mut self.by_locality);
+
+        // Listing all keys is costly, so it is done only for the first new locality.
+        let mut all_keys = None;
         for locality in localities {
-            self.by_locality.entry(key_of(locality)).or_insert_with_key(|key| {
-                previous.remove(key).unwrap_or_else(|| {
-                    let mut local = LocalResources::new(locality);
-                    let all_keys = all_keys.get_or_insert_with(|| upstreams.keys());
-                    local.update(all_keys, upstreams, common, &mut self.selections);
-                    local
-                })
-            });
+            let Entry::Vacant(entry) = self.by_locality.entry(key_of(locality)) else { continue };
+            if let Some(local) = previous.remove(entry.key()) {
+                entry.insert(local);
+                continue;
+            }
+
+            let mut local = LocalResources::new(locality);
+            let all_keys = all_keys.get_or_insert_with(|| upstreams.keys());
+            local.update(all_keys, upstreams, common, &mut self.selections);
+            entry.insert(local);
         }
     }
 
-    /// Follows a change of the common snapshot.
+    /// Updates the resources of each locality, after the clusters and endpoints in `changes` have changed in `common`.
     pub(super) fn update(&mut self, changes: &UpstreamKeys, upstreams: &UpstreamIndex, common: &Snapshot) {
-        changes.endpoints.iter().for_each(|key| drop(self.selections.0.remove(key)));
+        for key in &changes.endpoints {
+            self.selections.0.remove(key);
+        }
         for local in self.by_locality.values_mut() {
             local.update(changes, upstreams, common, &mut self.selections);
         }
     }
 
-    /// `common` with a locality's own resources. `None` if it has none.
+    /// Returns `common` with a locality's own resources in place of the common ones. `None` if the locality has none.
     pub(super) fn snapshot_in(&self, locality: &Locality, common: &Snapshot) -> Option<Snapshot> {
         let local = self.by_locality.get(&key_of(locality))?;
         let mut snapshot = None;
@@ -99,6 +113,7 @@ impl LocalResources {
         }
     }
 
+    /// Derives this locality's versions of the clusters and endpoints in `changes`.
     fn update(
         &mut self,
         changes: &UpstreamKeys,
@@ -107,11 +122,12 @@ impl LocalResources {
         selections: &mut SelectionCache,
     ) {
         for key in &changes.clusters {
-            let located = upstreams.zone_aware_cluster(key).map(|body| {
+            let with_locality = upstreams.zone_aware_cluster(key).map(|body| {
                 encode_cluster(ClusterBody { proxy_locality: Some(Arc::clone(&self.locality)), ..body })
             });
-            self.clusters.set(|| key.to_string().into(), located, common);
+            self.clusters.set(|| key.to_string().into(), with_locality, common);
         }
+
         for key in &changes.endpoints {
             let selected =
                 upstreams.selectable_endpoints(key).and_then(|all| selections.get(all, &self.locality));
@@ -121,25 +137,36 @@ impl LocalResources {
 }
 
 impl Overlay {
-    /// Sets the resource with a name to `local`, or without one to the common resource, if that exists.
+    /// Sets the resource called `name` to its `local` version. Without one, the overlay follows the common resource,
+    /// including its absence.
+    ///
+    /// `name` is a function, so that no name is built in the usual case that nothing is replaced.
     fn set(&mut self, name: impl FnOnce() -> Reference, local: Option<Arc<Resource>>, common: &Snapshot) {
         if local.is_none() && self.resources.is_none() {
             return;
         }
+
         let name = name();
-        let shared = common.get(self.kind, &name);
-        let local = local.filter(|local| shared.is_some_and(|shared| shared.version != local.version));
-        match local {
-            Some(_) => self.replaced.insert(Arc::clone(&name)),
-            None => self.replaced.remove(&name),
+        let common_resource = common.get(self.kind, &name);
+
+        // A local version counts only if the common resource exists, and differs from it.
+        let replacement = match (local, common_resource) {
+            (Some(local), Some(common_resource)) if local.version != common_resource.version => Some(local),
+            _ => None,
         };
+        if replacement.is_some() {
+            self.replaced.insert(Arc::clone(&name));
+        } else {
+            self.replaced.remove(&name);
+        }
         if self.replaced.is_empty() {
             self.resources = None;
             return;
         }
+
         let resources =
             self.resources.get_or_insert_with(|| common.all(self.kind).cloned().unwrap_or_default());
-        match local.or_else(|| shared.cloned()) {
+        match replacement.or_else(|| common_resource.cloned()) {
             Some(resource) => Arc::make_mut(resources).insert(name, resource),
             None => Arc::make_mut(resources).remove(&name),
         }
@@ -147,15 +174,20 @@ impl Overlay {
 }
 
 impl SelectionCache {
-    /// The endpoints without the ready ones that a proxy in this locality would not select. `None` if no hints apply.
+    /// Returns the resource of a backend's endpoints, without the ready ones that a proxy in `locality` would not select.
+    /// `None` if no topology hints apply.
     fn get(&mut self, all: &Endpoints, locality: &Locality) -> Option<Arc<Resource>> {
         let selection = Selection::of(all, locality);
-        let selected_by = match selection {
+
+        // The key has only the part of the locality that decides, so that localities which agree in it share the entry.
+        let cache_key = match selection {
             Selection::SameNode => (None, locality.node.clone()),
             Selection::SameZone => (locality.zone.clone(), None),
             Selection::Ready | Selection::Draining => return None,
         };
-        let resource = self.0.entry(all.key.clone()).or_default().entry(selected_by).or_insert_with(|| {
+
+        let backend_selections = self.0.entry(all.key.clone()).or_default();
+        let resource = backend_selections.entry(cache_key).or_insert_with(|| {
             let is_kept = |endpoint: &&Endpoint| {
                 endpoint.state != EndpointState::Ready || selection.includes(endpoint, locality)
             };

@@ -30,7 +30,8 @@ impl PortIndex {
         let mut all_changes = Vec::new();
         for (address, removed) in self.0.extract_if(.., |address, _| !ports.contains_key(address)) {
             snapshot.remove(ResourceType::NativePort, &names::listener(&address));
-            all_changes.extend(Port::default().since(&removed.port).into_iter().map(|one| (address, one)));
+            let removals = Port::default().since(&removed.port);
+            all_changes.extend(removals.into_iter().map(|change| (address, change)));
         }
         for (address, port) in ports {
             let is_new = !self.0.contains_key(address);
@@ -38,6 +39,8 @@ impl PortIndex {
             if Arc::ptr_eq(&indexed.port, port) {
                 continue;
             }
+
+            // The resource only lists the listeners' names, so a change within a listener does not affect it.
             let changes = port.since(&indexed.port);
             if is_new || !indexed.has_order_of(port, &changes) {
                 let ids = port.listeners.iter().map(|listener| listener.id.clone());
@@ -52,13 +55,14 @@ impl PortIndex {
 }
 
 impl IndexedPort {
-    /// Whether a later version lists the same listeners in the same order.
+    /// Whether `later`, a later version of this port, lists the same listeners in the same order.
     ///
-    /// `changes` do not show listeners that only moved. So this applies them in place, and compares the result, which
-    /// skips the nodes that the lists share.
+    /// `changes` lead from this version to `later`, but do not show listeners that only moved. So this applies them in
+    /// place, and compares the result with `later`. That is cheap, because it skips the nodes that the lists share.
     fn has_order_of(&self, later: &Port, changes: &[ListenerChange]) -> bool {
         let mut listeners = self.port.listeners.clone();
         for change in changes {
+            // A removed or an added listener changes the list.
             let Some(new) = &change.new else { return false };
             let Some(position) = self.positions.get(&new.id) else { return false };
             listeners.replace(*position, Arc::clone(new));

@@ -1,7 +1,10 @@
 //! On the controller: encodes routes, and each of their rules.
 //!
 //! One route object may have several variants, because policies and blocked backends depend on the listener. Most have
-//! one, which all their listeners share.
+//! one, which all their listeners share. Each variant is a resource, and so is each of its rules.
+//!
+//! A listener "restricts peers" if it trusts the PROXY header only from some peers. Older proxies lack that restriction,
+//! so what has access control on such a listener is downgraded for them.
 
 use std::collections::{BTreeMap, BTreeSet, HashMap, HashSet};
 use std::mem;
@@ -27,11 +30,12 @@ pub(super) struct RouteIndex {
     restricting_peers: HashSet<ListenerId>,
 }
 
+/// One route object, such as an HTTPRoute, with all its variants.
 #[derive(Default)]
 struct RouteObject {
-    /// Its listeners in order, each with the route that it has.
+    /// The listeners that the object is attached to, sorted by ID, each with the route as that listener has it.
     attachments: Vec<(Arc<ListenerName>, AnyRoute)>,
-    /// What is encoded, in the order of each variant's first listener.
+    /// The variants that are encoded, in the order of each variant's first listener.
     variants: Vec<RouteVariant>,
 }
 
@@ -39,7 +43,7 @@ struct RouteObject {
 struct RouteVariant {
     route: AnyRoute,
     listeners: Vec<Reference>,
-    /// Whether one of them trusts the PROXY header only from some peers.
+    /// Whether one of the listeners trusts the PROXY header only from some peers.
     restricts_peers: bool,
 }
 
@@ -47,7 +51,7 @@ struct RouteVariant {
 #[derive(Clone, Copy, PartialEq)]
 struct RuleSource<'r> {
     rule: &'r Arc<Rule>,
-    /// Whether it has access control, on a listener that trusts the PROXY header only from some peers.
+    /// Whether the rule has access control, and is on a listener that trusts the PROXY header only from some peers.
     needs_restricted_peers: bool,
 }
 
@@ -66,9 +70,11 @@ impl RouteIndex {
         new: Option<&Listener>,
     ) {
         let versions = [old, new];
-        let http_routes = lists(versions, |listener| listener.routes.clone());
-        let grpc_routes = lists(versions, |listener| listener.grpc_routes.clone());
-        let l4_routes = lists(versions, |listener| listener.protocol.l4_routes().iter().cloned().collect());
+        let http_routes = route_lists(versions, |listener| listener.routes.clone());
+        let grpc_routes = route_lists(versions, |listener| listener.grpc_routes.clone());
+        let l4_routes =
+            route_lists(versions, |listener| listener.protocol.l4_routes().iter().cloned().collect());
+
         self.replace_routes(name, http_routes, AnyRoute::Http);
         self.replace_routes(name, grpc_routes, AnyRoute::Grpc);
         self.replace_routes(name, l4_routes, AnyRoute::L4);
@@ -77,40 +83,47 @@ impl RouteIndex {
 
     /// Marks a listener's routes as stale if it starts or stops restricting its peers.
     fn track_restriction(&mut self, id: &ListenerId, listener: Option<&Listener>) {
-        let has_changed =
-            if listener.is_some_and(|listener| proxy_protocol::restricts_peers(&listener.client)) {
-                self.restricting_peers.insert(id.clone())
-            } else {
-                self.restricting_peers.remove(id)
-            };
-        if has_changed {
-            let is_attached =
-                |object: &RouteObject| object.attachments.iter().any(|(name, _)| name.id == *id);
-            let attached = self.by_key.iter().filter(|(_, object)| is_attached(object));
-            self.stale.extend(attached.map(|(key, _)| key.clone()));
+        let restricts_peers =
+            listener.is_some_and(|listener| proxy_protocol::restricts_peers(&listener.client));
+        let has_changed = if restricts_peers {
+            self.restricting_peers.insert(id.clone())
+        } else {
+            self.restricting_peers.remove(id)
+        };
+        if !has_changed {
+            return;
+        }
+
+        for (key, object) in &self.by_key {
+            if object.attachments.iter().any(|(name, _)| name.id == *id) {
+                self.stale.insert(key.clone());
+            }
         }
     }
 
+    /// Records the change of a listener's routes of one kind from `old` to `new`. `any_route` wraps a route of that kind.
     fn replace_routes<T>(
         &mut self,
         listener: &Arc<ListenerName>,
         [old, new]: [SharedList<T>; 2],
         any_route: fn(Arc<T>) -> AnyRoute,
     ) {
-        let Difference { gone, new } = new.since(&old);
+        let Difference { gone, new: added } = new.since(&old);
         for route in gone.into_iter().map(any_route) {
             let (attachments, start) = self.attachments_from(route.key(), listener);
             if let Some(offset) = attachments.iter().skip(start).position(|(_, other)| *other == route) {
                 attachments.remove(start + offset);
             }
         }
-        for route in new.into_iter().map(any_route) {
+
+        for route in added.into_iter().map(any_route) {
             let (attachments, start) = self.attachments_from(route.key(), listener);
             attachments.insert(start, (Arc::clone(listener), route));
         }
     }
 
-    /// Marks an object as stale. Returns its attachments, and the index at which those of a listener start.
+    /// Marks the route object with this key as stale, because the caller changes it. Returns its attachments, and the
+    /// index at which those of `listener` start or belong.
     fn attachments_from(
         &mut self,
         key: RouteKey,
@@ -126,12 +139,15 @@ impl RouteIndex {
     pub(super) fn update(&mut self, upstreams: &mut UpstreamIndex, snapshot: &mut Snapshot) {
         for key in mem::take(&mut self.stale) {
             let Some(object) = self.by_key.get_mut(&key) else { continue };
-            let old =
-                mem::replace(&mut object.variants, variants(&object.attachments, &self.restricting_peers));
+            let new_variants = variants(&object.attachments, &self.restricting_peers);
+            let old = mem::replace(&mut object.variants, new_variants);
             let new = &object.variants;
             upstreams.replace_uses(clusters(&old), clusters(new));
+
+            // A variant is named by its position, so the old and the new one at each position are one resource.
             for number in 0..old.len().max(new.len()) {
-                let (name, versions) = (names::route(&key, number), [old.get(number), new.get(number)]);
+                let name = names::route(&key, number);
+                let versions = [old.get(number), new.get(number)];
                 update_rules(&name, versions, snapshot);
                 update_route(name, versions, snapshot);
             }
@@ -146,19 +162,25 @@ impl RouteVariant {
     fn body(&self) -> RouteBody {
         let listeners = self.listeners.clone();
         match &self.route {
-            AnyRoute::Http(route) => RouteBody::from_route(route, false, listeners),
-            AnyRoute::Grpc(route) => RouteBody::from_route(route, true, listeners),
+            AnyRoute::Http(route) | AnyRoute::Grpc(route) => {
+                let is_grpc = matches!(self.route, AnyRoute::Grpc(_));
+                RouteBody::from_route(route, is_grpc, listeners)
+            }
             AnyRoute::L4(route) => RouteBody::from_l4_route(route, listeners),
         }
     }
 }
 
-/// One list of routes in each version of a listener. It is empty where the listener does not exist.
-fn lists<T>(versions: [Option<&Listener>; 2], list: fn(&Listener) -> SharedList<T>) -> [SharedList<T>; 2] {
+/// Takes one list of routes from the old and from the new version of a listener. A list is empty where the listener
+/// does not exist.
+fn route_lists<T>(
+    versions: [Option<&Listener>; 2],
+    list: fn(&Listener) -> SharedList<T>,
+) -> [SharedList<T>; 2] {
     versions.map(|listener| listener.map(list).unwrap_or_default())
 }
 
-/// The distinct routes among an object's attachments.
+/// Groups an object's attachments into variants: one for each distinct route, with the listeners that have it.
 fn variants(
     attachments: &[(Arc<ListenerName>, AnyRoute)],
     restricting_peers: &HashSet<ListenerId>,
@@ -184,34 +206,47 @@ fn clusters(variants: &[RouteVariant]) -> impl Iterator<Item = &ClusterKey> {
     variants.iter().flat_map(|variant| variant.route.clusters())
 }
 
-/// Encodes the rules that differ between the old and the new version of a variant.
+/// Encodes the rules that differ between the old and the new version of a variant, and removes those that are gone.
+/// `route` is the name of the variant's resource.
 fn update_rules(route: &str, versions: [Option<&RouteVariant>; 2], snapshot: &mut Snapshot) {
-    let [mut old, new] = versions.map(|variant| {
-        let rules = variant.into_iter().flat_map(|variant| variant.route.rules());
-        let restricts_peers = variant.is_some_and(|variant| variant.restricts_peers);
-        let source = |rule| RuleSource::new(rule, restricts_peers);
-        rules.map(|rule| (rule.id.index, source(rule))).collect::<BTreeMap<_, _>>()
-    });
+    let [mut old, new] = versions.map(rule_sources);
     for (index, source) in new {
         if old.remove(&index) != Some(source) {
             snapshot.insert(ResourceType::NativeRule, encode_rule(route, source));
         }
     }
-    old.into_keys().for_each(|index| snapshot.remove(ResourceType::NativeRule, &names::rule(route, index)));
-}
 
-fn update_route(name: Reference, versions: [Option<&RouteVariant>; 2], snapshot: &mut Snapshot) {
-    match versions.map(|variant| variant.map(|variant| (variant.body(), variant.restricts_peers))) {
-        [old, new] if old == new => {}
-        [_, Some((body, restricts_peers))] => {
-            snapshot.insert(ResourceType::NativeRoute, encode_route(name, body, restricts_peers));
-        }
-        [_, None] => snapshot.remove(ResourceType::NativeRoute, &name),
+    for index in old.into_keys() {
+        snapshot.remove(ResourceType::NativeRule, &names::rule(route, index));
     }
 }
 
+/// The rules of a variant by their index; none if the variant does not exist.
+fn rule_sources(variant: Option<&RouteVariant>) -> BTreeMap<usize, RuleSource<'_>> {
+    let Some(variant) = variant else { return BTreeMap::new() };
+    let rules = variant.route.rules().iter();
+    rules.map(|rule| (rule.id.index, RuleSource::new(rule, variant.restricts_peers))).collect()
+}
+
+/// Encodes or removes the resource of a variant, unless its old and its new version would encode the same.
+fn update_route(name: Reference, versions: [Option<&RouteVariant>; 2], snapshot: &mut Snapshot) {
+    let [old, new] = versions.map(|variant| variant.map(|variant| (variant.body(), variant.restricts_peers)));
+    if old == new {
+        return;
+    }
+
+    match new {
+        Some((body, restricts_peers)) => {
+            snapshot.insert(ResourceType::NativeRoute, encode_route(name, body, restricts_peers));
+        }
+        None => snapshot.remove(ResourceType::NativeRoute, &name),
+    }
+}
+
+/// Encodes a route, with a downgrade for older proxies if it uses something that they may lack.
 fn encode_route(name: Reference, body: RouteBody, restricts_peers: bool) -> Arc<Resource> {
-    let (kind, origins) = (ResourceType::NativeRoute, vec![body.origin.clone()]);
+    let kind = ResourceType::NativeRoute;
+    let origins = vec![body.origin.clone()];
     if restricts_peers && body.authorized.is_some() {
         return cbor::resource_with_filters(
             kind,
@@ -221,6 +256,7 @@ fn encode_route(name: Reference, body: RouteBody, restricts_peers: bool) -> Arc<
             proxy_protocol::downgrade_route,
         );
     }
+
     if matches!(&body.carries, RouteTraffic::Connections(backends) if older_proxies::has_variants(backends)) {
         return cbor::resource_with_filters(
             kind,
@@ -230,13 +266,16 @@ fn encode_route(name: Reference, body: RouteBody, restricts_peers: bool) -> Arc<
             older_proxies::downgrade_route,
         );
     }
+
     cbor::resource(kind, name, &body, origins)
 }
 
+/// Encodes a rule of the route resource called `route`, with a downgrade for older proxies if it may need one.
 fn encode_rule(route: &str, source: RuleSource<'_>) -> Arc<Resource> {
     let RuleSource { rule, needs_restricted_peers } = source;
     let origins = vec![rule.id.route.clone()];
-    let (kind, name) = (ResourceType::NativeRule, names::rule(route, rule.id.index));
+    let kind = ResourceType::NativeRule;
+    let name = names::rule(route, rule.id.index);
     if needs_restricted_peers {
         return cbor::resource_with_filters(
             kind,
@@ -246,6 +285,7 @@ fn encode_rule(route: &str, source: RuleSource<'_>) -> Arc<Resource> {
             proxy_protocol::downgrade_rule,
         );
     }
+
     if !older_proxies::may_downgrade_rule(rule) {
         return cbor::resource(kind, name, rule, origins);
     }

@@ -20,8 +20,9 @@ pub(super) struct SecretIndex {
 
 #[derive(Default)]
 struct IndexedSecret {
-    /// What each user has under this name. If they differ, the last one's is sent.
+    /// The secret that each user has under this name. If they differ, that of the last user in sort order is sent.
     users: BTreeMap<Arc<SecretUser>, Secret>,
+    /// The secret that the snapshot has, so that an unchanged one is not encoded again.
     encoded: Option<Secret>,
 }
 
@@ -53,6 +54,7 @@ impl SecretIndex {
         if old == new {
             return;
         }
+
         let user = Arc::new(user);
         for secret in old {
             self.mark_stale(&secret).users.remove(&user);
@@ -62,6 +64,7 @@ impl SecretIndex {
         }
     }
 
+    /// Marks the name of a secret as stale, and returns its entry for the caller to change.
     fn mark_stale(&mut self, secret: &Secret) -> &mut IndexedSecret {
         let name = secret.name();
         self.stale.insert(Arc::clone(&name));
@@ -87,16 +90,23 @@ impl SecretIndex {
     }
 }
 
+/// The certificates that a listener presents to backends and clients, and the CA bundles that verify its clients.
 fn listener_secrets(listener: &Listener) -> Vec<Secret> {
-    let server = listener.protocol.tls();
-    let served = server.into_iter().flat_map(|server| server.all_certificates());
-    let certificates = listener.client_certificate.iter().chain(served).cloned().map(Secret::Certificate);
-    let clients = server
-        .into_iter()
-        .flat_map(|server| server.clients.iter().chain(server.host_validations().map(|(_, one)| one)));
-    certificates.chain(clients.flat_map(|clients| bundles(&clients.authorities))).collect()
+    let mut secrets: Vec<Secret> =
+        listener.client_certificate.iter().cloned().map(Secret::Certificate).collect();
+    let Some(server) = listener.protocol.tls() else { return secrets };
+
+    secrets.extend(server.all_certificates().cloned().map(Secret::Certificate));
+    if let Some(validation) = &server.clients {
+        secrets.extend(bundles(&validation.authorities));
+    }
+    for (_host, validation) in server.host_validations() {
+        secrets.extend(bundles(&validation.authorities));
+    }
+    secrets
 }
 
+/// The client certificate that a cluster presents, and the CA bundles that verify its endpoints.
 fn cluster_secrets(cluster: &Cluster) -> Vec<Secret> {
     let Some(tls) = &cluster.tls else { return Vec::new() };
     let mut secrets: Vec<Secret> = tls.identity.iter().cloned().map(Secret::Certificate).collect();

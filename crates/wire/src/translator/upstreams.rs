@@ -1,7 +1,7 @@
 //! On the controller: encodes the clusters that routes and listeners use, and their endpoints.
 //!
-//! A variant (a cluster with policy settings) is accompanied by the plain cluster without them, which proxies of older
-//! releases use.
+//! A variant is a cluster with policy settings. Each is accompanied by the plain cluster without those settings, which
+//! proxies of older releases use. A backend is what an `EndpointsKey` names; several clusters can share one.
 
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::mem;
@@ -22,20 +22,21 @@ pub(super) struct UpstreamIndex {
     uses: UseCounts<ClusterKey>,
     /// What is encoded: the used clusters that the model has, and their plain clusters.
     clusters: BTreeMap<ClusterKey, Arc<Cluster>>,
+    /// The endpoints that are encoded: those of the backends of `clusters`.
     endpoints: HashMap<EndpointsKey, Arc<Endpoints>>,
     /// How many of `clusters` each backend has.
     backends: UseCounts<EndpointsKey>,
-    /// How many of those have zone-aware routing.
+    /// How many of each backend's clusters have zone-aware routing.
     zone_aware: UseCounts<EndpointsKey>,
     /// The listeners' TLS defaults, which are applied to the bodies of TLS clusters.
     tls_defaults: ListenerDefaults,
-    /// Whether those have changed since the last update.
+    /// Whether `tls_defaults` have changed since the last update.
     has_new_tls_defaults: bool,
     /// What may have changed since the last update.
     stale: UpstreamKeys,
 }
 
-/// Some clusters and endpoints.
+/// The keys of some clusters and endpoints.
 #[derive(Default)]
 pub(super) struct UpstreamKeys {
     pub(super) clusters: BTreeSet<ClusterKey>,
@@ -48,6 +49,7 @@ impl UpstreamIndex {
         if self.uses.is_empty() {
             return; // so that a new fleet does not visit the backends of all others
         }
+
         let clusters = changed_keys(&old.clusters, &new.clusters);
         self.stale.clusters.extend(clusters.filter(|key| self.uses.contains(key)));
         let endpoints = changed_keys(&old.endpoints, &new.endpoints);
@@ -60,8 +62,18 @@ impl UpstreamIndex {
         old: impl Iterator<Item = &'k ClusterKey>,
         new: impl Iterator<Item = &'k ClusterKey>,
     ) {
-        self.stale.clusters.extend(new.filter(|key| self.uses.add(key)).cloned());
-        self.stale.clusters.extend(old.filter(|key| self.uses.remove(key)).cloned());
+        // A cluster is stale if it gains its first user or loses its last. New uses are counted first, so that a cluster
+        // that stays in use does neither.
+        for key in new {
+            if self.uses.add(key) {
+                self.stale.clusters.insert(key.clone());
+            }
+        }
+        for key in old {
+            if self.uses.remove(key) {
+                self.stale.clusters.insert(key.clone());
+            }
+        }
     }
 
     /// Sets the listeners' TLS defaults. If they differ, all TLS clusters are stale.
@@ -74,7 +86,7 @@ impl UpstreamIndex {
         }
     }
 
-    /// Updates the stale resources. Returns those that may have changed for a proxy in some locality.
+    /// Updates the stale resources. Returns the keys of all that may have changed for a proxy in some locality.
     pub(super) fn update(
         &mut self,
         model: &Model,
@@ -84,42 +96,58 @@ impl UpstreamIndex {
         let mut keys = mem::take(&mut self.stale.clusters);
         let plain_keys: Vec<ClusterKey> = keys.iter().filter_map(older_proxies::plain_key).collect();
         keys.extend(plain_keys);
+
+        // The backends that start or stop having zone-aware routing.
         let mut rezoned = BTreeSet::new();
-        // In reverse, because a plain cluster sorts before the variants that it may be derived from.
+
+        // Go in reverse, because a plain cluster sorts before the variants that it may be derived from.
         for key in keys.iter().rev() {
             let new = self.desired_cluster(key, model);
             let old = match &new {
                 Some(new) => self.clusters.insert(key.clone(), Arc::clone(new)),
                 None => self.clusters.remove(key),
             };
-            let (old, new) = (old.as_deref(), new.as_deref());
+            let old = old.as_deref();
+            let new = new.as_deref();
             self.update_cluster(key, old, new, snapshot);
             secrets.replace_cluster(key, old, new);
-            if track(&mut self.backends, &key.endpoints, old.is_some(), new.is_some()) {
+
+            if update_count(&mut self.backends, &key.endpoints, old.is_some(), new.is_some()) {
                 self.stale.endpoints.insert(key.endpoints.clone());
             }
-            let has_zones = |cluster: Option<&Cluster>| cluster.is_some_and(|one| one.policy.zones.is_some());
-            if track(&mut self.zone_aware, &key.endpoints, has_zones(old), has_zones(new)) {
+            let was_zone_aware = old.is_some_and(|cluster| cluster.policy.zones.is_some());
+            let is_zone_aware = new.is_some_and(|cluster| cluster.policy.zones.is_some());
+            if update_count(&mut self.zone_aware, &key.endpoints, was_zone_aware, is_zone_aware) {
                 rezoned.insert(key.endpoints.clone());
             }
         }
+
         let mut endpoints = mem::take(&mut self.stale.endpoints);
-        endpoints.iter().for_each(|key| self.update_endpoints(key, model, snapshot));
+        for key in &endpoints {
+            self.update_endpoints(key, model, snapshot);
+        }
+
+        // Zone-aware routing decides how all clusters and the endpoints of a backend are adapted to a locality.
         keys.extend(rezoned.iter().flat_map(|backend| self.clusters_of(backend)).cloned());
         endpoints.append(&mut rezoned);
         UpstreamKeys { clusters: keys, endpoints }
     }
 
-    /// The cluster to send. A plain one that is not used itself gets the TLS settings of its first variant.
+    /// The cluster to send under this key, or `None` if none is needed.
+    ///
+    /// A plain cluster that is not used itself is sent if it has a variant, with the TLS settings of the first one.
     fn desired_cluster(&self, key: &ClusterKey, model: &Model) -> Option<Arc<Cluster>> {
         if self.uses.contains(key) {
             return model.clusters.get(key).cloned();
         }
+
+        // If the key has variants, the first of them is the next cluster in sort order.
         let (_, next) = self.clusters.range(key..).find(|(other, _)| *other != key)?;
         let is_variant = older_proxies::plain_key(&next.key).as_ref() == Some(key);
         is_variant.then(|| Arc::new(Cluster::new(key.clone(), next.tls.clone())))
     }
 
+    /// Encodes or removes the resource of a cluster, unless the snapshot has its current body already.
     fn update_cluster(
         &self,
         key: &ClusterKey,
@@ -127,22 +155,30 @@ impl UpstreamIndex {
         new: Option<&Cluster>,
         snapshot: &mut Snapshot,
     ) {
-        let Some(new) = new else { return snapshot.remove(ResourceType::NativeCluster, &key.to_string()) };
+        let Some(new) = new else {
+            snapshot.remove(ResourceType::NativeCluster, &key.to_string());
+            return;
+        };
+
+        // `self.body(old)` uses the new TLS defaults, so it tells what was encoded only if those play no part.
         let body = self.body(new);
-        let is_current = !(self.has_new_tls_defaults && new.tls.is_some());
-        if !(is_current && old.is_some_and(|old| self.body(old) == body)) {
+        let gets_new_tls_defaults = self.has_new_tls_defaults && new.tls.is_some();
+        let is_unchanged = !gets_new_tls_defaults && old.is_some_and(|old| self.body(old) == body);
+        if !is_unchanged {
             snapshot.insert(ResourceType::NativeCluster, encode_cluster(body));
         }
     }
 
+    /// Encodes the endpoints of a backend if they have changed, or removes them if they are gone or no cluster uses them.
     fn update_endpoints(&mut self, key: &EndpointsKey, model: &Model, snapshot: &mut Snapshot) {
-        match model.endpoints.get(key).filter(|_| self.backends.contains(key)) {
-            Some(new) => {
-                if self.endpoints.insert(key.clone(), Arc::clone(new)).as_ref() != Some(new) {
+        match model.endpoints.get(key) {
+            Some(new) if self.backends.contains(key) => {
+                let old = self.endpoints.insert(key.clone(), Arc::clone(new));
+                if old.as_ref() != Some(new) {
                     snapshot.insert(ResourceType::NativeEndpoints, encode_endpoints(new));
                 }
             }
-            None => {
+            _ => {
                 self.endpoints.remove(key);
                 snapshot.remove(ResourceType::NativeEndpoints, &names::endpoints(key));
             }
@@ -153,26 +189,34 @@ impl UpstreamIndex {
         ClusterBody::from_model(cluster, &self.tls_defaults)
     }
 
+    /// The keys of the encoded clusters of a backend.
     fn clusters_of<'i>(&'i self, backend: &'i EndpointsKey) -> impl Iterator<Item = &'i ClusterKey> {
-        let first = ClusterKey::new(backend.clone(), UpstreamProtocol::Http1); // the least protocol
+        // Keys sort by backend first, and HTTP/1 is the first protocol, so none of the backend's comes before this one.
+        let first = ClusterKey::new(backend.clone(), UpstreamProtocol::Http1);
         self.clusters.range(first..).map(|(key, _)| key).take_while(move |key| key.endpoints == *backend)
     }
 
     /// All clusters and endpoints that are encoded.
     pub(super) fn keys(&self) -> UpstreamKeys {
-        let (clusters, endpoints) = (self.clusters.keys().cloned(), self.endpoints.keys().cloned());
-        UpstreamKeys { clusters: clusters.collect(), endpoints: endpoints.collect() }
+        UpstreamKeys {
+            clusters: self.clusters.keys().cloned().collect(),
+            endpoints: self.endpoints.keys().cloned().collect(),
+        }
     }
 
     /// The body of a cluster, if any cluster of its backend has zone-aware routing.
     pub(super) fn zone_aware_cluster(&self, key: &ClusterKey) -> Option<ClusterBody> {
-        let cluster = self.zone_aware.contains(&key.endpoints).then(|| self.clusters.get(key))??;
+        if !self.zone_aware.contains(&key.endpoints) {
+            return None;
+        }
+        let cluster = self.clusters.get(key)?;
         Some(self.body(cluster))
     }
 
     /// The endpoints of a backend, unless it has zone-aware routing, which needs all of them in the proxy.
     pub(super) fn selectable_endpoints(&self, key: &EndpointsKey) -> Option<&Arc<Endpoints>> {
-        self.endpoints.get(key).filter(|_| !self.zone_aware.contains(key))
+        let endpoints = self.endpoints.get(key)?;
+        if self.zone_aware.contains(key) { None } else { Some(endpoints) }
     }
 }
 
@@ -181,32 +225,48 @@ fn changed_keys<K: Clone + Ord, V>(
     old: &Arc<SharedMap<K, Arc<V>>>,
     new: &Arc<SharedMap<K, Arc<V>>>,
 ) -> impl Iterator<Item = K> {
-    let changed = (!Arc::ptr_eq(old, new)).then(|| [new.changed_since(old), old.changed_since(new)]);
-    changed.into_iter().flatten().flatten().map(|entry| entry.0.clone())
+    let differences = if Arc::ptr_eq(old, new) {
+        None
+    } else {
+        let added_or_changed = new.changed_since(old);
+        let removed_or_changed = old.changed_since(new);
+        Some(added_or_changed.into_iter().chain(removed_or_changed))
+    };
+    differences.into_iter().flatten().map(|entry| entry.0.clone())
 }
 
-/// Records whether a cluster counted and now counts for its backend. Returns whether it is the first or was the last.
-fn track(counts: &mut UseCounts<EndpointsKey>, backend: &EndpointsKey, before: bool, now: bool) -> bool {
-    match (before, now) {
+/// Updates a backend's count for one of its clusters, which was or is counted as the arguments say. Returns whether the
+/// count has left or reached zero.
+fn update_count(
+    counts: &mut UseCounts<EndpointsKey>,
+    backend: &EndpointsKey,
+    was_counted: bool,
+    is_counted: bool,
+) -> bool {
+    match (was_counted, is_counted) {
         (false, true) => counts.add(backend),
         (true, false) => counts.remove(backend),
         _ => false,
     }
 }
 
+/// Encodes a cluster, with a downgrade for older proxies if it may need one. A variant is sent only to proxies that can
+/// decode variants.
 pub(super) fn encode_cluster(body: ClusterBody) -> Arc<Resource> {
-    let policy = body.tls.as_ref().map(|tls| tls.origin.clone());
-    let origins = [body.key.endpoints.origin.clone()].into_iter().chain(policy).collect();
-    let (kind, name) = (ResourceType::NativeCluster, body.key.to_string().into());
+    let tls_policy = body.tls.as_ref().map(|tls| tls.origin.clone());
+    let origins = [body.key.endpoints.origin.clone()].into_iter().chain(tls_policy).collect();
+    let kind = ResourceType::NativeCluster;
+    let name = body.key.to_string().into();
     let is_variant = body.key.variant.is_some();
     let resource = if older_proxies::may_downgrade_cluster(&body) {
         cbor::resource_with_filters(kind, name, Arc::new(body), origins, older_proxies::downgrade_cluster)
     } else {
         cbor::resource(kind, name, &body, origins)
     };
-    match is_variant {
-        true => Arc::new(Arc::unwrap_or_clone(resource).sent_only_if(older_proxies::decodes_variants)),
-        false => resource,
+    if is_variant {
+        Arc::new(Arc::unwrap_or_clone(resource).sent_only_if(older_proxies::decodes_variants))
+    } else {
+        resource
     }
 }
 
