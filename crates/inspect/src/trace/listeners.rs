@@ -22,9 +22,9 @@ pub(super) struct PortTables {
     table: PortTable<()>,
     /// The TCP listener, which takes all connections.
     tcp_listener: Option<Arc<Listener>>,
-    /// The options of its plaintext HTTP connections.
+    /// The client options of the port's plaintext HTTP connections.
     pub(super) plaintext_options: Option<Arc<ClientOptions>>,
-    /// The shadowed matches of each listener, found at first use.
+    /// The matches of each listener that other matches keep from ever winning. They are computed at first use.
     shadows: BTreeMap<ListenerId, OnceLock<Vec<Shadowed>>>,
 }
 
@@ -47,12 +47,15 @@ impl PortTables {
     /// The TCP or TLS listener that takes the request's connection, if one does.
     pub(super) fn l4_listener(&self, query: &RequestQuery) -> Option<&Arc<Listener>> {
         use ListenerProtocol::{TlsPassthrough, TlsTerminate};
-        let by_server_name = || {
-            let listener = self.table.listener_for_sni(query.server_name())?.listener();
-            let is_l4 = matches!(listener.protocol, TlsPassthrough(_) | TlsTerminate(..));
-            (is_l4 && query.scheme == Scheme::Https).then_some(listener)
-        };
-        self.tcp_listener.as_ref().or_else(by_server_name)
+
+        if let Some(listener) = &self.tcp_listener {
+            return Some(listener);
+        }
+
+        // A TLS listener is selected by the SNI, which only an HTTPS request has.
+        let listener = self.table.listener_for_sni(query.server_name())?.listener();
+        let is_l4 = matches!(listener.protocol, TlsPassthrough(_) | TlsTerminate(..));
+        (is_l4 && query.scheme == Scheme::Https).then_some(listener)
     }
 
     /// The shadowed matches of one of the port's listeners.
@@ -60,20 +63,22 @@ impl PortTables {
         self.shadows.get(&listener.id).map_or(&[], |shadows| shadows.get_or_init(|| shadowed(listener)))
     }
 
-    /// Simulates the TLS handshake, if there is one, and returns the listener that the SNI selects.
+    /// Simulates the TLS handshake, records it in `explanation`, and returns the listener that the SNI selects. Returns
+    /// `None` for a plaintext request, and a rejection if the connection would be closed.
     pub(super) fn connect(
         &self,
         query: &RequestQuery,
         explanation: &mut Explanation,
     ) -> Result<Option<Arc<Listener>>, Rejection> {
         let serves_scheme = |scheme| self.table.hostnames(scheme).next().is_some();
-        let handshake = |message| Err(Rejection::closed(Reason::TlsHandshake, message));
+        let handshake_failure = |message| Err(Rejection::closed(Reason::TlsHandshake, message));
         match query.scheme {
             Scheme::Http if serves_scheme(Scheme::Http) => return Ok(None),
-            Scheme::Http => return handshake(format!("port {} only accepts TLS", query.port)),
+            Scheme::Http => return handshake_failure(format!("port {} only accepts TLS", query.port)),
             Scheme::Https if serves_scheme(Scheme::Https) || !serves_scheme(Scheme::Http) => {}
-            Scheme::Https => return handshake(format!("port {} does not accept TLS", query.port)),
+            Scheme::Https => return handshake_failure(format!("port {} does not accept TLS", query.port)),
         }
+
         let server_name = query.server_name();
         let tls = explanation.tls.insert(Tls {
             server_name: server_name.map(str::to_owned),
@@ -81,6 +86,7 @@ impl PortTables {
             certificate: None,
             acme_error: None,
         });
+
         let Some(table) = self.table.listener_for_sni(server_name) else {
             let message = match server_name {
                 Some(name) => format!("no listener matches the server name {name}: the connection is closed"),
@@ -90,6 +96,7 @@ impl PortTables {
             };
             return Err(Rejection::closed(Reason::UnknownServerName, message));
         };
+
         let listener = Arc::clone(table.listener());
         tls.listener = Some(ListenerView::new(&listener));
         tls.certificate = certificate(&listener, server_name);
@@ -100,8 +107,10 @@ impl PortTables {
         Ok(Some(listener))
     }
 
-    /// The listener that handles the request.
-    /// `connection` is the listener that the SNI selected; `None` for plaintext.
+    /// Selects the listener that handles the request by its `host`, and records the less specific ones that match too.
+    ///
+    /// `connection` is the listener that the SNI selected; `None` for plaintext. The request is rejected with 421 if its
+    /// host belongs on another connection, and with 404 if no listener matches it.
     pub(super) fn listener(
         &self,
         query: &RequestQuery,
@@ -118,37 +127,44 @@ impl PortTables {
                 lost: format!("{} is less specific than {winner}", other_listener.listener().hostname),
             })
             .collect();
-        let found = match connection {
+
+        let selected = match connection {
             Some(connection) => self.table.listener_on_connection(connection, host),
             None => Ok(self.table.listener_for_host(query.scheme, host)),
         };
-        let found = found.map_err(|misdirected| {
-            if let Some(best) = best {
-                explanation.set_listener(best.listener());
+        let selected = match selected {
+            Ok(selected) => selected,
+            Err(misdirected) => {
+                if let Some(best) = best {
+                    explanation.set_listener(best.listener());
+                }
+                return Err(Rejection::with(421, Reason::Misdirected, misdirected.to_string()));
             }
-            Rejection::with(421, Reason::Misdirected, misdirected.to_string())
-        })?;
-        found.ok_or_else(|| {
+        };
+        selected.ok_or_else(|| {
             let message = format!("no listener of port {} matches the host {host:?}", query.port);
             Rejection::with(404, Reason::NoListener, message)
         })
     }
 }
 
-/// Whether a socket bound to `bound` accepts connections to `target`.
+/// Whether a socket bound to `bound` accepts connections to `target`. A socket on `::` accepts IPv4 too.
 pub(super) fn binds(bound: IpAddr, target: IpAddr) -> bool {
     bound == target || (bound.is_unspecified() && (bound.is_ipv6() || target.is_ipv4()))
 }
 
-/// The first certificate with the closest name for the SNI. A client that does not support its key type would get
-/// another.
+/// Describes the certificate that a listener presents for an SNI, or `None` if it has none.
+///
+/// That is the listener's certificate for this very host, or else the first of those with the closest name. A client
+/// that does not support its key type would get another.
 pub(super) fn certificate(listener: &Listener, server_name: Option<&str>) -> Option<CertificateView> {
     let server = listener.protocol.tls()?;
     let rank = |certificate: &Certificate| certificate.rank_for(server_name?);
+    // Of several equally close certificates, `min_by_key` takes the first, and `max_by_key` would take the last.
     let closest = server.certificates.iter().min_by_key(|certificate| Reverse(rank(certificate)));
     let host = server_name.and_then(Hostname::new).map(HostPattern::Exact);
-    let of_host = host.and_then(|host| server.host_certificate(&host));
-    let chosen = of_host.or(closest)?;
+    let host_certificate = host.and_then(|host| server.host_certificate(&host));
+    let chosen = host_certificate.or(closest)?;
     let not_after = Timestamp::from_second(chosen.not_after()).unwrap_or(Timestamp::MAX);
     Some(CertificateView {
         object: Object::from_origin(chosen.origin()),

@@ -4,20 +4,24 @@ use portcullis_telemetry::{EndpointsReport, ReportedBackend};
 
 use super::explanation::{EndpointView, Object};
 
-/// Overlays the live state of each endpoint. Endpoints that the proxy does not report keep their resolved state.
+/// Copies the live state of each endpoint from a proxy's report to its view. Endpoints that the proxy does not report
+/// keep their resolved state.
+///
+/// Each of `backends` is the object and port that a reference names, with the views of its endpoints.
 pub(crate) fn overlay<'a>(
     report: &EndpointsReport,
     protocol: &str,
     backends: impl Iterator<Item = (&'a Object, Option<u16>, &'a mut [EndpointView])>,
 ) {
     for (object, port, endpoints) in backends {
-        let is_same_backend = |reported: &&ReportedBackend| {
-            matches_reference(reported, object, port) && reported.protocol == protocol
-        };
-        let Some(reported) = report.backends.iter().find(is_same_backend) else { continue };
+        let reported_backend = report
+            .backends
+            .iter()
+            .find(|reported| matches_reference(reported, object, port) && reported.protocol == protocol);
+        let Some(reported_backend) = reported_backend else { continue };
         for endpoint in endpoints {
             if let Some(reported) =
-                reported.endpoints.iter().find(|reported| reported.address == endpoint.address)
+                reported_backend.endpoints.iter().find(|reported| reported.address == endpoint.address)
             {
                 endpoint.used = reported.used;
                 endpoint.ejected_for_seconds = reported.ejected_for_seconds;
@@ -29,7 +33,8 @@ pub(crate) fn overlay<'a>(
     }
 }
 
-/// The report has no port for a `Backend`, even if the reference has one.
+/// Whether a reported backend is the one that a reference names. The report has no port for a `Backend`, even if the
+/// reference has one, so a missing port matches any.
 fn matches_reference(reported: &ReportedBackend, object: &Object, port: Option<u16>) -> bool {
     *reported.kind == *object.kind
         && *reported.namespace == *object.namespace

@@ -15,7 +15,7 @@ type RoutedRequest<'r> = Request<'r, [(HeaderName, HeaderValue)]>;
 #[derive(Clone, Copy)]
 pub(super) struct RuleMatch<'t> {
     pub(super) matched: Matched<'t, ()>,
-    /// It is a CORS preflight request, which the rule of the actual request responds to.
+    /// Whether the request is a CORS preflight, to which the rule of the actual request responds.
     pub(super) is_preflight: bool,
 }
 
@@ -25,16 +25,20 @@ impl<'t> RuleMatch<'t> {
     }
 }
 
-/// The path that the request goes on with, if an Ingress has it normalized.
+/// The normalized path that the request goes on with, if it matches the rule of an Ingress that normalizes it. `None`
+/// if the path stays as it is.
 pub(super) fn normalized_path(table: &ListenerTable<()>, query: &RequestQuery) -> Option<String> {
-    // Most paths need no second lookup.
+    // Normalizing changes few paths, and the others need no extra lookup.
     ingress_path(&query.path)?;
+
     let host = query.host().ok()?;
     let request = Request::new(&host, &query.path, query.query(), &query.method, &query.headers[..]);
     table.normalized_path(&request, table.lookup(&request)?.entry().rule())
 }
 
-/// `None` if no rule matches. `on_lookup` sees the request as it is looked up.
+/// Finds the rule that takes the request; `None` if no rule matches. `on_lookup` sees the request as it is looked up.
+///
+/// The request is rejected if its host or path is invalid, or if the rule refuses its path or method.
 pub(super) fn find<'t>(
     table: &'t ListenerTable<()>,
     query: &RequestQuery,
@@ -43,22 +47,29 @@ pub(super) fn find<'t>(
     let host = query.host()?;
     let path = query.canonical_path()?;
     let plain_request = || Request::new(&host, &path, query.query(), &query.method, &query.headers[..]);
+
     // A CORS preflight is matched as the actual request would be, if the resulting rule handles CORS.
     let preflight = Preflight::of(&query.method, &query.headers[..]).filter(|preflight| {
         table.lookup(&plain_request().announced(*preflight)).is_some_and(handles_preflight)
     });
-    let request = preflight.map_or_else(plain_request, |preflight| plain_request().announced(preflight));
+    let request = match preflight {
+        Some(preflight) => plain_request().announced(preflight),
+        None => plain_request(),
+    };
     on_lookup(&request);
     let Some(matched) = table.lookup(&request) else { return Ok(None) };
-    if preflight.is_none() {
-        table
-            .check_path(&request, matched.entry().rule())
-            .map_err(|why| Rejection::with(400, Reason::AmbiguousPath, why.to_string()))?;
+    if preflight.is_some() {
+        return Ok(Some(RuleMatch { matched, is_preflight: true }));
     }
-    if request.method == "TRACE" && preflight.is_none() && matched.entry().rule().refuses_trace() {
+
+    let rule = matched.entry().rule();
+    table
+        .check_path(&request, rule)
+        .map_err(|why| Rejection::with(400, Reason::AmbiguousPath, why.to_string()))?;
+    if request.method == "TRACE" && rule.refuses_trace() {
         return Err(Rejection::with(405, Reason::Unsupported, "an Ingress forwards no TRACE".to_owned()));
     }
-    Ok(Some(RuleMatch { matched, is_preflight: preflight.is_some() }))
+    Ok(Some(RuleMatch { matched, is_preflight: false }))
 }
 
 /// Whether a rule responds to CORS preflight requests itself.

@@ -1,6 +1,8 @@
 //! A call from a pod to a Service: whether the mesh intercepts it, and which group of routes serves it.
 //!
-//! From there on it is traced like any other, through a model that has only that group's listener.
+//! A frontend is a port of a Service in the mesh's model. It has a listener for the producer routes, which are in the
+//! Service's namespace, and one for the consumer routes of each client namespace that has any. Once the listener is
+//! chosen, the call is traced like any other request, through a model that has only that listener.
 
 use std::net::{IpAddr, Ipv6Addr};
 use std::sync::Arc;
@@ -38,14 +40,14 @@ pub struct MeshView {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "lowercase")]
 pub enum RouteGroup {
-    /// Those in the Service's namespace.
+    /// The routes in the Service's namespace.
     Producer,
-    /// Those in the client's namespace.
+    /// The routes in the client's namespace.
     Consumer,
 }
 
 impl MeshView {
-    /// The lines of its text form.
+    /// The lines that describe the call in text output.
     pub fn lines(&self) -> Vec<String> {
         let group = match self.group {
             None => "",
@@ -70,7 +72,7 @@ pub(crate) struct Mesh<'a> {
 /// A call to a Service that exists.
 struct Call<'a> {
     view: MeshView,
-    /// Or why the call is not intercepted.
+    /// The listener that serves the call, or the reason why the call is not intercepted.
     listener: Result<&'a Listener, String>,
 }
 
@@ -85,8 +87,12 @@ impl<'a> Mesh<'a> {
                 return explanation;
             }
         };
+
         match listener {
-            Err(reason) => (explanation.outcome, explanation.message) = (Outcome::Bypass, Some(reason)),
+            Err(reason) => {
+                explanation.outcome = Outcome::Bypass;
+                explanation.message = Some(reason);
+            }
             Ok(Listener { protocol: ListenerProtocol::Tcp(_), .. }) => {
                 let message =
                     format!("the port is routed as TCP: explain tcp://{}:{}", query.server, query.port);
@@ -113,49 +119,80 @@ impl<'a> Mesh<'a> {
         explanation
     }
 
+    /// Looks up the Service port that a pod in the namespace `client` calls, and decides which listener serves the call.
+    ///
+    /// The call is rejected if there is no such Service or port.
     fn call(self, client: &str, host: &str, port: u16, transport: Transport) -> Result<Call<'a>, Rejection> {
         let unknown = |message| Rejection::closed(Reason::NoListener, message);
         let (key, service) = self.service(client, host).ok_or_else(|| {
             unknown(format!("from namespace {client}, {host} is not the name or cluster IP of a Service"))
         })?;
-        let ports = service.spec.iter().flat_map(|spec| spec.ports.iter().flatten());
-        if !ports.into_iter().any(|declared| declared.port == i32::from(port)) {
+        let declared_ports = service.spec.as_ref().and_then(|spec| spec.ports.as_deref()).unwrap_or_default();
+        if !declared_ports.iter().any(|declared| declared.port == i32::from(port)) {
             return Err(unknown(format!("{key} has no port {port}")));
         }
+
         let service = Object {
             kind: key.kind.to_string(),
             namespace: key.namespace.to_string(),
             name: key.name.to_string(),
         };
-        let listeners = self.frontend(&service, port).map(|frontend| listeners_for(frontend, client));
-        let (serving, replaced) = listeners.unwrap_or_default();
-        let listener = match serving {
-            _ if transport == Transport::Udp => Err("the mesh does not intercept UDP".to_owned()),
-            _ if !self.is_enrolled(client) => {
-                Err(format!("namespace {client} lacks the label {MESH_LABEL}=enabled"))
-            }
-            None if !self.model.fleets.contains_key(&mesh_fleet()) => Err("the mesh is off".to_owned()),
-            None => Err(format!("the port has no route for namespace {client}")),
-            Some(listener) => Ok(listener),
+        let (serving, replaced) = match self.frontend(&service, port) {
+            Some(frontend) => listeners_for(frontend, client),
+            None => (None, None),
         };
-        let group = listener.as_ref().ok().map(|listener| match listener.consumer_namespace {
-            None => RouteGroup::Producer,
-            Some(_) => RouteGroup::Consumer,
-        });
-        let shadowed = replaced.filter(|_| group.is_some()).map(routes).unwrap_or_default();
-        Ok(Call { view: MeshView { client: client.to_owned(), service, port, group, shadowed }, listener })
+        let listener = self.intercept(client, transport, serving);
+
+        let mut view =
+            MeshView { client: client.to_owned(), service, port, group: None, shadowed: Vec::new() };
+        if let Ok(listener) = listener {
+            view.group = Some(match listener.consumer_namespace {
+                None => RouteGroup::Producer,
+                Some(_) => RouteGroup::Consumer,
+            });
+            view.shadowed = replaced.map(routes).unwrap_or_default();
+        }
+        Ok(Call { view, listener })
     }
 
-    /// As a pod's DNS search path resolves `NAME`, `NAME.NAMESPACE` and `NAME.NAMESPACE.svc`, with any cluster domain.
+    /// Returns the listener that intercepts a call, or the reason why none does. `serving` is the listener that the port
+    /// has for the namespace `client`, if any.
+    fn intercept(
+        self,
+        client: &str,
+        transport: Transport,
+        serving: Option<&'a Listener>,
+    ) -> Result<&'a Listener, String> {
+        if transport == Transport::Udp {
+            return Err("the mesh does not intercept UDP".to_owned());
+        }
+        if !self.is_enrolled(client) {
+            return Err(format!("namespace {client} lacks the label {MESH_LABEL}=enabled"));
+        }
+
+        match serving {
+            Some(listener) => Ok(listener),
+            None if !self.model.fleets.contains_key(&mesh_fleet()) => Err("the mesh is off".to_owned()),
+            None => Err(format!("the port has no route for namespace {client}")),
+        }
+    }
+
+    /// Finds the Service that `host` names for a pod in the namespace `client`.
+    ///
+    /// The host is a cluster IP, or a name that the pod's DNS search path resolves: `NAME`, `NAME.NAMESPACE`, or
+    /// `NAME.NAMESPACE.svc` with any cluster domain.
     fn service(self, client: &str, host: &str) -> Option<(ObjectKey, &'a Service)> {
         let as_service = |object: &'a StoredObject| match object {
             StoredObject::Service(service) => Some((object.key(), &**service)),
             _ => None,
         };
         if let Ok(ip) = host.trim_matches(['[', ']']).parse::<IpAddr>() {
-            let has_ip = |(_, service): &(ObjectKey, &Service)| cluster_ips(service).any(|own| own == ip);
+            let has_ip = |(_, service): &(ObjectKey, &Service)| {
+                cluster_ips(service).any(|cluster_ip| cluster_ip == ip)
+            };
             return self.store.list(Kind::Service).filter_map(as_service).find(has_ip);
         }
+
         let key = match host.split('.').collect::<Vec<_>>()[..] {
             [name] => ObjectKey::new(Kind::Service, client, name),
             [name, namespace] | [name, namespace, "svc", ..] => {
@@ -166,6 +203,7 @@ impl<'a> Mesh<'a> {
         as_service(self.store.get(&key)?)
     }
 
+    /// The mesh's frontend for a port of a Service, if the model has one.
     fn frontend(self, service: &Object, port: u16) -> Option<&'a Port> {
         let is_wanted = |listener: &Arc<Listener>| {
             listener.port == port && Object::from_origin(&listener.id.owner) == *service
@@ -174,25 +212,33 @@ impl<'a> Mesh<'a> {
         frontends.find(|frontend| frontend.listeners.iter().any(is_wanted)).map(|frontend| &**frontend)
     }
 
-    /// Files need not define their namespaces, and one that they only imply counts as enrolled.
+    /// Whether the mesh intercepts the calls of pods in the namespace `name`.
+    ///
+    /// Files need not define their namespaces, so one that they only imply counts as enrolled.
     pub(crate) fn is_enrolled(self, name: &str) -> bool {
-        let is_defined = |key: &ObjectKey| self.sources.locate(key, &FieldPath::ROOT).is_some();
         let key = ObjectKey::new(Kind::Namespace, "", name);
-        let is_from_files = || self.store.list(Kind::Service).any(|service| is_defined(&service.key()));
-        matches!(self.store.get(&key), Some(StoredObject::Namespace(namespace)) if is_enrolled(namespace))
-            || (!is_defined(&key) && is_from_files())
+        if let Some(StoredObject::Namespace(namespace)) = self.store.get(&key)
+            && is_enrolled(namespace)
+        {
+            return true;
+        }
+
+        // A Service with a place in a file shows that the configuration comes from files, and not from a cluster.
+        let is_in_file = |key: &ObjectKey| self.sources.locate(key, &FieldPath::ROOT).is_some();
+        !is_in_file(&key) && self.store.list(Kind::Service).any(|service| is_in_file(&service.key()))
     }
 }
 
-/// The listener of a frontend that serves a client's namespace, which is that of its consumer routes or else that of the
-/// producer routes; and the latter if it is replaced.
+/// Returns two listeners of a frontend, for the namespace `client`:
+/// - the one that serves it: that of its consumer routes, or else that of the producer routes;
+/// - that of the producer routes, if the consumer routes replace it.
 pub(crate) fn listeners_for<'m>(
     frontend: &'m Port,
     client: &str,
 ) -> (Option<&'m Listener>, Option<&'m Listener>) {
     let serving = frontend.mesh_listener(client);
     let is_consumer = serving.is_some_and(|listener| listener.consumer_namespace.is_some());
-    let replaced = frontend.producer_listener().filter(|_| is_consumer);
+    let replaced = if is_consumer { frontend.producer_listener() } else { None };
     (serving.map(Arc::as_ref), replaced.map(Arc::as_ref))
 }
 
@@ -204,9 +250,9 @@ pub(crate) fn model_of(model: &Model, listener: &Listener) -> Model {
     Model { ports: [(address, Arc::new(Port { listeners }))].into(), fleets: Arc::default(), ..model.clone() }
 }
 
+/// The route objects of every kind that a listener has.
 fn routes(listener: &Listener) -> Vec<Object> {
-    let http = listener.routes.iter().chain(&listener.grpc_routes).map(|route| &route.origin);
-    http.chain(listener.protocol.l4_routes().iter().map(|route| &route.origin))
-        .map(Object::from_origin)
-        .collect()
+    let http_origins = listener.routes.iter().chain(&listener.grpc_routes).map(|route| &route.origin);
+    let l4_origins = listener.protocol.l4_routes().iter().map(|route| &route.origin);
+    http_origins.chain(l4_origins).map(Object::from_origin).collect()
 }

@@ -13,40 +13,47 @@ const MAX_MISSES: usize = 5;
 /// The largest edit distance that counts as a typo.
 const MAX_TYPO_DISTANCE: usize = 2;
 
-/// A distance and a description. Sorts closest first.
+/// A near miss: how far it is from a match, and its description. Sorts closest first.
 type Miss = (usize, String);
 
-/// The near misses, closest first.
+/// Describes the near misses, closest first: among the rules for the request's host, or if there are none, among
+/// hostnames and ports.
 pub(super) fn misses(model: &Model, query: &RequestQuery, explanation: &Explanation) -> Vec<String> {
     let mut misses: BTreeSet<Miss> =
-        explanation.candidates.iter().filter_map(|one| by_rule(one, explanation)).collect();
+        explanation.candidates.iter().filter_map(|candidate| by_rule(candidate, explanation)).collect();
     if explanation.candidates.is_empty() {
         misses.extend(by_host(model, query, &explanation.request.host));
     }
     misses.into_iter().take(MAX_MISSES).map(|(_, description)| description).collect()
 }
 
-/// A rule for the host that almost matches.
+/// The near miss of a rule for the request's host, if only a condition other than the path fails, or the path almost
+/// matches.
 fn by_rule(candidate: &Candidate, explanation: &Explanation) -> Option<Miss> {
-    let (route, rule) = (&candidate.route, candidate.rule.index);
-    let rule = format!("{} {}/{} rule {rule}", route.kind, route.namespace, route.name);
+    let route = &candidate.route;
+    let rule = format!("{} {}/{} rule {}", route.kind, route.namespace, route.name, candidate.rule.index);
     if candidate.by != "path" {
         return Some((0, format!("{rule} matches the path; {}", candidate.detail)));
     }
-    let (want, got) = (candidate.matched.path.value.as_str(), explanation.request.path.as_str());
-    let near = match candidate.matched.path.kind {
-        "Exact" if want.trim_end_matches('/') == got.trim_end_matches('/') => "a trailing slash differs",
-        "Exact" | "PathPrefix" if starts_with_ignoring_case(got, want) => "upper and lower case differ",
-        "Exact" if is_typo(want, got) => "a letter or two differ",
-        "PathPrefix" if got.get(..want.len()).is_some_and(|head| is_typo(want, head)) => {
+
+    let expected = candidate.matched.path.value.as_str();
+    let actual = explanation.request.path.as_str();
+    let difference = match candidate.matched.path.kind {
+        "Exact" if expected.trim_end_matches('/') == actual.trim_end_matches('/') => {
+            "a trailing slash differs"
+        }
+        "Exact" | "PathPrefix" if has_prefix_in_other_case(actual, expected) => "upper and lower case differ",
+        "Exact" if is_typo(expected, actual) => "a letter or two differ",
+        "PathPrefix" if actual.get(..expected.len()).is_some_and(|head| is_typo(expected, head)) => {
             "a letter or two differ"
         }
         _ => return None,
     };
-    Some((1, format!("{rule} expects the path {want}: {near}")))
+    Some((1, format!("{rule} expects the path {expected}: {difference}")))
 }
 
-fn starts_with_ignoring_case(text: &str, prefix: &str) -> bool {
+/// Whether `text` starts with `prefix` if case is ignored, but not otherwise.
+fn has_prefix_in_other_case(text: &str, prefix: &str) -> bool {
     let head = text.get(..prefix.len());
     head.is_some_and(|head| head != prefix && head.eq_ignore_ascii_case(prefix))
 }
@@ -57,14 +64,19 @@ fn by_host(model: &Model, query: &RequestQuery, host: &str) -> Vec<Miss> {
     for listener in model.ports.values().flat_map(|port| &port.listeners) {
         let view = ListenerView::new(listener);
         let name = format!("listener {} ({} port {})", listener.id, view.protocol, listener.port);
+        let is_on_requested_port = Some(listener.port) == query.listener_port();
         if listener.hostname.matches(host) {
-            if Some(listener.port) != query.listener_port() {
+            if !is_on_requested_port {
                 misses.push((1, format!("{name} matches the host {host}")));
             }
         } else if let Some(distance) = distance(&listener.hostname, host) {
             misses.push((1 + distance, format!("{name} matches {}, not {host}", listener.hostname)));
         }
-        for route in listener.routes.iter().filter(|_| Some(listener.port) == query.listener_port()) {
+
+        if !is_on_requested_port {
+            continue;
+        }
+        for route in &listener.routes {
             for hostname in &route.hostnames {
                 if let Some(distance) = distance(hostname, host) {
                     misses.push((1 + distance, format!("{} matches {hostname}, not {host}", route.origin)));
@@ -82,15 +94,17 @@ fn distance(pattern: &HostPattern, host: &str) -> Option<usize> {
         HostPattern::Exact(name) => strsim::damerau_levenshtein(name.as_str(), host),
         HostPattern::Suffix(name) if name.as_str() == host => 1, // `*.e.com` does not match `e.com`
         HostPattern::Suffix(name) => {
-            let labels = name.as_str().split('.').count();
-            let tail: Vec<&str> = host.rsplit('.').take(labels).collect();
-            let tail = tail.into_iter().rev().collect::<Vec<_>>().join(".");
+            // Compare the suffix with as many of the host's last labels as it has.
+            let label_count = name.as_str().split('.').count();
+            let mut last_labels: Vec<&str> = host.rsplit('.').take(label_count).collect();
+            last_labels.reverse();
+            let tail = last_labels.join(".");
             strsim::damerau_levenshtein(name.as_str(), &tail)
         }
     };
     (1..=MAX_TYPO_DISTANCE).contains(&distance).then_some(distance)
 }
 
-fn is_typo(want: &str, got: &str) -> bool {
-    (1..=MAX_TYPO_DISTANCE).contains(&strsim::damerau_levenshtein(want, got))
+fn is_typo(expected: &str, actual: &str) -> bool {
+    (1..=MAX_TYPO_DISTANCE).contains(&strsim::damerau_levenshtein(expected, actual))
 }

@@ -1,5 +1,7 @@
 //! Describes the filters that come from policies and HTTPRouteFilters. The effective policy lists their settings in full.
 
+use std::ops::RangeInclusive;
+
 use portcullis_model::{
     AbortStatus, BandwidthLimit, CredentialInjection, FaultInjection, GrpcJsonTranscoder, RateLimitRule,
     ResponseOverride, SessionCarrier, SessionPersistence,
@@ -8,24 +10,30 @@ use portcullis_model::{
 use super::action::duration;
 use super::explanation::FilterView;
 
+/// Lists the statuses whose responses each rule of the filter replaces.
 pub(super) fn response_override(filter: &ResponseOverride) -> String {
-    let rules = filter.rules.iter().map(|rule| {
-        let ranges = rule.statuses.iter().map(|range| match range.start() == range.end() {
-            true => range.start().to_string(),
-            false => format!("{}-{}", range.start(), range.end()),
-        });
+    let mut rules = Vec::new();
+    for rule in &filter.rules {
         let statuses = if rule.statuses.is_empty() {
             "any status".to_owned()
         } else {
-            ranges.collect::<Vec<_>>().join(", ")
+            rule.statuses.iter().map(status_range).collect::<Vec<_>>().join(", ")
         };
         if rule.headers.is_empty() && rule.request_headers.is_empty() {
-            statuses
+            rules.push(statuses);
         } else {
-            format!("{statuses} with certain headers")
+            rules.push(format!("{statuses} with certain headers"));
         }
-    });
-    format!("replace responses: {}", rules.collect::<Vec<_>>().join("; "))
+    }
+    format!("replace responses: {}", rules.join("; "))
+}
+
+fn status_range(range: &RangeInclusive<u16>) -> String {
+    if range.start() == range.end() {
+        range.start().to_string()
+    } else {
+        format!("{}-{}", range.start(), range.end())
+    }
 }
 
 pub(super) fn transcoder(filter: &GrpcJsonTranscoder) -> FilterView {
@@ -34,13 +42,19 @@ pub(super) fn transcoder(filter: &GrpcJsonTranscoder) -> FilterView {
 }
 
 pub(super) fn fault(filter: &FaultInjection) -> String {
-    let delay =
-        filter.delay.map(|delay| format!("delay {}% by {}", delay.share.percent(), duration(delay.duration)));
-    let abort = filter.abort.map(|abort| match abort.status {
-        AbortStatus::Http(status) => format!("abort {}% with {status}", abort.share.percent()),
-        AbortStatus::Grpc(status) => format!("abort {}% with grpc-status {status}", abort.share.percent()),
-    });
-    format!("fault injection: {}", delay.into_iter().chain(abort).collect::<Vec<_>>().join(", "))
+    let mut faults = Vec::new();
+    if let Some(delay) = filter.delay {
+        faults.push(format!("delay {}% by {}", delay.share.percent(), duration(delay.duration)));
+    }
+    if let Some(abort) = filter.abort {
+        faults.push(match abort.status {
+            AbortStatus::Http(status) => format!("abort {}% with {status}", abort.share.percent()),
+            AbortStatus::Grpc(status) => {
+                format!("abort {}% with grpc-status {status}", abort.share.percent())
+            }
+        });
+    }
+    format!("fault injection: {}", faults.join(", "))
 }
 
 pub(super) fn session(filter: &SessionPersistence) -> String {
@@ -52,7 +66,7 @@ pub(super) fn session(filter: &SessionPersistence) -> String {
     }
 }
 
-/// `scope` is `local` or `global`.
+/// Describes the rules of a rate limit. `scope` is `local` or `global`.
 pub(super) fn rate_limit<'r>(scope: &str, rules: impl Iterator<Item = &'r RateLimitRule>) -> String {
     let rules = rules.map(|rule| {
         let unit = format!("{:?}", rule.unit).to_lowercase();
@@ -64,10 +78,13 @@ pub(super) fn rate_limit<'r>(scope: &str, rules: impl Iterator<Item = &'r RateLi
 }
 
 pub(super) fn bandwidth(filter: &BandwidthLimit) -> String {
-    let limits = [("requests", filter.request), ("responses", filter.response)];
-    let limits =
-        limits.into_iter().filter_map(|(direction, limit)| Some(format!("{direction} {} KiB/s", limit?)));
-    format!("bandwidth limit: {}", limits.collect::<Vec<_>>().join(", "))
+    let mut limits = Vec::new();
+    for (direction, limit) in [("requests", filter.request), ("responses", filter.response)] {
+        if let Some(limit) = limit {
+            limits.push(format!("{direction} {limit} KiB/s"));
+        }
+    }
+    format!("bandwidth limit: {}", limits.join(", "))
 }
 
 pub(super) fn credential(filter: &CredentialInjection) -> String {

@@ -1,4 +1,6 @@
-//! Has the proxy's code prepare a request for route matching, on the connection that its query describes.
+//! Prepares a request for route matching with the proxy's own code, on the connection that the query describes.
+//!
+//! A query that is traced with `Detail::Outcome` is a sample: it stands for all requests of a rule.
 
 use std::net::{IpAddr, Ipv4Addr};
 
@@ -21,6 +23,7 @@ const REQUEST_ID: &[u8] = b"00000000-0000-4000-8000-000000000000";
 pub(super) enum Client {
     /// The query has no address.
     Unspecified,
+    /// The client has this address.
     At(IpAddr),
     /// The trusted proxy at this address has named a client whose address cannot be read.
     Behind(IpAddr),
@@ -36,14 +39,15 @@ impl Client {
     }
 }
 
-/// The connection of a query.
+/// The connection that a query describes, as the proxy's code for preparing requests sees it.
 #[derive(Clone)]
 pub(super) struct QuerySource<'q> {
     query: &'q RequestQuery,
     peer_text: Option<String>,
     detail: Detail,
-    /// A client is taken to pass the listener's validation.
+    /// Whether the client has a verified certificate. It is assumed to have one if the listener validates clients.
     has_certificate: bool,
+    /// Whether the preparation has generated a request ID, for which `REQUEST_ID` stands.
     pub(super) has_generated_id: bool,
     pub(super) client: Client,
 }
@@ -51,23 +55,30 @@ pub(super) struct QuerySource<'q> {
 /// A request as it goes on to route matching.
 pub(super) struct PreparedRequest {
     pub(super) query: RequestQuery,
-    /// The forwarding headers that it came with.
+    /// The forwarding headers that the request came with.
     pub(super) received: Fields,
 }
 
 impl<'q> QuerySource<'q> {
     pub(super) fn new(query: &'q RequestQuery, listener: &Listener, detail: Detail) -> Self {
+        let client = match query.peer {
+            Some(address) if detail != Detail::Outcome => Client::At(address),
+            _ => Client::Unspecified,
+        };
         QuerySource {
             query,
             peer_text: query.peer.map(|peer| peer.to_canonical().to_string()),
             detail,
             has_certificate: listener.protocol.tls().is_some_and(|tls| tls.clients.is_some()),
             has_generated_id: false,
-            client: query.peer.filter(|_| detail != Detail::Outcome).map_or(Client::Unspecified, Client::At),
+            client,
         }
     }
 
-    /// `None` if the listener responds itself, which is recorded.
+    /// Applies the listener's client `options` to the request's headers and path.
+    ///
+    /// Returns `None` if the listener responds itself, with a redirect or to a health check. That response is recorded in
+    /// `explanation`.
     pub(super) fn prepare(
         &mut self,
         options: &ClientOptions,
@@ -77,14 +88,15 @@ impl<'q> QuerySource<'q> {
         // valid only together with others, and it needs no client address.
         let is_sample = self.detail == Detail::Outcome;
         let mut sent = self.query.clone();
-        let kept: Vec<_> =
+        let set_aside: Vec<_> =
             sent.headers.extract_if(.., |(name, _)| is_sample && name.is_hop_by_hop_or_framing()).collect();
 
         let mut head = sent.head()?;
         if !self.keeps_forwarding_headers() && options.headers.xfcc.is_none() {
-            // The trust in a query without an address does not extend to certificates.
+            // A query without an address counts as coming from a trusted proxy, but that trust does not extend to certificates.
             head.fields.remove_known(Known::XForwardedClientCert);
         }
+
         let mut received = Fields::new();
         match preparation::prepare(self, Some(options), &mut head, &mut received) {
             Err(PreparationError::ClientUnknown) if is_sample => {}
@@ -94,15 +106,16 @@ impl<'q> QuerySource<'q> {
             explanation.client_address = Some(address);
         }
 
-        if let Some(redirect) =
-            preparation::normalize_path(options.path, &mut head).map_err(|error| rejection(error, options))?
-        {
+        let redirect = preparation::normalize_path(options.path, &mut head)
+            .map_err(|error| rejection(error, options))?;
+        if let Some(redirect) = redirect {
             let location = redirect.headers.get(b"location").unwrap_or_default();
             explanation.redirect(redirect.status, String::from_utf8_lossy(location).into_owned());
             return Ok(None);
         }
+
         let mut query = sent.with_head(&head);
-        query.headers.extend(kept);
+        query.headers.extend(set_aside);
         query.path = query.canonical_path()?.into_owned();
         explanation.request.path.clone_from(&query.path);
 
@@ -119,6 +132,7 @@ impl<'q> QuerySource<'q> {
     }
 }
 
+/// The proxy's response to a request that it cannot prepare.
 fn rejection(error: PreparationError, options: &ClientOptions) -> Rejection {
     match (error, options.client_ip.source.header_name()) {
         (PreparationError::ClientUnknown, Some(header)) => {
@@ -137,7 +151,8 @@ impl RequestSource for QuerySource<'_> {
         self.peer_text.as_deref()
     }
 
-    /// Manifests do not show `--trusted-proxies`. An address is taken not to be among them.
+    /// Manifests do not show `--trusted-proxies`. So a peer that the query names is taken not to be among them, and a
+    /// query without an address is trusted.
     fn is_trusted(&self) -> bool {
         self.query.peer.is_none()
     }

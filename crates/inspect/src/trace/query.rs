@@ -27,10 +27,10 @@ pub struct RequestQuery {
     pub(crate) client: Option<String>,
     /// The address that the connection comes from, or that its PROXY header names.
     pub(crate) peer: Option<IpAddr>,
-    /// As written, without the query.
+    /// The path as written, without the query.
     pub(crate) path: String,
     pub(crate) query: Option<String>,
-    /// Including `host`.
+    /// The request's headers, including `host`.
     pub(crate) headers: Vec<(HeaderName, HeaderValue)>,
     /// The headers that protections are assumed to set (`--granted`). `None` if the query does not say.
     pub(super) granted: Option<Vec<(HeaderName, HeaderValue)>>,
@@ -73,9 +73,10 @@ impl RequestQuery {
         if HeaderName::new(method).is_none() {
             return Err(QueryError::Method(method.to_owned())); // methods and header names are both HTTP tokens
         }
+
         let rest = rest.split('#').next().unwrap_or_default(); // clients do not send the fragment
-        let end = rest.find(['/', '?']).unwrap_or(rest.len());
-        let (authority, target) = rest.split_at(end);
+        let authority_end = rest.find(['/', '?']).unwrap_or(rest.len());
+        let (authority, target) = rest.split_at(authority_end);
         if authority.contains('@') {
             let message = "user information is not allowed; use -H 'Authorization: …'";
             return Err(QueryError::Host(message.to_owned()));
@@ -84,6 +85,7 @@ impl RequestQuery {
         if server.host.is_empty() {
             return Err(QueryError::Host("it is missing".to_owned()));
         }
+
         let (path, query) = match target.split_once('?') {
             Some((path, query)) => (path, Some(query.to_owned())),
             None => (target, None),
@@ -123,12 +125,13 @@ impl RequestQuery {
         RequestQuery { gateway: Some((namespace.to_owned(), name.to_owned())), ..self }
     }
 
+    /// Makes this a call through the mesh, from a pod in `namespace`.
     pub(crate) fn with_client(self, namespace: String) -> RequestQuery {
         RequestQuery { client: Some(namespace), ..self }
     }
 
-    /// Sets the headers that protections are assumed to set: the listener's filters, and those of the rule. An empty
-    /// list leaves open what the latter set.
+    /// Sets the headers that protections are assumed to set: the listener's filters, and those of the rule. With an empty
+    /// list, it stays unknown what the rule's protections set.
     pub fn granted(self, headers: &[String]) -> Result<RequestQuery, QueryError> {
         if headers.is_empty() {
             return Ok(RequestQuery { granted: None, ..self });
@@ -145,20 +148,32 @@ impl RequestQuery {
     /// the granted ones added if a filter copies them. The host is kept.
     #[must_use]
     pub(super) fn filtered(&self, filters: &[ExternalAuth]) -> RequestQuery {
+        let granted = self.granted.as_deref().unwrap_or_default();
+        // An HTTP service can set only the headers that its filter lists, and a gRPC service can set any.
         let is_listed =
             |name: &HeaderName| filters.iter().any(|filter| filter.listed_response_headers().contains(name));
         let has_grpc = filters.iter().any(|filter| filter.protocol == AuthProtocol::Grpc);
         let removes_granted = has_grpc || filters.iter().any(ExternalAuth::removes_returned_headers);
-        let granted = self.granted.as_deref().unwrap_or_default();
-        let is_granted = |name: &HeaderName| granted.iter().any(|(granted, _)| granted == name);
-        let is_removed = |name: &HeaderName| is_listed(name) || (removes_granted && is_granted(name));
-        let is_host = |name: &HeaderName| name.as_str() == "host";
-        let kept = self.headers.iter().filter(|(name, _)| is_host(name) || !is_removed(name));
-        let copied = granted.iter().filter(|(name, _)| !is_host(name) && (has_grpc || is_listed(name)));
-        RequestQuery { headers: kept.chain(copied).cloned().collect(), ..self.clone() }
+
+        let mut headers = Vec::new();
+        for (name, value) in &self.headers {
+            let is_granted = granted.iter().any(|(granted_name, _)| granted_name == name);
+            let is_removed = is_listed(name) || (removes_granted && is_granted);
+            if name.as_str() == "host" || !is_removed {
+                headers.push((name.clone(), value.clone()));
+            }
+        }
+
+        for (name, value) in granted {
+            let is_copied = has_grpc || is_listed(name);
+            if name.as_str() != "host" && is_copied {
+                headers.push((name.clone(), value.clone()));
+            }
+        }
+        RequestQuery { headers, ..self.clone() }
     }
 
-    /// The listener port that the client reaches, after removing the offset.
+    /// The listener port that the client reaches, after removing the offset. `None` if the port is below the offset.
     pub fn listener_port(&self) -> Option<u16> {
         self.port.checked_sub(self.port_offset)
     }
@@ -170,24 +185,26 @@ impl RequestQuery {
 
     /// The canonical path. A request target cannot contain spaces or control characters (RFC 9112 §3.2).
     pub(super) fn canonical_path(&self) -> Result<Cow<'_, str>, Rejection> {
-        let bad = |message: String| Rejection::with(400, Reason::BadRequest, message);
+        let bad_request = |message: String| Rejection::with(400, Reason::BadRequest, message);
         let mut target = self.path.chars().chain(self.query().chars());
-        match target.find(|found| found.is_ascii() && !found.is_ascii_graphic()) {
-            Some(found) => Err(bad(format!("a request target cannot contain {found:?}; percent-encode it"))),
-            None => canonical_path(&self.path).map_err(|error| bad(error.to_string())),
+        match target.find(|character| character.is_ascii() && !character.is_ascii_graphic()) {
+            Some(invalid) => {
+                Err(bad_request(format!("a request target cannot contain {invalid:?}; percent-encode it")))
+            }
+            None => canonical_path(&self.path).map_err(|error| bad_request(error.to_string())),
         }
     }
 
     /// The request's host, in canonical form.
     pub(super) fn host(&self) -> Result<Cow<'_, str>, Rejection> {
-        let bad = |message: String| Rejection::with(400, Reason::BadRequest, message);
+        let bad_request = |message: String| Rejection::with(400, Reason::BadRequest, message);
         let mut hosts = self.headers.iter().filter(|(name, _)| name.as_str() == "host");
         let (Some((_, host)), None) = (hosts.next(), hosts.next()) else {
-            return Err(bad("the request has more than one Host".to_owned()));
+            return Err(bad_request("the request has more than one Host".to_owned()));
         };
-        let host =
-            std::str::from_utf8(host.as_bytes()).map_err(|_| bad("the Host is not UTF-8".to_owned()))?;
-        Ok(Authority::parse(host).map_err(|error| bad(error.to_string()))?.host)
+        let host = std::str::from_utf8(host.as_bytes())
+            .map_err(|_| bad_request("the Host is not UTF-8".to_owned()))?;
+        Ok(Authority::parse(host).map_err(|error| bad_request(error.to_string()))?.host)
     }
 
     /// The Host header as sent, with port and case.
@@ -225,17 +242,25 @@ impl RequestQuery {
 }
 
 fn parse_headers(headers: &[String]) -> Result<Vec<(HeaderName, HeaderValue)>, QueryError> {
-    let parse = |line: &String| {
-        let (name, value) = line.split_once(':')?;
-        Some((HeaderName::new(name)?, HeaderValue::new(value.as_bytes())?))
-    };
-    headers.iter().map(|line| parse(line).ok_or_else(|| QueryError::Header(line.clone()))).collect()
+    let mut parsed = Vec::new();
+    for line in headers {
+        let invalid = || QueryError::Header(line.clone());
+        let (name, value) = line.split_once(':').ok_or_else(invalid)?;
+        let name = HeaderName::new(name).ok_or_else(invalid)?;
+        let value = HeaderValue::new(value.as_bytes()).ok_or_else(invalid)?;
+        parsed.push((name, value));
+    }
+    Ok(parsed)
 }
 
+/// Adds a Host header with the URL's authority, unless `headers` have one.
 fn with_host(mut headers: Vec<(HeaderName, HeaderValue)>, authority: &str) -> Vec<(HeaderName, HeaderValue)> {
-    if !headers.iter().any(|(name, _)| name.as_str() == "host") {
-        let host = HeaderName::new("host").zip(HeaderValue::new(authority.as_bytes()));
-        headers.extend(host);
+    let has_host = headers.iter().any(|(name, _)| name.as_str() == "host");
+    if !has_host
+        && let Some(name) = HeaderName::new("host")
+        && let Some(value) = HeaderValue::new(authority.as_bytes())
+    {
+        headers.push((name, value));
     }
     headers
 }

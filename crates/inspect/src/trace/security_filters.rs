@@ -3,8 +3,12 @@
 pub(super) fn csrf(filter: &portcullis_model::CsrfProtection) -> String {
     let additional = filter.additional_origins.iter().map(portcullis_model::OriginGlob::as_str);
     let hosts = ["the request's host"].into_iter().chain(additional).collect::<Vec<_>>().join(", ");
-    let shadow = filter.shadow_share.percent();
-    let shadow = if shadow > 0.0 { format!("; {shadow} % pass in shadow mode") } else { String::new() };
+    let shadow_percent = filter.shadow_share.percent();
+    let shadow = if shadow_percent > 0.0 {
+        format!("; {shadow_percent} % pass in shadow mode")
+    } else {
+        String::new()
+    };
     format!("requires mutating requests to come from {hosts}{shadow}")
 }
 

@@ -33,7 +33,7 @@ pub(crate) enum Cause {
     Upgrades,
 }
 
-/// The part of an explanation that may be wrong.
+/// The part of an explanation that may be wrong. The order of the variants matters to `includes`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum Scope {
     /// The `Location` of a local reply.
@@ -46,9 +46,9 @@ pub(crate) enum Scope {
     Backends,
     /// All of the above, and whether the request is forwarded at all.
     Outcome,
-    /// Also which protections it meets.
+    /// The outcome, and also which protections the request meets.
     Protections,
-    /// Also which rule takes it.
+    /// The outcome and the protections, and also which rule takes the request.
     Rule,
 }
 
@@ -68,7 +68,7 @@ impl Cause {
         Cause::Upgrades,
     ];
 
-    /// Its name in test files and in JSON, which is stable.
+    /// The cause's name in test files and in JSON, which is stable.
     pub(crate) const fn name(self) -> &'static str {
         match self {
             Cause::ClientAddress => "clientAddress",
@@ -98,6 +98,7 @@ impl Scope {
     /// Whether doubt about this part is also doubt about `other`.
     pub(crate) fn includes(self, other: Scope) -> bool {
         match self {
+            // These include every variant that is declared before them.
             Scope::Rule | Scope::Protections | Scope::Outcome | Scope::Response => other <= self,
             Scope::Target => matches!(other, Scope::Target | Scope::Location),
             Scope::Backends | Scope::Location => other == self,
@@ -110,7 +111,8 @@ impl Unjudged {
         Unjudged { cause, message: message.into(), scope }
     }
 
-    /// `reader` is the start of a sentence, such as "a snippet".
+    /// Notes that something reads an input that the trace does not know. `reader` names it as the start of a sentence,
+    /// such as "a snippet".
     pub(super) fn unknown_input(reader: &str, cause: Cause, scope: Scope) -> Unjudged {
         let input = match cause {
             Cause::ClientAddress => "the client's address",

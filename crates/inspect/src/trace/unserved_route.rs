@@ -4,7 +4,7 @@ use std::fmt;
 
 use serde::Serialize;
 
-/// A route that would be considered, if its listener were served.
+/// A route that would be considered for the request, if its listener were served.
 #[derive(Clone, Debug, Serialize)]
 pub struct UnservedRoute {
     pub(crate) route: String,

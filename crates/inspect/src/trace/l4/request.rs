@@ -1,4 +1,4 @@
-//! A request whose listener forwards the connection without reading it.
+//! Traces an HTTP request that arrives at a TCP or TLS listener, which forwards the connection without reading requests.
 
 use std::sync::Arc;
 
@@ -9,7 +9,7 @@ use super::{ConnectionQuery, Explanation as ConnectionExplanation, forwards_ever
 use crate::trace::explanation::{BackendView, Explanation, Outcome, Rejection, RuleView};
 use crate::trace::{RequestQuery, l4_protected_by};
 
-/// Records the route and the backends of the request's connection.
+/// Traces the request's connection, and records its route and backends in the request's explanation.
 pub(crate) fn trace_request(
     model: &Model,
     listener: &Arc<Listener>,
@@ -25,39 +25,46 @@ pub(crate) fn trace_request(
         client: None,
         peer: query.peer,
     };
-    let mut found = ConnectionExplanation::new(&connection);
-    let traced = trace_listener(model, listener, &connection, &mut found);
+
+    let mut connection_explanation = ConnectionExplanation::new(&connection);
+    let traced = trace_listener(model, listener, &connection, &mut connection_explanation);
     explanation.set_listener(listener);
-    copy_route(&found, explanation);
-    let protections = found.served_by.as_ref().map(|(_, route)| l4_protected_by(route));
-    explanation.connection = Some(Box::new(found));
+    copy_route(&connection_explanation, explanation);
+    let protections = connection_explanation.served_by.as_ref().map(|(_, route)| l4_protected_by(route));
+    explanation.connection = Some(Box::new(connection_explanation));
+
     explanation.client_address = query.peer;
     if traced.as_ref().is_err_and(|rejection| rejection.reason == Reason::AccessDenied) {
         explanation.protected_by.clone_from(&protections);
     }
     traced?;
-    let serving = || explanation.backends.iter().filter(|backend| backend.weight > 0);
-    if let Some(first) = serving().next()
-        && serving().all(BackendView::is_invalid)
+
+    // If no backend that gets traffic is valid, the first one's reason is that of the request.
+    let weighted = || explanation.backends.iter().filter(|backend| backend.weight > 0);
+    if let Some(first) = weighted().next()
+        && weighted().all(BackendView::is_invalid)
     {
         explanation.reason = first.reason;
         explanation.message = first.message.clone();
         return Ok(());
     }
+
     explanation.outcome = Outcome::Forward;
     explanation.protected_by = protections;
     explanation.message = Some("the listener does not read requests, so no filter applies".to_owned());
     Ok(())
 }
 
-fn copy_route(found: &ConnectionExplanation, explanation: &mut Explanation) {
-    explanation.tls.clone_from(&found.tls);
-    explanation.route.clone_from(&found.route);
-    explanation.policies.clone_from(&found.policies);
+/// Copies the TLS details, route, policies and backends of a connection's explanation to that of a request.
+fn copy_route(connection: &ConnectionExplanation, explanation: &mut Explanation) {
+    explanation.tls.clone_from(&connection.tls);
+    explanation.route.clone_from(&connection.route);
+    explanation.policies.clone_from(&connection.policies);
     // Only the first rule of an L4 route is served.
-    explanation.rule = found.route.as_ref().map(|_| RuleView { index: 0, name: None });
+    explanation.rule = connection.route.as_ref().map(|_| RuleView { index: 0, name: None });
+
     let request = &explanation.request;
-    let backends = found.backends.iter().cloned().map(|backend| BackendView {
+    let backends = connection.backends.iter().cloned().map(|backend| BackendView {
         object: backend.object,
         port: backend.port,
         weight: backend.weight,
