@@ -46,9 +46,10 @@ pub(super) fn update(site: &mut Scope<'_>, is_forwarded: bool) -> Result<(), Fat
 
         let mut value = route.value.clone();
         for rule in forwarding_mut(&mut value) {
+            let policies = policies_of(site, &route, rule);
             let keeps_header = is_forwarded
-                || !has_password(site, &route, rule)
-                || gets_other_credential(site, &route, rule);
+                || !has_password(&policies)
+                || gets_other_credential(site, &route, rule, &policies);
             if keeps_header {
                 clear_removal(rule);
             } else if !headers::mentions(HeaderFilter::REQUEST.modifier(rule), HEADER) {
@@ -78,9 +79,8 @@ fn policies_of(site: &Scope<'_>, route: &Manifest, rule: &Value) -> Vec<Manifest
     policies
 }
 
-/// Whether a rule asks for one of the passwords that `site` wrote.
-fn has_password(site: &Scope<'_>, route: &Manifest, rule: &Value) -> bool {
-    let policies = policies_of(site, route, rule);
+/// Whether a rule with these SecurityPolicies asks for one of the passwords that `site` wrote.
+fn has_password(policies: &[Manifest]) -> bool {
     // On a path without the login, the header has the application's own credentials.
     let skips_login = policies.iter().filter_map(PathAccess::read).any(|access| access.no_login.is_some());
     !skips_login && policies.iter().any(|policy| passwords::path_of(policy).is_some())
@@ -89,7 +89,7 @@ fn has_password(site: &Scope<'_>, route: &Manifest, rule: &Value) -> bool {
 /// Whether the gateway itself puts a credential in the header for this rule: an injected one, or an OIDC access token.
 ///
 /// A rule's header modifier runs last, so it would remove that credential too.
-fn gets_other_credential(site: &Scope<'_>, route: &Manifest, rule: &Value) -> bool {
+fn gets_other_credential(site: &Scope<'_>, route: &Manifest, rule: &Value, policies: &[Manifest]) -> bool {
     for filter in rule.items(FILTERS) {
         let extension = site.folder.get(&route.id.resolve(filter.at("/extensionRef"), ""));
         if extension.is_some_and(|extension| extension.value.has("/spec/credentialInjection")) {
@@ -97,6 +97,5 @@ fn gets_other_credential(site: &Scope<'_>, route: &Manifest, rule: &Value) -> bo
         }
     }
 
-    let policies = policies_of(site, route, rule);
     policies.iter().any(|policy| *policy.value.at("/spec/oidc/forwardAccessToken") == true)
 }
