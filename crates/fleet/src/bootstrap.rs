@@ -73,6 +73,7 @@ impl Bootstrap {
     #[must_use]
     pub fn json(&self) -> Value {
         let runtime: Map<String, Value> = runtime().into_iter().chain(self.runtime.clone()).collect();
+
         let mut json = json!({
             "admin": { "address": { "pipe": { "path": self.admin, "mode": 0o600 } } },
             "dynamic_resources": {
@@ -91,12 +92,16 @@ impl Bootstrap {
             // Create stats only on first use, since there may be ten thousand clusters.
             "deferred_stat_options": { "enable_deferred_creation_stats": true },
         });
-        if let (Some((id, cluster)), Some(fields)) = (&self.node, json.as_object_mut()) {
-            fields.insert("node".to_owned(), json!({ "id": id, "cluster": cluster }));
+
+        if let Some(fields) = json.as_object_mut() {
+            if let Some((id, cluster)) = &self.node {
+                fields.insert("node".to_owned(), json!({ "id": id, "cluster": cluster }));
+            }
+            if let Some(config) = self.metrics.stats_config() {
+                fields.insert("stats_config".to_owned(), config);
+            }
         }
-        if let (Some(config), Some(fields)) = (self.metrics.stats_config(), json.as_object_mut()) {
-            fields.insert("stats_config".to_owned(), config);
-        }
+
         metric_sinks::add(&mut json, &self.metrics.sinks);
         json
     }

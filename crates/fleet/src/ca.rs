@@ -59,9 +59,23 @@ pub struct CertificateAuthority {
 
 /// The key of the trust bundle in the Secret.
 const BUNDLE: &str = "ca.crt";
-/// The keys in the Secret for the certificate and private key of the current signer, and of the next one.
-const SIGNER: (&str, &str) = ("signer.crt", "signer.key");
-const NEXT: (&str, &str) = ("next.crt", "next.key");
+/// The keys in the Secret for the current signer.
+const SIGNER: SignerKeys = SignerKeys { certificate: "signer.crt", private_key: "signer.key" };
+/// The keys in the Secret for the next signer.
+const NEXT: SignerKeys = SignerKeys { certificate: "next.crt", private_key: "next.key" };
+
+/// The keys under which the Secret has one signer.
+#[derive(Clone, Copy)]
+struct SignerKeys {
+    certificate: &'static str,
+    private_key: &'static str,
+}
+
+/// The period in which a certificate is valid.
+struct Validity {
+    not_before: SystemTime,
+    not_after: SystemTime,
+}
 
 impl CertificateAuthority {
     /// Generates a new CA.
@@ -78,11 +92,13 @@ impl CertificateAuthority {
     /// If an entry is missing or cannot be parsed.
     pub fn read(data: &BTreeMap<String, Vec<u8>>) -> Result<CertificateAuthority, CaError> {
         let signer = Signer::read(data, SIGNER)?;
-        let next = data.contains_key(NEXT.0).then(|| Signer::read(data, NEXT)).transpose()?;
-        let bundle = text(data, BUNDLE)?;
-        let signers = [Some(&signer), next.as_ref()];
-        let is_previous = |pem: &String| !signers.iter().flatten().any(|signer| signer.certificate == *pem);
-        let previous = certificates(bundle).filter(is_previous).collect();
+        let next = if data.contains_key(NEXT.certificate) { Some(Signer::read(data, NEXT)?) } else { None };
+
+        // The bundle's other certificates are those of previous signers.
+        let is_signer = |pem: &String| {
+            *pem == signer.certificate || next.as_ref().is_some_and(|next| *pem == next.certificate)
+        };
+        let previous = certificates(text(data, BUNDLE)?).filter(|pem| !is_signer(pem)).collect();
         Ok(CertificateAuthority { signer, next, previous })
     }
 
@@ -91,21 +107,27 @@ impl CertificateAuthority {
     pub fn data(&self) -> BTreeMap<&'static str, String> {
         let mut data = BTreeMap::from([
             (BUNDLE, self.bundle()),
-            (SIGNER.0, self.signer.certificate.clone()),
-            (SIGNER.1, self.signer.key.clone()),
+            (SIGNER.certificate, self.signer.certificate.clone()),
+            (SIGNER.private_key, self.signer.key.clone()),
         ]);
         if let Some(next) = &self.next {
-            data.insert(NEXT.0, next.certificate.clone());
-            data.insert(NEXT.1, next.key.clone());
+            data.insert(NEXT.certificate, next.certificate.clone());
+            data.insert(NEXT.private_key, next.key.clone());
         }
         data
     }
 
-    /// The trust bundle, as PEM.
+    /// The trust bundle, as PEM: the certificates of the current, the next and the previous signers.
     #[must_use]
     pub fn bundle(&self) -> String {
-        let signers = std::iter::once(&self.signer).chain(&self.next);
-        signers.map(|signer| &signer.certificate).chain(&self.previous).map(String::as_str).collect()
+        let mut bundle = self.signer.certificate.clone();
+        if let Some(next) = &self.next {
+            bundle.push_str(&next.certificate);
+        }
+        for certificate in &self.previous {
+            bundle.push_str(certificate);
+        }
+        bundle
     }
 
     /// Whether the certificate that signs has expired.
@@ -124,9 +146,8 @@ impl CertificateAuthority {
         now: SystemTime,
         overlap: Duration,
     ) -> Result<Option<CertificateAuthority>, CaError> {
-        let previous =
-            self.previous.iter().filter(|pem| validity_of(pem).is_some_and(|(_, not_after)| now < not_after));
-        let mut previous: Vec<String> = previous.cloned().collect();
+        let is_unexpired = |pem: &&String| pem_validity(pem).is_some_and(|validity| now < validity.not_after);
+        let mut previous: Vec<String> = self.previous.iter().filter(is_unexpired).cloned().collect();
 
         // Envoy accepts nothing that an expired CA has signed, so an overlap would only prolong the outage.
         if self.is_expired(now) {
@@ -138,15 +159,19 @@ impl CertificateAuthority {
         }
 
         match &self.next {
+            // The next signer has been trusted for long enough, and takes over. It was backdated by `CLOCK_SKEW`.
             Some(next) if next.not_before + CLOCK_SKEW + overlap <= now => {
                 previous.insert(0, self.signer.certificate.clone());
                 Ok(Some(CertificateAuthority { signer: next.clone(), next: None, previous }))
             }
+
+            // The rotation begins: a next signer is created and trusted.
             None if self.signer.not_after <= now + RENEW_BEFORE => Ok(Some(CertificateAuthority {
                 signer: self.signer.clone(),
                 next: Some(Signer::new(now)?),
                 previous,
             })),
+            // A previous signer has expired, and leaves the bundle.
             _ if previous != self.previous => Ok(Some(CertificateAuthority { previous, ..self.clone() })),
             _ => Ok(None),
         }
@@ -173,16 +198,17 @@ impl Signer {
         })
     }
 
-    fn read(
-        data: &BTreeMap<String, Vec<u8>>,
-        names: (&'static str, &'static str),
-    ) -> Result<Signer, CaError> {
-        let certificate = certificates(text(data, names.0)?).next();
-        let certificate = certificate.ok_or(CaError::Unreadable(names.0))?;
-        let (not_before, not_after) = validity_of(&certificate).ok_or(CaError::Unreadable(names.0))?;
-        let key = text(data, names.1)?.to_owned();
+    /// Loads a signer from a Secret's data, and checks that it can be used to sign.
+    fn read(data: &BTreeMap<String, Vec<u8>>, keys: SignerKeys) -> Result<Signer, CaError> {
+        let certificate = certificates(text(data, keys.certificate)?)
+            .next()
+            .ok_or(CaError::Unreadable(keys.certificate))?;
+        let Validity { not_before, not_after } =
+            pem_validity(&certificate).ok_or(CaError::Unreadable(keys.certificate))?;
+        let key = text(data, keys.private_key)?.to_owned();
+
         let signer = Signer { certificate, key, not_before, not_after };
-        signer.issuer().map_err(|_| CaError::Unreadable(names.1))?;
+        signer.issuer().map_err(|_| CaError::Unreadable(keys.private_key))?;
         Ok(signer)
     }
 
@@ -202,16 +228,22 @@ fn certificates(bundle: &str) -> impl Iterator<Item = String> {
     parsed.map(|certificate| issuing::pem(&certificate))
 }
 
-/// A certificate's `notBefore` and `notAfter`.
-fn validity(certificate: &CertificateDer<'_>) -> Option<(SystemTime, SystemTime)> {
-    let (_, certificate) = X509Certificate::from_der(certificate).ok()?;
-    let at = |seconds: i64| Some(SystemTime::UNIX_EPOCH + Duration::from_secs(u64::try_from(seconds).ok()?));
-    let validity = certificate.validity();
-    Some((at(validity.not_before.timestamp())?, at(validity.not_after.timestamp())?))
+/// A certificate's validity period. `None` if the certificate cannot be parsed.
+fn validity(certificate: &CertificateDer<'_>) -> Option<Validity> {
+    let (_, parsed) = X509Certificate::from_der(certificate).ok()?;
+    Some(Validity {
+        not_before: from_unix_time(parsed.validity().not_before.timestamp())?,
+        not_after: from_unix_time(parsed.validity().not_after.timestamp())?,
+    })
 }
 
-/// The same for a PEM certificate.
-fn validity_of(pem: &str) -> Option<(SystemTime, SystemTime)> {
+fn from_unix_time(seconds: i64) -> Option<SystemTime> {
+    let seconds = u64::try_from(seconds).ok()?;
+    Some(SystemTime::UNIX_EPOCH + Duration::from_secs(seconds))
+}
+
+/// The validity period of a certificate in PEM.
+fn pem_validity(pem: &str) -> Option<Validity> {
     validity(&CertificateDer::from_pem_slice(pem.as_bytes()).ok()?)
 }
 

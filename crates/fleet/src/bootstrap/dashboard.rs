@@ -12,27 +12,29 @@ pub const PEER_HEADER: &str = "x-portcullis-peer";
 /// The cluster for the dashboard.
 const CLUSTER: &str = "portcullis_dashboard";
 
-/// Makes the metrics listener forward `/ui` and `/tap` to `address`, and redirect `/` to the first. Does nothing if a user's bootstrap has removed or reshaped
-/// that listener.
+/// Makes the metrics listener forward `/ui` and `/tap` to `address`, and redirect `/` to `/ui/`. Does nothing if a user's
+/// bootstrap has removed or reshaped that listener.
 pub(crate) fn forward_dashboard(bootstrap: &mut Value, address: SocketAddr) {
-    if add_routes(bootstrap).is_some()
-        && let Some(Value::Array(clusters)) = bootstrap.pointer_mut("/static_resources/clusters")
-    {
+    let Some(routes) = metrics_listener_routes(bootstrap) else { return };
+    routes.push(dashboard_route(&json!({ "path_separated_prefix": "/ui" })));
+    routes.push(dashboard_route(&json!({ "path": "/tap" })));
+    routes.push(json!({ "match": { "path": "/" }, "redirect": { "path_redirect": "/ui/", "response_code": "FOUND" } }));
+
+    if let Some(Value::Array(clusters)) = bootstrap.pointer_mut("/static_resources/clusters") {
         clusters.push(static_cluster(CLUSTER, &socket_address(address)));
     }
 }
 
-fn add_routes(bootstrap: &mut Value) -> Option<()> {
+/// The routes of the metrics listener. `None` if the bootstrap lacks that listener, or it has another shape.
+fn metrics_listener_routes(bootstrap: &mut Value) -> Option<&mut Vec<Value>> {
+    const ROUTES: &str = "/filter_chains/0/filters/0/typed_config/route_config/virtual_hosts/0/routes";
     let listeners = bootstrap.pointer_mut("/static_resources/listeners")?.as_array_mut()?;
     let listener = listeners.iter_mut().find(|listener| is_metrics_listener(listener))?;
-    let routes = "/filter_chains/0/filters/0/typed_config/route_config/virtual_hosts/0/routes";
-    let routes = listener.pointer_mut(routes)?.as_array_mut()?;
-    routes.extend([json!({ "path_separated_prefix": "/ui" }), json!({ "path": "/tap" })].iter().map(route));
-    routes.push(json!({ "match": { "path": "/" }, "redirect": { "path_redirect": "/ui/", "response_code": "FOUND" } }));
-    Some(())
+    listener.pointer_mut(ROUTES)?.as_array_mut()
 }
 
-fn route(path: &Value) -> Value {
+/// A route that forwards the requests with this path match to the dashboard.
+fn dashboard_route(path: &Value) -> Value {
     json!({
         "match": path,
         "route": { "cluster": CLUSTER },

@@ -27,9 +27,9 @@ pub enum Discovery {
 /// A remote xDS server that is reached over mTLS.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct RemoteDiscovery {
-    /// Its hostname or IP address.
+    /// The server's hostname or IP address.
     pub host: String,
-    /// Its port.
+    /// The server's port.
     pub port: u16,
     /// The directory with `ca.crt`, `tls.crt` and `tls.key`. They are reloaded when a file is moved into it, as the
     /// kubelet does when a Secret changes.
@@ -56,6 +56,7 @@ impl Discovery {
                 (kind, json!({ "socket_address": address }))
             }
         };
+
         let mut cluster = json!({
             "name": CLUSTER,
             "type": kind,
@@ -74,7 +75,10 @@ impl Discovery {
                 },
             },
         });
-        if let (Discovery::Certified(server), Some(fields)) = (self, cluster.as_object_mut()) {
+
+        if let Discovery::Certified(server) = self
+            && let Some(fields) = cluster.as_object_mut()
+        {
             fields.insert("transport_socket".to_owned(), server.transport_socket());
         }
         cluster
@@ -82,12 +86,14 @@ impl Discovery {
 }
 
 impl RemoteDiscovery {
+    /// The mTLS settings of the xDS cluster. The server must have the controller's URI, whatever its hostname.
     fn transport_socket(&self) -> Value {
         let sds_from_file = |name: &str, file: &str| {
             let source = json!({ "path_config_source": { "path": self.files.join(file) } });
             json!({ "name": name, "sds_config": source })
         };
         let controller = json!({ "san_type": "URI", "matcher": { "exact": CONTROLLER } });
+
         json!({
             "name": "envoy.transport_sockets.tls",
             "typed_config": {
@@ -120,6 +126,7 @@ impl RemoteDiscovery {
             "watched_directory": watched,
         });
         let authority = json!({ "trusted_ca": file("ca.crt"), "watched_directory": watched });
+
         BTreeMap::from([
             (CERTIFICATE, secret("certificate", "tls_certificate", &certificate)),
             (AUTHORITY, secret("authority", "validation_context", &authority)),

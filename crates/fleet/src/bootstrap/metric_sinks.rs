@@ -7,7 +7,7 @@ use serde_json::{Value, json};
 /// An OTLP collector that metrics are sent to.
 #[derive(Clone, Debug, PartialEq)]
 pub struct MetricSink {
-    /// Its cluster, in Envoy's JSON format.
+    /// The collector's cluster, in Envoy's JSON format.
     pub cluster: Value,
     /// The `:authority` of the gRPC requests.
     pub authority: String,
@@ -25,16 +25,21 @@ pub struct MetricSink {
 
 /// Adds sinks, and their clusters, to a bootstrap.
 pub(super) fn add(bootstrap: &mut Value, sinks: &[MetricSink]) {
+    if sinks.is_empty() {
+        return;
+    }
+
     let clusters = bootstrap.pointer_mut("/static_resources/clusters").and_then(Value::as_array_mut);
     if let Some(clusters) = clusters {
         clusters.extend(sinks.iter().map(|sink| sink.cluster.clone()));
     }
-    if let Some(fields) = bootstrap.as_object_mut().filter(|_| !sinks.is_empty()) {
+    if let Some(fields) = bootstrap.as_object_mut() {
         fields.insert("stats_sinks".to_owned(), sinks.iter().map(MetricSink::json).collect());
     }
 }
 
 impl MetricSink {
+    /// The sink as an entry of the bootstrap's `stats_sinks`.
     fn json(&self) -> Value {
         let header = |(key, value): &(String, String)| json!({ "key": key, "value": value });
         let detector = json!({
@@ -45,6 +50,7 @@ impl MetricSink {
             },
         });
         let detectors: Vec<Value> = if self.attributes.is_empty() { Vec::new() } else { vec![detector] };
+
         let mut sink = json!({
             "name": "envoy.stat_sinks.open_telemetry",
             "typed_config": {
@@ -58,6 +64,7 @@ impl MetricSink {
                 "report_histograms_as_deltas": self.histogram_deltas,
             },
         });
+
         if let Some(prefix) = &self.prefix
             && let Some(config) = sink.get_mut("typed_config").and_then(Value::as_object_mut)
         {

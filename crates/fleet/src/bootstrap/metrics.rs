@@ -55,18 +55,19 @@ impl Metrics {
         }
     }
 
-    /// The `stats_config`, unless all stats are kept.
+    /// The bootstrap's `stats_config`. `None` if all stats are kept.
     pub(super) fn stats_config(&self) -> Option<Value> {
         if self.kept.is_empty() {
             return None;
         }
-        let needed = REQUIRED_STATS.map(|end| json!({ "suffix": end }));
-        let mut patterns: Vec<Value> = self.kept.iter().filter_map(pattern).chain(needed).collect();
+
+        let mut patterns: Vec<Value> = self.kept.iter().filter_map(pattern).collect();
+        patterns.extend(REQUIRED_STATS.map(|suffix| json!({ "suffix": suffix })));
         patterns.push(json!({ "prefix": OVERLOAD_STATS }));
         Some(json!({ "stats_matcher": { "inclusion_list": { "patterns": patterns } } }))
     }
 
-    /// The filter that compresses responses.
+    /// The filter that compresses responses. `None` without compression, or for an unknown algorithm.
     pub(super) fn compressor(&self) -> Option<Value> {
         let compression = self.compression.as_ref()?;
         let (algorithm, settings) = match &compression.compression_type {
@@ -75,11 +76,13 @@ impl Metrics {
             CompressionType::Zstd => ("zstd.compressor.v3.Zstd", json!(compression.zstd)),
             CompressionType::Other(_) => return None,
         };
+
         let mut library = library_settings(&settings);
         library.insert(
             "@type".to_owned(),
             format!("type.googleapis.com/envoy.extensions.compression.{algorithm}").into(),
         );
+
         let min_length = compression.min_content_length.as_ref().and_then(ByteQuantity::bytes);
         Some(json!({
             "name": "envoy.filters.http.compressor",
@@ -94,21 +97,25 @@ impl Metrics {
     }
 }
 
-/// A compressor's settings as Envoy reads them. Its fields have the same names in JSON, but its enum values are in capitals.
+/// A compressor's settings as Envoy reads them. Its fields have the same names in JSON, but its enum values are in
+/// capitals.
 fn library_settings(settings: &Value) -> Map<String, Value> {
-    let translated = |(name, value): (&String, &Value)| {
-        let value = match value.as_str() {
+    let mut translated = Map::new();
+    let Some(fields) = settings.as_object() else { return translated };
+    for (name, value) in fields {
+        let envoy_value = match value.as_str() {
             None => value.clone(),
-            Some("Default") => return None,
+            // Left out, so that Envoy's own default applies.
+            Some("Default") => continue,
             Some("HuffmanOnly") => "HUFFMAN_ONLY".into(),
             Some(other) => other.to_ascii_uppercase().into(),
         };
-        Some((name.clone(), value))
-    };
-    settings.as_object().into_iter().flatten().filter_map(translated).collect()
+        translated.insert(name.clone(), envoy_value);
+    }
+    translated
 }
 
-/// A matcher for stat names.
+/// A matcher for stat names, in Envoy's format. `None` for an unknown type of match.
 fn pattern(matcher: &StringMatch) -> Option<Value> {
     let value = &*matcher.value;
     Some(match &matcher.match_type {

@@ -36,12 +36,14 @@ pub(super) fn resources(bootstrap: &Bootstrap, discovery: &Value) -> Value {
     }
 }
 
-/// `[::]` accepts IPv4 too, as on the native proxy's admin endpoint.
+/// A socket address in Envoy's format. `[::]` accepts IPv4 too, as on the native proxy's admin endpoint.
 pub(super) fn socket_address(address: SocketAddr) -> Value {
-    let (ip, port) = (address.ip(), address.port());
-    match ip.is_ipv6() && ip.is_unspecified() {
-        true => json!({ "socket_address": { "address": ip, "port_value": port, "ipv4_compat": true } }),
-        false => json!({ "socket_address": { "address": ip, "port_value": port } }),
+    let ip = address.ip();
+    let port = address.port();
+    if ip.is_ipv6() && ip.is_unspecified() {
+        json!({ "socket_address": { "address": ip, "port_value": port, "ipv4_compat": true } })
+    } else {
+        json!({ "socket_address": { "address": ip, "port_value": port } })
     }
 }
 
@@ -81,21 +83,28 @@ pub(super) fn static_cluster(name: &str, address: &Value) -> Value {
     })
 }
 
+/// The listener's only filter. It passes the exposed paths to the admin endpoint, and responds to `/livez` itself.
 fn connection_manager(metrics: &Metrics) -> Value {
-    let exposed = PATHS.into_iter().filter(|(path, _)| !metrics.hidden || *path != METRICS);
-    let proxied = exposed.map(|(path, admin_path)| {
-        json!({
+    let mut routes = Vec::new();
+    for (path, admin_path) in PATHS {
+        if path == METRICS && metrics.hidden {
+            continue;
+        }
+        routes.push(json!({
             "match": { "path": path },
             "route": { "cluster": ADMIN, "prefix_rewrite": admin_path },
-        })
-    });
-    let liveness = json!({ "match": { "path": "/livez" }, "direct_response": { "status": 200 } });
-    let routes: Vec<Value> = proxied.chain([liveness]).collect();
-    let router = json!({
+        }));
+    }
+    routes.push(json!({ "match": { "path": "/livez" }, "direct_response": { "status": 200 } }));
+
+    let mut filters = Vec::new();
+    if let Some(compressor) = metrics.compressor() {
+        filters.push(compressor);
+    }
+    filters.push(json!({
         "name": "envoy.filters.http.router",
         "typed_config": { "@type": "type.googleapis.com/envoy.extensions.filters.http.router.v3.Router" },
-    });
-    let filters: Vec<Value> = metrics.compressor().into_iter().chain([router]).collect();
+    }));
     json!({
         "name": "envoy.filters.network.http_connection_manager",
         "typed_config": {

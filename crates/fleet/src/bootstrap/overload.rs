@@ -1,7 +1,7 @@
 //! Envoy's overload manager: the limit on connections, and the steps in which it sheds load as its heap fills.
 //!
-//! What depends on the process's limits is added last, after a user's changes. Those are written against a bootstrap that is
-//! the same everywhere, and Envoy does not start if a monitor or an action is listed twice.
+//! What depends on the process's limits is added last, after a user's changes. Those are written against a bootstrap
+//! that is the same everywhere, and Envoy does not start if a monitor or an action is listed twice.
 
 use serde_json::{Value, json};
 
@@ -9,11 +9,12 @@ use super::metrics_listener::is_metrics_listener;
 
 const CONNECTION_MONITOR: &str = "envoy.resource_monitors.global_downstream_max_connections";
 
-/// Not `cgroup_memory`: that counts the page cache, which an access log fills, and finds only the root cgroup.
+/// The monitor of memory. `cgroup_memory` would not do: it counts the page cache, which an access log fills, and finds
+/// only the root cgroup.
 const HEAP_MONITOR: &str = "envoy.resource_monitors.fixed_heap";
 
-/// The share of the memory limit that the heap may take, in percent. The rest is for code, stacks and socket buffers, and
-/// for what arrives between two measurements.
+/// The share of the memory limit that the heap may take, in percent. The rest is for code, stacks and socket buffers,
+/// and for what arrives between two measurements.
 const HEAP_PERCENT: u64 = 80;
 
 /// How often the heap is measured. At Envoy's default of a second, a burst could exhaust the memory unnoticed.
@@ -46,24 +47,29 @@ pub(super) fn manager(max_connections: u64) -> Value {
 /// Makes Envoy stay within these limits, unless a user has changed or removed the [`manager`] with `max_connections`.
 pub(crate) fn apply_limits(bootstrap: &mut Value, max_connections: u64, limits: ResourceLimits) {
     let Some(current) = bootstrap.get_mut("overload_manager") else { return };
-    if *current == manager(max_connections) {
+    let is_unchanged = *current == manager(max_connections);
+    if is_unchanged {
         let connections = limits.descriptors.map_or(max_connections, connections_within);
         *current = manager(connections.min(max_connections));
         if let Some(memory_bytes) = limits.memory_bytes {
             add_memory_shedding(current, memory_bytes);
         }
     }
-    if current.get("actions").is_some() || current.get("loadshed_points").is_some() {
+
+    // This also holds for an overload manager of the user's own.
+    let sheds_load = current.get("actions").is_some() || current.get("loadshed_points").is_some();
+    if sheds_load {
         exempt_metrics_listener(bootstrap);
     }
 }
 
-/// A client's connection needs a second descriptor for its backend.
+/// How many clients' connections fit within a limit on file descriptors. Each needs a second descriptor for its backend.
 fn connections_within(descriptors: u64) -> u64 {
     let reserved = RESERVED_DESCRIPTORS.min(descriptors / 2);
     ((descriptors - reserved) / 2).max(1)
 }
 
+/// Adds the heap's monitor to an overload manager, and the steps that it triggers.
 fn add_memory_shedding(manager: &mut Value, memory_bytes: u64) {
     let heap_bytes = (memory_bytes / 100 * HEAP_PERCENT).max(1);
     if let Some(Value::Array(monitors)) = manager.get_mut("resource_monitors") {
@@ -75,6 +81,7 @@ fn add_memory_shedding(manager: &mut Value, memory_bytes: u64) {
             },
         }));
     }
+
     let Value::Object(fields) = manager else { return };
     let accounting = json!({ "minimum_account_to_track_power_of_two": HEAVY_STREAM_POWER_OF_TWO });
     let refuse_connections =
@@ -113,15 +120,18 @@ fn actions() -> Value {
     ])
 }
 
+/// The triggers of a step that applies in full once the heap exceeds this share of its limit.
 fn above(share: f64) -> Value {
     json!([{ "name": HEAP_MONITOR, "threshold": { "value": share } }])
 }
 
+/// The triggers of a step that applies gradually, as the heap grows between these shares of its limit.
 fn rising(from: f64, to: f64) -> Value {
     json!([{ "name": HEAP_MONITOR, "scaled": { "scaling_threshold": from, "saturation_threshold": to } }])
 }
 
-/// Probes and metrics must work while load is shed. The admin endpoint and xDS are exempt anyway.
+/// Exempts the metrics listener from load shedding, since probes and metrics must keep working. The admin endpoint and
+/// xDS are exempt anyway.
 fn exempt_metrics_listener(bootstrap: &mut Value) {
     let Some(Value::Array(listeners)) = bootstrap.pointer_mut("/static_resources/listeners") else { return };
     let metrics_listener = listeners.iter_mut().find(|listener| is_metrics_listener(listener));

@@ -20,8 +20,9 @@ use crate::identity;
 const LIFETIME: Duration = Duration::from_secs(30 * DAY);
 /// How long before its expiry a leaf certificate is reissued.
 const RENEW_BEFORE: Duration = Duration::from_secs(10 * DAY);
-/// The keys in a Secret, which are also the file names in a directory.
+/// The key of the certificate chain in a Secret, which is also its file name in a directory.
 const CHAIN: &str = "tls.crt";
+/// The key of the private key in a Secret, which is also its file name in a directory.
 const KEY: &str = "tls.key";
 /// The length of a PEM line (RFC 7468 §2).
 const PEM_LINE_LENGTH: usize = 64;
@@ -80,6 +81,7 @@ impl CertificateAuthority {
         self.issue(identity::CONTROLLER, ExtendedKeyUsagePurpose::ServerAuth, current, now)
     }
 
+    /// A leaf certificate for the identity `uri`. If `current` is still good, only its trust bundle is updated.
     fn issue(
         &self,
         uri: &str,
@@ -87,9 +89,12 @@ impl CertificateAuthority {
         current: Option<IssuedCertificate>,
         now: SystemTime,
     ) -> Result<IssuedCertificate, CaError> {
-        if let Some(current) = current.filter(|current| self.is_reusable(uri, current, now)) {
+        if let Some(current) = current
+            && self.is_reusable(uri, &current, now)
+        {
             return Ok(IssuedCertificate { authorities: self.bundle(), ..current });
         }
+
         let key = KeyPair::generate()?;
         let mut params = CertificateParams::default();
         params.subject_alt_names = vec![SanType::URI(uri.try_into()?)];
@@ -97,6 +102,7 @@ impl CertificateAuthority {
         params.key_usages = vec![KeyUsagePurpose::DigitalSignature];
         params.extended_key_usages = vec![usage];
         set_validity(&mut params, now, LIFETIME);
+
         let certificate = params.signed_by(&key, &self.signer.issuer()?)?;
         let chain = certificate.pem() + &self.signer.certificate;
         Ok(IssuedCertificate { chain, key: key.serialize_pem(), authorities: self.bundle() })
@@ -106,8 +112,9 @@ impl CertificateAuthority {
     fn is_reusable(&self, uri: &str, current: &IssuedCertificate, now: SystemTime) -> bool {
         let parsed = CertificateDer::pem_slice_iter(current.chain.as_bytes()).collect::<Result<Vec<_>, _>>();
         let Ok([certificate, signer]) = parsed.as_deref() else { return false };
+
         let has_uri = identity::has_only_uri(certificate, uri);
-        let is_fresh = validity(certificate).is_some_and(|(_, not_after)| now + RENEW_BEFORE < not_after);
+        let is_fresh = validity(certificate).is_some_and(|validity| now + RENEW_BEFORE < validity.not_after);
         let has_key = KeyPair::from_pem(&current.key).is_ok_and(|key| identity::has_key(certificate, &key));
         pem(signer) == self.signer.certificate && has_uri && is_fresh && has_key
     }
@@ -117,18 +124,19 @@ impl CertificateAuthority {
 pub(super) fn ca_params(now: SystemTime, lifetime: Duration) -> CertificateParams {
     let mut params = CertificateParams::default();
     // Successive CA certificates need distinct subjects.
-    let number = now.duration_since(SystemTime::UNIX_EPOCH).unwrap_or_default().as_secs();
-    params.distinguished_name.push(DnType::CommonName, format!("Portcullis {number}"));
+    let unix_time = now.duration_since(SystemTime::UNIX_EPOCH).unwrap_or_default().as_secs();
+    params.distinguished_name.push(DnType::CommonName, format!("Portcullis {unix_time}"));
     params.is_ca = IsCa::Ca(BasicConstraints::Constrained(0));
     params.key_usages = vec![KeyUsagePurpose::KeyCertSign];
     set_validity(&mut params, now, lifetime);
     params
 }
 
+/// Makes a certificate valid from `CLOCK_SKEW` before `now` until `lifetime` after it.
 fn set_validity(params: &mut CertificateParams, now: SystemTime, lifetime: Duration) {
-    let since = now.duration_since(SystemTime::UNIX_EPOCH).unwrap_or_default();
-    params.not_before = date_time_ymd(1970, 1, 1) + since.saturating_sub(CLOCK_SKEW);
-    params.not_after = date_time_ymd(1970, 1, 1) + since + lifetime;
+    let since_epoch = now.duration_since(SystemTime::UNIX_EPOCH).unwrap_or_default();
+    params.not_before = date_time_ymd(1970, 1, 1) + since_epoch.saturating_sub(CLOCK_SKEW);
+    params.not_after = date_time_ymd(1970, 1, 1) + since_epoch + lifetime;
 }
 
 /// A certificate as PEM, in the normalized form in which CA certificates are stored.
