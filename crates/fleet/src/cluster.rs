@@ -3,9 +3,14 @@
 //! A fleet serves one Gateway, or all Gateways of a class that merges them. The objects reflect everything in an
 //! EnvoyProxy's `provider.kubernetes`, and its patches are applied last.
 //!
-//! Read in this order: [`Fleet`] and [`FleetDefaults`] (the input), `pods` with `containers` and `arguments` (what
-//! runs), `workload` (the Deployment or DaemonSet), `service`, `scaling`, `patch` (Kubernetes' strategic merge, and
-//! RFC 7396), `envoy_gateway` (settings that assume its objects), `references` (what the patched objects name).
+//! Read in this order:
+//!
+//! - [`Fleet`] and [`FleetDefaults`]: the generator's input.
+//! - `pods`, with `containers` and `arguments`: what runs.
+//! - `workload`, `service` and `scaling`: the Deployment or DaemonSet, and the objects around it.
+//! - `patch`: Kubernetes' strategic merge, and RFC 7396.
+//! - `envoy_gateway`: settings that assume Envoy Gateway's objects.
+//! - `references`: checks of what the patched objects name.
 //!
 //! Nothing here talks to an API server.
 
@@ -63,7 +68,7 @@ pub struct Fleet {
     pub namespace: Arc<str>,
     /// `spec.infrastructure.labels`, which every object carries (GEP-1867).
     pub labels: BTreeMap<String, String>,
-    /// `spec.infrastructure.annotations`, likewise.
+    /// `spec.infrastructure.annotations`, which every object carries too.
     pub annotations: BTreeMap<String, String>,
     /// The addresses that the Gateway requests.
     pub addresses: Vec<IpAddr>,
@@ -76,9 +81,9 @@ pub struct Fleet {
 /// What the controller provides to a fleet's pods.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct PodInputs {
-    /// The proxy that they run.
+    /// The proxy that the pods run.
     pub program: Program,
-    /// The name of the Secret in the fleet's namespace with their mTLS credentials (`tls.crt`, `tls.key` and
+    /// The name of the Secret in the fleet's namespace with the pods' mTLS credentials (`tls.crt`, `tls.key` and
     /// `ca.crt`), mounted at [`CERTIFICATES`].
     pub certificates: String,
     /// Whether to set no user or group IDs, because the platform assigns them, as OpenShift does.
@@ -92,15 +97,19 @@ pub struct PodInputs {
 /// of the objects, and the live objects should be left unchanged.
 #[must_use]
 pub fn generate(fleet: &Fleet, inputs: &PodInputs, defaults: &FleetDefaults) -> Generated {
-    let own_service_type =
+    // Read before the defaults are filled in: a type from those was not written for Envoy Gateway.
+    let configured_service_type =
         fleet.kubernetes().and_then(|settings| settings.service.as_ref()?.service_type.as_ref());
-    let asks_for_node_ports = own_service_type == Some(&ServiceType::NodePort);
+    let asks_for_node_ports = configured_service_type == Some(&ServiceType::NodePort);
+
     let fleet = &match defaults.apply(fleet) {
         Ok(fleet) => fleet,
         Err(error) => {
             return Generated { manifests: Err(vec![error]), warnings: Vec::new(), notes: Vec::new() };
         }
     };
+
+    // Each object is patched as it is added.
     let network = defaults.network.after_patch(fleet);
     let mut builder = manifest::ManifestBuilder::default();
     dependencies::add(fleet, inputs, &mut builder);
@@ -108,16 +117,17 @@ pub fn generate(fleet: &Fleet, inputs: &PodInputs, defaults: &FleetDefaults) -> 
     workload::add(fleet, inputs, network, defaults.min_ready_seconds, &mut builder);
     scaling::add(fleet, &mut builder);
 
+    // The patched pods and the patched Service are then adapted, and checked against each other.
     let proxy = inputs.program.container();
-    let spec =
-        builder.edit(fleet.workload().0, |workload, builder| finish_pod(fleet, proxy, workload, builder));
-    let spec = spec.flatten().unwrap_or_default();
+    let (workload_resource, _) = fleet.workload();
+    let edited =
+        builder.edit(workload_resource, |workload, builder| finish_pod(fleet, proxy, workload, builder));
+    let spec = edited.flatten().unwrap_or_default();
     let pod = pod_ports::PodPorts::new(fleet, proxy, &spec);
     references::check_pod(&pod, &spec, &mut builder);
     builder.edit(Resource::Service, |service, builder| {
         envoy_gateway::adapt_service(&pod, service, builder);
         references::check_service(&pod, service, builder);
-        // A type from the controller's defaults was not written for Envoy Gateway.
         if asks_for_node_ports {
             references::check_node_addresses(&pod, &spec, service, builder);
         }
@@ -130,7 +140,8 @@ pub fn generate(fleet: &Fleet, inputs: &PodInputs, defaults: &FleetDefaults) -> 
     generated
 }
 
-/// Corrects the probes of the patched workload, and returns its pods' spec.
+/// Corrects the probes of the container named `proxy` in the patched workload. Returns the pods' spec, unless a patch
+/// has removed it.
 fn finish_pod(
     fleet: &Fleet,
     proxy: &str,
@@ -148,13 +159,14 @@ fn finish_pod(
 }
 
 impl Fleet {
-    /// The default name of its objects, per GEP-1762, truncated if it is too long.
+    /// The default name of the fleet's objects, per GEP-1762, truncated if it is too long.
     #[must_use]
     pub fn name(&self) -> String {
-        match self.is_merged() {
-            true => names::merged(&self.class),
-            false => service_names(&self.owner.name, &self.class).swap_remove(0),
+        if self.is_merged() {
+            return names::merged(&self.class);
         }
+        // The first candidate is the preferred one.
+        service_names(&self.owner.name, &self.class).swap_remove(0)
     }
 
     /// The pods' port for health and metrics: the first candidate that no listener uses. It is part of the pod
@@ -176,7 +188,7 @@ impl Fleet {
         self.ports.iter().any(|port| port.number == number)
     }
 
-    /// Whether it serves all Gateways of its class.
+    /// Whether the fleet serves all Gateways of its class.
     #[must_use]
     pub fn is_merged(&self) -> bool {
         self.owner.kind == portcullis_api::Kind::GatewayClass

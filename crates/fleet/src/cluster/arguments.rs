@@ -1,5 +1,6 @@
 //! The command lines of a fleet's containers.
 
+use std::collections::BTreeMap;
 use std::time::Duration;
 
 use portcullis_api::envoy_proxy::EnvoyProxySpec;
@@ -9,13 +10,15 @@ use super::Fleet;
 use super::program::{ADMIN_SOCKET, BOOTSTRAP, Envoy, Native};
 use crate::bootstrap::IGNORE_UNKNOWN_FIELDS;
 
-/// The directory and path of our binary in an Envoy pod.
-pub(super) const PROGRAM: (&str, &str) = ("/opt/portcullis", "/opt/portcullis/portcullis");
+/// The directory of our binary in an Envoy pod.
+pub(super) const PROGRAM_FOLDER: &str = "/opt/portcullis";
+/// The path of our binary in an Envoy pod.
+const PROGRAM_PATH: &str = "/opt/portcullis/portcullis";
 
 /// How a proxy drains on shutdown (an EnvoyProxy's `shutdown`).
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct DrainConfig {
-    /// How long its health check keeps succeeding.
+    /// How long the proxy's health check keeps succeeding.
     pub delay: Duration,
     /// The minimum drain time after that.
     pub at_least: Duration,
@@ -28,15 +31,14 @@ impl DrainConfig {
     #[must_use]
     pub fn of(settings: Option<&EnvoyProxySpec>) -> DrainConfig {
         let shutdown = settings.and_then(|settings| settings.shutdown.as_ref());
-        let get = |field: Option<portcullis_api::duration::Duration>, default: u64| {
-            field.map_or(Duration::from_secs(default), portcullis_api::duration::Duration::get)
+        let or_seconds = |field: Option<portcullis_api::duration::Duration>, default_seconds: u64| {
+            field.map_or(Duration::from_secs(default_seconds), portcullis_api::duration::Duration::get)
         };
-        let at_most = get(shutdown.and_then(|shutdown| shutdown.drain_timeout), 60);
-        DrainConfig {
-            delay: get(shutdown.and_then(|shutdown| shutdown.health_check_failure_delay), 0),
-            at_least: get(shutdown.and_then(|shutdown| shutdown.min_drain_duration), 10).min(at_most),
-            at_most,
-        }
+
+        let delay = or_seconds(shutdown.and_then(|shutdown| shutdown.health_check_failure_delay), 0);
+        let minimum = or_seconds(shutdown.and_then(|shutdown| shutdown.min_drain_duration), 10);
+        let at_most = or_seconds(shutdown.and_then(|shutdown| shutdown.drain_timeout), 60);
+        DrainConfig { delay, at_least: minimum.min(at_most), at_most }
     }
 
     /// The pod's termination grace period in seconds, with a margin for shutting down after the drain.
@@ -46,40 +48,48 @@ impl DrainConfig {
 
     /// The `preStop` command that drains Envoy.
     pub(super) fn pre_stop_command(self) -> Vec<String> {
-        let arguments = [
-            (PROGRAM.1, "drain".to_owned()),
-            ("--admin", ADMIN_SOCKET.to_owned()),
-            ("--delay", format_duration(self.delay)),
-            ("--at-least", format_duration(self.at_least)),
-            ("--at-most", format_duration(self.at_most)),
-        ];
-        arguments.into_iter().flat_map(|(name, value)| [name.to_owned(), value]).collect()
+        let mut command = vec![PROGRAM_PATH.to_owned(), "drain".to_owned()];
+        push_option(&mut command, "--admin", ADMIN_SOCKET.to_owned());
+        push_option(&mut command, "--delay", format_duration(self.delay));
+        push_option(&mut command, "--at-least", format_duration(self.at_least));
+        push_option(&mut command, "--at-most", format_duration(self.at_most));
+        command
     }
+}
+
+/// Adds an option and its value, as two arguments.
+fn push_option(arguments: &mut Vec<String>, name: &str, value: String) {
+    arguments.extend([name.to_owned(), value]);
 }
 
 /// Envoy's arguments.
 pub(super) fn envoy(fleet: &Fleet, envoy: &Envoy) -> Vec<String> {
     let settings = fleet.settings.as_deref();
     let mut arguments = Vec::new();
-    let mut add = |name: &str, value: String| arguments.extend([name.to_owned(), value]);
-    add("--config-path", format!("{}/{}", BOOTSTRAP.0, BOOTSTRAP.1));
-    add("--service-cluster", envoy.cluster.clone());
-    add("--service-node", "$(POD_NAMESPACE)/$(POD_NAME)".to_owned());
+    push_option(&mut arguments, "--config-path", format!("{}/{}", BOOTSTRAP.0, BOOTSTRAP.1));
+    push_option(&mut arguments, "--service-cluster", envoy.cluster.clone());
+    push_option(&mut arguments, "--service-node", "$(POD_NAMESPACE)/$(POD_NAME)".to_owned());
+
     let (level, components) = envoy_log_levels(settings);
-    add("--log-level", level);
+    push_option(&mut arguments, "--log-level", level);
     if !components.is_empty() {
-        add("--component-log-level", components);
+        push_option(&mut arguments, "--component-log-level", components);
     }
-    add("--drain-time-s", DrainConfig::of(settings).at_most.as_secs().max(1).to_string());
+
+    let drain_seconds = DrainConfig::of(settings).at_most.as_secs().max(1);
+    push_option(&mut arguments, "--drain-time-s", drain_seconds.to_string());
     match settings.and_then(|settings| settings.concurrency) {
-        Some(threads) => add("--concurrency", threads.to_string()),
+        Some(threads) => push_option(&mut arguments, "--concurrency", threads.to_string()),
         // One worker per CPU that the pod may use.
         None => arguments.push("--cpuset-threads".to_owned()),
     }
+
     // No process takes over a pod's sockets.
     arguments.push("--disable-hot-restart".to_owned());
     arguments.push(IGNORE_UNKNOWN_FIELDS.to_owned());
-    arguments.extend(settings.iter().flat_map(|settings| &settings.extra_args).map(ToString::to_string));
+    if let Some(settings) = settings {
+        arguments.extend(settings.extra_args.iter().map(ToString::to_string));
+    }
     arguments
 }
 
@@ -87,15 +97,19 @@ pub(super) fn envoy(fleet: &Fleet, envoy: &Envoy) -> Vec<String> {
 pub(super) fn native(fleet: &Fleet, native: &Native) -> Vec<String> {
     let settings = fleet.settings.as_deref();
     let mut arguments = native.arguments.clone();
-    let mut add = |name: &str, value: String| arguments.extend([name.to_owned(), value]);
+
+    // The native proxy has no minimum drain time, so that becomes part of its delay.
     let drain = DrainConfig::of(settings);
-    add("--drain-delay", format_duration(drain.delay.saturating_add(drain.at_least)));
-    add("--drain-timeout", format_duration(drain.at_most.saturating_sub(drain.at_least)));
+    let delay = drain.delay.saturating_add(drain.at_least);
+    let timeout = drain.at_most.saturating_sub(drain.at_least);
+    push_option(&mut arguments, "--drain-delay", format_duration(delay));
+    push_option(&mut arguments, "--drain-timeout", format_duration(timeout));
+
     if let Some(threads) = settings.and_then(|settings| settings.concurrency).filter(|threads| *threads > 0) {
-        add("--workers", threads.to_string());
+        push_option(&mut arguments, "--workers", threads.to_string());
     }
     if let Some(level) = native_log_level(settings) {
-        add("--log", level.to_owned());
+        push_option(&mut arguments, "--log", level.to_owned());
     }
     arguments
 }
@@ -107,27 +121,37 @@ pub fn native_log_level(settings: Option<&EnvoyProxySpec>) -> Option<&str> {
     Some(if *level == LogLevel::Critical { "error" } else { level.as_str() })
 }
 
-/// Envoy's `misc` messages concern neither traffic nor configuration. Those of `oauth2` quote cookies and callback URLs.
+/// The levels of the Envoy components that are quieter by default. The messages of `misc` concern neither traffic nor
+/// configuration. Those of `oauth2` quote cookies and callback URLs.
 const DEFAULT_COMPONENT_LEVELS: [(&str, &str); 2] = [("misc", "error"), ("oauth2", "critical")];
 
 /// The values of Envoy's `--log-level` and `--component-log-level`.
 #[must_use]
 pub fn envoy_log_levels(settings: Option<&EnvoyProxySpec>) -> (String, String) {
-    let levels = settings.and_then(|settings| settings.logging.as_ref()).map(|logging| &logging.level);
-    let default = levels.and_then(|levels| levels.get("default")).unwrap_or(&LogLevel::Warn);
-    let others = levels.into_iter().flatten().filter(|(component, _)| &***component != "default");
+    let no_levels = BTreeMap::new();
+    let levels =
+        settings.and_then(|settings| settings.logging.as_ref()).map_or(&no_levels, |logging| &logging.level);
+    let default_level = levels.get("default").unwrap_or(&LogLevel::Warn);
+
+    let mut components = Vec::new();
+    for (component, level) in levels {
+        if component.as_ref() != "default" {
+            components.push(format!("{component}:{level}"));
+        }
+    }
+
     // Envoy refuses to start with both this option and component levels.
-    let mut extra = settings.iter().flat_map(|settings| &settings.extra_args);
-    let allows_components = extra.all(|argument| &**argument != "--enable-fine-grain-logging");
-    let defaults = DEFAULT_COMPONENT_LEVELS
-        .into_iter()
-        .filter(|(component, _)| {
-            allows_components && levels.is_none_or(|levels| !levels.contains_key(*component))
-        })
-        .map(|(component, level)| format!("{component}:{level}"));
-    let components = others.map(|(component, level)| format!("{component}:{level}"));
-    let components: Vec<String> = components.chain(defaults).collect();
-    (default.as_str().to_owned(), components.join(","))
+    let has_fine_grain_logging = settings.is_some_and(|settings| {
+        settings.extra_args.iter().any(|argument| &**argument == "--enable-fine-grain-logging")
+    });
+    if !has_fine_grain_logging {
+        for (component, level) in DEFAULT_COMPONENT_LEVELS {
+            if !levels.contains_key(component) {
+                components.push(format!("{component}:{level}"));
+            }
+        }
+    }
+    (default_level.as_str().to_owned(), components.join(","))
 }
 
 /// Formats a Gateway API duration (GEP-2257).

@@ -6,7 +6,7 @@ use portcullis_api::core_shapes::EmbeddedValue;
 use portcullis_api::merge::Merge;
 use serde_json::{Value, json};
 
-use super::arguments::{self, DrainConfig, PROGRAM};
+use super::arguments::{self, DrainConfig, PROGRAM_FOLDER};
 use super::manifest::ManifestBuilder;
 use super::network::PodNetwork;
 use super::program::{
@@ -15,7 +15,7 @@ use super::program::{
 use super::{Fleet, PodInputs, pods};
 
 pub(super) const READINESS_PATH: &str = "/readyz";
-/// It depends neither on a controller nor on a drain, and load shedding exempts it.
+/// The path of the liveness check. It depends neither on a controller nor on a drain, and load shedding exempts it.
 const LIVENESS_PATH: &str = "/livez";
 /// The probes of the proxy's container, and what each requests.
 pub(super) const PROBE_PATHS: [(&str, &str); 3] =
@@ -26,7 +26,7 @@ pub(super) const PROBE_PATHS: [(&str, &str); 3] =
 struct ProbeTiming {
     period_seconds: u32,
     timeout_seconds: u32,
-    /// It fails after this many consecutive failures.
+    /// The probe fails after this many consecutive failures.
     failures: u32,
 }
 
@@ -34,7 +34,8 @@ const STARTUP: ProbeTiming = ProbeTiming { period_seconds: 1, timeout_seconds: 2
 const READINESS: ProbeTiming = ProbeTiming { period_seconds: 5, timeout_seconds: 2, failures: 2 };
 /// Restarting a busy proxy would move its load to the others, so only a minute without any response counts.
 const LIVENESS: ProbeTiming = ProbeTiming { period_seconds: 10, timeout_seconds: 10, failures: 6 };
-/// A proxy that fails that probe cannot drain, so its restart does not wait for the pod's whole grace period.
+/// The grace period of a proxy that fails its liveness probe. Such a proxy cannot drain, so its restart does not wait
+/// for the pod's whole grace period.
 const UNRESPONSIVE_GRACE_SECONDS: u32 = 5;
 
 /// The proxy container.
@@ -44,48 +45,54 @@ pub(super) fn proxy(
     network: PodNetwork,
     builder: &mut ManifestBuilder,
 ) -> Value {
-    let settings = fleet.container_settings();
     let mut container = match &inputs.program {
-        Program::Envoy(envoy) => json!({
-            "command": ["envoy"],
-            "args": arguments::envoy(fleet, envoy),
-            "lifecycle": {"preStop": {"exec": {"command": DrainConfig::of(fleet.settings.as_deref()).pre_stop_command()}}},
-        }),
+        Program::Envoy(envoy) => {
+            let pre_stop_command = DrainConfig::of(fleet.settings.as_deref()).pre_stop_command();
+            json!({
+                "command": ["envoy"],
+                "args": arguments::envoy(fleet, envoy),
+                "lifecycle": {"preStop": {"exec": {"command": pre_stop_command}}},
+            })
+        }
         Program::Native(native) => json!({"args": arguments::native(fleet, native)}),
     };
+
+    let metrics_port =
+        json!({"name": METRICS_PORT_NAME, "containerPort": fleet.metrics_port(), "protocol": "TCP"});
     let fields = [
         ("name", inputs.program.container().into()),
         ("image", image(fleet, &inputs.program).into()),
         ("imagePullPolicy", "IfNotPresent".into()),
-        (
-            "env",
-            merge_list(
-                builder,
-                fleet,
-                "env",
-                identity_env().into_iter().chain(module_cache_env(fleet)).collect(),
-                &to_json(settings.map(|settings| &*settings.env)),
-            ),
-        ),
-        (
-            "ports",
-            json!([{"name": METRICS_PORT_NAME, "containerPort": fleet.metrics_port(), "protocol": "TCP"}]),
-        ),
+        ("env", environment(fleet, builder)),
+        ("ports", json!([metrics_port])),
         ("startupProbe", probe(fleet, LIVENESS_PATH, STARTUP)),
         ("readinessProbe", probe(fleet, READINESS_PATH, READINESS)),
         ("livenessProbe", liveness_probe(fleet)),
         ("terminationMessagePolicy", "FallbackToLogsOnError".into()),
         ("resources", resources(fleet, &inputs.program)),
         ("securityContext", security_context(fleet, network)),
-        ("volumeMounts", {
-            let overrides = to_json(settings.map(|settings| &*settings.volume_mounts));
-            merge_list(builder, fleet, "volumeMounts", mounts(&inputs.program), &overrides)
-        }),
+        ("volumeMounts", volume_mounts(fleet, &inputs.program, builder)),
     ];
     if let Value::Object(container) = &mut container {
         container.extend(fields.map(|(name, value)| (name.to_owned(), value)));
     }
     container
+}
+
+/// The proxy's environment variables: ours, with the user's merged over them.
+fn environment(fleet: &Fleet, builder: &mut ManifestBuilder) -> Value {
+    let mut defaults = identity_env();
+    if let Some(variable) = module_cache_env(fleet) {
+        defaults.push(variable);
+    }
+    let overrides = to_json(fleet.container_settings().map(|settings| &*settings.env));
+    merge_list(builder, fleet, "env", defaults, &overrides)
+}
+
+/// The proxy's volume mounts: ours, with the user's merged over them.
+fn volume_mounts(fleet: &Fleet, program: &Program, builder: &mut ManifestBuilder) -> Value {
+    let overrides = to_json(fleet.container_settings().map(|settings| &*settings.volume_mounts));
+    merge_list(builder, fleet, "volumeMounts", default_mounts(program), &overrides)
 }
 
 /// The init containers. For Envoy, one of them installs our binary, which drains it on shutdown.
@@ -95,13 +102,14 @@ pub(super) fn init(fleet: &Fleet, inputs: &PodInputs, builder: &mut ManifestBuil
             "name": "portcullis-drain",
             "image": envoy.own_image,
             "imagePullPolicy": "IfNotPresent",
-            "args": ["install", PROGRAM.0],
+            "args": ["install", PROGRAM_FOLDER],
             "resources": {"requests": {"cpu": "10m", "memory": "16Mi"}},
             "securityContext": pods::restricted_security_context(),
-            "volumeMounts": [{"name": pods::PROGRAM_VOLUME, "mountPath": PROGRAM.0}],
+            "volumeMounts": [{"name": pods::PROGRAM_VOLUME, "mountPath": PROGRAM_FOLDER}],
         })],
         Program::Native(_) => Vec::new(),
     };
+
     let deployment = fleet.kubernetes().and_then(|settings| settings.deployment.as_ref());
     let overrides = to_json(deployment.map(|deployment| &*deployment.init_containers));
     match merge_list(builder, fleet, "initContainers", defaults, &overrides) {
@@ -110,7 +118,8 @@ pub(super) fn init(fleet: &Fleet, inputs: &PodInputs, builder: &mut ManifestBuil
     }
 }
 
-/// Merges the user's list entries over ours, by strategic merge.
+/// Merges the user's entries of the list `name` over ours, by strategic merge. If that fails, reports an error and
+/// returns an empty list.
 pub(super) fn merge_list(
     builder: &mut ManifestBuilder,
     fleet: &Fleet,
@@ -118,19 +127,19 @@ pub(super) fn merge_list(
     defaults: Vec<Value>,
     overrides: &[Value],
 ) -> Value {
-    Merge::STRATEGIC_PATCH
-        .list(name, defaults, overrides)
-        .unwrap_or_else(|error| {
+    match Merge::STRATEGIC_PATCH.list(name, defaults, overrides) {
+        Ok(merged) => Value::Array(merged),
+        Err(error) => {
             let (resource, _) = fleet.workload();
             builder.error(format!("provider.kubernetes.envoy{}", resource.kind()), error.to_string());
-            Vec::new()
-        })
-        .into()
+            Value::Array(Vec::new())
+        }
+    }
 }
 
 /// The values as raw JSON.
 pub(super) fn to_json<T>(values: Option<&[EmbeddedValue<T>]>) -> Vec<Value> {
-    values.into_iter().flatten().map(|value| value.as_json().clone()).collect()
+    values.unwrap_or_default().iter().map(|value| value.as_json().clone()).collect()
 }
 
 /// The environment variables that identify the pod to the controller.
@@ -144,7 +153,7 @@ fn identity_env() -> Vec<Value> {
     fields.map(variable).to_vec()
 }
 
-/// Envoy writes the dynamic modules that it fetches to `TMPDIR`, and the root file system is read-only.
+/// A writable `TMPDIR`, if Envoy fetches dynamic modules. It writes them there, and the root file system is read-only.
 fn module_cache_env(fleet: &Fleet) -> Option<Value> {
     let modules = &fleet.settings.as_deref()?.dynamic_modules;
     let fetches_modules = modules.iter().any(|module| module.source.remote.is_some());
@@ -153,18 +162,20 @@ fn module_cache_env(fleet: &Fleet) -> Option<Value> {
 
 /// The configured image, or else our default, in the configured repository if there is one.
 fn image<'a>(fleet: &'a Fleet, program: &'a Program) -> Cow<'a, str> {
-    let defaults = program.image();
-    let Some(settings) = fleet.container_settings() else { return defaults.into() };
+    let default_image = program.image();
+    let Some(settings) = fleet.container_settings() else { return default_image.into() };
     match (&settings.image, &settings.image_repository) {
         (Some(image), _) => (&**image).into(),
-        (None, Some(repository)) => {
-            // Keep the default's tag or digest. Look after the last slash, since a registry's port also has a colon.
-            let name = defaults.rfind('/').map_or(0, |slash| slash + 1);
-            let version = defaults.get(name..).and_then(|name| name.get(name.find(['@', ':'])?..));
-            format!("{repository}{}", version.unwrap_or_default()).into()
-        }
-        (None, None) => defaults.into(),
+        (None, Some(repository)) => format!("{repository}{}", tag_or_digest(default_image)).into(),
+        (None, None) => default_image.into(),
     }
+}
+
+/// The end of an image's name from its `:` or `@`. Empty if it has neither a tag nor a digest.
+fn tag_or_digest(image: &str) -> &str {
+    // Only after the last slash, since a registry's port also has a colon.
+    let name = image.rsplit_once('/').map_or(image, |(_, name)| name);
+    name.find(['@', ':']).and_then(|start| name.get(start..)).unwrap_or_default()
 }
 
 /// An HTTP probe of the metrics port.
@@ -191,6 +202,7 @@ pub(super) fn keep_patched_probe_handlers(container: &mut Value) {
     }
 }
 
+/// The configured resources, or else our default requests.
 fn resources(fleet: &Fleet, program: &Program) -> Value {
     let settings = fleet.container_settings().and_then(|settings| settings.resources.as_ref());
     let memory = match program {
@@ -212,13 +224,13 @@ fn security_context(fleet: &Fleet, network: PodNetwork) -> Value {
     pods::with_overrides(context, settings.map(EmbeddedValue::as_json))
 }
 
-fn mounts(program: &Program) -> Vec<Value> {
+fn default_mounts(program: &Program) -> Vec<Value> {
     let mut mounts =
         vec![json!({"name": pods::CERTIFICATES_VOLUME, "mountPath": CERTIFICATES, "readOnly": true})];
     mounts.extend(match program {
         Program::Envoy(_) => vec![
             json!({"name": pods::BOOTSTRAP_VOLUME, "mountPath": BOOTSTRAP.0, "readOnly": true}),
-            json!({"name": pods::PROGRAM_VOLUME, "mountPath": PROGRAM.0, "readOnly": true}),
+            json!({"name": pods::PROGRAM_VOLUME, "mountPath": PROGRAM_FOLDER, "readOnly": true}),
             json!({"name": pods::RUN_VOLUME, "mountPath": RUN_FOLDER}),
         ],
         Program::Native(_) => vec![

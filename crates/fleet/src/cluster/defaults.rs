@@ -19,7 +19,7 @@ use serde_json::{Map, Value, json};
 use super::network::PodNetwork;
 use super::{DrainConfig, Fleet, SettingsError};
 
-/// The two fields that an EnvoyProxy lacks: there they take a patch.
+/// The names of the two fields that an EnvoyProxy lacks. An EnvoyProxy needs a patch to set them.
 const HOST_NETWORK: &str = "hostNetwork";
 const MIN_READY_SECONDS: &str = "minReadySeconds";
 /// Kubernetes' default `progressDeadlineSeconds`, which `minReadySeconds` must stay below.
@@ -56,7 +56,7 @@ pub struct FleetDefaults {
 /// Why a text is not valid as [`FleetDefaults`].
 #[derive(Debug, thiserror::Error)]
 pub enum FleetDefaultsError {
-    /// It is not a JSON object.
+    /// The text is not a JSON object.
     #[error("expected a JSON object: {0}")]
     Syntax(#[from] serde_json::Error),
     /// These fields are unknown or invalid. Their paths start below `spec.provider.kubernetes`.
@@ -74,11 +74,16 @@ impl FromStr for FleetDefaults {
             Some(Value::Bool(true)) => PodNetwork::Host,
             Some(_) => return Err(invalid(HOST_NETWORK, "expected true or false")),
         };
-        let min_ready_seconds =
-            fields.remove(MIN_READY_SECONDS).as_ref().map(min_ready_seconds).transpose()?;
+        let min_ready_seconds = match fields.remove(MIN_READY_SECONDS) {
+            Some(value) => Some(parse_min_ready_seconds(&value)?),
+            None => None,
+        };
         let shutdown = fields.remove("shutdown").unwrap_or_else(|| json!({}));
+
         reject_fields_without_default(&fields)?;
         check_source_ranges(&fields)?;
+
+        // The other fields are validated as those of an EnvoyProxy.
         let admitted = admit(json!({
             "apiVersion": Kind::EnvoyProxy.api_version(), "kind": Kind::EnvoyProxy.as_str(),
             "metadata": {"name": "defaults"},
@@ -104,17 +109,21 @@ impl FleetDefaults {
     /// If that would leave source ranges without effect.
     pub(super) fn apply(&self, fleet: &Fleet) -> Result<Fleet, SettingsError> {
         let Some(spec) = &self.spec else { return Ok(fleet.clone()) };
-        let defaults = spec.provider.as_ref().and_then(|provider| provider.kubernetes.as_ref());
-        let defaults = defaults.unwrap_or(&UNSET);
+        let defaults =
+            spec.provider.as_ref().and_then(|provider| provider.kubernetes.as_ref()).unwrap_or(&UNSET);
+
         let mut settings = fleet.kubernetes().cloned().unwrap_or(UNSET);
         workload::fill(&mut settings, defaults, fleet);
         if let Some(defaults) = &defaults.service {
             settings.service = Some(service::filled(settings.service.take(), defaults, fleet)?);
         }
+
         let provider =
             Provider { provider_type: ProviderType::Kubernetes, host: None, kubernetes: Some(settings) };
-        let own_spec = fleet.settings.as_deref().unwrap_or(spec);
-        let mut filled = EnvoyProxySpec { provider: Some(provider), ..own_spec.clone() };
+        // A fleet without an EnvoyProxy starts from the defaults' own spec.
+        let base_spec = fleet.settings.as_deref().unwrap_or(spec);
+        let mut filled = EnvoyProxySpec { provider: Some(provider), ..base_spec.clone() };
+
         if let Some(defaults) = &spec.shutdown {
             let shutdown = filled.shutdown.get_or_insert_with(|| defaults.clone());
             fill_field(&mut shutdown.drain_timeout, defaults.drain_timeout.as_ref());
@@ -128,13 +137,17 @@ impl FleetDefaults {
     }
 }
 
-fn min_ready_seconds(value: &Value) -> Result<u64, FleetDefaultsError> {
-    let seconds = value.as_u64().filter(|seconds| *seconds < PROGRESS_DEADLINE_SECONDS);
-    let message = || format!("expected a whole number below {PROGRESS_DEADLINE_SECONDS}");
-    seconds.ok_or_else(|| invalid(MIN_READY_SECONDS, &message()))
+fn parse_min_ready_seconds(value: &Value) -> Result<u64, FleetDefaultsError> {
+    match value.as_u64() {
+        Some(seconds) if seconds < PROGRESS_DEADLINE_SECONDS => Ok(seconds),
+        _ => {
+            let message = format!("expected a whole number below {PROGRESS_DEADLINE_SECONDS}");
+            Err(invalid(MIN_READY_SECONDS, &message))
+        }
+    }
 }
 
-/// The timeout would silently cut a longer minimum short.
+/// Rejects a minimum drain duration that exceeds the timeout, which would silently cut it short.
 fn check_drain(spec: &EnvoyProxySpec) -> Result<(), FleetDefaultsError> {
     let minimum = spec.shutdown.as_ref().and_then(|shutdown| shutdown.min_drain_duration);
     let timeout = DrainConfig::of(Some(spec)).at_most;
@@ -145,6 +158,7 @@ fn check_drain(spec: &EnvoyProxySpec) -> Result<(), FleetDefaultsError> {
     Ok(())
 }
 
+/// Rejects the fields that make sense only for one fleet, and so cannot have a default.
 fn reject_fields_without_default(fields: &Map<String, Value>) -> Result<(), FleetDefaultsError> {
     for (object, settings) in fields {
         if matches!(object.as_str(), "envoyServiceAccount" | "useListenerPortAsContainerPort") {
@@ -159,11 +173,14 @@ fn reject_fields_without_default(fields: &Map<String, Value>) -> Result<(), Flee
     Ok(())
 }
 
-/// An EnvoyProxy's schema takes any text, and the API server would then reject the Service of every fleet.
+/// Rejects a source range that is not a CIDR. An EnvoyProxy's schema takes any text, and the API server would then
+/// reject the Service of every fleet.
 fn check_source_ranges(fields: &Map<String, Value>) -> Result<(), FleetDefaultsError> {
     let ranges =
         fields.get("envoyService").and_then(|service| service.get("loadBalancerSourceRanges")?.as_array());
-    for range in ranges.into_iter().flatten().filter_map(Value::as_str) {
+    let Some(ranges) = ranges else { return Ok(()) };
+
+    for range in ranges.iter().filter_map(Value::as_str) {
         if range.trim().parse::<IpNet>().is_err() {
             return Err(invalid(
                 "envoyService.loadBalancerSourceRanges",
@@ -178,6 +195,7 @@ fn invalid(path: &str, message: &str) -> FleetDefaultsError {
     FleetDefaultsError::Fields(vec![SettingsError { path: path.to_owned(), message: message.to_owned() }])
 }
 
+/// A diagnostic of admission as an error whose path is that in the defaults' own JSON.
 fn field_error(diagnostic: &Diagnostic) -> SettingsError {
     let path = diagnostic.path.to_string();
     let relative = path.trim_start_matches("spec.").trim_start_matches("provider.kubernetes.");

@@ -19,6 +19,7 @@ pub(super) fn add(fleet: &Fleet, inputs: &PodInputs, builder: &mut ManifestBuild
     // Proxies never call the API server, so they get no token that could be stolen.
     let fields = json!({"automountServiceAccountToken": false});
     builder.add(fleet, Resource::ServiceAccount, &overrides, fields);
+
     if let Program::Envoy(envoy) = &inputs.program {
         let files = envoy.files.iter().map(|(name, text)| (*name, text.as_str()));
         let data: BTreeMap<&str, &str> = files.chain([(BOOTSTRAP.1, envoy.bootstrap.as_str())]).collect();
@@ -28,7 +29,7 @@ pub(super) fn add(fleet: &Fleet, inputs: &PodInputs, builder: &mut ManifestBuild
 }
 
 impl Fleet {
-    /// The name of the ServiceAccount of its pods.
+    /// The name of the ServiceAccount of the fleet's pods.
     pub(super) fn service_account(&self) -> String {
         let account = self.kubernetes().and_then(|settings| settings.service_account.as_ref());
         account.and_then(|account| account.name.as_deref()).map_or_else(|| self.name(), str::to_owned)

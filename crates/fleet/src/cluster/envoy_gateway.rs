@@ -15,12 +15,15 @@ use super::{Fleet, patch};
 /// What Envoy Gateway's pods add to a listener's port below [`FIRST_UNPRIVILEGED_PORT`].
 const PORT_SHIFT: u16 = 10_000;
 const FIRST_UNPRIVILEGED_PORT: u16 = 1024;
-/// The port and path of its probes.
+/// The port of Envoy Gateway's probes.
 const READINESS_PORT: u16 = 19_003;
+/// The path of Envoy Gateway's probes.
 const READINESS_PATH: &str = "/ready";
-/// The names of its container ports. We serve both purposes on the metrics port.
+/// The names of Envoy Gateway's container ports. We serve both purposes on the metrics port.
 const CONTAINER_PORT_NAMES: [&str; 2] = ["metrics", "readiness"];
+/// The name of Envoy Gateway's proxy container.
 const PROXY_CONTAINER: &str = "envoy";
+/// The name of the sidecar that drains Envoy Gateway's proxies.
 const SHUTDOWN_CONTAINER: &str = "shutdown-manager";
 
 const AWS_HEALTH_CHECK_PORT: &str = "service.beta.kubernetes.io/aws-load-balancer-healthcheck-port";
@@ -66,11 +69,12 @@ pub(super) fn adapt_workload_patch(
                 format!("the container {SHUTDOWN_CONTAINER} is left out: the pods drain without it"),
             );
         }
+
         for container in containers {
             if program.container() != PROXY_CONTAINER && suits_any_proxy(container) {
                 set(container, "name", program.container().into());
-                builder
-                    .note(&path, format!("the container {PROXY_CONTAINER} becomes {}", program.container()));
+                let message = format!("the container {PROXY_CONTAINER} becomes {}", program.container());
+                builder.note(&path, message);
             }
             if text(container, "/name") == program.container() {
                 adapt_container_ports(fleet, container, network, builder);
@@ -80,7 +84,8 @@ pub(super) fn adapt_workload_patch(
     Some(Patch { value, ..original.clone() })
 }
 
-/// With its own image and command, a container of that name is a sidecar like any other.
+/// Whether this is a patch of Envoy Gateway's sidecar, which our pods lack. With its own image and command, a container
+/// of that name is a sidecar like any other.
 fn is_shutdown_manager(container: &Value) -> bool {
     let is_complete = container.get("image").is_some() && container.get("command").is_some();
     text(container, "/name") == SHUTDOWN_CONTAINER && !is_complete
@@ -93,6 +98,7 @@ fn suits_any_proxy(container: &Value) -> bool {
     text(container, "/name") == PROXY_CONTAINER && !is_for_envoy
 }
 
+/// Replaces the container ports that Envoy Gateway would have shifted with the listeners' own.
 fn adapt_container_ports(
     fleet: &Fleet,
     container: &mut Value,
@@ -102,6 +108,7 @@ fn adapt_container_ports(
     for port in entries_mut(container, "/ports") {
         let Some(shifted) = port.get("containerPort").and_then(port_number) else { continue };
         let Some(original) = unshifted_port(fleet, shifted) else { continue };
+
         set(port, "containerPort", original.into());
         // On the host network the two must be equal.
         if network == PodNetwork::Host && port.get("hostPort").is_some() {
@@ -117,15 +124,17 @@ pub(super) fn adapt_probes(fleet: &Fleet, container: &mut Value, builder: &mut M
         let Some(request) = container.get_mut(probe).and_then(|probe| probe.get_mut("httpGet")) else {
             continue;
         };
+
         let port = request.get("port").unwrap_or(&Value::Null);
         let is_health_port = match port_number(port) {
             Some(number) => number == fleet.metrics_port() || is_readiness_port(fleet, number),
             None => port.as_str().is_some_and(|name| CONTAINER_PORT_NAMES.contains(&name)),
         };
+
         // A patch that sets only one of the two leaves ours for the other.
         let has_their_path = text(request, "/path") == READINESS_PATH;
-        let has_their_port = text(request, "/path") == path && *port != json!(fleet.metrics_port());
-        if is_health_port && (has_their_path || has_their_port) {
+        let has_only_their_port = text(request, "/path") == path && *port != json!(fleet.metrics_port());
+        if is_health_port && (has_their_path || has_only_their_port) {
             set(request, "port", fleet.metrics_port().into());
             set(request, "path", path.into());
             let message = format!("{probe} requests {path} on port {}", fleet.metrics_port());
@@ -134,6 +143,7 @@ pub(super) fn adapt_probes(fleet: &Fleet, container: &mut Value, builder: &mut M
     }
 }
 
+/// Whether a port is that of Envoy Gateway's probes, and no listener has it.
 fn is_readiness_port(fleet: &Fleet, port: u16) -> bool {
     port == READINESS_PORT && !fleet.listens_on(port)
 }
@@ -157,25 +167,30 @@ pub(super) fn adapt_service(pod: &PodPorts<'_>, service: &mut Value, builder: &m
         }
     }
     adapt_aws_health_check(pod, annotations);
+
     for (key, value) in annotations.iter().filter(|(key, value)| original.get(*key) != Some(value)) {
         builder.note(SERVICE_ANNOTATIONS, format!("{key} becomes {value}"));
     }
 }
 
-/// Our port for a number or name that only Envoy Gateway's pods have.
+/// Our port for a `targetPort` whose number or name only Envoy Gateway's pods have. `None` if it needs no change.
 fn pod_port(pod: &PodPorts<'_>, target: &Value) -> Option<u16> {
     let Some(name) = target.as_str() else {
         // A sidecar may listen there without declaring it, and its traffic must not bypass it.
-        let number = port_number(target).filter(|_| !pod.has_sidecars())?;
-        return unshifted_port(pod.fleet, number);
+        if pod.has_sidecars() {
+            return None;
+        }
+        return unshifted_port(pod.fleet, port_number(target)?);
     };
+
     if pod.named(name).is_some() {
         return None;
     }
     if CONTAINER_PORT_NAMES.contains(&name) {
         return Some(pod.fleet.metrics_port());
     }
-    parse_port_name(name).map(|(number, _)| number).filter(|number| pod.fleet.listens_on(*number))
+    let (number, _) = parse_port_name(name)?;
+    pod.fleet.listens_on(number).then_some(number)
 }
 
 /// Rewrites an annotation that lists Service ports by name, such as AWS's `ssl-ports`. `None` if it needs no change.
@@ -189,7 +204,8 @@ fn with_our_port_names(key: &str, list: &str, ports: &[Value]) -> Option<String>
     (renamed != names).then(|| renamed.join(","))
 }
 
-/// The name of the Service port that Envoy Gateway would give this name, unless a patch has given it to one.
+/// Our name for the Service port that Envoy Gateway would call `name`. `None` if there is no such port, or a patch has
+/// given a port that very name.
 fn service_port_name<'a>(name: &str, ports: &'a [Value]) -> Option<&'a str> {
     if ports.iter().any(|port| text(port, "/name") == name) {
         return None;
@@ -201,16 +217,22 @@ fn service_port_name<'a>(name: &str, ports: &'a [Value]) -> Option<&'a str> {
     ports.iter().find(is_meant)?.get("name")?.as_str()
 }
 
-/// With IP targets, a number in AWS's health check is a port of the pods.
+/// Points AWS's health check at our port and path. With IP targets, a number in its annotation is a port of the pods.
 fn adapt_aws_health_check(pod: &PodPorts<'_>, annotations: &mut serde_json::Map<String, Value>) {
+    // A sidecar may listen on that port without declaring it.
+    if pod.has_sidecars() {
+        return;
+    }
     let port = annotations.get(AWS_HEALTH_CHECK_PORT).and_then(|port| port.as_str()?.parse::<u16>().ok());
-    let Some(port) = port.filter(|_| !pod.has_sidecars()) else { return };
+    let Some(port) = port else { return };
+
     let metrics_port = pod.fleet.metrics_port();
     if let Some(original) = unshifted_port(pod.fleet, port) {
         annotations.insert(AWS_HEALTH_CHECK_PORT.to_owned(), original.to_string().into());
     } else if port == metrics_port || is_readiness_port(pod.fleet, port) {
         annotations.insert(AWS_HEALTH_CHECK_PORT.to_owned(), metrics_port.to_string().into());
-        if let Some(path) = annotations.get_mut(AWS_HEALTH_CHECK_PATH).filter(|path| **path == READINESS_PATH)
+        if let Some(path) = annotations.get_mut(AWS_HEALTH_CHECK_PATH)
+            && *path == READINESS_PATH
         {
             *path = super::containers::READINESS_PATH.into();
         }

@@ -21,22 +21,26 @@ const UNSET_SERVICE: ServiceSettings = ServiceSettings {
     name: None,
 };
 
-/// An EnvoyProxy's settings, with the defaults for what they leave unset.
+/// An EnvoyProxy's settings for the Service, with the defaults for what they leave unset.
 ///
 /// # Errors
 /// If the default source ranges, or those of the Gateway's owner, would have no effect.
 pub(super) fn filled(
-    own: Option<ServiceSettings>,
+    configured: Option<ServiceSettings>,
     defaults: &ServiceSettings,
     fleet: &Fleet,
 ) -> Result<ServiceSettings, SettingsError> {
-    let mut service = own.unwrap_or(UNSET_SERVICE);
+    let mut service = configured.unwrap_or(UNSET_SERVICE);
     if !chooses_type(&service) {
         service.service_type.clone_from(&defaults.service_type);
     }
-    if service.load_balancer_source_ranges.is_empty() && !defaults.load_balancer_source_ranges.is_empty() {
+
+    let takes_default_ranges =
+        service.load_balancer_source_ranges.is_empty() && !defaults.load_balancer_source_ranges.is_empty();
+    if takes_default_ranges {
         check_default_ranges(&service, fleet)?;
     }
+
     fill_map(&mut service.annotations, &defaults.annotations, &fleet.annotations);
     fill_map(&mut service.labels, &defaults.labels, &fleet.labels);
     fill_field(&mut service.external_traffic_policy, defaults.external_traffic_policy.as_ref());
@@ -51,7 +55,10 @@ pub(super) fn filled(
     Ok(service)
 }
 
-/// The API server fills in `LoadBalancer`, so that alone must not expose a fleet whose default is another type.
+/// Whether an EnvoyProxy really chooses the Service's type.
+///
+/// The API server fills in `LoadBalancer`, so that alone must not expose a fleet whose default is another type. It
+/// counts only together with a setting for load balancers.
 fn chooses_type(service: &ServiceSettings) -> bool {
     match service.service_type {
         None => false,
@@ -84,6 +91,7 @@ fn check_default_ranges(service: &ServiceSettings, fleet: &Fleet) -> Result<(), 
     Ok(())
 }
 
+/// Whether the Service would get the annotation for source ranges: from the Gateway, the settings or the patch.
 fn has_ranges_annotation(service: &ServiceSettings, fleet: &Fleet) -> bool {
     let patched = service.patch.as_ref().and_then(|patch| patch::apply(patch, json!({})).ok());
     let patched_annotations = patched.as_ref().and_then(|patched| patched.pointer("/metadata/annotations"));

@@ -47,7 +47,7 @@ pub(super) fn fill(settings: &mut KubernetesProvider, defaults: &KubernetesProvi
         }
         (&mut daemon_set.pod, &mut daemon_set.container)
     } else {
-        // Only for a Deployment: a drain leaves the pods of a DaemonSet alone.
+        // Only for a Deployment: draining a node leaves the pods of a DaemonSet alone.
         fill_field(&mut settings.disruption_budget, defaults.disruption_budget.as_ref());
         let deployment = settings.deployment.get_or_insert(UNSET_DEPLOYMENT);
         // An autoscaler would override the EnvoyProxy's replicas.
@@ -61,6 +61,7 @@ pub(super) fn fill(settings: &mut KubernetesProvider, defaults: &KubernetesProvi
         }
         (&mut deployment.pod, &mut deployment.container)
     };
+
     if let Some(defaults) = pod_settings(defaults) {
         fill_pod(pod.get_or_insert(UNSET_POD), defaults, fleet);
     }
@@ -69,7 +70,8 @@ pub(super) fn fill(settings: &mut KubernetesProvider, defaults: &KubernetesProvi
     }
 }
 
-/// The EnvoyProxy chooses the kind if it has settings for one. An autoscaler needs a Deployment.
+/// Whether the fleet runs as a DaemonSet. The EnvoyProxy chooses the kind if it has settings for one, and an autoscaler
+/// needs a Deployment. Otherwise the defaults choose.
 fn is_daemon_set(settings: &KubernetesProvider, defaults: &KubernetesProvider) -> bool {
     let needs_deployment = settings.deployment.is_some() || settings.scaling.is_some();
     settings.daemon_set.is_some() || (defaults.daemon_set.is_some() && !needs_deployment)
@@ -83,10 +85,12 @@ fn fill_pod(pod: &mut PodSettings, defaults: &PodSettings, fleet: &Fleet) {
     fill_list(&mut pod.tolerations, &defaults.tolerations);
     fill_by_key(&mut pod.volumes, &defaults.volumes, "name");
     fill_by_key(&mut pod.image_pull_secrets, &defaults.image_pull_secrets, "name");
+
     // Two selectors together might match no node.
     if pod.node_selector.is_empty() {
         pod.node_selector.clone_from(&defaults.node_selector);
     }
+
     fill_list(&mut pod.topology_spread_constraints, &defaults.topology_spread_constraints);
     fill_field(&mut pod.priority_class_name, defaults.priority_class_name.as_ref());
 }
@@ -95,6 +99,8 @@ fn fill_container(container: &mut ContainerSettings, defaults: &ContainerSetting
     fill_by_key(&mut container.env, &defaults.env, "name");
     fill_field(&mut container.resources, defaults.resources.as_ref());
     fill_field(&mut container.security_context, defaults.security_context.as_ref());
+
+    // The image and the repository are alternatives, so a default for one must not override the other.
     if container.image.is_none() && container.image_repository.is_none() {
         container.image.clone_from(&defaults.image);
         container.image_repository.clone_from(&defaults.image_repository);
@@ -102,7 +108,8 @@ fn fill_container(container: &mut ContainerSettings, defaults: &ContainerSetting
     fill_by_key(&mut container.volume_mounts, &defaults.volume_mounts, "mountPath");
 }
 
-/// Adds the entries whose `key` the list lacks. They go first, since a variable can refer only to earlier ones.
+/// Adds the default entries whose value of the field `key` the list lacks. They go first, since an environment variable
+/// can refer only to earlier ones.
 fn fill_by_key<T>(list: &mut Vec<EmbeddedValue<T>>, defaults: &[EmbeddedValue<T>], key: &str) {
     let is_missing = |default: &&EmbeddedValue<T>| {
         list.iter().all(|entry| entry.as_json().get(key) != default.as_json().get(key))
