@@ -7,7 +7,7 @@ use portcullis_api::envoy_proxy::EnvoyProxySpec;
 use portcullis_api::envoy_proxy::logging::LogLevel;
 
 use super::Fleet;
-use super::program::{ADMIN_SOCKET, BOOTSTRAP, Envoy, Native};
+use super::program::{ADMIN_SOCKET, BOOTSTRAP_FILE, BOOTSTRAP_FOLDER, Envoy, Native};
 use crate::bootstrap::IGNORE_UNKNOWN_FIELDS;
 
 /// The directory of our binary in an Envoy pod.
@@ -66,7 +66,7 @@ fn push_option(arguments: &mut Vec<String>, name: &str, value: String) {
 pub(super) fn envoy(fleet: &Fleet, envoy: &Envoy) -> Vec<String> {
     let settings = fleet.settings.as_deref();
     let mut arguments = Vec::new();
-    push_option(&mut arguments, "--config-path", format!("{}/{}", BOOTSTRAP.0, BOOTSTRAP.1));
+    push_option(&mut arguments, "--config-path", format!("{BOOTSTRAP_FOLDER}/{BOOTSTRAP_FILE}"));
     push_option(&mut arguments, "--service-cluster", envoy.cluster.clone());
     push_option(&mut arguments, "--service-node", "$(POD_NAMESPACE)/$(POD_NAME)".to_owned());
 

@@ -10,7 +10,7 @@ use super::arguments::{self, DrainConfig, PROGRAM_FOLDER};
 use super::manifest::ManifestBuilder;
 use super::network::PodNetwork;
 use super::program::{
-    BOOTSTRAP, CERTIFICATES, METRICS_PORT_NAME, Program, RUN_FOLDER, SPOOL_FOLDER, STATE_FOLDER,
+    BOOTSTRAP_FOLDER, CERTIFICATES, METRICS_PORT_NAME, Program, RUN_FOLDER, SPOOL_FOLDER, STATE_FOLDER,
 };
 use super::{Fleet, PodInputs, pods};
 
@@ -229,7 +229,7 @@ fn default_mounts(program: &Program) -> Vec<Value> {
         vec![json!({"name": pods::CERTIFICATES_VOLUME, "mountPath": CERTIFICATES, "readOnly": true})];
     mounts.extend(match program {
         Program::Envoy(_) => vec![
-            json!({"name": pods::BOOTSTRAP_VOLUME, "mountPath": BOOTSTRAP.0, "readOnly": true}),
+            json!({"name": pods::BOOTSTRAP_VOLUME, "mountPath": BOOTSTRAP_FOLDER, "readOnly": true}),
             json!({"name": pods::PROGRAM_VOLUME, "mountPath": PROGRAM_FOLDER, "readOnly": true}),
             json!({"name": pods::RUN_VOLUME, "mountPath": RUN_FOLDER}),
         ],

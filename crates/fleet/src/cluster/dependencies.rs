@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use serde_json::json;
 
 use super::manifest::{ManifestBuilder, ObjectOverrides, Resource};
-use super::program::{BOOTSTRAP, Program};
+use super::program::{BOOTSTRAP_FILE, Program};
 use super::{Fleet, PodInputs};
 
 /// Adds the ServiceAccount and, for Envoy, the ConfigMap.
@@ -22,7 +22,7 @@ pub(super) fn add(fleet: &Fleet, inputs: &PodInputs, builder: &mut ManifestBuild
 
     if let Program::Envoy(envoy) = &inputs.program {
         let files = envoy.files.iter().map(|(name, text)| (*name, text.as_str()));
-        let data: BTreeMap<&str, &str> = files.chain([(BOOTSTRAP.1, envoy.bootstrap.as_str())]).collect();
+        let data: BTreeMap<&str, &str> = files.chain([(BOOTSTRAP_FILE, envoy.bootstrap.as_str())]).collect();
         let fields = json!({ "data": data });
         builder.add(fleet, Resource::ConfigMap, &ObjectOverrides::default(), fields);
     }

@@ -1,4 +1,6 @@
-//! Builds manifests, and collects the settings that cannot be applied.
+//! Builds the manifests of a fleet, and collects the EnvoyProxy settings that cannot be applied.
+//!
+//! A *fleet* is the set of proxy pods that serves a Gateway, or all Gateways of a class.
 
 use k8s_openapi::api::apps::v1::{DaemonSet, Deployment};
 use k8s_openapi::api::autoscaling::v2::HorizontalPodAutoscaler;
@@ -30,7 +32,7 @@ pub enum Resource {
 }
 
 impl Resource {
-    /// All of them.
+    /// Every kind of object in a fleet.
     pub const ALL: [Resource; 7] = [
         Self::ServiceAccount,
         Self::ConfigMap,
@@ -41,7 +43,7 @@ impl Resource {
         Self::PodDisruptionBudget,
     ];
 
-    /// Its kind.
+    /// The `kind` of such an object.
     #[must_use]
     pub fn kind(self) -> &'static str {
         match self {
@@ -55,7 +57,7 @@ impl Resource {
         }
     }
 
-    /// Its API group. Empty for the core group.
+    /// The API group of this kind. Empty for the core group.
     #[must_use]
     pub fn group(self) -> &'static str {
         match self {
@@ -66,19 +68,19 @@ impl Resource {
         }
     }
 
-    /// Its API version.
+    /// The API version of this kind, without its group.
     #[must_use]
     pub fn version(self) -> &'static str {
         if self == Self::HorizontalPodAutoscaler { "v2" } else { "v1" }
     }
 
-    /// Its name in API paths.
+    /// The name of this kind in API paths, such as `services`.
     #[must_use]
     pub fn plural(self) -> String {
         format!("{}s", self.kind().to_ascii_lowercase())
     }
 
-    /// Its `apiVersion`.
+    /// The `apiVersion` of such an object: its group and version.
     #[must_use]
     pub fn api_version(self) -> String {
         match self.group() {
@@ -87,19 +89,20 @@ impl Resource {
         }
     }
 
-    /// The error, if the value does not deserialize as this kind.
+    /// Why `value` is not a valid object of this kind. `None` if it deserializes as one.
     fn schema_error(self, value: &Value) -> Option<String> {
-        fn read<T: DeserializeOwned>(value: &Value) -> Option<String> {
+        fn error_as<T: DeserializeOwned>(value: &Value) -> Option<String> {
             T::deserialize(value).err().map(|error| error.to_string())
         }
+
         match self {
-            Self::ServiceAccount => read::<ServiceAccount>(value),
-            Self::ConfigMap => read::<ConfigMap>(value),
-            Self::Service => read::<Service>(value),
-            Self::Deployment => read::<Deployment>(value),
-            Self::DaemonSet => read::<DaemonSet>(value),
-            Self::HorizontalPodAutoscaler => read::<HorizontalPodAutoscaler>(value),
-            Self::PodDisruptionBudget => read::<PodDisruptionBudget>(value),
+            Self::ServiceAccount => error_as::<ServiceAccount>(value),
+            Self::ConfigMap => error_as::<ConfigMap>(value),
+            Self::Service => error_as::<Service>(value),
+            Self::Deployment => error_as::<Deployment>(value),
+            Self::DaemonSet => error_as::<DaemonSet>(value),
+            Self::HorizontalPodAutoscaler => error_as::<HorizontalPodAutoscaler>(value),
+            Self::PodDisruptionBudget => error_as::<PodDisruptionBudget>(value),
         }
     }
 }
@@ -107,9 +110,9 @@ impl Resource {
 /// An object of a fleet, ready for server-side apply.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Manifest {
-    /// Its kind.
+    /// The object's kind.
     pub resource: Resource,
-    /// Its name.
+    /// The object's name.
     pub name: String,
     /// Whether an existing object of another owner is acceptable, because the user asked for it by name.
     pub may_be_foreign: bool,
@@ -123,11 +126,11 @@ pub struct Manifest {
 pub struct SettingsError {
     /// The field of the EnvoyProxy.
     pub path: String,
-    /// What is wrong with it.
+    /// What is wrong with the field.
     pub message: String,
 }
 
-/// A fleet's objects, and what there is to say about its settings.
+/// A fleet's objects, with the errors, warnings and notes about its settings.
 #[derive(Clone, Debug, PartialEq)]
 #[non_exhaustive]
 pub struct Generated {
@@ -151,7 +154,7 @@ pub(super) struct ManifestBuilder {
 /// The user's overrides for one object.
 #[derive(Clone, Copy, Debug, Default)]
 pub(super) struct ObjectOverrides<'a> {
-    /// Its field under `provider.kubernetes`.
+    /// The field under the EnvoyProxy's `provider.kubernetes` that holds these overrides, for error paths.
     pub(super) field: &'static str,
     pub(super) name: Option<&'a str>,
     pub(super) patch: Option<&'a Patch>,
@@ -160,7 +163,8 @@ pub(super) struct ObjectOverrides<'a> {
 }
 
 impl ManifestBuilder {
-    /// Adds an object with these fields plus its kind and metadata. Returns its name.
+    /// Adds an object that consists of `fields`, its kind and its metadata, and applies the user's patch to it.
+    /// Returns the object's name.
     pub(super) fn add(
         &mut self,
         fleet: &Fleet,
@@ -176,9 +180,12 @@ impl ManifestBuilder {
             let metadata = metadata::metadata(fleet, &name, overrides.labels, overrides.annotations);
             body.insert("metadata".to_owned(), metadata);
         }
+
         if let Some(patch) = overrides.patch {
             body = self.patched(fleet, resource, overrides.field, patch, body);
         }
+
+        // The user may name an existing ServiceAccount, which then is not ours.
         let may_be_foreign = resource == Resource::ServiceAccount && overrides.name.is_some();
         self.manifests.push(Manifest { resource, name: name.clone(), may_be_foreign, body });
         name
@@ -199,13 +206,15 @@ impl ManifestBuilder {
         self.notes.push(under_spec(path, message));
     }
 
-    /// Runs `edit` on the object of this kind, if there is one.
+    /// Runs `edit` on the body of the object of this kind. Returns `None` if there is no such object.
     pub(super) fn edit<T>(
         &mut self,
         resource: Resource,
         edit: impl FnOnce(&mut Value, &mut Self) -> T,
     ) -> Option<T> {
         let index = self.manifests.iter().position(|manifest| manifest.resource == resource)?;
+
+        // The manifest is taken out for the call, so that `edit` can borrow the builder to report errors.
         let mut manifest = self.manifests.remove(index);
         let result = edit(&mut manifest.body, self);
         self.manifests.insert(index, manifest);
@@ -230,6 +239,7 @@ impl ManifestBuilder {
                 return body;
             }
         };
+
         if let Some(changed) = changed_identity(fleet, &body, &patched) {
             self.error(
                 format!("{path}.value"),
@@ -260,11 +270,13 @@ impl ManifestBuilder {
     }
 }
 
+/// The error for the field at `path`, which is relative to the EnvoyProxy's `spec`.
 fn under_spec(path: &str, message: String) -> SettingsError {
     SettingsError { path: format!("spec.{path}"), message }
 }
 
-/// The first identifying field or label that a patch changed.
+/// Describes the first identifying field or label that differs between `before` and `after` a patch. `None` if the
+/// patch changed none of them.
 fn changed_identity(fleet: &Fleet, before: &Value, after: &Value) -> Option<String> {
     let immutable_fields = [
         "/apiVersion",
@@ -275,16 +287,23 @@ fn changed_identity(fleet: &Fleet, before: &Value, after: &Value) -> Option<Stri
         "/spec/selector",
         "/spec/scaleTargetRef",
     ];
-    let changed = immutable_fields.iter().find(|pointer| before.pointer(pointer) != after.pointer(pointer));
-    let labels = ["/metadata/labels", "/spec/template/metadata/labels"];
-    let labels = labels.iter().flat_map(|pointer| {
-        let label_names = metadata::identifying_labels(fleet).into_iter().map(|(name, _)| name);
-        label_names.map(move |name| (*pointer, name))
-    });
-    let differs = |(pointer, name): &(&str, &str)| {
-        let label = |object: &Value| object.pointer(pointer).and_then(|labels| labels.get(name)).cloned();
-        label(before) != label(after)
-    };
-    let label = labels.into_iter().find(differs).map(|(_, name)| format!("label {name}"));
-    changed.map(|pointer| pointer.trim_start_matches('/').replace('/', ".")).or(label)
+    for pointer in immutable_fields {
+        if before.pointer(pointer) != after.pointer(pointer) {
+            return Some(pointer.trim_start_matches('/').replace('/', "."));
+        }
+    }
+
+    for pointer in ["/metadata/labels", "/spec/template/metadata/labels"] {
+        for (name, _) in metadata::identifying_labels(fleet) {
+            if label_at(before, pointer, name) != label_at(after, pointer, name) {
+                return Some(format!("label {name}"));
+            }
+        }
+    }
+    None
+}
+
+/// The value of the label `name` in the map of labels at the JSON pointer `labels_pointer`.
+fn label_at<'v>(object: &'v Value, labels_pointer: &str, name: &str) -> Option<&'v Value> {
+    object.pointer(labels_pointer)?.get(name)
 }

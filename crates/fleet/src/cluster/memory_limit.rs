@@ -3,7 +3,7 @@
 use serde_json::Value;
 
 use super::pods::{BOOTSTRAP_ANNOTATION, bootstrap_digest};
-use super::program::BOOTSTRAP;
+use super::program::BOOTSTRAP_FILE;
 use super::{Manifest, Program};
 use crate::bootstrap::{ResourceLimits, apply_limits};
 use crate::host::MAX_CONNECTIONS;
@@ -15,23 +15,27 @@ pub(super) fn fit_bootstrap(program: &Program, manifests: &mut [Manifest]) {
     let Program::Envoy(envoy) = program else { return };
     let memory_bytes = container_limit(manifests, program.container());
     let Some(fitted) = fitted_bootstrap(&envoy.bootstrap, memory_bytes) else { return };
+
     for Manifest { body, .. } in manifests {
-        if let Some(file) = entry(body, "/data", BOOTSTRAP.1) {
+        if let Some(file) = map_entry(body, "/data", BOOTSTRAP_FILE) {
             *file = fitted.as_str().into();
         }
-        // A patch may have replaced the digest.
-        let digest = entry(body, "/spec/template/metadata/annotations", BOOTSTRAP_ANNOTATION);
-        if let Some(digest) = digest.filter(|digest| **digest == bootstrap_digest(&envoy.bootstrap)) {
+
+        // A patch may have replaced the digest. The user's value then stays.
+        if let Some(digest) = map_entry(body, "/spec/template/metadata/annotations", BOOTSTRAP_ANNOTATION)
+            && *digest == bootstrap_digest(&envoy.bootstrap)
+        {
             *digest = bootstrap_digest(&fitted).into();
         }
     }
 }
 
-fn entry<'v>(body: &'v mut Value, map_pointer: &str, key: &str) -> Option<&'v mut Value> {
+/// The value of `key` in the map at the JSON pointer `map_pointer`.
+fn map_entry<'v>(body: &'v mut Value, map_pointer: &str, key: &str) -> Option<&'v mut Value> {
     body.pointer_mut(map_pointer)?.get_mut(key)
 }
 
-/// `None` if the bootstrap needs no change.
+/// The bootstrap `text` with the limits for a container of `memory_bytes`. `None` if it needs no change or is not JSON.
 fn fitted_bootstrap(text: &str, memory_bytes: Option<u64>) -> Option<String> {
     let original: Value = serde_json::from_str(text).ok()?;
     let mut bootstrap = original.clone();
@@ -40,11 +44,13 @@ fn fitted_bootstrap(text: &str, memory_bytes: Option<u64>) -> Option<String> {
     (bootstrap != original).then(|| bootstrap.to_string())
 }
 
+/// The memory limit in bytes of the workload's container with this name. `None` if it has no valid limit.
 fn container_limit(manifests: &[Manifest], name: &str) -> Option<u64> {
     let containers =
         manifests.iter().find_map(|manifest| manifest.body.pointer("/spec/template/spec/containers"))?;
-    let is_proxy = |container: &&Value| container.get("name").and_then(Value::as_str) == Some(name);
-    let container = containers.as_array()?.iter().find(is_proxy)?;
+    let containers = containers.as_array()?;
+    let container =
+        containers.iter().find(|container| container.get("name").and_then(Value::as_str) == Some(name))?;
     let bytes = match container.pointer("/resources/limits/memory")? {
         Value::String(quantity) => quantity_bytes(quantity),
         number => number.as_u64(),
@@ -60,25 +66,34 @@ fn quantity_bytes(quantity: &str) -> Option<u64> {
     let quantity = quantity.strip_prefix('+').unwrap_or(quantity);
     let suffix = quantity.trim_start_matches(|c: char| c.is_ascii_digit() || c == '.');
     let number = quantity.strip_suffix(suffix)?;
+
+    // To stay with integers, read the number without its decimal point, and divide by the fraction's scale at the end.
     let (whole, fraction) = number.split_once('.').unwrap_or((number, ""));
     let digits: u128 = format!("{whole}{fraction}").parse().ok()?;
+
     let (base, exponent) = unit(suffix)?;
     let factor = base.checked_pow(exponent.unsigned_abs())?;
     let scaled = if exponent < 0 { digits / factor } else { digits.checked_mul(factor)? };
+
     let fraction_divisor = 10_u128.checked_pow(u32::try_from(fraction.len()).ok()?)?;
     u64::try_from(scaled / fraction_divisor).ok()
 }
 
-/// A quantity's suffix as a base and an exponent.
+/// The multiplier that a quantity's suffix stands for, as a base and an exponent: `Mi` is 1024 to the power of 2.
+/// `None` for an unknown suffix.
 fn unit(suffix: &str) -> Option<(u128, i32)> {
     const BINARY: [&str; 6] = ["Ki", "Mi", "Gi", "Ti", "Pi", "Ei"];
     const DECIMAL: [&str; 8] = ["m", "", "k", "M", "G", "T", "P", "E"];
+
     if let Some((_, exponent)) = BINARY.into_iter().zip(1..).find(|(name, _)| *name == suffix) {
         return Some((1024, exponent));
     }
+
+    // The decimal suffixes start with `m`, a thousandth.
     if let Some((_, exponent)) = DECIMAL.into_iter().zip(-1..).find(|(name, _)| *name == suffix) {
         return Some((1000, exponent));
     }
+
     let exponent = suffix.strip_prefix(['e', 'E'])?.parse().ok()?;
     Some((10, exponent))
 }

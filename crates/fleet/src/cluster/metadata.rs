@@ -13,7 +13,7 @@ pub const MANAGED_BY: (&str, &str) = ("app.kubernetes.io/managed-by", "portculli
 pub const GATEWAY_NAME: &str = "gateway.networking.k8s.io/gateway-name";
 /// The label that names the GatewayClass.
 pub const CLASS_NAME: &str = "gateway.networking.k8s.io/gateway-class-name";
-/// The label that selects a fleet's pods. It does not include the Gateway's class, which can change, while
+/// The label that selects a fleet's pods. Its value does not include the Gateway's class, which can change, while
 /// selectors are immutable.
 pub const FLEET: &str = "portcullis.dev/fleet";
 
@@ -34,14 +34,14 @@ pub(super) fn metadata(
     })
 }
 
-/// The labels of an object.
+/// The labels of an object: the fleet's, overridden by `overrides`, overridden by the labels that identify it as ours.
 pub(super) fn labels(fleet: &Fleet, overrides: Option<&Map<String, Value>>) -> Map<String, Value> {
     let mut labels = merged(&fleet.labels, overrides);
     labels.extend(identifying_labels(fleet).into_iter().map(|(name, value)| (name.to_owned(), value.into())));
     labels
 }
 
-/// The annotations of an object.
+/// The annotations of an object: the fleet's, overridden by `overrides`.
 pub(super) fn annotations(fleet: &Fleet, overrides: Option<&Map<String, Value>>) -> Map<String, Value> {
     merged(&fleet.annotations, overrides)
 }
@@ -71,6 +71,7 @@ pub fn fleet_label(owner: &ObjectKey) -> String {
     names::label_value(&format!("{kind}.{}", owner.name))
 }
 
+/// The entries of both maps. Where both have a name, the value in `overrides` wins.
 fn merged(
     inherited: &BTreeMap<String, String>,
     overrides: Option<&Map<String, Value>>,

@@ -15,11 +15,14 @@ pub fn service_names(gateway: &str, class: &str) -> Vec<String> {
     let needs_hash = plain.contains('.')
         || plain.len() > MAX_LENGTH
         || !plain.starts_with(|c: char| c.is_ascii_lowercase());
+
+    // A Service name has no dots, and starts with a letter.
     let mut prefix = plain.replace('.', "-");
     if !prefix.starts_with(|c: char| c.is_ascii_lowercase()) {
         prefix.insert_str(0, "gateway-");
     }
     let with_hash = hashed(&prefix, &format!("{gateway}/{class}"));
+
     if needs_hash { vec![with_hash] } else { vec![plain, with_hash] }
 }
 
@@ -50,12 +53,12 @@ pub fn hashed(prefix: &str, whole: &str) -> String {
 /// The first `length` bytes of the SHA-256 digest, in hexadecimal.
 #[must_use]
 pub fn digest(bytes: &[u8], length: usize) -> String {
-    let digest = Sha256::digest(bytes);
-    digest.iter().take(length).fold(String::with_capacity(2 * length), |mut hash, byte| {
+    let mut hex = String::with_capacity(2 * length);
+    for byte in Sha256::digest(bytes).iter().take(length) {
         // Writing to a String cannot fail.
-        let _ = write!(hash, "{byte:02x}");
-        hash
-    })
+        let _ = write!(hex, "{byte:02x}");
+    }
+    hex
 }
 
 #[cfg(test)]

@@ -7,7 +7,7 @@ use super::{Fleet, patch};
 /// The network namespace of a fleet's pods.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(super) enum PodNetwork {
-    /// Each pod has its own.
+    /// Each pod has its own network namespace.
     #[default]
     Own,
     /// That of the node.
@@ -15,10 +15,10 @@ pub(super) enum PodNetwork {
 }
 
 impl PodNetwork {
-    /// The network after the workload's patch.
+    /// The network that the pods have once the user's patch is applied to a workload with this network.
     ///
-    /// The pods are generated for it, so that the patch need not remove anything: `kubectl apply` drops the `null`
-    /// that would do so.
+    /// The pods are generated for the resulting network, so that the patch need not remove any field that suits only
+    /// the other one: `kubectl apply` drops the `null` that would remove it.
     pub(super) fn after_patch(self, fleet: &Fleet) -> Self {
         let Some(patch) = fleet.workload_patch() else { return self };
         let workload = json!({"spec": {"template": {"spec": {"hostNetwork": self == Self::Host}}}});

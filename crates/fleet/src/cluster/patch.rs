@@ -13,7 +13,9 @@ pub(super) struct PatchError {
     pub(super) message: String,
 }
 
-/// Returns the patched object.
+/// Applies `patch` to `object`, and returns the result.
+///
+/// Fails if the patch's type is unknown, or if its value is not an object or cannot be merged.
 pub(super) fn apply(patch: &Patch, object: Value) -> Result<Value, PatchError> {
     let value = parse_value(&patch.value)?;
     let merge = match patch.patch_type.as_deref().unwrap_or("StrategicMerge") {

@@ -4,7 +4,7 @@ use serde_json::Value;
 
 use super::Fleet;
 
-/// The containers of a pod that run beside each other.
+/// A pod's containers that run beside each other, for looking up the ports that they serve.
 pub(super) struct PodPorts<'a> {
     pub(super) fleet: &'a Fleet,
     /// The name of the proxy's container.
@@ -13,11 +13,13 @@ pub(super) struct PodPorts<'a> {
 }
 
 impl<'a> PodPorts<'a> {
-    /// `spec` is the pod's, and `proxy` the name of the proxy's container.
+    /// Collects the containers in a pod's `spec`. `proxy` is the name of the proxy's container.
     pub(super) fn new(fleet: &'a Fleet, proxy: &'static str, spec: &'a Value) -> Self {
+        // An init container that is always restarted is a sidecar: it keeps running beside the other containers.
         let init_containers = entries(spec, "/initContainers").iter();
-        let restarted = init_containers.filter(|container| text(container, "/restartPolicy") == "Always");
-        Self { fleet, proxy, containers: entries(spec, "/containers").iter().chain(restarted).collect() }
+        let sidecars = init_containers.filter(|container| text(container, "/restartPolicy") == "Always");
+        let containers = entries(spec, "/containers").iter().chain(sidecars).collect();
+        Self { fleet, proxy, containers }
     }
 
     /// The proxy's container, unless a patch has removed it.
@@ -25,7 +27,7 @@ impl<'a> PodPorts<'a> {
         self.containers.iter().copied().find(|container| text(container, "/name") == self.proxy)
     }
 
-    /// Whether there are other containers. They may listen on ports that they do not declare.
+    /// Whether the pod has containers other than the proxy's. They may listen on ports that they do not declare.
     pub(super) fn has_sidecars(&self) -> bool {
         self.containers.iter().any(|container| text(container, "/name") != self.proxy)
     }
@@ -41,9 +43,13 @@ impl<'a> PodPorts<'a> {
         port_number(port.get("containerPort")?)
     }
 
-    /// The number that a `targetPort`, or the `port` of a probe, stands for.
+    /// The number that a `targetPort`, or the `port` of a probe, stands for. `None` if `target` is neither a port
+    /// number nor the name of a container port.
     pub(super) fn resolve(&self, target: &Value) -> Option<u16> {
-        target.as_str().map_or_else(|| port_number(target), |name| self.named(name))
+        match target.as_str() {
+            Some(name) => self.named(name),
+            None => port_number(target),
+        }
     }
 
     /// Whether the proxy listens on this port, or a container declares it.
@@ -63,6 +69,7 @@ pub(super) fn protocol(port: &Value) -> &str {
     port.get("protocol").and_then(Value::as_str).unwrap_or("TCP")
 }
 
+/// `value` as a port number. `None` if it is no integer in the range of ports.
 pub(super) fn port_number(value: &Value) -> Option<u16> {
     u16::try_from(value.as_u64()?).ok()
 }
@@ -77,6 +84,7 @@ pub(super) fn entries<'v>(object: &'v Value, pointer: &str) -> &'v [Value] {
     object.pointer(pointer).and_then(Value::as_array).map_or(&[], Vec::as_slice)
 }
 
+/// The list at a JSON pointer, for editing. Empty if there is none.
 pub(super) fn entries_mut<'v>(object: &'v mut Value, pointer: &str) -> &'v mut [Value] {
     object.pointer_mut(pointer).and_then(Value::as_array_mut).map(Vec::as_mut_slice).unwrap_or_default()
 }

@@ -1,6 +1,7 @@
 //! A fleet's pod template, with least privilege.
 
 use portcullis_api::core_shapes::EmbeddedValue;
+use portcullis_api::envoy_proxy::provider::pods::PodSettings;
 use serde_json::{Map, Value, json};
 
 use super::arguments::DrainConfig;
@@ -19,32 +20,34 @@ const GROUP_READABLE: u32 = 0o440;
 const WORLD_READABLE: u32 = 0o444;
 /// The annotation that lists the local volumes which the cluster autoscaler may discard when it removes a node.
 const SAFE_TO_EVICT_VOLUMES: &str = "cluster-autoscaler.kubernetes.io/safe-to-evict-local-volumes";
-/// The annotation with the [`bootstrap_digest`]. Envoy reads its bootstrap only at startup, so a change must restart the pods.
+/// The annotation with the [`bootstrap_digest`]. Envoy reads its bootstrap only at startup, so a change must restart
+/// the pods.
 pub(super) const BOOTSTRAP_ANNOTATION: &str = "portcullis.dev/bootstrap";
 /// The label that differs from node to node.
 const HOSTNAME_LABEL: &str = "kubernetes.io/hostname";
 /// The label that differs between the revisions of a Deployment.
 const REVISION_LABEL: &str = "pod-template-hash";
 
-/// The pods' mTLS credentials.
+/// The volume with the pods' mTLS credentials.
 pub(super) const CERTIFICATES_VOLUME: &str = "portcullis-xds";
-/// Envoy's bootstrap.
+/// The volume with Envoy's bootstrap.
 pub(super) const BOOTSTRAP_VOLUME: &str = "portcullis-bootstrap";
-/// Our binary, in an Envoy pod.
+/// The volume with the Portcullis binary, in an Envoy pod.
 pub(super) const PROGRAM_VOLUME: &str = "portcullis-program";
-/// The socket of Envoy's admin endpoint.
+/// The volume with the socket of Envoy's admin endpoint.
 pub(super) const RUN_VOLUME: &str = "portcullis-run";
-/// The native proxy's saved state.
+/// The volume with the native proxy's saved state.
 pub(super) const STATE_VOLUME: &str = "portcullis-state";
-/// The native proxy's large uploads. It has room for twice the default of `--spool-bytes`.
+/// The volume for the native proxy's large uploads. It has room for twice the default of `--spool-bytes`.
 pub(super) const SPOOL_VOLUME: &str = "portcullis-spool";
 const SPOOL_SIZE: &str = "5Gi";
 
+/// A short digest of Envoy's bootstrap, which makes the pod template change when the bootstrap does.
 pub(super) fn bootstrap_digest(bootstrap: &str) -> String {
     names::digest(bootstrap.as_bytes(), 8)
 }
 
-/// The pod template.
+/// The pod template of the fleet's workload. Settings that cannot be applied are reported to `builder`.
 pub(super) fn template(
     fleet: &Fleet,
     inputs: &PodInputs,
@@ -53,12 +56,15 @@ pub(super) fn template(
 ) -> Value {
     let settings = fleet.pod_settings();
     let labels = settings.map(|settings| super::json_map(&settings.labels)).unwrap_or_default();
+
+    // The user's annotations override ours, except for the bootstrap's digest.
     let mut annotations = scrape_annotations(fleet);
     annotations.insert(SAFE_TO_EVICT_VOLUMES.to_owned(), empty_dir_names(fleet, inputs).into());
     annotations.extend(settings.map(|settings| super::json_map(&settings.annotations)).unwrap_or_default());
     if let Program::Envoy(envoy) = &inputs.program {
         annotations.insert(BOOTSTRAP_ANNOTATION.to_owned(), bootstrap_digest(&envoy.bootstrap).into());
     }
+
     let metadata = json!({
         "labels": metadata::labels(fleet, Some(&labels)),
         "annotations": metadata::annotations(fleet, Some(&annotations)),
@@ -66,6 +72,7 @@ pub(super) fn template(
     json!({"metadata": metadata, "spec": spec(fleet, inputs, network, builder)})
 }
 
+/// The pod's `spec`: our defaults, combined with the user's pod settings.
 fn spec(
     fleet: &Fleet,
     inputs: &PodInputs,
@@ -81,56 +88,77 @@ fn spec(
         "containers": [containers::proxy(fleet, inputs, network, builder)],
     });
     let Value::Object(mut spec) = defaults else { return Map::new() };
-    let mut set = |field: &str, value: Value| drop(spec.insert(field.to_owned(), value));
+
     if network == PodNetwork::Host {
-        set("hostNetwork", true.into());
+        spec.insert("hostNetwork".to_owned(), true.into());
         // The node's resolver does not know the controllers' Service.
-        set("dnsPolicy", "ClusterFirstWithHostNet".into());
+        spec.insert("dnsPolicy".to_owned(), "ClusterFirstWithHostNet".into());
     }
-    let security = settings.and_then(|settings| settings.security_context.as_ref());
-    set(
-        "securityContext",
-        with_overrides(pod_security(inputs, network), security.map(EmbeddedValue::as_json)),
-    );
+
+    let user_security = settings.and_then(|settings| settings.security_context.as_ref());
+    let security = with_overrides(pod_security(inputs, network), user_security.map(EmbeddedValue::as_json));
+    spec.insert("securityContext".to_owned(), security);
+
     let init_containers = containers::init(fleet, inputs, builder);
     if !init_containers.is_empty() {
-        set("initContainers", init_containers.into());
+        spec.insert("initContainers".to_owned(), init_containers.into());
     }
-    let volumes = to_json(settings.map(|settings| &*settings.volumes));
-    set("volumes", merge_list(builder, fleet, "volumes", self::volumes(fleet, inputs), &volumes));
-    let topology_spread = to_json(settings.map(|settings| &*settings.topology_spread_constraints));
-    let affinity = settings.and_then(|settings| settings.affinity.as_ref()).map(EmbeddedValue::as_json);
-    if topology_spread.is_empty() && fleet.is_replicated() {
-        set("affinity", with_overrides(anti_affinity(fleet), affinity));
-    } else if let Some(affinity) = affinity {
-        set("affinity", affinity.clone());
-    }
-    set(
-        "topologySpreadConstraints",
-        if topology_spread.is_empty() { self::topology_spread(fleet) } else { topology_spread.into() },
-    );
-    let Some(settings) = settings else { return spec };
-    let lists = [
-        ("tolerations", to_json(Some(&*settings.tolerations))),
-        ("imagePullSecrets", to_json(Some(&*settings.image_pull_secrets))),
-    ];
-    for (field, values) in lists.into_iter().filter(|(_, values)| !values.is_empty()) {
-        set(field, values.into());
-    }
-    if !settings.node_selector.is_empty() {
-        set("nodeSelector", super::json_map(&settings.node_selector).into());
-    }
-    if let Some(class) = settings.priority_class_name.as_deref() {
-        set("priorityClassName", class.into());
+
+    let user_volumes = to_json(settings.map(|settings| &*settings.volumes));
+    let all_volumes = merge_list(builder, fleet, "volumes", volumes(fleet, inputs), &user_volumes);
+    spec.insert("volumes".to_owned(), all_volumes);
+
+    set_spreading(fleet, &mut spec);
+    if let Some(settings) = settings {
+        set_user_only_fields(settings, &mut spec);
     }
     spec
 }
 
-/// The conventional annotations for Prometheus' pod discovery.
+/// Sets the pod's `affinity` and `topologySpreadConstraints`. If the user has constraints, they replace both our
+/// constraints and our anti-affinity.
+fn set_spreading(fleet: &Fleet, spec: &mut Map<String, Value>) {
+    let settings = fleet.pod_settings();
+    let user_constraints = to_json(settings.map(|settings| &*settings.topology_spread_constraints));
+    let user_affinity = settings.and_then(|settings| settings.affinity.as_ref()).map(EmbeddedValue::as_json);
+
+    if user_constraints.is_empty() && fleet.is_replicated() {
+        spec.insert("affinity".to_owned(), with_overrides(anti_affinity(fleet), user_affinity));
+    } else if let Some(affinity) = user_affinity {
+        spec.insert("affinity".to_owned(), affinity.clone());
+    }
+
+    let constraints =
+        if user_constraints.is_empty() { topology_spread(fleet) } else { user_constraints.into() };
+    spec.insert("topologySpreadConstraints".to_owned(), constraints);
+}
+
+/// Copies the user's pod settings for which we have no default.
+fn set_user_only_fields(settings: &PodSettings, spec: &mut Map<String, Value>) {
+    let tolerations = to_json(Some(&*settings.tolerations));
+    if !tolerations.is_empty() {
+        spec.insert("tolerations".to_owned(), tolerations.into());
+    }
+
+    let pull_secrets = to_json(Some(&*settings.image_pull_secrets));
+    if !pull_secrets.is_empty() {
+        spec.insert("imagePullSecrets".to_owned(), pull_secrets.into());
+    }
+
+    if !settings.node_selector.is_empty() {
+        spec.insert("nodeSelector".to_owned(), super::json_map(&settings.node_selector).into());
+    }
+    if let Some(class) = settings.priority_class_name.as_deref() {
+        spec.insert("priorityClassName".to_owned(), class.into());
+    }
+}
+
+/// The conventional annotations for Prometheus' pod discovery. Empty if the settings hide the metrics.
 fn scrape_annotations(fleet: &Fleet) -> Map<String, Value> {
     if Metrics::of(fleet.settings.as_deref()).hidden {
         return Map::new();
     }
+
     let annotations = [
         ("scrape", "true".to_owned()),
         ("path", "/metrics".to_owned()),
@@ -139,14 +167,20 @@ fn scrape_annotations(fleet: &Fleet) -> Map<String, Value> {
     annotations.into_iter().map(|(name, value)| (format!("prometheus.io/{name}"), value.into())).collect()
 }
 
-/// Runs without privileges. The sysctl lets the proxy bind ports below 1024 without a capability, but is not allowed
-/// on the host network.
+/// The pod's default security context, which runs it without privileges.
 fn pod_security(inputs: &PodInputs, network: PodNetwork) -> Value {
-    let context = json!({"runAsNonRoot": true, "seccompProfile": {"type": "RuntimeDefault"}});
-    let sysctls = json!({"sysctls": [{"name": "net.ipv4.ip_unprivileged_port_start", "value": "0"}]});
-    let context = with_overrides(context, (network == PodNetwork::Own).then_some(&sysctls));
-    let ids = json!({"runAsUser": USER, "runAsGroup": USER, "fsGroup": USER});
-    with_overrides(context, (!inputs.platform_uids).then_some(&ids))
+    let mut context = json!({"runAsNonRoot": true, "seccompProfile": {"type": "RuntimeDefault"}});
+
+    // The sysctl lets the proxy bind ports below 1024 without a capability, but is not allowed on the host network.
+    if network == PodNetwork::Own {
+        let sysctls = json!({"sysctls": [{"name": "net.ipv4.ip_unprivileged_port_start", "value": "0"}]});
+        context = with_overrides(context, Some(&sysctls));
+    }
+    if !inputs.platform_uids {
+        let ids = json!({"runAsUser": USER, "runAsGroup": USER, "fsGroup": USER});
+        context = with_overrides(context, Some(&ids));
+    }
+    context
 }
 
 /// The container security context, with everything unnecessary dropped.
@@ -157,7 +191,7 @@ pub(super) fn restricted_security_context() -> Value {
     })
 }
 
-/// Overrides our top-level fields with the user's.
+/// `defaults` with its top-level fields overridden by those of `settings`. Unchanged unless both are objects.
 pub(super) fn with_overrides(defaults: Value, settings: Option<&Value>) -> Value {
     match (defaults, settings) {
         (Value::Object(mut defaults), Some(Value::Object(settings))) => {
@@ -168,10 +202,12 @@ pub(super) fn with_overrides(defaults: Value, settings: Option<&Value>) -> Value
     }
 }
 
+/// The volumes that the proxy needs, without the user's.
 fn volumes(fleet: &Fleet, inputs: &PodInputs) -> Vec<Value> {
     let mode = if inputs.platform_uids { WORLD_READABLE } else { GROUP_READABLE };
     let secret = json!({"secretName": inputs.certificates, "defaultMode": mode});
     let mut volumes = vec![json!({"name": CERTIFICATES_VOLUME, "secret": secret})];
+
     volumes.extend(match &inputs.program {
         Program::Envoy(_) => vec![
             json!({"name": BOOTSTRAP_VOLUME, "configMap": {"name": fleet.name(), "defaultMode": mode}}),
@@ -187,7 +223,7 @@ fn volumes(fleet: &Fleet, inputs: &PodInputs) -> Vec<Value> {
     volumes
 }
 
-/// The names of our `emptyDir` volumes, separated by commas. A new pod fills them again.
+/// The names of our `emptyDir` volumes, separated by commas. They are safe to discard: a new pod fills them again.
 fn empty_dir_names(fleet: &Fleet, inputs: &PodInputs) -> String {
     let volumes = volumes(fleet, inputs);
     let empty_dirs = volumes.iter().filter(|volume| volume.get("emptyDir").is_some());
@@ -204,16 +240,20 @@ fn topology_spread(fleet: &Fleet) -> Value {
     keys.map(constraint).to_vec().into()
 }
 
-/// Prefers nodes without a pod of the fleet. [`topology_spread`] alone does not where nodes have no zone: the
-/// scheduler gives no score to a node that lacks the key of any constraint.
+/// An affinity that prefers nodes without a pod of the fleet.
+///
+/// [`topology_spread`] alone does not achieve that where nodes have no zone: the scheduler gives no score to a node
+/// that lacks the key of any constraint.
 fn anti_affinity(fleet: &Fleet) -> Value {
     let term = with_overrides(json!({"topologyKey": HOSTNAME_LABEL}), Some(&peers(fleet)));
     let preferences = json!([{"weight": 100, "podAffinityTerm": term}]);
     json!({"podAntiAffinity": {"preferredDuringSchedulingIgnoredDuringExecution": preferences}})
 }
 
-/// Selects the pods that a new pod avoids. Those that a rollout is about to remove must not count, or the new ones
-/// crowd onto the other nodes. Kubernetes enables `matchLabelKeys` for both uses since 1.31.
+/// The fields of a spread constraint or an affinity term that select the pods which a new pod avoids.
+///
+/// In a Deployment these are only the pods of the same revision. Those that a rollout is about to remove must not
+/// count, or the new ones crowd onto the other nodes. Kubernetes enables `matchLabelKeys` for both uses since 1.31.
 fn peers(fleet: &Fleet) -> Value {
     let selector = json!({"matchLabels": metadata::selector(fleet)});
     match fleet.workload() {

@@ -14,9 +14,9 @@ pub enum Transport {
 /// A port on which a Gateway listens.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct Port {
-    /// Its number.
+    /// The port number.
     pub number: u16,
-    /// Its transport.
+    /// The transport protocol.
     pub transport: Transport,
 }
 

@@ -16,8 +16,8 @@ pub const STATE_FOLDER: &str = "/var/lib/portcullis";
 pub(super) const SPOOL_FOLDER: &str = "/var/tmp";
 /// The directory of Envoy's bootstrap.
 pub const BOOTSTRAP_FOLDER: &str = "/etc/portcullis/bootstrap";
-/// The directory and file name of Envoy's bootstrap.
-pub(super) const BOOTSTRAP: (&str, &str) = (BOOTSTRAP_FOLDER, "bootstrap.json");
+/// The file name of Envoy's bootstrap in [`BOOTSTRAP_FOLDER`].
+pub(super) const BOOTSTRAP_FILE: &str = "bootstrap.json";
 /// The port for health and metrics, unless a listener uses it. It is above the usual listener ports, and below the
 /// node port and ephemeral ranges.
 pub(super) const FIRST_METRICS_PORT: u16 = 19_001;
@@ -34,13 +34,13 @@ pub enum Program {
 /// An Envoy in a pod.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Envoy {
-    /// Its image, which must have `envoy` on its `PATH`.
+    /// Envoy's image, which must have `envoy` on its `PATH`.
     pub image: String,
     /// The Portcullis image, whose binary drains Envoy.
     pub own_image: String,
-    /// Its bootstrap, the same for all pods. It has the admin endpoint at [`ADMIN_SOCKET`], serves `/readyz`,
-    /// `/livez` and `/metrics` on [`metrics_port`](super::Fleet::metrics_port), and leaves the node to the pod's
-    /// arguments.
+    /// Envoy's bootstrap, the same for all pods. It has the admin endpoint at [`ADMIN_SOCKET`], serves `/readyz`,
+    /// `/livez` and `/metrics` on [`metrics_port`](super::Fleet::metrics_port), and leaves Envoy's `node` to the
+    /// pod's arguments.
     pub bootstrap: String,
     /// Other files in [`BOOTSTRAP_FOLDER`] that the bootstrap refers to, by name.
     pub files: BTreeMap<&'static str, String>,
@@ -51,10 +51,10 @@ pub struct Envoy {
 /// The native proxy in a pod.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Native {
-    /// Its image.
+    /// The proxy's image.
     pub image: String,
-    /// Its arguments, except those derived from the settings: `--drain-delay`, `--drain-timeout`, `--workers` and
-    /// `--log`.
+    /// The proxy's arguments, except those derived from the settings: `--drain-delay`, `--drain-timeout`, `--workers`
+    /// and `--log`.
     pub arguments: Vec<String>,
 }
 

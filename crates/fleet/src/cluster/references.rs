@@ -13,16 +13,18 @@ use super::manifest::ManifestBuilder;
 use super::pod_ports::{PodPorts, entries, port_number, protocol, text};
 use super::{Fleet, Transport};
 
-/// Checks a pod's spec.
+/// Checks the images, volume mounts and probe ports in a pod's spec.
 pub(super) fn check_pod(pod: &PodPorts<'_>, spec: &Value, builder: &mut ManifestBuilder) {
     let path = pod.fleet.workload_patch_path();
     let volumes = entries(spec, "/volumes");
     for container in entries(spec, "/containers").iter().chain(entries(spec, "/initContainers")) {
         let name = text(container, "/name");
+        // A patch that names a container which does not exist adds a new one, without an image.
         if text(container, "/image").is_empty() {
             builder.error(&path, format!("the pods have no container {name}, and a new one needs an image"));
         }
-        // Not an error: `check` does not know the volumes of the controller's defaults.
+
+        // A missing volume is not an error: the `check` command does not know the volumes of the controller's defaults.
         for volume in entries(container, "/volumeMounts").iter().map(|mount| text(mount, "/name")) {
             if volumes.iter().all(|other| text(other, "/name") != volume) {
                 builder.warning(
@@ -34,22 +36,24 @@ pub(super) fn check_pod(pod: &PodPorts<'_>, spec: &Value, builder: &mut Manifest
     }
 
     let Some(proxy) = pod.proxy() else { return };
-    let port_of = |action: &str| {
-        ["httpGet", "tcpSocket"]
-            .iter()
-            .find_map(|handler| proxy.pointer(&format!("/{action}/{handler}/port")))
-    };
     for (probe, _) in PROBE_PATHS {
-        if let Some(port) = port_of(probe) {
+        if let Some(port) = action_port(proxy, probe) {
             check_needed_port(pod, &path, &format!("the port {port} of {probe}"), port, "TCP", builder);
         }
     }
-    // Pods whose hook fails still serve.
-    if let Some(port) = port_of("lifecycle/preStop")
+
+    // This is only a warning, because pods whose hook fails still serve.
+    if let Some(port) = action_port(proxy, "lifecycle/preStop")
         && !pod.resolve(port).is_some_and(|number| pod.serves(number, "TCP"))
     {
         builder.warning(&path, unserved(&format!("the port {port} of lifecycle.preStop")));
     }
+}
+
+/// The port that a container's probe or hook connects to. `action` is the path of that probe or hook in the container.
+fn action_port<'v>(container: &'v Value, action: &str) -> Option<&'v Value> {
+    let handlers = ["httpGet", "tcpSocket"];
+    handlers.iter().find_map(|handler| container.pointer(&format!("/{action}/{handler}/port")))
 }
 
 /// Checks a Service against its pods.
@@ -59,13 +63,22 @@ pub(super) fn check_service(pod: &PodPorts<'_>, service: &Value, builder: &mut M
         check_service_port(pod, port, ports.len(), builder);
     }
 
-    // A UDP port is removed on purpose where a load balancer refuses it. A sidecar may forward to a listener.
-    let listeners =
-        pod.fleet.ports.iter().filter(|port| port.transport == Transport::Tcp && !pod.has_sidecars());
-    for listener in listeners.map(|port| port.number) {
+    // A sidecar may forward to a listener, which then needs no Service port of its own.
+    if !pod.has_sidecars() {
+        check_listeners_are_exposed(pod, ports, builder);
+    }
+    check_port_names_in_annotations(service, ports, builder);
+}
+
+/// Warns of each TCP port of the listeners that none of the Service's `ports` has as its number or its target.
+///
+/// UDP ports are not checked: users remove them on purpose where a load balancer refuses them.
+fn check_listeners_are_exposed(pod: &PodPorts<'_>, ports: &[Value], builder: &mut ManifestBuilder) {
+    let tcp_listeners = pod.fleet.ports.iter().filter(|port| port.transport == Transport::Tcp);
+    for listener in tcp_listeners.map(|port| port.number) {
         let concerns_listener = |port: &Value| {
-            number(port) == Some(listener)
-                || target(port).and_then(|target| pod.resolve(target)) == Some(listener)
+            let target = target_port(port).and_then(|target| pod.resolve(target));
+            exposed_number(port) == Some(listener) || target == Some(listener)
         };
         if !ports.iter().filter(|port| protocol(port) == "TCP").any(concerns_listener) {
             builder.warning(
@@ -74,7 +87,11 @@ pub(super) fn check_service(pod: &PodPorts<'_>, service: &Value, builder: &mut M
             );
         }
     }
+}
 
+/// Warns of each port name in Envoy Gateway's style, such as `https-443`, that an annotation of the Service mentions
+/// and that none of its `ports` has.
+fn check_port_names_in_annotations(service: &Value, ports: &[Value], builder: &mut ManifestBuilder) {
     let annotations = service.pointer("/metadata/annotations").and_then(Value::as_object);
     for (key, value) in annotations.into_iter().flatten() {
         let words = value.as_str().unwrap_or_default().split([',', ' ', '"', ':', '=']);
@@ -89,8 +106,9 @@ pub(super) fn check_service(pod: &PodPorts<'_>, service: &Value, builder: &mut M
     }
 }
 
+/// Checks that one of a Service's `port_count` ports has a name if it needs one, and that the pods serve its target.
 fn check_service_port(pod: &PodPorts<'_>, port: &Value, port_count: usize, builder: &mut ManifestBuilder) {
-    let (Some(number), Some(target)) = (number(port), target(port)) else { return };
+    let (Some(number), Some(target)) = (exposed_number(port), target_port(port)) else { return };
     if port_count > 1 && text(port, "/name").is_empty() {
         let reason =
             if pod.fleet.listens_on(number) { "the Service has several" } else { "no listener has it" };
@@ -98,8 +116,11 @@ fn check_service_port(pod: &PodPorts<'_>, port: &Value, port_count: usize, build
     }
 
     let subject = format!("the targetPort {target} of port {number}");
-    let is_listener =
-        pod.fleet.ports.iter().any(|own| own.number == number && own.protocol() == protocol(port));
+    let is_listener = pod
+        .fleet
+        .ports
+        .iter()
+        .any(|listener| listener.number == number && listener.protocol() == protocol(port));
     if is_listener {
         check_needed_port(pod, SERVICE_PATCH, &subject, target, protocol(port), builder);
     } else if !pod.resolve(target).is_some_and(|target| pod.serves(target, protocol(port))) {
@@ -108,7 +129,10 @@ fn check_service_port(pod: &PodPorts<'_>, port: &Value, port_count: usize, build
     }
 }
 
-/// Checks a port of the pods that a listener's traffic depends on.
+/// Checks a port of the pods that a listener's traffic depends on. `subject` describes the port in the message.
+///
+/// A port that the pods do not serve is an error. It is only a warning if a sidecar may listen on it undeclared, unless
+/// it is the port to which Envoy Gateway would have shifted a listener's.
 fn check_needed_port(
     pod: &PodPorts<'_>,
     path: &str,
@@ -126,13 +150,17 @@ fn check_needed_port(
     }
 }
 
+/// The message for a port that the pods do not serve.
 fn unserved(subject: &str) -> String {
     format!("{subject} is neither a listener's port nor in the ports of a container")
 }
 
+/// Warns of Gateway addresses that a NodePort Service would expose only on random node ports.
+///
 /// Envoy Gateway makes a Gateway's addresses the Service's `externalIPs`. We do not, because that lets whoever writes a
 /// Gateway intercept the cluster's traffic to any address (CVE-2020-8554). A node's address would then be listed as the
-/// Gateway's, with the listeners' ports closed on it. That is no error, since a load balancer may look up the node ports.
+/// Gateway's, with the listeners' ports closed on it. That is no error, since a load balancer may look up the node
+/// ports.
 pub(super) fn check_node_addresses(
     pod: &PodPorts<'_>,
     spec: &Value,
@@ -145,6 +173,7 @@ pub(super) fn check_node_addresses(
     if text(service, "/spec/type") != "NodePort" || has_known_ports {
         return;
     }
+
     for address in addresses_without_external_ip(pod.fleet, service) {
         let message = format!(
             "the Gateway's address {address} would have only random node ports; patch it into the Service's \
@@ -154,17 +183,19 @@ pub(super) fn check_node_addresses(
     }
 }
 
+/// The Gateway's addresses that are not among the Service's `externalIPs`.
 fn addresses_without_external_ip(fleet: &Fleet, service: &Value) -> Vec<IpAddr> {
-    let external = entries(service, "/spec/externalIPs").iter();
-    let external: Vec<IpAddr> = external.filter_map(|ip| ip.as_str()?.parse().ok()).collect();
+    let listed = entries(service, "/spec/externalIPs");
+    let external: Vec<IpAddr> = listed.iter().filter_map(|ip| ip.as_str()?.parse().ok()).collect();
     fleet.addresses.iter().copied().filter(|address| !external.contains(address)).collect()
 }
 
-fn number(port: &Value) -> Option<u16> {
+/// The number that a Service port exposes.
+fn exposed_number(port: &Value) -> Option<u16> {
     port_number(port.get("port")?)
 }
 
-/// Kubernetes defaults a `targetPort` that is absent or 0 to the port's own number.
-fn target(port: &Value) -> Option<&Value> {
+/// The `targetPort` of a Service port. Kubernetes defaults one that is absent or 0 to the port's own number.
+fn target_port(port: &Value) -> Option<&Value> {
     port.get("targetPort").filter(|target| port_number(target) != Some(0)).or_else(|| port.get("port"))
 }

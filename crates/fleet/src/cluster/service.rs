@@ -15,10 +15,10 @@ pub(super) fn add(fleet: &Fleet, builder: &mut ManifestBuilder) {
     if fleet.ports.is_empty() {
         return;
     }
+
     let settings = fleet.kubernetes().and_then(|settings| settings.service.as_ref());
-    let (labels, annotations) = settings.map_or_else(Default::default, |settings| {
-        (super::json_map(&settings.labels), super::json_map(&settings.annotations))
-    });
+    let labels = settings.map(|settings| super::json_map(&settings.labels)).unwrap_or_default();
+    let annotations = settings.map(|settings| super::json_map(&settings.annotations)).unwrap_or_default();
     let overrides = ObjectOverrides {
         field: "envoyService",
         name: settings.and_then(|settings| settings.name.as_deref()),
@@ -29,6 +29,7 @@ pub(super) fn add(fleet: &Fleet, builder: &mut ManifestBuilder) {
     builder.add(fleet, Resource::Service, &overrides, json!({"spec": spec(fleet, settings)}));
 }
 
+/// The Service's `spec`. Its type is LoadBalancer unless the settings say otherwise.
 fn spec(fleet: &Fleet, settings: Option<&ServiceSettings>) -> Map<String, Value> {
     let ports = fleet.ports.iter().map(|port| {
         json!({
@@ -37,56 +38,64 @@ fn spec(fleet: &Fleet, settings: Option<&ServiceSettings>) -> Map<String, Value>
     });
     let service_type = settings.and_then(|settings| settings.service_type.clone());
     let service_type = service_type.unwrap_or(ServiceType::LoadBalancer);
+
     let mut spec = Map::new();
-    let mut set = |field: &str, value: Value| drop(spec.insert(field.to_owned(), value));
-    set("type", service_type.as_str().into());
-    set("selector", metadata::selector(fleet));
-    set("ports", ports.collect::<Vec<Value>>().into());
+    spec.insert("type".to_owned(), service_type.as_str().into());
+    spec.insert("selector".to_owned(), metadata::selector(fleet));
+    spec.insert("ports".to_owned(), ports.collect::<Vec<Value>>().into());
+
     // Only `Local` preserves client addresses. The field is not allowed on a ClusterIP Service.
     if service_type != ServiceType::ClusterIp {
         let policy = settings.and_then(|settings| settings.external_traffic_policy.as_ref());
-        set("externalTrafficPolicy", policy.map_or("Local", |policy| policy.as_str()).into());
+        let policy = policy.map_or("Local", |policy| policy.as_str());
+        spec.insert("externalTrafficPolicy".to_owned(), policy.into());
     }
-    set_ip_families(fleet, &mut set);
+
+    set_ip_families(fleet, &mut spec);
     if let Some(settings) = settings {
-        set_load_balancer_fields(settings, &mut set);
+        set_load_balancer_fields(settings, &mut spec);
     }
+
+    // Ask the load balancer for the Gateway's address, unless the settings name one. The field holds only one.
     if service_type == ServiceType::LoadBalancer
         && settings.is_none_or(|settings| settings.load_balancer_ip.is_none())
         && let [address] = fleet.addresses.as_slice()
     {
-        set("loadBalancerIP", address.to_string().into());
+        spec.insert("loadBalancerIP".to_owned(), address.to_string().into());
     }
     spec
 }
 
-fn set_ip_families(fleet: &Fleet, set: &mut impl FnMut(&str, Value)) {
-    let (policy, families) = match fleet.settings.as_ref().and_then(|settings| settings.ip_family.as_ref()) {
-        Some(IpFamily::Ipv4) => ("SingleStack", json!(["IPv4"])),
-        Some(IpFamily::Ipv6) => ("SingleStack", json!(["IPv6"])),
-        Some(IpFamily::DualStack) => ("RequireDualStack", json!(["IPv4", "IPv6"])),
+/// Sets the Service's `ipFamilyPolicy` and `ipFamilies` from the EnvoyProxy's `ipFamily`.
+fn set_ip_families(fleet: &Fleet, spec: &mut Map<String, Value>) {
+    let ip_family = fleet.settings.as_ref().and_then(|settings| settings.ip_family.as_ref());
+    let (policy, families) = match ip_family {
+        Some(IpFamily::Ipv4) => ("SingleStack", Some(json!(["IPv4"]))),
+        Some(IpFamily::Ipv6) => ("SingleStack", Some(json!(["IPv6"]))),
+        Some(IpFamily::DualStack) => ("RequireDualStack", Some(json!(["IPv4", "IPv6"]))),
         // Use whichever families the cluster has.
-        Some(IpFamily::PreferDualStack | IpFamily::Other(_)) | None => {
-            return set("ipFamilyPolicy", "PreferDualStack".into());
-        }
+        Some(IpFamily::PreferDualStack | IpFamily::Other(_)) | None => ("PreferDualStack", None),
     };
-    set("ipFamilyPolicy", policy.into());
-    set("ipFamilies", families);
+
+    spec.insert("ipFamilyPolicy".to_owned(), policy.into());
+    if let Some(families) = families {
+        spec.insert("ipFamilies".to_owned(), families);
+    }
 }
 
 /// Sets the LoadBalancer-only fields. Admission has checked that the Service has that type.
-fn set_load_balancer_fields(settings: &ServiceSettings, set: &mut impl FnMut(&str, Value)) {
+fn set_load_balancer_fields(settings: &ServiceSettings, spec: &mut Map<String, Value>) {
     if let Some(class) = settings.load_balancer_class.as_deref() {
-        set("loadBalancerClass", class.into());
+        spec.insert("loadBalancerClass".to_owned(), class.into());
     }
     if let Some(allocates) = settings.allocate_load_balancer_node_ports {
-        set("allocateLoadBalancerNodePorts", allocates.into());
+        spec.insert("allocateLoadBalancerNodePorts".to_owned(), allocates.into());
     }
     if let Some(address) = settings.load_balancer_ip.as_deref() {
-        set("loadBalancerIP", address.into());
+        spec.insert("loadBalancerIP".to_owned(), address.into());
     }
     if !settings.load_balancer_source_ranges.is_empty() {
         let ranges: Vec<&str> = settings.load_balancer_source_ranges.iter().map(|range| &**range).collect();
-        set("loadBalancerSourceRanges", json!(ranges));
+        spec.insert("loadBalancerSourceRanges".to_owned(), json!(ranges));
     }
 }

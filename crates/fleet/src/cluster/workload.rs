@@ -8,7 +8,7 @@ use super::manifest::{ManifestBuilder, ObjectOverrides, Resource};
 use super::network::PodNetwork;
 use super::{Fleet, PodInputs, envoy_gateway, metadata, pods};
 
-/// Adds the workload.
+/// Adds the fleet's Deployment or DaemonSet, with the user's patch applied.
 pub(super) fn add(
     fleet: &Fleet,
     inputs: &PodInputs,
@@ -23,16 +23,18 @@ pub(super) fn add(
     if let Some(seconds) = min_ready_seconds {
         spec.insert("minReadySeconds".to_owned(), seconds.into());
     }
+
     let overrides = match resource {
-        Resource::DaemonSet => daemon_set(fleet, &mut spec),
-        _ => deployment(fleet, &mut spec),
+        Resource::DaemonSet => configure_daemon_set(fleet, &mut spec),
+        _ => configure_deployment(fleet, &mut spec),
     };
     let patch = envoy_gateway::adapt_workload_patch(fleet, &inputs.program, network, builder);
     let overrides = ObjectOverrides { patch: patch.as_ref(), ..overrides };
     builder.add(fleet, resource, &overrides, json!({"spec": spec}));
 }
 
-fn daemon_set<'a>(fleet: &'a Fleet, spec: &mut Map<String, Value>) -> ObjectOverrides<'a> {
+/// Sets the fields of `spec` that only a DaemonSet has. Returns the user's overrides for it, without the patch.
+fn configure_daemon_set<'a>(fleet: &'a Fleet, spec: &mut Map<String, Value>) -> ObjectOverrides<'a> {
     let settings = fleet.kubernetes().and_then(|settings| settings.daemon_set.as_ref());
     if let Some(strategy) = settings.and_then(|settings| settings.strategy.as_ref()) {
         spec.insert("updateStrategy".to_owned(), strategy.as_json().clone());
@@ -44,16 +46,19 @@ fn daemon_set<'a>(fleet: &'a Fleet, spec: &mut Map<String, Value>) -> ObjectOver
     }
 }
 
-fn deployment<'a>(fleet: &'a Fleet, spec: &mut Map<String, Value>) -> ObjectOverrides<'a> {
+/// Sets the fields of `spec` that only a Deployment has. Returns the user's overrides for it, without the patch.
+fn configure_deployment<'a>(fleet: &'a Fleet, spec: &mut Map<String, Value>) -> ObjectOverrides<'a> {
     let settings = fleet.kubernetes();
-    let is_scaled = settings.is_some_and(|settings| settings.scaling.is_some());
+    let has_autoscaler = settings.is_some_and(|settings| settings.scaling.is_some());
     let deployment = settings.and_then(|settings| settings.deployment.as_ref());
+
     // If unset, `replicas` is left to whatever scales the Deployment. It starts at one.
-    if let Some(replicas) = deployment.and_then(|deployment| deployment.replicas).filter(|_| !is_scaled) {
+    if !has_autoscaler && let Some(replicas) = deployment.and_then(|deployment| deployment.replicas) {
         spec.insert("replicas".to_owned(), replicas.into());
     }
-    let strategy = deployment.and_then(|deployment| deployment.strategy.as_ref());
-    let strategy = strategy.map_or_else(rolling_update_strategy, |strategy| strategy.as_json().clone());
+
+    let user_strategy = deployment.and_then(|deployment| deployment.strategy.as_ref());
+    let strategy = user_strategy.map_or_else(rolling_update_strategy, |strategy| strategy.as_json().clone());
     spec.insert("strategy".to_owned(), strategy);
     ObjectOverrides {
         field: "envoyDeployment",
@@ -62,7 +67,7 @@ fn deployment<'a>(fleet: &'a Fleet, spec: &mut Map<String, Value>) -> ObjectOver
     }
 }
 
-/// A pod is removed only once its replacement is ready.
+/// The default strategy of a Deployment, which removes a pod only once its replacement is ready.
 fn rolling_update_strategy() -> Value {
     json!({"type": "RollingUpdate", "rollingUpdate": {"maxUnavailable": 0, "maxSurge": "25%"}})
 }
@@ -71,8 +76,10 @@ impl Fleet {
     /// The EnvoyProxy's `provider.kubernetes`, if the provider type is Kubernetes.
     pub(super) fn kubernetes(&self) -> Option<&KubernetesProvider> {
         let provider = self.settings.as_ref()?.provider.as_ref()?;
-        let in_cluster = provider.provider_type == ProviderType::Kubernetes;
-        provider.kubernetes.as_ref().filter(|_| in_cluster)
+        if provider.provider_type != ProviderType::Kubernetes {
+            return None;
+        }
+        provider.kubernetes.as_ref()
     }
 
     /// The kind and name of the workload.
@@ -97,12 +104,12 @@ impl Fleet {
         }
     }
 
-    /// The field of that patch, under `spec`.
+    /// The path of the workload's patch in the EnvoyProxy, under `spec`.
     pub(super) fn workload_patch_path(&self) -> String {
         format!("provider.kubernetes.envoy{}.patch", self.workload().0.kind())
     }
 
-    /// Whether the settings give it a number of replicas or an autoscaler.
+    /// Whether the settings give the fleet a number of replicas or an autoscaler.
     pub(super) fn is_replicated(&self) -> bool {
         let Some(settings) = self.kubernetes() else { return false };
         let replicas = settings.deployment.as_ref().and_then(|deployment| deployment.replicas);
