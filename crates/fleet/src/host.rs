@@ -28,18 +28,18 @@ use supervisor::Supervisor;
 /// The state of a supervised Envoy.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum State {
-    /// It is running but has no configuration yet.
+    /// Envoy is running but has no configuration yet.
     Starting,
-    /// It has its configuration and is serving.
+    /// Envoy has its configuration and is serving.
     Ready,
-    /// It exited unexpectedly and will be restarted.
+    /// Envoy exited unexpectedly and will be restarted.
     Died {
-        /// Its exit status and last error messages.
+        /// Envoy's exit status and last error messages.
         reason: String,
     },
-    /// It is finishing its connections, until [`Envoy::drain`] stops it.
+    /// Envoy is finishing its connections, until [`Envoy::drain`] stops it.
     Draining,
-    /// It was shut down.
+    /// Envoy was shut down.
     Ended,
 }
 
@@ -75,36 +75,37 @@ impl Envoy {
         let (drain, drain_receiver) = oneshot::channel();
         let supervisor = Supervisor::new(program, options, state_sender)?;
         let admin = supervisor.admin();
+
         tracing::info!(program = %program.display(), %version, "starting Envoy");
         let supervisor = tokio::spawn(supervisor.run(drain_receiver));
         Ok(Envoy { version, admin, state, drain, supervisor })
     }
 
-    /// Its version.
+    /// The version that the Envoy binary reported.
     #[must_use]
     pub fn version(&self) -> Version {
         self.version
     }
 
-    /// Its admin endpoint.
+    /// A client for this Envoy's admin endpoint.
     #[must_use]
     pub fn admin(&self) -> &Admin {
         &self.admin
     }
 
-    /// Subscribes to its state.
+    /// Subscribes to this Envoy's state.
     #[must_use]
     pub fn state(&self) -> watch::Receiver<State> {
         self.state.clone()
     }
 
-    /// Waits until it has its first configuration.
+    /// Waits until Envoy has its first configuration.
     ///
     /// # Errors
-    /// If it exits first. It is restarted regardless.
+    /// If Envoy exits first. It is restarted regardless.
     pub async fn ready(&self) -> Result<(), HostError> {
-        let mut state = self.state.clone();
-        let state = state.wait_for(|state| !matches!(state, State::Starting)).await;
+        let mut receiver = self.state.clone();
+        let state = receiver.wait_for(|state| !matches!(state, State::Starting)).await;
         match state.as_deref() {
             Ok(State::Died { reason }) => Err(HostError::Died { reason: reason.clone() }),
             Ok(State::Ended) | Err(_) => Err(HostError::Died { reason: "it was shut down".to_owned() }),
@@ -112,7 +113,7 @@ impl Envoy {
         }
     }
 
-    /// Shuts it down gracefully: fails its health checks, drains its listeners, and stops it once it has no
+    /// Shuts Envoy down gracefully: fails its health checks, drains its listeners, and stops it once it has no
     /// connections or the timeout expires.
     pub async fn drain(self, timeouts: ShutdownTimeouts) {
         let Envoy { drain, supervisor, .. } = self;

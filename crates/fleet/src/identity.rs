@@ -16,9 +16,10 @@ const FLEETS: &str = "spiffe://portcullis.dev/fleet/";
 /// has no slash. It is the `node.cluster` of its Envoys.
 #[must_use]
 pub fn name(owner: &ObjectKey) -> String {
-    match owner.namespace.is_empty() {
-        true => owner.name.to_string(),
-        false => format!("{}/{}", owner.namespace, owner.name),
+    if owner.namespace.is_empty() {
+        owner.name.to_string()
+    } else {
+        format!("{}/{}", owner.namespace, owner.name)
     }
 }
 
@@ -51,7 +52,7 @@ pub(crate) fn has_key(certificate: &[u8], key: &KeyPair) -> bool {
     parsed.is_ok_and(|(_, certificate)| certificate.public_key().raw == key.subject_public_key_info())
 }
 
-/// The URI SANs of a certificate.
+/// The URI SANs of a DER certificate. Empty if it cannot be parsed.
 fn uris(certificate: &[u8]) -> Vec<String> {
     let Ok((_, certificate)) = X509Certificate::from_der(certificate) else { return Vec::new() };
     let Ok(Some(names)) = certificate.subject_alternative_name() else { return Vec::new() };

@@ -14,18 +14,20 @@ pub(crate) const MAX_ADMIN_RESPONSE_BYTES: usize = 16 << 20;
 /// The timeout of a connection to a pod's metrics port. It is short, since a blocked pod delays the reading of others.
 pub(crate) const SCRAPE_CONNECT_TIMEOUT: Duration = Duration::from_millis(500);
 
-/// The timeout of the response from that port.
+/// The timeout of the response from a pod's metrics port.
 pub(crate) const SCRAPE_TIMEOUT: Duration = Duration::from_secs(3);
 
-/// The maximum size of that response, in bytes.
+/// The maximum size of a response from a pod's metrics port, in bytes.
 pub(crate) const MAX_SCRAPE_BYTES: usize = 8 << 20;
 
 /// How long Envoy may take to exit after SIGTERM, before it is killed.
 pub(crate) const TERMINATION_TIMEOUT: Duration = Duration::from_secs(5);
 
-/// The initial and maximum backoff before Envoy is restarted.
-pub(crate) const RESTART_BACKOFF: (Duration, Duration) =
-    (Duration::from_millis(100), Duration::from_secs(10));
+/// The initial backoff before Envoy is restarted.
+pub(crate) const FIRST_RESTART_BACKOFF: Duration = Duration::from_millis(100);
+
+/// The maximum backoff before Envoy is restarted.
+pub(crate) const MAX_RESTART_BACKOFF: Duration = Duration::from_secs(10);
 
 /// After Envoy has run this long, the restart backoff is reset.
 pub(crate) const BACKOFF_RESET_AFTER: Duration = Duration::from_secs(30);

@@ -40,9 +40,12 @@ pub enum ScrapeError {
 /// # Errors
 /// If there is no complete response within the limits of time and size.
 pub async fn get(address: SocketAddr, path: &str) -> Result<(StatusCode, Bytes), ScrapeError> {
-    let connected = timeout(SCRAPE_CONNECT_TIMEOUT, TcpStream::connect(address)).await;
-    let connected = connected.map_err(|_| ScrapeError::ConnectTimeout(address))?;
-    let stream = connected.map_err(|error| ScrapeError::Connect(address, error))?;
+    let stream = match timeout(SCRAPE_CONNECT_TIMEOUT, TcpStream::connect(address)).await {
+        Ok(Ok(stream)) => stream,
+        Ok(Err(error)) => return Err(ScrapeError::Connect(address, error)),
+        Err(_) => return Err(ScrapeError::ConnectTimeout(address)),
+    };
+
     let host = address.to_string();
     match timeout(SCRAPE_TIMEOUT, exchange(stream, Method::GET, &host, path, MAX_SCRAPE_BYTES)).await {
         Ok(Ok(response)) => Ok(response),
@@ -63,16 +66,20 @@ pub(crate) async fn exchange(
     let (mut sender, connection) = hyper::client::conn::http1::handshake(TokioIo::new(stream)).await?;
     let request = Request::builder().method(method).uri(path).header("host", host);
     let request = request.body(Empty::<Bytes>::new())?;
+
     let response = async {
         let (head, body) = sender.send_request(request).await?.into_parts();
         let mut body = Limited::new(body, max_bytes);
-        // Copied, since a peer could otherwise make each byte a chunk with an allocation of its own.
+        // The frames are copied into one buffer, since a peer could otherwise make each byte a chunk with an allocation
+        // of its own.
         let mut bytes = Vec::new();
         while let Some(frame) = body.frame().await {
             bytes.extend_from_slice(&frame?.into_data().unwrap_or_default());
         }
         Ok::<_, BoxError>((head.status, Bytes::from(bytes)))
     };
+
+    // The response makes progress only while `connection` is polled.
     tokio::pin!(response);
     tokio::select! {
         response = &mut response => response,

@@ -10,7 +10,7 @@ pub(super) enum PodNetwork {
     /// Each pod has its own network namespace.
     #[default]
     Own,
-    /// That of the node.
+    /// The pods share their node's network namespace (`hostNetwork`).
     Host,
 }
 

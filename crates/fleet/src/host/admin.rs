@@ -15,7 +15,7 @@ use crate::bootstrap::METRICS_LISTENER;
 use crate::limits;
 use crate::scrape::{self, BoxError};
 
-/// Envoy's admin endpoint.
+/// A client for Envoy's admin endpoint. Each request uses a connection of its own.
 #[derive(Clone, Debug)]
 pub struct Admin {
     socket: Arc<Path>,
@@ -29,7 +29,7 @@ impl Admin {
         Admin { socket: socket.into(), request_timeout: limits::ADMIN_TIMEOUT }
     }
 
-    /// Its Unix socket.
+    /// The path of the endpoint's Unix socket.
     #[must_use]
     pub fn socket(&self) -> &Path {
         &self.socket
@@ -51,6 +51,7 @@ impl Admin {
         self.request(Method::POST, path).await
     }
 
+    /// Sends a request, and waits at most `request_timeout` for the whole response.
     async fn request(&self, method: Method, path: &str) -> Result<(StatusCode, Bytes), HostError> {
         let result = match timeout(self.request_timeout, self.exchange(method, path)).await {
             Ok(result) => result,
@@ -59,13 +60,14 @@ impl Admin {
         result.map_err(|cause| HostError::Admin { path: path.to_owned(), cause })
     }
 
+    /// Connects, sends a request and reads the response, without a timeout.
     async fn exchange(&self, method: Method, path: &str) -> Result<(StatusCode, Bytes), BoxError> {
         let stream = UnixStream::connect(&self.socket).await?;
         scrape::exchange(stream, method, "envoy", path, limits::MAX_ADMIN_RESPONSE_BYTES).await
     }
 
     /// Fails Envoy's health checks and drains its listeners. Returns once no connection carries traffic, the
-    /// timeout expires, or it has exited.
+    /// timeout expires, or Envoy has exited.
     pub async fn drain(&self, timeouts: ShutdownTimeouts) {
         // Envoy's workers still serve while its main thread is too busy to respond, so only `at_most` limits the wait.
         let admin = Admin { request_timeout: Duration::MAX, ..self.clone() };
@@ -76,11 +78,13 @@ impl Admin {
                     return;
                 }
             }
+
             sleep(timeouts.at_least).await;
             while admin.connections().await.is_ok_and(|connections| connections > 0) {
                 sleep(limits::POLL_INTERVAL).await;
             }
         };
+
         if timeout(timeouts.at_most, wait).await.is_err() {
             let connections = self.connections().await.unwrap_or_default();
             tracing::warn!(connections, "Envoy did not drain in time; closing its connections");
@@ -92,7 +96,8 @@ impl Admin {
         matches!(self.get("/ready").await, Ok((StatusCode::OK, _)))
     }
 
-    /// The number of downstream connections, without those of the metrics listener: scrapers and browsers keep theirs open.
+    /// The number of downstream connections, without those of the metrics listener: scrapers and browsers keep theirs
+    /// open.
     pub(crate) async fn connections(&self) -> Result<u64, HostError> {
         let (_, listeners) = self.get("/listeners").await?;
         let (_, stats) = self.get("/stats?filter=^listener%5C..*downstream_cx_active$").await?;
@@ -100,16 +105,32 @@ impl Admin {
     }
 }
 
-/// `listeners` has lines of `NAME::ADDRESS`. A listener's statistics are named after its address, with `_` for `:`, and each
-/// worker repeats its share.
+/// Sums the connection gauges in `stats`, except those of the metrics listener and of the admin endpoint.
+///
+/// `listeners` has lines of `NAME::ADDRESS`, and `stats` has lines of `NAME: VALUE`.
 fn count_connections(listeners: &str, stats: &str) -> u64 {
-    let address = listeners.lines().find_map(|line| line.strip_prefix(METRICS_LISTENER)?.strip_prefix("::"));
-    let metrics = address.map(|address| format!("listener.{}.", address.replace(':', "_")));
-    let counts = stats.lines().filter(|line| {
-        let is_metrics = metrics.as_ref().is_some_and(|prefix| line.starts_with(prefix));
-        !is_metrics && !line.starts_with("listener.admin.") && !line.contains(".worker_")
-    });
-    counts.filter_map(|line| line.rsplit_once(": ")?.1.parse::<u64>().ok()).sum()
+    // A listener's statistics are named after its address, with `_` for `:`.
+    let metrics_address =
+        listeners.lines().find_map(|line| line.strip_prefix(METRICS_LISTENER)?.strip_prefix("::"));
+    let metrics_prefix = metrics_address.map(|address| format!("listener.{}.", address.replace(':', "_")));
+
+    let mut total = 0;
+    for line in stats.lines() {
+        let is_metrics = metrics_prefix.as_ref().is_some_and(|prefix| line.starts_with(prefix));
+        let is_admin = line.starts_with("listener.admin.");
+        // Each worker repeats its share of the listener's total.
+        let is_per_worker = line.contains(".worker_");
+        if is_metrics || is_admin || is_per_worker {
+            continue;
+        }
+
+        if let Some((_, value)) = line.rsplit_once(": ")
+            && let Ok(count) = value.parse::<u64>()
+        {
+            total += count;
+        }
+    }
+    total
 }
 
 #[cfg(test)]

@@ -17,23 +17,23 @@ pub enum HostError {
         #[source]
         cause: io::Error,
     },
-    /// Its `--version` output is not Envoy's.
+    /// The program's `--version` output is not Envoy's.
     #[error("{} is not Envoy: --version printed `{answer}`", program.display())]
     NoEnvoy {
         /// The program.
         program: PathBuf,
-        /// Its output.
+        /// What the program printed.
         answer: String,
     },
-    /// It lacks features that the generated resources use.
+    /// This Envoy lacks features that the generated resources use.
     #[error("{} is Envoy {found}, and {MIN_VERSION} or later is needed", program.display())]
     TooOld {
         /// The program.
         program: PathBuf,
-        /// Its version.
+        /// The version that the program reported.
         found: Version,
     },
-    /// A file that it needs could not be written.
+    /// A file that Envoy needs could not be written.
     #[error("{}: {cause}", path.display())]
     File {
         /// The file.
@@ -42,13 +42,13 @@ pub enum HostError {
         #[source]
         cause: io::Error,
     },
-    /// It exited unexpectedly.
+    /// Envoy exited unexpectedly.
     #[error("Envoy exited: {reason}")]
     Died {
-        /// Its exit status and last error messages.
+        /// Envoy's exit status and last error messages.
         reason: String,
     },
-    /// Its admin endpoint did not respond.
+    /// Envoy's admin endpoint did not respond.
     #[error("Envoy's admin endpoint did not respond to {path}: {cause}")]
     Admin {
         /// The request path.

@@ -23,6 +23,8 @@ pub fn exec_with_parent_death_signal<A: AsRef<OsStr>>(
     if let Err(error) = terminate_with_parent(parent) {
         return error;
     }
+
+    // No signal would come if the parent had exited before it was requested. This process then has another parent.
     let actual_parent = getppid().map(|pid| pid.as_raw_nonzero().get().unsigned_abs());
     if actual_parent != Some(parent) {
         return io::Error::other("the parent process has exited");
@@ -30,12 +32,14 @@ pub fn exec_with_parent_death_signal<A: AsRef<OsStr>>(
     Command::new(program).args(arguments).exec()
 }
 
+/// Asks the kernel to send this process SIGTERM when its parent thread exits.
 #[cfg(all(target_os = "linux", not(feature = "portable")))]
 fn terminate_with_parent(_parent: u32) -> io::Result<()> {
     use rustix::process::{Signal, set_parent_process_death_signal};
     Ok(set_parent_process_death_signal(Some(Signal::TERM))?)
 }
 
+/// Starts a shell as a watchdog, which sends this process SIGTERM once `parent` is no longer its parent.
 #[cfg(any(not(target_os = "linux"), feature = "portable"))]
 fn terminate_with_parent(parent: u32) -> io::Result<()> {
     use std::process::Stdio;
@@ -51,6 +55,7 @@ fn terminate_with_parent(parent: u32) -> io::Result<()> {
             esac
         done
     "#;
+
     let mut watchdog = Command::new("sh");
     watchdog.args(["-c", WATCHDOG, "watchdog", &std::process::id().to_string(), &parent.to_string()]);
     watchdog.stdin(Stdio::null()).stdout(Stdio::null()).stderr(Stdio::null()).spawn().map(drop)

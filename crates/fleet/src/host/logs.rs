@@ -13,11 +13,15 @@ pub(crate) const FORMAT: &str = "%l\t%n\t%v";
 /// The `tracing` target of the forwarded events.
 const TARGET: &str = "envoy";
 
-/// What protobuf puts before the text form of a message. Envoy quotes invalid configuration this way, with its credentials.
-/// It repeats the constant of `portcullis-ads`, which is too large a dependency for one string; a test keeps them equal.
+/// What protobuf puts before the text form of a message. Envoy quotes invalid configuration this way, with its
+/// credentials.
+///
+/// This repeats the constant of `portcullis-ads`, which is too large a dependency for one string. A test keeps them
+/// equal.
 const DUMP_MARKER: &str = "goo.gle/debug";
 
-/// Forwards every line but quoted configuration, until the stream ends. Returns the last few error messages.
+/// Logs every line of Envoy's log except quoted configuration, until the stream ends. Returns the last few error
+/// messages.
 pub(crate) async fn forward(stream: impl AsyncRead + Unpin) -> Vec<String> {
     let mut last_errors = VecDeque::new();
     let mut lines = BufReader::new(stream).split(b'\n');
@@ -28,7 +32,10 @@ pub(crate) async fn forward(stream: impl AsyncRead + Unpin) -> Vec<String> {
         let (level, component, message) = split_line(&line);
         let message = redact(component, message);
         emit(level, component, &message);
-        if matches!(level, "error" | "critical" | "") && !message.is_empty() {
+
+        // A line without a level may be an error from before Envoy parsed its options.
+        let may_be_error = matches!(level, "error" | "critical" | "");
+        if may_be_error && !message.is_empty() {
             last_errors.push_back(message.into_owned());
             if last_errors.len() > limits::LAST_ERROR_LINES {
                 last_errors.pop_front();
@@ -38,36 +45,48 @@ pub(crate) async fn forward(stream: impl AsyncRead + Unpin) -> Vec<String> {
     last_errors.into()
 }
 
-/// Joins the lines before and after quoted configuration: what was rejected, and why.
+/// Removes the configuration that Envoy quotes when it rejects a resource, because it may hold credentials.
+///
+/// A quote starts at [`DUMP_MARKER`], spans several lines, and ends with a line of `: REASON`. The text before the
+/// quote and the reason are joined into one message, which says what was rejected and why.
 #[derive(Default)]
 struct QuotedConfiguration {
-    /// The start of the message, while its quote lasts.
+    /// The text before the quote, while the quote lasts. `None` outside a quote.
     start: Option<String>,
 }
 
 impl QuotedConfiguration {
-    /// The line to forward, if any.
+    /// Takes the log's next line, and returns the line to forward. `None` if the line starts or continues a quote.
     fn remove_from<'l>(&mut self, line: &'l str) -> Option<Cow<'l, str>> {
-        let line: Cow<'l, str> = match (self.start.take(), line.strip_prefix(": ")) {
-            (Some(start), Some(reason)) => format!("{start}{reason}").into(),
-            (Some(start), None) if split_line(line).0.is_empty() => {
+        let mut line: Cow<'l, str> = line.into();
+        if let Some(start) = self.start.take() {
+            let (level, _, _) = split_line(&line);
+            if let Some(reason) = line.strip_prefix(": ") {
+                // The quote ends with its reason.
+                line = format!("{start}{reason}").into();
+            } else if level.is_empty() {
+                // The quote goes on.
                 self.start = Some(start);
                 return None;
-            }
-            (Some(start), None) => {
+            } else {
+                // A new message starts, so the quote had no reason. Log the text before it alone.
                 let (level, component, message) = split_line(&start);
                 emit(level, component, message);
-                line.into()
             }
-            (None, _) => line.into(),
-        };
-        self.start = line.split_once(DUMP_MARKER).map(|(start, _)| start.to_owned());
-        self.start.is_none().then_some(line)
+        }
+
+        if let Some((start, _)) = line.split_once(DUMP_MARKER) {
+            self.start = Some(start.to_owned());
+            return None;
+        }
+        Some(line)
     }
 }
 
-/// Splits a line into level, component and message. A line that does not match the format continues a multi-line
-/// message, or was written before Envoy parsed its options.
+/// Splits a line into level, component and message.
+///
+/// A line that does not match the format gets an empty level and component. It continues a multi-line message, or was
+/// written before Envoy parsed its options.
 fn split_line(line: &str) -> (&str, &str, &str) {
     let mut parts = line.splitn(3, '\t');
     match (parts.next(), parts.next(), parts.next()) {
@@ -76,15 +95,18 @@ fn split_line(line: &str) -> (&str, &str, &str) {
     }
 }
 
-/// Envoy quotes the URL of a key set that it cannot fetch, whose query may have a token.
+/// Hides the query of a URL in a message of the `jwt` component. Envoy quotes the URL of a key set that it cannot
+/// fetch, whose query may have a token.
 fn redact<'m>(component: &str, message: &'m str) -> Cow<'m, str> {
-    let Some((start, query)) = message.split_once('?').filter(|_| component == "jwt") else {
+    if component != "jwt" {
         return message.into();
-    };
+    }
+    let Some((start, query)) = message.split_once('?') else { return message.into() };
     let (_, rest) = query.split_once(' ').unwrap_or_default();
     format!("{start}?[redacted] {rest}").into()
 }
 
+/// Logs one of Envoy's messages at the `tracing` level that corresponds to Envoy's `level`.
 fn emit(level: &str, component: &str, message: &str) {
     match level {
         "warning" => tracing::warn!(target: TARGET, component, "{message}"),
@@ -93,6 +115,7 @@ fn emit(level: &str, component: &str, message: &str) {
     }
 }
 
+/// The part of `emit` for the levels below `warning`. An unknown level is logged as `info`.
 fn emit_detail(level: &str, component: &str, message: &str) {
     match level {
         "trace" => tracing::trace!(target: TARGET, component, "{message}"),

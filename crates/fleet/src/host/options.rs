@@ -47,7 +47,7 @@ pub struct Options {
     /// The address of an unauthenticated listener that exposes only metrics and health (`/metrics`, `/readyz`,
     /// `/livez`), and nothing else of the admin endpoint. `None` disables it.
     pub observed_at: Option<SocketAddr>,
-    /// Where that listener forwards `/ui` and `/tap`, with its peer's address in
+    /// Where the listener at `observed_at` forwards `/ui` and `/tap`, with its peer's address in
     /// [`PEER_HEADER`](crate::bootstrap::PEER_HEADER).
     pub dashboard_at: Option<SocketAddr>,
     /// Which metrics are kept, and how they are exported.
@@ -112,12 +112,11 @@ impl Options {
     pub fn canonical_bootstrap(&self) -> Value {
         let discovery = Discovery::Socket(PLACEHOLDER_XDS_SOCKET.into());
         let observed_at = Some(PLACEHOLDER_METRICS_ADDRESS);
-        Options { discovery, observed_at, ..self.clone() }
-            .bootstrap(&Paths::new(PLACEHOLDER_DIRECTORY))
-            .json()
+        let with_placeholders = Options { discovery, observed_at, ..self.clone() };
+        with_placeholders.bootstrap(&Paths::new(PLACEHOLDER_DIRECTORY)).json()
     }
 
-    /// The final bootstrap that Envoy reads.
+    /// The bootstrap that Envoy reads: with the user's changes, fitted to `limits`, and forwarding to the dashboard.
     pub(crate) fn final_bootstrap(&self, paths: &Paths, limits: ResourceLimits) -> Value {
         let mut bootstrap = self.bootstrap_with_changes(paths);
         apply_limits(&mut bootstrap, self.max_connections, limits);
@@ -127,8 +126,10 @@ impl Options {
         bootstrap
     }
 
+    /// The user's `changed_bootstrap` with its placeholders replaced, or the plain bootstrap if there is none.
     fn bootstrap_with_changes(&self, paths: &Paths) -> Value {
         let Some(mut changed) = self.changed_bootstrap.clone() else { return self.bootstrap(paths).json() };
+
         set_listener_address(&mut changed, self.observed_at);
         let placeholder = Paths::new(PLACEHOLDER_DIRECTORY).admin();
         replace_strings(&mut changed, &placeholder.to_string_lossy(), &paths.admin().to_string_lossy());
@@ -151,8 +152,9 @@ impl Options {
         if let Some(concurrency) = self.concurrency {
             add("--concurrency", concurrency.to_string());
         }
-        // No process takes over its sockets, and a second Envoy on this host must not look for this one's shared
-        // memory.
+
+        // No process takes over this Envoy's sockets, and a second Envoy on this host must not look for this one's
+        // shared memory.
         arguments.push("--disable-hot-restart".into());
         arguments.push(IGNORE_UNKNOWN_FIELDS.into());
         arguments.extend(self.extra_args.iter().map(OsString::from));
@@ -183,13 +185,13 @@ impl Paths {
         Paths { folder: folder.into() }
     }
 
-    /// Its bootstrap.
+    /// The path of Envoy's bootstrap.
     #[must_use]
     pub fn bootstrap(&self) -> PathBuf {
         self.folder.join("bootstrap.json")
     }
 
-    /// The Unix socket of its admin endpoint.
+    /// The path of the Unix socket of Envoy's admin endpoint.
     #[must_use]
     pub fn admin(&self) -> PathBuf {
         self.folder.join("admin.sock")

@@ -12,9 +12,12 @@ pub(super) fn for_child() -> ResourceLimits {
     ResourceLimits { memory_bytes: memory_left(), descriptors }
 }
 
-/// In bytes. `None` if the cgroup has no limit, or that cannot be read.
+/// The cgroup's memory limit minus what this process uses, in bytes, but at least half of the limit. `None` if the
+/// cgroup has no limit, or the limit cannot be read.
 fn memory_left() -> Option<u64> {
-    let limit = MemoryMeter::of_cgroup().ok()??.limit();
+    let Ok(Some(cgroup)) = MemoryMeter::of_cgroup() else { return None };
+    let limit = cgroup.limit();
     let own_bytes = MemoryMeter::of_process(limit).and_then(|meter| meter.read()).unwrap_or(0);
-    u64::try_from(limit - own_bytes.min(limit / 2)).ok()
+    let reserved = own_bytes.min(limit / 2);
+    u64::try_from(limit - reserved).ok()
 }

@@ -4,8 +4,8 @@ use std::ffi::OsStr;
 use std::fs::{self, Permissions};
 use std::os::unix::fs::PermissionsExt;
 use std::path::{Path, PathBuf};
-use std::process::{ExitStatus, Stdio};
-use std::time::{Duration, Instant};
+use std::process::Stdio;
+use std::time::Instant;
 
 use backon::{BackoffBuilder, ExponentialBackoff, ExponentialBuilder};
 use rustix::process::{Pid, Signal, kill_process};
@@ -21,11 +21,12 @@ use super::options::{Options, Paths};
 use super::{ShutdownTimeouts, State, logs, resource_limits};
 use crate::limits;
 
+/// Keeps one Envoy process running, and publishes its state.
 pub(crate) struct Supervisor {
     program: PathBuf,
     options: Options,
     paths: Paths,
-    /// Deleted when the supervisor is dropped.
+    /// The directory of `paths`, which is deleted when the supervisor is dropped.
     _folder: TempDir,
     state: watch::Sender<State>,
 }
@@ -39,9 +40,10 @@ struct Process {
 
 /// Why the supervisor stopped waiting for a process.
 enum WaitOutcome {
-    /// With the exit status and the last logged errors.
+    /// The process exited. Holds its exit status and the last errors that it logged.
     Exited(String),
-    /// `None` if the `Envoy` handle was dropped: the process is then killed without a drain.
+    /// Holds the timeouts of the drain. `None` if the `Envoy` handle was dropped: the process is then killed without a
+    /// drain.
     ShutdownRequested(Option<ShutdownTimeouts>),
 }
 
@@ -52,16 +54,16 @@ impl Supervisor {
         options: Options,
         state: watch::Sender<State>,
     ) -> Result<Supervisor, HostError> {
-        let file_error = |path: &Path| {
-            let path = path.to_owned();
-            move |cause| HostError::File { path, cause }
-        };
-        let mut folder = tempfile::Builder::new();
-        let folder = folder.prefix("portcullis-envoy-").permissions(Permissions::from_mode(0o700)).tempdir();
-        let folder = folder.map_err(file_error(&std::env::temp_dir()))?;
+        let folder = tempfile::Builder::new()
+            .prefix("portcullis-envoy-")
+            .permissions(Permissions::from_mode(0o700))
+            .tempdir()
+            .map_err(|cause| HostError::File { path: std::env::temp_dir(), cause })?;
         let paths = Paths::new(folder.path());
+
         let text = format!("{:#}\n", options.final_bootstrap(&paths, resource_limits::for_child()));
-        fs::write(paths.bootstrap(), text).map_err(file_error(&paths.bootstrap()))?;
+        fs::write(paths.bootstrap(), text)
+            .map_err(|cause| HostError::File { path: paths.bootstrap(), cause })?;
         Ok(Supervisor { program: program.to_owned(), options, paths, _folder: folder, state })
     }
 
@@ -69,9 +71,10 @@ impl Supervisor {
         Admin::new(self.paths.admin())
     }
 
-    /// Runs until a drain is requested or the `Envoy` handle is dropped.
+    /// Starts Envoy, and restarts it after a backoff whenever it exits, until a drain is requested or the `Envoy`
+    /// handle is dropped.
     pub(crate) async fn run(self, mut drain: oneshot::Receiver<ShutdownTimeouts>) {
-        let mut backoff = backoff();
+        let mut backoff = restart_backoff();
         loop {
             self.state.send_replace(State::Starting);
             let started = Instant::now();
@@ -82,10 +85,11 @@ impl Supervisor {
                     WaitOutcome::Exited(reason) => reason,
                 },
             };
+
             if started.elapsed() >= limits::BACKOFF_RESET_AFTER {
-                backoff = self::backoff();
+                backoff = restart_backoff();
             }
-            let pause = backoff.next().unwrap_or(limits::RESTART_BACKOFF.1);
+            let pause = backoff.next().unwrap_or(limits::MAX_RESTART_BACKOFF);
             tracing::error!(reason, ?pause, "Envoy exited unexpectedly; restarting it after a backoff");
             self.state.send_replace(State::Died { reason });
             tokio::select! {
@@ -96,16 +100,21 @@ impl Supervisor {
         self.state.send_replace(State::Ended);
     }
 
+    /// Starts an Envoy process, through the launcher if there is one, and a task that forwards its log.
     fn spawn(&self) -> Result<Process, HostError> {
-        let arguments = self.options.arguments(&self.paths);
-        let mut parts = self.options.launcher.iter().map(AsRef::as_ref).chain([self.program.as_os_str()]);
-        let first: &OsStr = parts.next().unwrap_or(self.program.as_os_str());
-        let mut command = Command::new(first);
-        command.args(parts).args(arguments);
+        let executable: &OsStr =
+            self.options.launcher.first().map_or(self.program.as_os_str(), AsRef::as_ref);
+        let mut command = Command::new(executable);
+        if let Some((_, launcher_arguments)) = self.options.launcher.split_first() {
+            command.args(launcher_arguments).arg(&self.program);
+        }
+        command.args(self.options.arguments(&self.paths));
+
         // Access logs may go to our standard output. Envoy's own log goes to standard error.
         command.stdin(Stdio::null()).stdout(Stdio::inherit()).stderr(Stdio::piped()).kill_on_drop(true);
-        let run_error = |cause| HostError::Run { program: PathBuf::from(first), cause };
-        let mut child = command.spawn().map_err(run_error)?;
+        let mut child =
+            command.spawn().map_err(|cause| HostError::Run { program: PathBuf::from(executable), cause })?;
+
         let stderr = child.stderr.take();
         let log = tokio::spawn(async move {
             match stderr {
@@ -136,11 +145,16 @@ impl Supervisor {
             // Never taken: `ready` is polled only to report readiness, and does not complete.
             () = ready => return WaitOutcome::ShutdownRequested(None),
         };
-        let exit_status =
-            status.map_or_else(|error| error.to_string(), |status: ExitStatus| status.to_string());
-        let last_errors = timeout(limits::TERMINATION_TIMEOUT, &mut process.log).await;
-        let parts = last_errors.ok().and_then(Result::ok).unwrap_or_default();
-        WaitOutcome::Exited([exit_status].into_iter().chain(parts).collect::<Vec<_>>().join("; "))
+
+        let exit_status = match status {
+            Ok(status) => status.to_string(),
+            Err(error) => error.to_string(),
+        };
+        let mut reason_parts = vec![exit_status];
+        if let Ok(Ok(last_errors)) = timeout(limits::TERMINATION_TIMEOUT, &mut process.log).await {
+            reason_parts.extend(last_errors);
+        }
+        WaitOutcome::Exited(reason_parts.join("; "))
     }
 
     /// Drains and stops the process. Without timeouts, it is killed immediately.
@@ -153,6 +167,7 @@ impl Supervisor {
                 _ = process.child.wait() => {}
             }
         }
+
         if let Err(error) = process.child.kill().await {
             tracing::warn!(%error, "cannot kill Envoy");
         }
@@ -169,7 +184,11 @@ async fn terminate(child: &mut Child) {
     }
 }
 
-fn backoff() -> ExponentialBackoff {
-    let (first, longest): (Duration, Duration) = limits::RESTART_BACKOFF;
-    ExponentialBuilder::default().with_min_delay(first).with_max_delay(longest).without_max_times().build()
+/// The pauses before successive restarts, which grow exponentially and never run out.
+fn restart_backoff() -> ExponentialBackoff {
+    ExponentialBuilder::default()
+        .with_min_delay(limits::FIRST_RESTART_BACKOFF)
+        .with_max_delay(limits::MAX_RESTART_BACKOFF)
+        .without_max_times()
+        .build()
 }

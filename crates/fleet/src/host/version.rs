@@ -28,7 +28,7 @@ impl fmt::Display for Version {
     }
 }
 
-/// Runs `envoy --version`.
+/// Runs `envoy --version`, and returns the version if it is supported.
 ///
 /// # Errors
 /// If the program cannot be run, is not Envoy, or is older than [`MIN_VERSION`].
@@ -36,26 +36,28 @@ pub async fn version(program: &Path) -> Result<Version, HostError> {
     let result =
         Command::new(program).arg("--version").stdin(Stdio::null()).kill_on_drop(true).output().await;
     let output = result.map_err(|cause| HostError::Run { program: program.to_owned(), cause })?;
-    let output = String::from_utf8_lossy(&output.stdout);
-    let Some(found) = parse(&output) else {
-        let output = output.trim().chars().take(200).collect();
-        return Err(HostError::NoEnvoy { program: program.to_owned(), answer: output });
+
+    let stdout = String::from_utf8_lossy(&output.stdout);
+    let Some(found) = parse(&stdout) else {
+        let answer = stdout.trim().chars().take(200).collect();
+        return Err(HostError::NoEnvoy { program: program.to_owned(), answer });
     };
-    match found < MIN_VERSION {
-        true => Err(HostError::TooOld { program: program.to_owned(), found }),
-        false => Ok(found),
+    if found < MIN_VERSION {
+        return Err(HostError::TooOld { program: program.to_owned(), found });
     }
+    Ok(found)
 }
 
 /// Parses `…/envoy  version: COMMIT/1.40.0/Clean/RELEASE/BoringSSL`. A development build has `1.40.0-dev`.
 fn parse(output: &str) -> Option<Version> {
-    let (_, version) = output.split_once(" version: ")?;
-    let [_commit, number, _state, _kind, _tls] =
-        version.trim().split('/').collect::<Vec<_>>().try_into().ok()?;
-    let number = number.split('-').next()?;
-    let mut parts = number.split('.').map(|part| part.parse().ok());
-    let version = Version { major: parts.next()??, minor: parts.next()??, patch: parts.next()?? };
-    parts.next().is_none().then_some(version)
+    let (_, build) = output.split_once(" version: ")?;
+    let fields: Vec<&str> = build.trim().split('/').collect();
+    let [_commit, number, _state, _kind, _tls] = fields[..] else { return None };
+
+    let without_suffix = number.split('-').next()?;
+    let parts: Vec<&str> = without_suffix.split('.').collect();
+    let [major, minor, patch] = parts[..] else { return None };
+    Some(Version { major: major.parse().ok()?, minor: minor.parse().ok()?, patch: patch.parse().ok()? })
 }
 
 #[cfg(test)]
