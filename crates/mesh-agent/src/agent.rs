@@ -1,5 +1,8 @@
-//! The agent's threads. The main loop does all slow work, and each proxy connection has a thread that creates sockets,
-//! so that those never wait for an enrolment. Neither is the runtime's, since both change their network namespace.
+//! The agent's threads.
+//!
+//! The main loop does all slow work. Each proxy connection has a thread of its own that creates sockets, so that a
+//! request for a socket never waits for an enrolment. Neither thread belongs to the async runtime, since both change
+//! their network namespace.
 
 mod acceptor;
 mod handover;
@@ -20,28 +23,40 @@ use self::main_loop::MainLoop;
 use self::signals::{Signals, StopOnDrop};
 use crate::{AgentError, AgentOptions};
 
+/// Runs the main loop on a new thread, and waits for it to end. When `shutdown` completes, the loop is told to drain.
 pub(crate) async fn run(options: AgentOptions, shutdown: impl Future<Output = ()>) -> Result<(), AgentError> {
     raise_open_file_limit();
     let signals = Arc::new(Signals::new().map_err(AgentError::MainLoop)?);
+    // Ends the main loop if this future is dropped.
     let _stop = StopOnDrop(signals.clone());
+
     let (finish, finished) = oneshot::channel();
     let thread_signals = signals.clone();
     std::thread::Builder::new()
         .name("mesh-agent".to_owned())
-        .spawn(move || finish.send(MainLoop::new(&options, thread_signals).and_then(MainLoop::run)))
+        .spawn(move || {
+            let result = MainLoop::new(&options, thread_signals).and_then(MainLoop::run);
+            finish.send(result)
+        })
         .map_err(AgentError::MainLoop)?;
+
     let mut finished = pin!(finished);
-    let result = tokio::select! {
-        result = &mut finished => result,
+    let received = tokio::select! {
+        received = &mut finished => received,
         () = shutdown => {
             signals.drain();
             finished.await
         }
     };
-    result.map_err(|closed| AgentError::MainLoop(io::Error::other(closed)))?
+    match received {
+        Ok(result) => result,
+        // The thread ended without sending a result.
+        Err(closed) => Err(AgentError::MainLoop(io::Error::other(closed))),
+    }
 }
 
-/// A pod takes four descriptors, and a container's soft limit may be 1,024.
+/// Raises the soft limit of open files to the hard limit. A pod takes four descriptors, and a container's soft limit
+/// may be 1,024.
 fn raise_open_file_limit() {
     let maximum = getrlimit(Resource::Nofile).maximum;
     if let Err(error) = setrlimit(Resource::Nofile, Rlimit { current: maximum, maximum }) {

@@ -25,7 +25,7 @@ pub enum AgentEvent {
     Enrolled {
         /// The pod.
         pod: Arc<str>,
-        /// Non-blocking, and shared with other processes: close them, but never shut them down.
+        /// The listeners are non-blocking, and shared with other processes: close them, but never shut them down.
         listeners: Vec<TcpListener>,
     },
     /// A successor's proxy accepts the pod's connections now. Close the listeners and drain: open connections continue,
@@ -34,8 +34,8 @@ pub enum AgentEvent {
         /// The pod.
         pod: Arc<str>,
     },
-    /// Close the pod's listeners and pooled sockets, or forget its failure. It has ended or is no longer desired, or
-    /// the connection to the agent was lost.
+    /// Close the pod's listeners and pooled sockets, or forget its failure. The pod has ended or is no longer desired,
+    /// or the connection to the agent was lost.
     Removed {
         /// The pod.
         pod: Arc<str>,
@@ -44,17 +44,18 @@ pub enum AgentEvent {
     Failed {
         /// The pod.
         pod: Arc<str>,
-        /// For an operator.
+        /// Why the pod is not enrolled, in words for an operator.
         reason: String,
     },
 }
 
+/// A request from a handle to the task that owns the connection, with the channel for its reply.
 enum Command {
     Socket { pod: PodUid, is_ipv6: bool, reply: oneshot::Sender<io::Result<OwnedFd>> },
     Release { reply: oneshot::Sender<()> },
 }
 
-/// A connection to the agent, which is restored whenever it is lost and ends with the last clone.
+/// A connection to the agent. It is restored whenever it is lost, and ends when the last clone is dropped.
 #[derive(Clone)]
 pub struct AgentClient {
     desired: watch::Sender<Option<Arc<DesiredPods>>>,
@@ -111,6 +112,7 @@ impl AgentClient {
         async { response.await.unwrap_or_default() }
     }
 
+    /// Sends a command to the connection's task, and waits at most `REQUEST_TIMEOUT` for its `response`.
     fn request<T: Send + 'static>(
         &self,
         command: Command,
@@ -121,7 +123,8 @@ impl AgentClient {
             commands.send(command).await.ok()?;
             response.await.ok()
         };
-        // On the client's runtime, because the caller's may have no timers.
+
+        // The timeout runs on the client's runtime, because the caller's may have no timers.
         let task = self.runtime.spawn(async { tokio::time::timeout(REQUEST_TIMEOUT, exchange).await });
         async {
             match task.await {

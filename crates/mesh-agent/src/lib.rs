@@ -5,6 +5,9 @@
 //! upstream sockets in the same namespace. It reads no traffic and never enters the node's namespace. It fails open:
 //! without a proxy or an agent, new connections are not redirected.
 //!
+//! To *enrol* a pod is to set up these listeners and that redirection in it. During an upgrade, the old agent (the
+//! *predecessor*) hands its enrolled pods over to the new one (the *successor*).
+//!
 //! Read in this order: `client` (what the proxy sees), `protocol` (the messages), `agent` (the main loop and the
 //! handover), `pod` (what is done inside a pod).
 #![forbid(unsafe_code)]
@@ -29,7 +32,9 @@ pub use client::{AgentClient, AgentEvent};
 pub use error::AgentError;
 
 type PodUid = Arc<str>;
+/// The addresses, each a ClusterIP and a port, to which a pod's connections are redirected to the proxy.
 type Frontends = Arc<BTreeSet<SocketAddr>>;
+/// The pods that the proxy wants enrolled, with the frontends of each.
 type DesiredPods = BTreeMap<PodUid, Frontends>;
 
 /// Where the agent listens.
@@ -43,8 +48,9 @@ pub struct AgentOptions {
 
 /// Runs the agent.
 ///
-/// After `shutdown` it redirects no new connections, unless a successor has taken over, but still serves the draining
-/// proxy. It returns when the proxy has disconnected, or after five minutes. Dropping the future stops it at once.
+/// Once `shutdown` completes, the agent still serves the draining proxy. New connections are no longer redirected,
+/// unless a successor has taken over. This function returns when the proxy has disconnected, or after five minutes.
+/// Dropping the future stops the agent at once.
 ///
 /// # Errors
 /// If the system is not Linux, or the agent lacks a privilege or cannot listen.

@@ -9,18 +9,20 @@ use portcullis_io::{Operation, Retry};
 
 use crate::protocol::{Channel, Listener};
 
+/// A listening Unix socket that stops accepting for a while after a failure.
 pub(super) struct Acceptor {
     listener: Listener,
     retry: Retry,
 }
 
 impl Acceptor {
+    /// Listens on a socket at `path`, whose file gets the permissions `mode`.
     pub(super) fn bind(path: &Path, mode: u32) -> io::Result<Self> {
         let listener = Listener::bind(path, mode)?;
         Ok(Self { listener, retry: Retry::new(Operation::AcceptAgentConnection, path.display()) })
     }
 
-    /// A waiting connection, unless accepting is paused.
+    /// Accepts a waiting connection. `None` if there is none, if accepting fails, or during the pause after a failure.
     pub(super) fn accept(&mut self) -> Option<Channel> {
         if self.paused_until().is_some() && !self.retry.is_due() {
             return None;
@@ -30,13 +32,17 @@ impl Acceptor {
         accepted.ok().flatten()
     }
 
+    /// When to accept again after a failure. `None` if accepting is not paused.
     pub(super) fn paused_until(&self) -> Option<Instant> {
         self.retry.due()
     }
 
-    /// What to wait on for a connection. Nothing during a pause, because the listener stays readable.
+    /// The descriptor to poll for a connection. `None` during a pause, because the listener would stay readable.
     pub(super) fn descriptor(&self) -> Option<BorrowedFd<'_>> {
-        self.paused_until().is_none().then(|| self.listener.as_fd())
+        if self.paused_until().is_some() {
+            return None;
+        }
+        Some(self.listener.as_fd())
     }
 }
 

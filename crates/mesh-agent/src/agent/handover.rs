@@ -1,5 +1,7 @@
-//! Passing the pods to a new agent. Both hold every descriptor until the new one has accepted, so the tables and the
-//! listeners' queues last throughout, and a handover that fails changes nothing.
+//! Passes the enrolled pods from an old agent (the predecessor) to a new one (the successor).
+//!
+//! Both agents hold every descriptor until the new one has accepted. So the pods' nftables tables and the queues of
+//! their listeners last throughout, and a handover that fails changes nothing.
 
 use std::collections::BTreeMap;
 use std::io::ErrorKind;
@@ -24,36 +26,43 @@ pub(super) enum HandoverError {
     Io(#[from] std::io::Error),
 }
 
-/// The old agent's part.
+/// The old agent's part: sends the descriptors of every pod that it intercepts, and waits until the successor has
+/// accepted them.
 pub(super) fn give(successor: &Channel, pods: &BTreeMap<PodUid, Pod>) -> Result<(), HandoverError> {
     if !successor.is_same_user() {
         return Err(HandoverError::User);
     }
     successor.set_read_timeout()?;
+
     for (uid, pod) in pods {
         let Some(interception) = &pod.interception else { continue };
-        let descriptors: Vec<_> =
-            [pod.namespace.as_fd()].into_iter().chain(interception.descriptors()).collect();
-        let listeners = interception.listeners().descriptors().len();
-        let is_verified = interception.is_verified();
-        successor
-            .send(&Handover::Pod { pod: uid.clone(), pid: pod.pid, is_verified, listeners }, &descriptors)?;
+        let message = Handover::Pod {
+            pod: uid.clone(),
+            pid: pod.pid,
+            is_verified: interception.is_verified(),
+            listeners: interception.listeners().descriptors().len(),
+        };
+        let mut descriptors = vec![pod.namespace.as_fd()];
+        descriptors.extend(interception.descriptors());
+        successor.send(&message, &descriptors)?;
     }
     successor.send(&Handover::End, &[])?;
-    match successor.receive()?.0 {
-        Handover::Accepted => Ok(()),
+
+    match successor.receive()? {
+        (Handover::Accepted, _) => Ok(()),
         _ => Err(ProtocolError::Unexpected.into()),
     }
 }
 
-/// What the new agent has got.
+/// What the new agent has received from the old one.
 pub(super) struct Takeover {
     pub(super) pods: Vec<(PodUid, Pod)>,
-    /// While this is open, the old agent stays passive.
+    /// The connection to the old agent, which stays passive while this is open.
     pub(super) predecessor: Channel,
 }
 
-/// The new agent's part. `None` if no agent listens at `socket`.
+/// The new agent's part: receives the pods of the agent that listens at `socket`, and accepts them. `None` if no agent
+/// listens there.
 pub(super) fn take(socket: &Path, node: &Node) -> Result<Option<Takeover>, HandoverError> {
     let predecessor = match Channel::connect(socket) {
         Err(error) if matches!(error.kind(), ErrorKind::NotFound | ErrorKind::ConnectionRefused) => {
@@ -64,22 +73,27 @@ pub(super) fn take(socket: &Path, node: &Node) -> Result<Option<Takeover>, Hando
     if !predecessor.is_same_user() {
         return Err(HandoverError::User);
     }
+
     let mut pods = Vec::new();
     loop {
         match predecessor.receive()? {
             (Handover::Pod { pod, pid, is_verified, listeners }, descriptors) if pods.len() < MAX_PODS => {
-                let (namespace, interception) = split(descriptors, listeners, is_verified)?;
-                pods.push((pod, Pod::new(node.admit(namespace.into())?, pid, interception)));
+                let (namespace, interception) = split_descriptors(descriptors, listeners, is_verified)?;
+                let namespace = node.admit(namespace.into())?;
+                pods.push((pod, Pod::new(namespace, pid, interception)));
             }
             (Handover::End, _) => break,
             _ => return Err(ProtocolError::Unexpected.into()),
         }
     }
+
     predecessor.send(&Handover::Accepted, &[])?;
     Ok(Some(Takeover { pods, predecessor }))
 }
 
-fn split(
+/// Turns the descriptors of one pod's message into its namespace and its interception. They must be the namespace, the
+/// netlink socket, and then exactly `listeners` listeners.
+fn split_descriptors(
     descriptors: Vec<OwnedFd>,
     listeners: usize,
     is_verified: bool,

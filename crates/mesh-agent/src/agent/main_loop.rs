@@ -1,4 +1,5 @@
-//! Decides, from the state of the proxy and of other agents, whether connections are redirected.
+//! The agent's main loop. It decides, from the state of the proxy and of other agents, whether connections are
+//! redirected.
 
 use std::fs::DirBuilder;
 use std::os::fd::AsFd;
@@ -21,60 +22,68 @@ use crate::{AgentError, AgentOptions};
 
 const HANDOVER_SOCKET: &str = "handover.sock";
 
+/// This agent's part among the agents of its node, of which there are two during an upgrade.
 enum Role {
-    /// Takes over as soon as its proxy serves.
+    /// This agent is not in charge of the pods. It takes over as soon as its proxy serves.
     Standby,
+    /// This agent is in charge of the pods.
     Active {
+        /// The socket to which a successor connects. `None` while it cannot be bound.
         successors: Option<Acceptor>,
+        /// Kept open so that the previous agent stays passive.
         _predecessor: Option<Channel>,
     },
-    HandedOver {
-        successor: Channel,
-    },
+    /// A successor is in charge of the pods, for as long as its connection is open.
+    HandedOver { successor: Channel },
 }
 
 #[derive(Clone, Copy, PartialEq)]
 enum ProxyState {
-    /// None is connected, or it has not sent a desired state.
-    Absent {
-        since: Instant,
-    },
+    /// No proxy is connected, or the connected one has not sent a desired state.
+    Absent { since: Instant },
+    /// The proxy has sent a desired state.
     Serving,
+    /// The proxy has announced that it is about to drain.
     Draining,
 }
 
 pub(super) struct MainLoop {
-    // First, so that the tables are gone before a proxy or another agent sees this one end.
+    // This field is dropped first, so that the tables are gone before a proxy or another agent sees this agent end.
     pods: Pods,
+    /// The connection to the proxy, if there is one.
     session: Option<Session>,
     role: Role,
     proxy: ProxyState,
+    /// The socket to which the proxy connects.
     proxies: Acceptor,
-    /// Only reports: the proxy's next connection is the retry.
+    /// Only reports failures to start a session. The proxy's next connection is the retry.
     starting_session: Retry,
     handover_socket: PathBuf,
-    /// When to bind that socket again. Without it, an upgrade resets connections.
+    /// When to try again to bind `handover_socket`. Without that socket, an upgrade resets connections.
     listening: Retry,
     signals: Arc<Signals>,
+    /// When the agent ends at the latest. `None` until it is told to shut down.
     drain_deadline: Option<Instant>,
 }
 
 impl MainLoop {
+    /// Creates the handover directory and listens for the proxy. The agent starts on standby.
     pub(super) fn new(options: &AgentOptions, signals: Arc<Signals>) -> Result<Self, AgentError> {
-        let create = |path: &Path, cause| AgentError::Create { path: path.to_owned(), cause };
+        let create_error = |path: &Path, cause| AgentError::Create { path: path.to_owned(), cause };
         let node = Node::open().map_err(AgentError::Namespaces)?;
         let AgentOptions { socket, handover } = options;
         DirBuilder::new()
             .recursive(true)
             .mode(0o700)
             .create(handover)
-            .map_err(|cause| create(handover, cause))?;
+            .map_err(|cause| create_error(handover, cause))?;
+
         Ok(Self {
             pods: Pods::new(node),
             session: None,
             role: Role::Standby,
             proxy: ProxyState::Absent { since: Instant::now() },
-            proxies: Acceptor::bind(socket, 0o666).map_err(|cause| create(socket, cause))?,
+            proxies: Acceptor::bind(socket, 0o666).map_err(|cause| create_error(socket, cause))?,
             starting_session: Retry::new(Operation::AcceptAgentConnection, socket.display()),
             handover_socket: handover.join(HANDOVER_SOCKET),
             listening: Retry::new(Operation::ListenForHandover, handover.join(HANDOVER_SOCKET).display()),
@@ -83,19 +92,25 @@ impl MainLoop {
         })
     }
 
+    /// Runs until the agent is stopped or has drained.
     pub(super) fn run(mut self) -> Result<(), AgentError> {
         loop {
             let is_release_requested = self.read_inbox();
             if self.is_finished() {
                 return Ok(());
             }
+
             self.accept_proxy();
             self.update_role();
-            let next_check = self.pods.remove_ended();
-            let deadline = self.reconcile().map_or(next_check, |due| due.min(next_check));
+            let next_liveness_check = self.pods.remove_ended();
+            let next_reconcile = self.reconcile();
+
+            // The response follows `reconcile`, so that redirection has stopped when the proxy gets it.
             if is_release_requested && let Some(session) = &self.session {
                 session.notifier().send(&Response::Released, &[]);
             }
+
+            let deadline = next_reconcile.map_or(next_liveness_check, |due| due.min(next_liveness_check));
             self.wait(deadline)?;
         }
     }
@@ -109,26 +124,39 @@ impl MainLoop {
             Role::HandedOver { successor } => descriptors.push(successor.as_fd()),
             _ => {}
         }
-        descriptors.extend(acceptors.iter().copied().filter_map(Acceptor::descriptor));
-        let retries = acceptors.into_iter().filter_map(Acceptor::paused_until).chain(self.listening.due());
-        self.signals.wait(&descriptors, retries.fold(deadline, Instant::min)).map_err(AgentError::MainLoop)
+
+        let mut wake_at = deadline;
+        for acceptor in acceptors {
+            descriptors.extend(acceptor.descriptor());
+            if let Some(pause_end) = acceptor.paused_until() {
+                wake_at = wake_at.min(pause_end);
+            }
+        }
+        if let Some(next_bind) = self.listening.due() {
+            wake_at = wake_at.min(next_bind);
+        }
+        self.signals.wait(&descriptors, wake_at).map_err(AgentError::MainLoop)
     }
 
-    /// Returns whether the proxy waits for [`Response::Released`].
+    /// Acts on what the proxy has sent since the last call, and on the end of its connection. Returns whether the proxy
+    /// waits for [`Response::Released`].
     fn read_inbox(&mut self) -> bool {
         let Some(inbox) = self.session.as_ref().map(Session::take_inbox) else { return false };
+
         if let Some(desired) = inbox.desired {
             self.pods.set_desired(desired);
             if self.proxy != ProxyState::Draining {
                 self.proxy = ProxyState::Serving;
             }
         }
+
         if inbox.is_release_requested {
             self.proxy = ProxyState::Draining;
         }
+
         if inbox.is_closed {
             if self.proxy == ProxyState::Draining {
-                // It may have exited without waiting for the response.
+                // The proxy may have exited without waiting for the response to its release.
                 self.pods.stop_redirecting();
             }
             if !matches!(self.proxy, ProxyState::Absent { .. }) {
@@ -140,23 +168,31 @@ impl MainLoop {
         inbox.is_release_requested
     }
 
+    /// Whether the loop must end: it was stopped, or it is draining and the proxy has gone or the time is up. Starts the
+    /// drain deadline when it first sees that the agent is to shut down.
     fn is_finished(&mut self) -> bool {
         if self.signals.is_draining() {
             self.drain_deadline.get_or_insert_with(|| Instant::now() + MAX_DRAIN);
         }
-        let is_drained = |deadline| self.session.is_none() || deadline <= Instant::now();
-        self.signals.is_stopped() || self.drain_deadline.is_some_and(is_drained)
+        if self.signals.is_stopped() {
+            return true;
+        }
+        let Some(deadline) = self.drain_deadline else { return false };
+        self.session.is_none() || deadline <= Instant::now()
     }
 
+    /// Whether the proxy serves and the agent is not shutting down.
     fn is_serving(&self) -> bool {
         self.proxy == ProxyState::Serving && self.drain_deadline.is_none()
     }
 
+    /// Accepts a proxy's connection, if one is waiting. Only one proxy is served at a time.
     fn accept_proxy(&mut self) {
         let Some(channel) = self.proxies.accept() else { return };
         if self.session.is_some() {
             return tracing::debug!("refused a second proxy");
         }
+
         let started = Session::start(channel, self.pods.namespaces.clone(), self.signals.clone());
         self.starting_session.record(&started);
         if let Ok(session) = started {
@@ -166,6 +202,7 @@ impl MainLoop {
         }
     }
 
+    /// Hands over to a successor that has connected, or takes over if this agent is on standby and its proxy serves.
     fn update_role(&mut self) {
         match &mut self.role {
             Role::Active { successors: Some(acceptor), .. } => {
@@ -173,21 +210,24 @@ impl MainLoop {
                     self.hand_over(successor);
                 }
             }
-            // The upgrade may have been rolled back, and then nothing replaces this agent.
+            // The successor has ended. The upgrade may have been rolled back, and then nothing replaces this agent.
             Role::HandedOver { successor } if successor.is_closed() => self.role = Role::Standby,
             _ => {}
         }
+
         if matches!(self.role, Role::Standby) && self.is_serving() {
             self.take_over();
         }
+
         if self.drain_deadline.is_some() {
-            // The path may be a successor's by now.
+            // Do not bind the handover socket again: its path may be a successor's by now.
             self.listening.cancel();
         } else if self.listening.is_due() {
             self.listen_for_successors();
         }
     }
 
+    /// Binds the handover socket, if this agent is the active one. A failure schedules a retry.
     fn listen_for_successors(&mut self) {
         if let Role::Active { successors, .. } = &mut self.role {
             let acceptor = Acceptor::bind(&self.handover_socket, 0o600);
@@ -196,6 +236,7 @@ impl MainLoop {
         }
     }
 
+    /// Gives the pods to `successor`. If that fails, this agent stays active.
     fn hand_over(&mut self, successor: Channel) {
         match handover::give(&successor, self.pods.enrolled()) {
             Ok(()) => {
@@ -207,6 +248,7 @@ impl MainLoop {
         }
     }
 
+    /// Makes this agent the active one, with the pods of its predecessor if there is one and the handover succeeds.
     fn take_over(&mut self) {
         let (pods, predecessor) = match handover::take(&self.handover_socket, &self.pods.node) {
             Ok(Some(Takeover { pods, predecessor })) => {
@@ -219,24 +261,33 @@ impl MainLoop {
                 (Vec::new(), None)
             }
         };
+
         self.role = Role::Active { successors: None, _predecessor: predecessor };
         self.listen_for_successors();
         self.pods.inherit(pods);
     }
 
-    /// Returns when it must be called again, if ever.
+    /// Starts or stops redirecting, as the agent's role and the proxy's state require. Returns when it must be called
+    /// again, if ever.
     fn reconcile(&mut self) -> Option<Instant> {
-        match (&self.role, self.proxy) {
-            (Role::Standby | Role::HandedOver { .. }, _) => {}
-            _ if self.is_serving() => return self.pods.redirect(),
-            (_, ProxyState::Absent { since }) if since.elapsed() < PROXY_GRACE_PERIOD => {
+        if !matches!(self.role, Role::Active { .. }) {
+            return None;
+        }
+        if self.is_serving() {
+            return self.pods.redirect();
+        }
+
+        match self.proxy {
+            // The proxy may be restarting. Until it is back, redirected connections queue at the listeners.
+            ProxyState::Absent { since } if since.elapsed() < PROXY_GRACE_PERIOD => {
                 return Some(since + PROXY_GRACE_PERIOD);
             }
-            (_, ProxyState::Absent { .. }) => {
+            ProxyState::Absent { .. } => {
                 self.pods.stop_redirecting();
                 self.pods.reset_queued_connections();
             }
-            _ => self.pods.stop_redirecting(),
+            // The proxy or the agent is shutting down.
+            ProxyState::Serving | ProxyState::Draining => self.pods.stop_redirecting(),
         }
         None
     }

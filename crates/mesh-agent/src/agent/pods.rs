@@ -14,11 +14,12 @@ use crate::{DesiredPods, Frontends, PodUid};
 /// The pause after a scan of `/proc`, as a multiple of its duration. It bounds the CPU time on a large node.
 const SCAN_PAUSE_FACTOR: u32 = 4;
 
+/// An enrolled pod: one in whose network namespace connections are redirected to the proxy.
 pub(super) struct Pod {
     pub(super) namespace: Arc<Namespace>,
     /// A process in the namespace. While it runs, the pod exists.
     pub(super) pid: u32,
-    /// `None` once a successor has it.
+    /// The pod's listeners and its nftables table. `None` once they have been handed over to a successor.
     pub(super) interception: Option<Interception>,
     /// Whether the connected proxy has got the listeners.
     is_announced: bool,
@@ -29,32 +30,38 @@ impl Pod {
         Self { namespace: Arc::new(namespace), pid, interception: Some(interception), is_announced: false }
     }
 
+    /// Sends the pod's listeners to the proxy, unless it has them already or they have been handed over.
     fn announce(&mut self, uid: &PodUid, notifier: &Notifier) {
-        if let Some(interception) = &self.interception
-            && !std::mem::replace(&mut self.is_announced, true)
-        {
-            let listeners = interception.listeners().descriptors();
-            notifier.send(&Response::Enrolled { pod: uid.clone(), listeners: listeners.len() }, &listeners);
+        let Some(interception) = &self.interception else { return };
+        if self.is_announced {
+            return;
         }
+        self.is_announced = true;
+
+        let listeners = interception.listeners().descriptors();
+        notifier.send(&Response::Enrolled { pod: uid.clone(), listeners: listeners.len() }, &listeners);
     }
 
+    /// Redirects the pod's new connections to exactly these frontends. Does nothing once the pod has been handed over.
     fn redirect(&mut self, frontends: &Frontends) -> Result<(), EnrolError> {
-        self.interception
-            .as_mut()
-            .map_or(Ok(()), |interception| interception.redirect(&self.namespace, frontends))
+        let Some(interception) = &mut self.interception else { return Ok(()) };
+        interception.redirect(&self.namespace, frontends)
     }
 }
 
+/// The pods that the proxy wants enrolled, and those that are.
 pub(super) struct Pods {
     pub(super) node: Node,
     pub(super) namespaces: Namespaces,
     notifier: Notifier,
     desired: DesiredPods,
     enrolled: BTreeMap<PodUid, Pod>,
+    /// The pods that are yet to be enrolled, because no process of theirs was found or their enrolment failed.
     waiting: BTreeMap<PodUid, Retry>,
     /// When enrolled pods ceased to be desired. A proxy that restarts from its saved configuration lacks the newest
     /// pods for a moment, and their connections must survive the second enrolment.
     recently_removed: BTreeMap<PodUid, Instant>,
+    /// The earliest time for the next scan of `/proc` for waiting pods.
     next_scan: Instant,
     next_liveness_check: Instant,
     /// Whether an unreadable process has been logged. Every scan would find it again.
@@ -81,7 +88,8 @@ impl Pods {
         &self.enrolled
     }
 
-    /// Reports to another proxy from now on, which knows nothing yet.
+    /// Reports to another proxy from now on. That proxy knows nothing yet, so every pod and every failure is reported
+    /// again.
     pub(super) fn set_notifier(&mut self, notifier: Notifier) {
         self.notifier = notifier;
         self.waiting.clear();
@@ -90,10 +98,13 @@ impl Pods {
         }
     }
 
+    /// Replaces the desired pods, and removes those that are no longer desired. New ones are enrolled by `redirect`.
     pub(super) fn set_desired(&mut self, desired: DesiredPods) {
         self.desired = desired;
-        let known = self.enrolled.keys().chain(self.waiting.keys());
-        let undesired: Vec<PodUid> = known.filter(|uid| !self.desired.contains_key(*uid)).cloned().collect();
+        let tracked = self.enrolled.keys().chain(self.waiting.keys());
+        let undesired: Vec<PodUid> =
+            tracked.filter(|uid| !self.desired.contains_key(*uid)).cloned().collect();
+
         self.recently_removed.retain(|_, removed| removed.elapsed() <= STARTUP_PERIOD);
         for uid in &undesired {
             if self.enrolled.contains_key(uid) {
@@ -103,7 +114,7 @@ impl Pods {
         }
     }
 
-    /// Replaces all pods with a predecessor's, as far as they are desired.
+    /// Replaces all enrolled pods with a predecessor's. Those that are not desired are dropped.
     pub(super) fn inherit(&mut self, pods: Vec<(PodUid, Pod)>) {
         for uid in self.enrolled.keys().cloned().collect::<Vec<_>>() {
             self.remove(&uid);
@@ -115,46 +126,61 @@ impl Pods {
         }
     }
 
-    /// Keeps only the namespaces, for the draining proxy's upstream sockets.
+    /// Drops every pod's interception, which a successor now has, and tells the proxy. The namespaces are kept, for the
+    /// draining proxy's upstream sockets.
     pub(super) fn mark_handed_over(&mut self) {
         for (uid, pod) in &mut self.enrolled {
-            if pod.interception.take().is_some() && pod.is_announced {
+            let was_intercepted = pod.interception.take().is_some();
+            if was_intercepted && pod.is_announced {
                 self.notifier.send(&Response::HandedOver { pod: uid.clone() }, &[]);
             }
         }
     }
 
-    /// Applies the desired state. Returns when there is more to do, if ever.
+    /// Applies the desired state: updates the frontends of the enrolled pods, and enrols the waiting pods that are due.
+    /// Returns the time of the next attempt at an enrolment, or `None` if no pod is waiting.
     pub(super) fn redirect(&mut self) -> Option<Instant> {
-        // Connections are queueing at these listeners, and must not wait for the tables of all pods.
+        // Announce the pods that already redirect first. Connections are queueing at their listeners, and must not wait
+        // until the tables of all pods are updated.
         for (uid, pod) in &mut self.enrolled {
             if pod.interception.as_ref().is_some_and(Interception::is_redirecting) {
                 pod.announce(uid, &self.notifier);
             }
         }
+
         let mut failures = Vec::new();
         for (uid, frontends) in &self.desired {
-            match self.enrolled.get_mut(uid).map(|pod| pod.redirect(frontends).map(|()| pod)) {
-                Some(Ok(pod)) => pod.announce(uid, &self.notifier),
-                Some(Err(error)) => failures.push((uid.clone(), error)),
-                None => drop(self.waiting.entry(uid.clone()).or_insert_with(Retry::new)),
+            let Some(pod) = self.enrolled.get_mut(uid) else {
+                self.waiting.entry(uid.clone()).or_insert_with(Retry::new);
+                continue;
+            };
+            match pod.redirect(frontends) {
+                Ok(()) => pod.announce(uid, &self.notifier),
+                Err(error) => failures.push((uid.clone(), error)),
             }
         }
         self.fail_enrolled(failures);
+
         if self.next_enrolment().is_some_and(|due| due <= Instant::now()) {
             self.enrol_waiting();
         }
         self.next_enrolment()
     }
 
-    /// Empties the sets. The tables stay, since open connections need their NAT.
+    /// Stops redirecting new connections, by emptying each pod's frontends. The nftables tables stay, since open
+    /// connections need their NAT.
     pub(super) fn stop_redirecting(&mut self) {
-        let none = Frontends::default();
-        let results = self.enrolled.iter_mut().map(|(uid, pod)| (uid, pod.redirect(&none)));
-        let failures = results.filter_map(|(uid, result)| Some((uid.clone(), result.err()?))).collect();
+        let no_frontends = Frontends::default();
+        let mut failures = Vec::new();
+        for (uid, pod) in &mut self.enrolled {
+            if let Err(error) = pod.redirect(&no_frontends) {
+                failures.push((uid.clone(), error));
+            }
+        }
         self.fail_enrolled(failures);
     }
 
+    /// Resets the connections that wait at the pods' listeners, for when no proxy will accept them.
     pub(super) fn reset_queued_connections(&self) {
         for interception in self.enrolled.values().filter_map(|pod| pod.interception.as_ref()) {
             interception.listeners().reset_queued();
@@ -167,15 +193,21 @@ impl Pods {
             return self.next_liveness_check;
         }
         self.next_liveness_check = Instant::now() + LIVENESS_INTERVAL;
-        let suspects = self.enrolled.iter().filter(|(_, pod)| !pod.namespace.contains(pod.pid));
-        let suspects: Vec<PodUid> = suspects.map(|(uid, _)| uid.clone()).collect();
+
+        // A pod whose known process has ended may still have others.
+        let suspects: Vec<PodUid> = self
+            .enrolled
+            .iter()
+            .filter(|(_, pod)| !pod.namespace.contains(pod.pid))
+            .map(|(uid, _)| uid.clone())
+            .collect();
         if !suspects.is_empty()
-            && let Some(processes) = self.scan()
+            && let Some(processes_by_pod) = self.scan()
         {
             for uid in &suspects {
                 let Some(pod) = self.enrolled.get_mut(uid) else { continue };
-                let mut processes = processes.get(&**uid).into_iter().flatten();
-                match processes.find(|process| pod.namespace.contains(process.pid)) {
+                let processes: &[Process] = processes_by_pod.get(&**uid).map_or(&[], Vec::as_slice);
+                match processes.iter().find(|process| pod.namespace.contains(process.pid)) {
                     Some(process) => pod.pid = process.pid,
                     None => self.remove(uid),
                 }
@@ -184,34 +216,55 @@ impl Pods {
         self.next_liveness_check
     }
 
+    /// When the next waiting pod is due and a scan is allowed. `None` if no pod is waiting.
     fn next_enrolment(&self) -> Option<Instant> {
         self.waiting.values().map(|retry| retry.due.max(self.next_scan)).min()
     }
 
+    /// Lists the node's processes by pod UID, and sets the earliest time of the next scan. `None` if they cannot be
+    /// listed, which is logged.
     fn scan(&mut self) -> Option<BTreeMap<String, Vec<Process>>> {
         let start = Instant::now();
-        let result =
-            pod::scan().inspect_err(|error| tracing::warn!(%error, "cannot list the node's processes"));
-        let pause = if result.is_ok() { start.elapsed() * SCAN_PAUSE_FACTOR } else { LIVENESS_INTERVAL };
+        let scan = match pod::scan() {
+            Ok(scan) => scan,
+            Err(error) => {
+                tracing::warn!(%error, "cannot list the node's processes");
+                self.next_scan = Instant::now() + LIVENESS_INTERVAL;
+                return None;
+            }
+        };
+        let pause = start.elapsed() * SCAN_PAUSE_FACTOR;
         self.next_scan = Instant::now() + pause.min(LIVENESS_INTERVAL);
-        let scan = result.ok()?;
-        if let Some((pid, error)) = scan.unreadable.first_key_value()
-            && !std::mem::replace(&mut self.has_logged_unreadable, true)
+
+        if !self.has_logged_unreadable
+            && let Some((pid, error)) = scan.unreadable.first_key_value()
         {
+            self.has_logged_unreadable = true;
             let processes = scan.unreadable.len();
             tracing::warn!(processes, pid, %error, "skipping unreadable processes; a pod that has no others stays pending");
         }
         Some(scan.pods)
     }
 
+    /// Enrols the waiting pods that are due, the most overdue first. It stops after `ENROL_TIME_SLICE`, so that the main
+    /// loop can do its other work.
     fn enrol_waiting(&mut self) {
-        let Some(processes) = self.scan() else { return };
+        let Some(processes_by_pod) = self.scan() else { return };
         let start = Instant::now();
-        let due = self.waiting.iter().filter(|(_, retry)| retry.due <= start);
-        let mut due: Vec<_> = due.map(|(uid, retry)| (retry.due, uid.clone())).collect();
-        due.sort();
-        for (_, uid) in due.into_iter().take_while(|_| start.elapsed() < ENROL_TIME_SLICE) {
-            match self.enrol(&uid, processes.get(&*uid).map_or(&[], Vec::as_slice)) {
+        let mut due_pods: Vec<(Instant, PodUid)> = self
+            .waiting
+            .iter()
+            .filter(|(_, retry)| retry.due <= start)
+            .map(|(uid, retry)| (retry.due, uid.clone()))
+            .collect();
+        due_pods.sort();
+
+        for (_, uid) in due_pods {
+            if start.elapsed() >= ENROL_TIME_SLICE {
+                break;
+            }
+            let processes: &[Process] = processes_by_pod.get(&*uid).map_or(&[], Vec::as_slice);
+            match self.enrol(&uid, processes) {
                 Ok(Some(pod)) => self.insert(uid, pod),
                 Ok(None) => self.waiting.entry(uid).or_insert_with(Retry::new).after_no_process(),
                 Err(error) => self.fail(uid, &error),
@@ -219,11 +272,15 @@ impl Pods {
         }
     }
 
+    /// Sets up the redirection in a pod's network namespace, which it finds through the pod's `processes`. `None` if the
+    /// pod is not desired, or its namespace is not found.
     fn enrol(&self, uid: &str, processes: &[Process]) -> Result<Option<Pod>, EnrolError> {
         let Some(frontends) = self.desired.get(uid) else { return Ok(None) };
         let Some((namespace, process)) = self.node.find(processes)? else { return Ok(None) };
         let mut interception = Interception::create(&namespace)?;
         interception.redirect(&namespace, frontends)?;
+
+        // Connections that the pod opened before now bypass the proxy. They are aborted only if the pod is new.
         let is_new = process.age <= STARTUP_PERIOD && !self.recently_removed.contains_key(uid);
         if let Err(error) = pod::handle_unrouted(uid, is_new, &namespace, &interception, frontends) {
             tracing::warn!(pod = uid, %error, "cannot list or abort connections opened before enrolment");
@@ -232,6 +289,7 @@ impl Pods {
         Ok(Some(Pod::new(namespace, process.pid, interception)))
     }
 
+    /// Records a pod as enrolled, and sends its listeners to the proxy.
     fn insert(&mut self, uid: PodUid, mut pod: Pod) {
         self.waiting.remove(&uid);
         self.namespaces.insert(uid.clone(), pod.namespace.clone());
@@ -239,19 +297,26 @@ impl Pods {
         self.enrolled.insert(uid, pod);
     }
 
-    /// The table is deleted first, so that nothing is redirected to listeners that the proxy has closed.
+    /// Forgets a pod, and tells the proxy if it knows the pod as enrolled or as failed.
     fn remove(&mut self, uid: &PodUid) {
         self.namespaces.remove(uid);
-        let was_announced = self.enrolled.remove(uid).is_some_and(|pod| {
+
+        // Dropping the pod deletes its table. That comes before the message, so that nothing is redirected to listeners
+        // that the proxy has closed.
+        let mut was_announced = false;
+        if let Some(pod) = self.enrolled.remove(uid) {
             tracing::info!(pod = &**uid, "pod removed");
-            pod.is_announced
-        });
+            was_announced = pod.is_announced;
+            drop(pod);
+        }
+
         let has_failed = self.waiting.remove(uid).is_some_and(|retry| retry.reported.is_some());
         if was_announced || has_failed {
             self.notifier.send(&Response::Removed { pod: uid.clone() }, &[]);
         }
     }
 
+    /// Removes the enrolled pods whose frontends could not be updated, and schedules their enrolment anew.
     fn fail_enrolled(&mut self, failures: Vec<(PodUid, EnrolError)>) {
         for (uid, error) in failures {
             self.remove(&uid);
@@ -259,11 +324,14 @@ impl Pods {
         }
     }
 
+    /// Schedules another attempt to enrol a pod. Reports the error, unless it is the one that was reported last.
     fn fail(&mut self, uid: PodUid, error: &EnrolError) {
         let retry = self.waiting.entry(uid.clone()).or_insert_with(Retry::new);
         retry.after_error(error);
+
         let reason = error.to_string();
-        if retry.reported.replace(reason.clone()).as_ref() != Some(&reason) {
+        if retry.reported.as_ref() != Some(&reason) {
+            retry.reported = Some(reason.clone());
             tracing::warn!(pod = &*uid, reason, "cannot enrol pod");
             self.notifier.send(&Response::Failed { pod: uid, reason }, &[]);
         }

@@ -12,7 +12,8 @@ use crate::pod::Namespace;
 use crate::protocol::{Channel, ProtocolError, Request, Response, StateDecoder};
 use crate::{DesiredPods, PodUid};
 
-/// The namespaces in which the proxy may have sockets.
+/// The network namespaces in which the proxy may have sockets, by pod. The main loop writes this map, and the
+/// session's thread reads it.
 #[derive(Clone, Default)]
 pub(super) struct Namespaces(Arc<Mutex<BTreeMap<PodUid, Arc<Namespace>>>>);
 
@@ -30,7 +31,7 @@ impl Namespaces {
     }
 }
 
-/// What the main loop has yet to see. Later messages replace earlier ones, so it does not grow.
+/// What the proxy has sent and the main loop has yet to see. Later messages replace earlier ones, so it does not grow.
 #[derive(Default)]
 pub(super) struct Inbox {
     pub(super) desired: Option<DesiredPods>,
@@ -38,12 +39,13 @@ pub(super) struct Inbox {
     pub(super) is_closed: bool,
 }
 
-/// Sends to the proxy, if there is one.
+/// Sends messages to the proxy. The default has no proxy, and drops them.
 #[derive(Clone, Default)]
 pub(super) struct Notifier(Option<Arc<Channel>>);
 
 impl Notifier {
-    /// A proxy that has missed a message is disconnected, and gets the whole state when it returns.
+    /// Sends a message. If that fails, the proxy is disconnected, since it has missed the message. It gets the whole
+    /// state when it connects again.
     pub(super) fn send(&self, response: &Response, descriptors: &[BorrowedFd<'_>]) {
         if let Some(channel) = &self.0
             && let Err(error) = channel.send(response, descriptors)
@@ -54,12 +56,14 @@ impl Notifier {
     }
 }
 
+/// The main loop's handle to a proxy's connection. Dropping it closes the connection.
 pub(super) struct Session {
     channel: Arc<Channel>,
     inbox: Arc<Mutex<Inbox>>,
 }
 
 impl Session {
+    /// Starts the thread that reads the proxy's requests.
     pub(super) fn start(channel: Channel, namespaces: Namespaces, signals: Arc<Signals>) -> io::Result<Self> {
         let session = Self { channel: Arc::new(channel), inbox: Arc::default() };
         let reader =
@@ -83,6 +87,7 @@ impl Drop for Session {
     }
 }
 
+/// The session's thread. It serves requests for sockets itself, and leaves the others in the inbox for the main loop.
 struct Reader {
     channel: Arc<Channel>,
     inbox: Arc<Mutex<Inbox>>,
@@ -91,6 +96,7 @@ struct Reader {
 }
 
 impl Reader {
+    /// Serves requests until the connection closes or fails.
     fn run(self) {
         let mut decoder = StateDecoder::default();
         let error = loop {
@@ -105,8 +111,10 @@ impl Reader {
         self.post(|inbox| inbox.is_closed = true);
     }
 
+    /// Waits for one request and handles it.
     fn serve_request(&self, decoder: &mut StateDecoder) -> Result<(), ProtocolError> {
-        match self.channel.receive()?.0 {
+        let (request, _descriptors) = self.channel.receive()?;
+        match request {
             Request::Edit(edit) => decoder.apply(edit)?,
             Request::Commit => {
                 let desired = decoder.commit()?;
@@ -118,6 +126,8 @@ impl Reader {
         Ok(())
     }
 
+    /// Creates a socket in the pod's namespace and sends it to the proxy, or sends the error number if that is not
+    /// possible. Fails only if the response cannot be sent.
     fn send_socket(&self, pod: &str, is_ipv6: bool) -> io::Result<()> {
         let namespace = self.namespaces.get(pod).ok_or(io::Error::from(Errno::NOENT));
         match namespace.and_then(|namespace| namespace.upstream_socket(is_ipv6)) {
@@ -129,6 +139,7 @@ impl Reader {
         }
     }
 
+    /// Changes the inbox, and wakes the main loop to read it.
     fn post(&self, update: impl FnOnce(&mut Inbox)) {
         update(&mut lock(&self.inbox));
         self.signals.wake();

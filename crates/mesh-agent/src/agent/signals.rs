@@ -9,6 +9,7 @@ use std::time::Instant;
 use rustix::event::{EventfdFlags, PollFd, PollFlags, Timespec, eventfd, poll};
 use rustix::io::Errno;
 
+/// The flags that other threads set for the main loop, and the descriptor that wakes it.
 pub(super) struct Signals {
     eventfd: OwnedFd,
     is_draining: AtomicBool,
@@ -21,11 +22,13 @@ impl Signals {
         Ok(Self { eventfd, is_draining: AtomicBool::new(false), is_stopped: AtomicBool::new(false) })
     }
 
+    /// Ends the main loop's current or next `wait`.
     pub(super) fn wake(&self) {
         // It fails only if the counter is full, and then the loop is awake.
         let _ = rustix::io::write(&self.eventfd, &1u64.to_ne_bytes());
     }
 
+    /// Tells the main loop to shut down gracefully.
     pub(super) fn drain(&self) {
         self.is_draining.store(true, Ordering::SeqCst);
         self.wake();
@@ -41,18 +44,26 @@ impl Signals {
 
     /// Waits for a wake-up, a readable descriptor or the deadline.
     pub(super) fn wait(&self, descriptors: &[BorrowedFd<'_>], deadline: Instant) -> io::Result<()> {
-        let timeout = deadline.saturating_duration_since(Instant::now());
-        let timeout = Timespec::try_from(timeout).map_err(io::Error::other)?;
-        let all = descriptors.iter().copied().chain([self.eventfd.as_fd()]);
-        let mut all: Vec<_> =
-            all.map(|descriptor| PollFd::from_borrowed_fd(descriptor, PollFlags::IN)).collect();
-        match poll(&mut all, Some(&timeout)).and_then(|_| rustix::io::read(&self.eventfd, &mut [0; 8])) {
+        let remaining = deadline.saturating_duration_since(Instant::now());
+        let timeout = Timespec::try_from(remaining).map_err(io::Error::other)?;
+        let mut polled: Vec<_> = descriptors
+            .iter()
+            .copied()
+            .chain([self.eventfd.as_fd()])
+            .map(|descriptor| PollFd::from_borrowed_fd(descriptor, PollFlags::IN))
+            .collect();
+
+        // Reading resets the eventfd's counter. It fails with `AGAIN` if there was no wake-up.
+        let result =
+            poll(&mut polled, Some(&timeout)).and_then(|_| rustix::io::read(&self.eventfd, &mut [0; 8]));
+        match result {
             Ok(_) | Err(Errno::AGAIN | Errno::INTR) => Ok(()),
             Err(error) => Err(error.into()),
         }
     }
 }
 
+/// Tells the main loop to stop at once when it is dropped.
 pub(super) struct StopOnDrop(pub(super) Arc<Signals>);
 
 impl Drop for StopOnDrop {

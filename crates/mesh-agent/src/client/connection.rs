@@ -15,22 +15,27 @@ use crate::DesiredPods;
 use crate::limits::{MAX_UID_BYTES, RECONNECT_INTERVAL};
 use crate::protocol::{AsyncChannel, ProtocolError, Request, Response, StateEncoder};
 
-/// What outlives a connection.
+/// The client's state that outlives a connection.
 struct Client {
     desired: watch::Receiver<Option<Arc<DesiredPods>>>,
     commands: mpsc::Receiver<Command>,
     events: Events,
+    /// Whether the proxy has announced that it is about to drain.
     is_released: bool,
 }
 
+/// The client's state that lasts for one connection.
 #[derive(Default)]
 struct Connection {
     encoder: StateEncoder,
     unsent: VecDeque<Request>,
+    /// The callers that wait for a socket, in the order of their requests, which is that of the agent's responses.
     socket_replies: VecDeque<oneshot::Sender<io::Result<OwnedFd>>>,
     release_replies: Vec<oneshot::Sender<()>>,
 }
 
+/// Keeps a connection to the agent at `socket`. Ends when the last handle is dropped, or when the connection is lost
+/// after a release.
 pub(super) async fn maintain(
     socket: PathBuf,
     desired: watch::Receiver<Option<Arc<DesiredPods>>>,
@@ -39,13 +44,15 @@ pub(super) async fn maintain(
 ) {
     let mut client = Client { desired, commands, events: Events::new(events), is_released: false };
     let mut last_error = String::new();
-    // A draining proxy must not make a restarted agent take over from its successor.
+
+    // No reconnection after a release: a draining proxy must not make a restarted agent take over from its successor.
     while !client.is_released && !client.commands.is_closed() {
         let result = match AsyncChannel::connect(&socket) {
             Ok(channel) => client.serve(&channel).await,
             Err(error) => Err(error.into()),
         };
         client.events.remove_all();
+
         let Err(error) = result.map_err(|error| error.to_string()) else { return };
         if error != last_error {
             tracing::warn!(socket = %socket.display(), error, "not connected to the mesh agent");
@@ -56,18 +63,25 @@ pub(super) async fn maintain(
 }
 
 impl Client {
+    /// Drops the commands that arrive while there is no connection, so that their callers fail at once. A release is
+    /// remembered.
     async fn refuse_commands(&mut self) {
         while let Some(command) = self.commands.recv().await {
-            self.is_released |= matches!(command, Command::Release { .. });
+            if matches!(command, Command::Release { .. }) {
+                self.is_released = true;
+            }
         }
     }
 
-    /// Returns `Ok` when the last handle has been dropped.
+    /// Runs one connection until it fails. Returns `Ok` when the last handle has been dropped.
     async fn serve(&mut self, channel: &AsyncChannel) -> Result<(), ProtocolError> {
         let mut connection = Connection::default();
+
+        // A new connection starts with the whole desired state.
         self.desired.mark_changed();
         loop {
-            // Reading never waits for writing: the agent may be blocked on a response.
+            // New work is taken only once everything is sent. Reading never waits for writing, because the agent may be
+            // blocked on a response.
             let is_idle = connection.unsent.is_empty();
             tokio::select! {
                 received = channel.receive() => {
@@ -84,16 +98,21 @@ impl Client {
         }
     }
 
+    /// Queues the edits that bring the agent to the latest desired state, and a commit.
     fn queue_desired(&mut self, connection: &mut Connection) {
         let Some(desired) = self.desired.borrow_and_update().clone() else { return };
         let (edits, rejected) = connection.encoder.update(&desired);
-        connection.unsent.extend(edits.into_iter().map(Request::Edit).chain([Request::Commit]));
+        connection.unsent.extend(edits.into_iter().map(Request::Edit));
+        connection.unsent.push_back(Request::Commit);
         self.events.set_rejected(rejected);
     }
 
     fn queue_command(&mut self, command: Command, connection: &mut Connection) {
         match command {
+            // The caller has timed out.
             Command::Socket { reply, .. } if reply.is_closed() => {}
+
+            // No pod with such a long UID can be enrolled.
             Command::Socket { pod, reply, .. } if pod.len() > MAX_UID_BYTES => {
                 let _ = reply.send(Err(Errno::NOENT.into()));
             }
@@ -111,6 +130,7 @@ impl Client {
 }
 
 impl Connection {
+    /// Turns a message of the agent into an event, or into the reply to a waiting caller.
     fn dispatch(
         &mut self,
         response: Response,
@@ -130,8 +150,14 @@ impl Connection {
                 events.report(pod.clone(), AgentEvent::Failed { pod, reason });
             }
             Response::Removed { pod } => events.remove(&pod),
-            Response::Socket => self.reply(descriptors.pop().ok_or_else(|| Errno::MFILE.into()))?,
-            Response::SocketError { errno } => self.reply(Err(io::Error::from_raw_os_error(errno)))?,
+            Response::Socket => {
+                // The kernel drops a passed descriptor if this process has no room for it.
+                let socket = descriptors.pop().ok_or_else(|| Errno::MFILE.into());
+                self.reply_with_socket(socket)?;
+            }
+            Response::SocketError { errno } => {
+                self.reply_with_socket(Err(io::Error::from_raw_os_error(errno)))?;
+            }
             Response::Released => {
                 for reply in self.release_replies.drain(..) {
                     let _ = reply.send(());
@@ -141,7 +167,8 @@ impl Connection {
         Ok(())
     }
 
-    fn reply(&mut self, socket: io::Result<OwnedFd>) -> Result<(), ProtocolError> {
+    /// Replies to the oldest request for a socket. Fails if there is none.
+    fn reply_with_socket(&mut self, socket: io::Result<OwnedFd>) -> Result<(), ProtocolError> {
         let reply = self.socket_replies.pop_front().ok_or(ProtocolError::Unexpected)?;
         // The caller may have timed out.
         let _ = reply.send(socket);
@@ -149,6 +176,7 @@ impl Connection {
     }
 }
 
+/// Sends the first unsent request. It leaves the queue only once it is sent, so this future may be cancelled.
 async fn send_next(channel: &AsyncChannel, unsent: &mut VecDeque<Request>) -> io::Result<()> {
     if let Some(request) = unsent.front() {
         channel.send(request).await?;
