@@ -1,27 +1,27 @@
-//! Limits and timeouts.
+//! The limits and timeouts of the agent and its client.
 
 use std::time::Duration;
 
-/// Pods per node. The kubelet's default is 110.
+/// The maximum number of pods on a node. The kubelet's default is 110.
 pub(crate) const MAX_PODS: usize = 2048;
-/// The length of a pod's UID. A UUID has 36 bytes.
+/// The maximum length of a pod's UID. A UUID has 36 bytes.
 pub(crate) const MAX_UID_BYTES: usize = 64;
-/// Frontends per pod. Kubernetes is tested with 10,000 Services.
+/// The maximum number of frontends of a pod. Kubernetes is tested with 10,000 Services.
 pub(crate) const MAX_FRONTENDS: usize = 32_768;
-/// Frontends in all distinct sets together.
+/// The maximum number of frontends of all pods together. Pods with equal sets of frontends count once.
 pub(crate) const MAX_TOTAL_FRONTENDS: usize = 1 << 19;
 
-/// Frontends per message, to the agent or the kernel. A netlink attribute holds 64 KiB.
+/// The maximum number of frontends in a message to the agent or the kernel. A netlink attribute holds 64 KiB.
 pub(crate) const FRONTENDS_PER_MESSAGE: usize = 512;
-/// The size of a message. An encoded frontend has at most 42 bytes.
+/// The maximum size of a message. An encoded frontend has at most 42 bytes.
 pub(crate) const MAX_MESSAGE_BYTES: usize = 32 << 10;
-/// Descriptors per message: a pod's namespace, netlink socket and two listeners.
+/// The maximum number of descriptors in a message: a pod's namespace, netlink socket and two listeners.
 pub(crate) const MAX_DESCRIPTORS: usize = 4;
-/// The size of an nftables transaction, which may remove and add [`MAX_FRONTENDS`] of 32 bytes each.
+/// The maximum size of an nftables transaction, which may remove and add [`MAX_FRONTENDS`] of 32 bytes each.
 pub(crate) const MAX_BATCH_BYTES: usize = 4 << 20;
-/// Requests that the client has not yet sent. Further ones wait.
+/// How many unsent requests the client queues. The callers of further ones wait.
 pub(crate) const MAX_QUEUED_REQUESTS: usize = 1024;
-/// Connections that wait for the proxy, per listener. The pod's `somaxconn` may lower it.
+/// How many connections may wait for the proxy at each listener. The pod's `somaxconn` may lower it.
 pub(crate) const LISTEN_BACKLOG: i32 = 4096;
 
 /// How long connections queue for a restarting proxy before the agent stops redirecting.
@@ -39,11 +39,11 @@ pub(crate) const MAX_DRAIN: Duration = Duration::from_secs(300);
 pub(crate) const LIVENESS_INTERVAL: Duration = Duration::from_millis(500);
 /// The first delay before a pod is tried again.
 pub(crate) const MIN_RETRY_INTERVAL: Duration = Duration::from_millis(50);
-/// The longest delay for a pod without a process.
+/// The longest delay before a pod is tried again for which no process was found.
 pub(crate) const MAX_SEARCH_INTERVAL: Duration = Duration::from_secs(1);
-/// The longest delay after an error that may pass.
+/// The longest delay before a pod is tried again after an error that may pass.
 pub(crate) const MAX_RETRY_INTERVAL: Duration = Duration::from_secs(10);
-/// The longest delay after an error that only a change of the pod or the CNI removes.
+/// The longest delay before a pod is tried again after an error that only a change of the pod or the CNI removes.
 pub(crate) const MAX_UNSUPPORTED_INTERVAL: Duration = Duration::from_secs(300);
 /// How long the agent enrols pods before it attends to the proxy and a successor again.
 pub(crate) const ENROL_TIME_SLICE: Duration = Duration::from_millis(250);
@@ -51,5 +51,5 @@ pub(crate) const ENROL_TIME_SLICE: Duration = Duration::from_millis(250);
 pub(crate) const PROBE_TIMEOUT: Duration = Duration::from_millis(100);
 /// How long a container runtime's process may be in the pod's cgroup before one is in the pod's namespace.
 pub(crate) const SANDBOX_SETUP_TIME: Duration = Duration::from_secs(1);
-/// Up to this age a pod has just started, and connections that it opened before its enrolment are aborted.
+/// Up to this age, a pod counts as just started: connections that it opened before its enrolment are aborted.
 pub(crate) const STARTUP_PERIOD: Duration = Duration::from_secs(30);

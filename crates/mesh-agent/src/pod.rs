@@ -43,6 +43,7 @@ pub(crate) enum EnrolError {
 }
 
 impl EnrolError {
+    /// The longest delay before the enrolment is tried again after this error.
     pub(crate) fn max_retry_interval(&self) -> Duration {
         match self {
             Self::NotRedirected(_) => MAX_UNSUPPORTED_INTERVAL,
@@ -51,29 +52,32 @@ impl EnrolError {
     }
 }
 
-/// A pod's table and listeners. They last until every process that holds them has closed them.
+/// The listeners in a pod, and the nftables table that redirects connections to them. They last until every process
+/// that holds them has closed them.
 pub(crate) struct Interception {
-    // First, so that nothing is redirected to a closed listener.
+    // This field is dropped first, so that nothing is redirected to a closed listener.
     table: Table,
     listeners: Listeners,
-    /// Whether a test connection has been redirected. It needs a frontend, which a pod may not have yet.
+    /// Whether a test connection has been redirected. The test needs a frontend, which a pod may not have yet.
     is_verified: bool,
 }
 
 impl Interception {
-    /// Listens, and redirects nothing yet.
+    /// Creates the listeners and the table in a pod's namespace. Nothing is redirected yet.
     pub(crate) fn create(namespace: &Namespace) -> Result<Self, EnrolError> {
         let listeners = Listeners::bind(namespace).map_err(EnrolError::Listen)?;
         let table = Table::create(namespace, listeners.addresses()).map_err(EnrolError::Table)?;
         Ok(Self { table, listeners, is_verified: false })
     }
 
-    /// Takes a predecessor's [`Self::descriptors`], and changes nothing.
+    /// Rebuilds an interception from a predecessor's [`Self::descriptors`]. It changes nothing in the pod.
     pub(crate) fn inherit(netlink: OwnedFd, listeners: Vec<OwnedFd>, is_verified: bool) -> io::Result<Self> {
         let listeners = Listeners::inherit(listeners)?;
         Ok(Self { table: Table::inherit(netlink, listeners.addresses()), listeners, is_verified })
     }
 
+    /// Redirects new connections to exactly these frontends. Until a test connection has succeeded, each change of
+    /// the frontends is tested first.
     pub(crate) fn redirect(
         &mut self,
         namespace: &Namespace,
@@ -85,7 +89,8 @@ impl Interception {
         self.table.set_frontends(frontends).map_err(EnrolError::Table)
     }
 
-    /// Whether connections may be arriving at the listeners.
+    /// Whether connections may be arriving at the listeners. An inherited table, whose frontends are unknown, counts as
+    /// redirecting.
     pub(crate) fn is_redirecting(&self) -> bool {
         self.table.frontends().is_none_or(|frontends| !frontends.is_empty())
     }
@@ -98,7 +103,7 @@ impl Interception {
         &self.listeners
     }
 
-    /// The netlink socket, and then the listeners.
+    /// The descriptors for a handover: the table's netlink socket, and then the listeners.
     pub(crate) fn descriptors(&self) -> impl Iterator<Item = BorrowedFd<'_>> {
         [self.table.as_fd()].into_iter().chain(self.listeners.descriptors())
     }

@@ -16,27 +16,27 @@ pub(crate) use self::decoder::StateDecoder;
 pub(crate) use self::encoder::{Rejection, StateEncoder};
 use crate::PodUid;
 
-/// The name of a set of frontends on one connection.
+/// Identifies a set of frontends on one connection. Pods with equal frontends share a set.
 pub(crate) type SetId = u64;
 
-/// From the proxy to the agent.
+/// A message from the proxy to the agent.
 #[derive(Debug, PartialEq, Serialize, Deserialize)]
 pub(crate) enum Request {
+    /// Changes the desired state. It takes effect with the next `Commit`.
     Edit(Edit),
     /// The edits so far are the desired state. Sets that no pod uses are forgotten.
     Commit,
-    /// Gets one [`Response::Socket`] or [`Response::SocketError`], in the order of the requests.
-    Socket {
-        pod: PodUid,
-        is_ipv6: bool,
-    },
+    /// Asks for a TCP socket in the pod's network namespace. The agent answers with one [`Response::Socket`] or
+    /// [`Response::SocketError`], in the order of the requests.
+    Socket { pod: PodUid, is_ipv6: bool },
+    /// Announces that the proxy is about to drain, so that the agent stops redirecting.
     Release,
 }
 
 /// A change of the desired state, which is empty on a new connection.
 #[derive(Debug, PartialEq, Serialize, Deserialize)]
 pub(crate) enum Edit {
-    /// Creates a set, empty or as a copy.
+    /// Creates a set, which is a copy of `base`, or empty without one.
     CreateSet {
         set: SetId,
         base: Option<SetId>,
@@ -49,6 +49,7 @@ pub(crate) enum Edit {
         set: SetId,
         frontends: Vec<SocketAddr>,
     },
+    /// Adds a pod or changes it, so that it has the frontends of this set.
     SetPod {
         pod: PodUid,
         set: SetId,
@@ -58,49 +59,41 @@ pub(crate) enum Edit {
     },
 }
 
-/// From the agent to the proxy.
+/// A message from the agent to the proxy.
 #[derive(Debug, PartialEq, Serialize, Deserialize)]
 pub(crate) enum Response {
-    /// With this many descriptors.
-    Enrolled {
-        pod: PodUid,
-        listeners: usize,
-    },
-    HandedOver {
-        pod: PodUid,
-    },
-    Removed {
-        pod: PodUid,
-    },
-    Failed {
-        pod: PodUid,
-        reason: String,
-    },
-    /// With one descriptor.
+    /// The pod is enrolled. The descriptors of its `listeners` listeners accompany the message.
+    Enrolled { pod: PodUid, listeners: usize },
+    /// A successor has taken over the pod's listeners.
+    HandedOver { pod: PodUid },
+    /// The agent has forgotten the pod.
+    Removed { pod: PodUid },
+    /// The pod cannot be enrolled.
+    Failed { pod: PodUid, reason: String },
+    /// The answer to a request for a socket, whose descriptor accompanies the message.
     Socket,
-    SocketError {
-        errno: i32,
-    },
+    /// The answer to a request for a socket that could not be created.
+    SocketError { errno: i32 },
+    /// The answer to a `Release`.
     Released,
 }
 
-/// Between agents, which may be of different releases. The old one starts when the new one connects.
+/// A message between two agents, which may be of different releases. The old agent sends first, as soon as the new one
+/// connects.
 #[derive(Debug, PartialEq, Serialize, Deserialize)]
 pub(crate) enum Handover {
-    /// With the namespace, the netlink socket that owns the table, and this many listeners.
-    Pod {
-        pod: PodUid,
-        pid: u32,
-        is_verified: bool,
-        listeners: usize,
-    },
+    /// One of the old agent's pods. These descriptors accompany the message: the pod's namespace, the netlink socket
+    /// that owns its table, and `listeners` listeners.
+    Pod { pod: PodUid, pid: u32, is_verified: bool, listeners: usize },
+    /// The old agent has sent all of its pods.
     End,
-    /// From the new agent, which is responsible from now on.
+    /// The new agent has received the pods, and is responsible for them from now on.
     Accepted,
 }
 
+/// A type that is sent as a packet.
 pub(crate) trait Message: Serialize + DeserializeOwned {
-    /// Changes whenever an older peer would misread a message.
+    /// The protocol's version. It changes whenever an older peer would misread a message.
     const VERSION: u32;
 }
 
@@ -144,6 +137,7 @@ fn encode<M: Message>(message: &M) -> std::io::Result<Vec<u8>> {
     Ok(packet)
 }
 
+/// Decodes a packet. Fails if it is malformed or of another version.
 fn decode<M: Message>(mut packet: &[u8]) -> Result<M, ProtocolError> {
     let theirs = ciborium::from_reader(&mut packet).map_err(|_| ProtocolError::Malformed)?;
     if theirs != M::VERSION {

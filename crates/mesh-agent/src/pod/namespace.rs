@@ -23,38 +23,48 @@ impl From<Metadata> for NamespaceId {
     }
 }
 
-/// The only source of a [`Namespace`], so that none is the node's or the agent's own.
+/// The node that the agent runs on. It is the only source of a [`Namespace`], and makes sure that none is the node's or
+/// the agent's own.
 pub(crate) struct Node {
-    own: Arc<File>,
+    /// The agent's own network namespace, to which a thread returns after it has entered a pod's.
+    agent_namespace: Arc<File>,
+    /// The agent's and the node's network namespace.
     refused: [NamespaceId; 2],
 }
 
 impl Node {
+    /// Identifies the agent's and the node's network namespace. Fails if the agent lacks the privileges to read or to
+    /// change namespaces.
     pub(crate) fn open() -> io::Result<Self> {
-        let own = File::open("/proc/thread-self/ns/net")?;
-        let (own_id, node_id) = (own.metadata()?.into(), fs::metadata("/proc/1/ns/net")?.into());
-        // Without SYS_ADMIN, fail now rather than once for each pod.
-        setns(&own, CloneFlags::CLONE_NEWNET)?;
-        if own_id == node_id {
+        let agent_namespace = File::open("/proc/thread-self/ns/net")?;
+        let agent_id = NamespaceId::from(agent_namespace.metadata()?);
+        let node_id = NamespaceId::from(fs::metadata("/proc/1/ns/net")?);
+
+        // Entering the current namespace changes nothing. Without SYS_ADMIN it fails now, rather than once for each pod.
+        setns(&agent_namespace, CloneFlags::CLONE_NEWNET)?;
+        if agent_id == node_id {
             tracing::warn!(
                 "the agent is in the network namespace of process 1; it finds no pods without hostPID"
             );
         }
-        Ok(Self { own: Arc::new(own), refused: [own_id, node_id] })
+        Ok(Self { agent_namespace: Arc::new(agent_namespace), refused: [agent_id, node_id] })
     }
 
+    /// Accepts an open network namespace as a pod's. Fails with `HostNetwork` if it is the node's or the agent's.
     pub(crate) fn admit(&self, file: File) -> Result<Namespace, EnrolError> {
         let id = file.metadata().map_err(EnrolError::Namespace)?.into();
         if self.refused.contains(&id) {
             return Err(EnrolError::HostNetwork);
         }
-        Ok(Namespace { file, id, own: self.own.clone() })
+        Ok(Namespace { file, id, agent_namespace: self.agent_namespace.clone() })
     }
 
-    /// The namespace of a pod with these processes, oldest first, or `None` if it has none yet.
+    /// Finds a pod's network namespace, and a process in it, among the pod's `processes`, which are sorted oldest
+    /// first. `None` if the pod has no namespace yet.
     ///
-    /// The oldest decides, since a later one may have made a namespace of its own. Those in the node's namespace are
-    /// skipped: a runtime may keep its monitor in the pod's cgroup.
+    /// The oldest process decides, since a later one may have made a namespace of its own. Processes in the node's
+    /// namespace are skipped: a runtime may keep its monitor in the pod's cgroup. If there are no others, and one is
+    /// older than the setup of a sandbox takes, this fails with `HostNetwork`.
     pub(crate) fn find<'a>(
         &self,
         processes: &'a [Process],
@@ -63,31 +73,40 @@ impl Node {
         for process in processes {
             let Some(file) = process.open_namespace().map_err(EnrolError::Namespace)? else { continue };
             match self.admit(file) {
-                Err(EnrolError::HostNetwork) => is_host_network |= process.age > SANDBOX_SETUP_TIME,
-                result => return Ok(Some((result?, process))),
+                Ok(namespace) => return Ok(Some((namespace, process))),
+                Err(EnrolError::HostNetwork) => {
+                    if process.age > SANDBOX_SETUP_TIME {
+                        is_host_network = true;
+                    }
+                }
+                Err(error) => return Err(error),
             }
         }
         if is_host_network { Err(EnrolError::HostNetwork) } else { Ok(None) }
     }
 }
 
-/// A pod's network namespace, which this keeps alive.
+/// A pod's network namespace. Holding this value keeps the namespace alive.
 pub(crate) struct Namespace {
     file: File,
     id: NamespaceId,
-    own: Arc<File>,
+    /// The agent's own namespace, to which a thread returns.
+    agent_namespace: Arc<File>,
 }
 
 impl Namespace {
+    /// Whether the process `pid` exists and is in this namespace.
     pub(crate) fn contains(&self, pid: u32) -> bool {
         fs::metadata(format!("/proc/{pid}/ns/net")).is_ok_and(|metadata| self.id == metadata.into())
     }
 
-    /// A socket stays in the namespace where it was created, so the thread is inside for this one call only.
+    /// Creates a non-blocking socket in this namespace.
+    ///
+    /// A socket stays in the namespace where it was created, so the thread enters the namespace for this one call only.
     pub(super) fn socket(&self, domain: Domain, kind: Type, protocol: i32) -> io::Result<Socket> {
         setns(&self.file, CloneFlags::CLONE_NEWNET)?;
         let socket = Socket::new(domain, kind.nonblocking(), Some(protocol.into()));
-        setns(&self.own, CloneFlags::CLONE_NEWNET)?;
+        setns(&self.agent_namespace, CloneFlags::CLONE_NEWNET)?;
         socket
     }
 
@@ -95,6 +114,7 @@ impl Namespace {
         self.socket(if is_ipv6 { Domain::IPV6 } else { Domain::IPV4 }, Type::STREAM, 0)
     }
 
+    /// Creates a TCP socket for the proxy. Its mark exempts its connection from the redirect.
     pub(crate) fn upstream_socket(&self, is_ipv6: bool) -> io::Result<Socket> {
         let socket = self.tcp_socket(is_ipv6)?;
         socket.set_mark(SKIP_MARK)?;

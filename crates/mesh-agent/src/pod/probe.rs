@@ -1,4 +1,7 @@
-//! The test connection. Socket-level load balancing replaces a ClusterIP during `connect`, before any rule sees it.
+//! Tests with one connection that the redirect works in a pod.
+//!
+//! It does not if the CNI uses socket-level load balancing, which replaces a ClusterIP during `connect`, before any
+//! nftables rule sees it.
 
 use std::io;
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};
@@ -15,7 +18,8 @@ use super::{EnrolError, Namespace};
 use crate::Frontends;
 use crate::limits::PROBE_TIMEOUT;
 
-/// Whether a connection to a frontend was redirected. `false` if the pod can reach none, so that nothing is known.
+/// Makes a test connection to a frontend. Returns `true` if it was redirected, and fails with `NotRedirected` if it was
+/// not. Returns `false` if the pod can reach no frontend, so that nothing is known.
 ///
 /// The connection has a listener of its own, so the proxy never sees it.
 pub(super) fn verify(
@@ -23,7 +27,7 @@ pub(super) fn verify(
     table: &Table,
     frontends: &Frontends,
 ) -> Result<bool, EnrolError> {
-    // IPv4 addresses sort first.
+    // Try one frontend of each family. IPv4 addresses sort first.
     let ipv4 = frontends.first().filter(|frontend| frontend.is_ipv4());
     let ipv6 = frontends.last().filter(|frontend| frontend.is_ipv6());
     for &frontend in ipv4.into_iter().chain(ipv6) {
@@ -33,9 +37,11 @@ pub(super) fn verify(
             Err(error) if is_unreachable(&error) => continue,
             result => result.map_err(EnrolError::Probe)?,
         };
+
         table.set_probe_rule(Some(rules::probe(frontend, address))).map_err(EnrolError::Table)?;
-        let outcome = arrives(namespace, frontend, &listener);
+        let outcome = arrives_at_listener(namespace, frontend, &listener);
         table.set_probe_rule(None).map_err(EnrolError::Table)?;
+
         match outcome {
             Ok(true) => return Ok(true),
             Ok(false) => return Err(EnrolError::NotRedirected(frontend)),
@@ -46,7 +52,8 @@ pub(super) fn verify(
     Ok(false)
 }
 
-fn arrives(namespace: &Namespace, frontend: SocketAddr, listener: &Socket) -> io::Result<bool> {
+/// Connects to `frontend` with the test connection's mark, and returns whether `listener` gets a connection in time.
+fn arrives_at_listener(namespace: &Namespace, frontend: SocketAddr, listener: &Socket) -> io::Result<bool> {
     let client = namespace.tcp_socket(frontend.is_ipv6())?;
     client.set_mark(PROBE_MARK)?;
     client.set_linger(Some(Duration::ZERO))?;
@@ -58,11 +65,13 @@ fn arrives(namespace: &Namespace, frontend: SocketAddr, listener: &Socket) -> io
             _ => return Err(error),
         }
     }
+
     let timeout = Timespec::try_from(PROBE_TIMEOUT).map_err(io::Error::other)?;
-    Ok(retry_on_intr(|| poll(&mut [PollFd::new(listener, PollFlags::IN)], Some(&timeout)))? > 0)
+    let ready_count = retry_on_intr(|| poll(&mut [PollFd::new(listener, PollFlags::IN)], Some(&timeout)))?;
+    Ok(ready_count > 0)
 }
 
-/// Whether the pod lacks an address or a route of this family.
+/// Whether the error means that the pod lacks an address or a route of the frontend's family.
 fn is_unreachable(error: &io::Error) -> bool {
     matches!(Errno::from_io_error(error), Some(Errno::AFNOSUPPORT | Errno::ADDRNOTAVAIL | Errno::NETUNREACH))
 }

@@ -14,17 +14,20 @@ const TICK: Duration = Duration::from_millis(10);
 /// A static pod's UID has 32 hexadecimal digits, and any other also has dashes.
 const MIN_UID_BYTES: usize = 32;
 
+/// A process of a pod.
 pub(crate) struct Process {
     pub(crate) pid: u32,
+    /// How long the process had been running when it was scanned.
     pub(crate) age: Duration,
+    /// When the process started, in ticks since boot. It tells the process from a later one with the same PID.
     start_ticks: u64,
 }
 
 impl Process {
-    /// `None` if the process has ended.
+    /// Opens the process's network namespace. `None` if the process has ended.
     pub(super) fn open_namespace(&self) -> io::Result<Option<File>> {
         let file = File::open(format!("{PROC}/{}/ns/net", self.pid));
-        // Checked afterwards, because the PID may have been reused since the scan.
+        // The start time is checked after opening, because the PID may have been reused since the scan.
         if start_ticks(Path::new(PROC), self.pid)? != Some(self.start_ticks) {
             return Ok(None);
         }
@@ -35,17 +38,18 @@ impl Process {
 /// The processes on the node.
 #[derive(Default)]
 pub(crate) struct Scan {
-    /// The processes of each pod, oldest first.
+    /// The processes of each pod, by the pod's UID, oldest first.
     pub(crate) pods: BTreeMap<String, Vec<Process>>,
     /// The processes that could not be read, as when a security module hides them. They may belong to no pod.
     pub(crate) unreadable: BTreeMap<u32, io::Error>,
 }
 
-/// Fails only if `/proc` itself cannot be read.
+/// Lists the node's processes. Fails only if `/proc` itself cannot be read.
 pub(crate) fn scan() -> io::Result<Scan> {
     scan_in(Path::new(PROC))
 }
 
+/// Lists the processes in `proc`, which stands for `/proc`.
 fn scan_in(proc: &Path) -> io::Result<Scan> {
     let uptime = uptime(proc)?;
     let mut scan = Scan::default();
@@ -54,9 +58,12 @@ fn scan_in(proc: &Path) -> io::Result<Scan> {
         match pod_process(proc, pid, uptime) {
             Ok(Some((uid, process))) => scan.pods.entry(uid).or_default().push(process),
             Ok(None) => {}
-            Err(error) => drop(scan.unreadable.insert(pid, error)),
+            Err(error) => {
+                scan.unreadable.insert(pid, error);
+            }
         }
     }
+
     for processes in scan.pods.values_mut() {
         processes.sort_by_key(|process| (process.start_ticks, process.pid));
     }
@@ -71,24 +78,32 @@ fn pod_process(proc: &Path, pid: u32, uptime: Duration) -> io::Result<Option<(St
     Ok(Some((uid, Process { pid, age, start_ticks })))
 }
 
+/// The time since boot, which is the first field of `/proc/uptime`.
 fn uptime(proc: &Path) -> io::Result<Duration> {
     let text = fs::read_to_string(proc.join("uptime"))?;
-    let seconds = text.split(' ').next().and_then(|seconds| seconds.parse().ok());
-    seconds
-        .and_then(|seconds| Duration::try_from_secs_f64(seconds).ok())
-        .ok_or(io::ErrorKind::InvalidData.into())
+    let first_field = text.split(' ').next().unwrap_or_default();
+    let seconds: f64 = first_field.parse().map_err(|_| io::ErrorKind::InvalidData)?;
+    Duration::try_from_secs_f64(seconds).map_err(|_| io::ErrorKind::InvalidData.into())
 }
 
-/// Field 22 of proc_pid_stat(5). Field 2 is the command in parentheses, which may contain anything.
+/// When a process started, in ticks since boot: field 22 of proc_pid_stat(5). `None` if the process has ended, or the
+/// field cannot be parsed.
 fn start_ticks(proc: &Path, pid: u32) -> io::Result<Option<u64>> {
-    Ok(read(proc, pid, "stat")?.and_then(|stat| stat.rsplit_once(") ")?.1.split(' ').nth(19)?.parse().ok()))
+    let Some(stat) = read(proc, pid, "stat")? else { return Ok(None) };
+
+    // Field 2 is the command in parentheses, which may contain anything. So count from field 3, which follows it.
+    let Some((_, from_field_3)) = stat.rsplit_once(") ") else { return Ok(None) };
+    let field_22 = from_field_3.split(' ').nth(22 - 3);
+    Ok(field_22.and_then(|ticks| ticks.parse().ok()))
 }
 
+/// Reads a file in a process's directory. `None` if the process has ended.
 fn read(proc: &Path, pid: u32, file: &str) -> io::Result<Option<String>> {
     let bytes = unless_ended(fs::read(proc.join(format!("{pid}/{file}"))))?;
     Ok(bytes.map(|bytes| String::from_utf8_lossy(&bytes).into_owned()))
 }
 
+/// Turns the errors which mean that a process has ended into `None`.
 fn unless_ended<T>(result: io::Result<T>) -> io::Result<Option<T>> {
     match result {
         Err(error) if matches!(Errno::from_io_error(&error), Some(Errno::NOENT | Errno::SRCH)) => Ok(None),
@@ -96,17 +111,23 @@ fn unless_ended<T>(result: io::Result<T>) -> io::Result<Option<T>> {
     }
 }
 
+/// The UID of the pod that the text of `/proc/PID/cgroup` names. `None` if the process belongs to no pod.
+///
 /// The outermost pod of a path counts, because a container may name the cgroups below its own.
 fn pod_uid(cgroups: &str) -> Option<String> {
-    cgroups.split(['\n', '/', ':']).find_map(|name| {
-        let uid = match name.strip_suffix(".slice") {
-            Some(slice) => slice.rsplit('-').next()?.strip_prefix("pod")?.replace('_', "-"),
-            None => name.strip_prefix("pod")?.to_owned(),
-        };
-        let is_uid =
-            uid.len() >= MIN_UID_BYTES && uid.bytes().all(|byte| byte.is_ascii_hexdigit() || byte == b'-');
-        is_uid.then_some(uid)
-    })
+    cgroups.split(['\n', '/', ':']).find_map(uid_in_cgroup_name)
+}
+
+/// The UID in the name of a pod's cgroup. That name is `podUID` with the cgroupfs driver. With the systemd driver it is
+/// `…-podUID.slice`, with `_` for the dashes of the UID.
+fn uid_in_cgroup_name(name: &str) -> Option<String> {
+    let uid = match name.strip_suffix(".slice") {
+        Some(slice) => slice.rsplit('-').next()?.strip_prefix("pod")?.replace('_', "-"),
+        None => name.strip_prefix("pod")?.to_owned(),
+    };
+    let is_uid =
+        uid.len() >= MIN_UID_BYTES && uid.bytes().all(|byte| byte.is_ascii_hexdigit() || byte == b'-');
+    is_uid.then_some(uid)
 }
 
 #[cfg(test)]

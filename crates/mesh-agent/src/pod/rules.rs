@@ -11,12 +11,14 @@ use netlink_bindings::nftables::{CmpOps, MetaKeys, PayloadBase, PushExprListAttr
 use netlink_bindings::traits::Pusher;
 use netlink_bindings::utils::push_header;
 
-/// The mark of the proxy's upstream sockets. It avoids the bits of kube-proxy, Cilium and Calico.
+/// The mark of the proxy's upstream sockets, whose connections are not redirected. It avoids the bits of kube-proxy,
+/// Cilium and Calico.
 pub(super) const SKIP_MARK: u32 = 0x3d;
 /// The mark of the test connection.
 pub(super) const PROBE_MARK: u32 = 0x3e;
 
 const IPPROTO_TCP: u8 = 6;
+/// The offset of the destination port in the TCP header.
 const TCP_PORT_OFFSET: u32 = 2;
 const TCP_FLAGS_OFFSET: u32 = 13;
 const TCP_SYN: u8 = 0x02;
@@ -28,10 +30,14 @@ const REGISTER: u32 = Registers::Reg3200 as u32;
 
 /// What differs between IPv4 and IPv6.
 pub(super) struct Family {
+    /// The name of the set that holds the frontends of this family.
     pub(super) set: &'static CStr,
-    /// Only `nft` reads it, to print the set: the type of the address, concatenated with `inet_service`.
+    /// The type of the set's keys: that of the address, concatenated with `inet_service`. Only `nft` reads it, to print
+    /// the set.
     pub(super) key_type: u32,
+    /// The family's `NFPROTO_*` number.
     nfproto: u8,
+    /// The offset of the destination address in the IP header.
     address_offset: u32,
     address_bytes: u32,
 }
@@ -47,20 +53,22 @@ pub(super) const IPV6: Family = Family {
 };
 
 impl Family {
-    pub(super) fn of(address: SocketAddr) -> &'static Self {
+    pub(super) fn for_address(address: SocketAddr) -> &'static Self {
         if address.is_ipv6() { &IPV6 } else { &IPV4 }
     }
 
+    /// The length of a key in the set: the address, and the port padded to a register.
     pub(super) fn key_bytes(&self) -> u32 {
         self.address_bytes + 4
     }
 
+    /// The register for a port, which follows those of its address.
     fn port_register(&self) -> u32 {
         REGISTER + self.address_bytes / 4
     }
 }
 
-/// An address and port as they lie in the registers.
+/// The key of a frontend in its set: the address and the port as they lie in the registers, padded to four bytes.
 pub(super) fn key(address: SocketAddr) -> Vec<u8> {
     let mut key = match address.ip() {
         IpAddr::V4(ip) => ip.octets().to_vec(),
@@ -71,40 +79,48 @@ pub(super) fn key(address: SocketAddr) -> Vec<u8> {
     key
 }
 
+/// A step of an nftables rule. The steps without a `register` field use `REGISTER`.
 pub(super) enum Expression {
+    /// Loads a property of the packet, such as its mark.
     Meta(MetaKeys),
+    /// Loads `bytes` bytes at `offset` of one of the packet's headers.
     Payload { base: PayloadBase, offset: u32, bytes: u32, register: u32 },
+    /// Keeps only these bits of the loaded byte.
     Mask(u8),
+    /// Ends the rule unless the comparison holds.
     Compare { register: u32, operator: CmpOps, value: Vec<u8> },
+    /// Ends the rule unless the loaded address and port are in the set with this name.
     Lookup(&'static CStr),
+    /// Loads a constant.
     Load { register: u32, value: Vec<u8> },
+    /// Changes the connection's destination to the loaded address and port.
     Dnat(&'static Family),
 }
 
-/// Redirects new connections to the frontends of the listener's family.
+/// The rule that takes new connections to the frontends of the listener's family, and redirects them to `listener`.
 pub(super) fn redirect(listener: SocketAddr) -> Vec<Expression> {
-    let family = Family::of(listener);
+    let family = Family::for_address(listener);
     let mut rule = match_syn(family, CmpOps::Neq, SKIP_MARK);
     rule.push(Expression::Lookup(family.set));
     rule.extend(dnat(listener));
     rule
 }
 
-/// Redirects the test connection, if it is still addressed to the frontend.
+/// The rule that redirects the test connection to `listener`, if that connection is still addressed to `frontend`.
 pub(super) fn probe(frontend: SocketAddr, listener: SocketAddr) -> Vec<Expression> {
-    let mut rule = match_syn(Family::of(frontend), CmpOps::Eq, PROBE_MARK);
-    rule.extend(registers(frontend).map(|(register, value)| Expression::Compare {
-        register,
-        operator: CmpOps::Eq,
-        value,
-    }));
+    let mut rule = match_syn(Family::for_address(frontend), CmpOps::Eq, PROBE_MARK);
+    for (register, value) in register_values(frontend) {
+        rule.push(Expression::Compare { register, operator: CmpOps::Eq, value });
+    }
     rule.extend(dnat(listener));
     rule
 }
 
-/// Matches the first packet of a connection, and loads its destination.
+/// The start of a rule. It matches the SYN of a TCP connection whose mark compares to `mark` by `mark_operator`, and
+/// loads the destination's address and port.
 ///
-/// Conntrack also treats a connection that is older than the table as new. Redirecting that would reset it.
+/// Only a SYN matches, because conntrack also treats a connection that is older than the table as new. Redirecting that
+/// would reset it.
 fn match_syn(family: &Family, mark_operator: CmpOps, mark: u32) -> Vec<Expression> {
     use Expression::{Compare, Mask, Meta, Payload};
     use PayloadBase::{NetworkHeader, TransportHeader};
@@ -134,13 +150,15 @@ fn match_syn(family: &Family, mark_operator: CmpOps, mark: u32) -> Vec<Expressio
     ]
 }
 
+/// The end of a rule, which changes the connection's destination to `to`.
 fn dnat(to: SocketAddr) -> impl Iterator<Item = Expression> {
-    let loads = registers(to).map(|(register, value)| Expression::Load { register, value });
-    loads.into_iter().chain([Expression::Dnat(Family::of(to))])
+    let loads = register_values(to).map(|(register, value)| Expression::Load { register, value });
+    loads.into_iter().chain([Expression::Dnat(Family::for_address(to))])
 }
 
-fn registers(address: SocketAddr) -> [(u32, Vec<u8>); 2] {
-    let family = Family::of(address);
+/// The IP address and the port of `address`, each as bytes and with the register where it belongs.
+fn register_values(address: SocketAddr) -> [(u32, Vec<u8>); 2] {
+    let family = Family::for_address(address);
     let mut ip = key(address);
     ip.truncate(family.address_bytes as usize);
     [(REGISTER, ip), (family.port_register(), address.port().to_be_bytes().into())]
@@ -151,7 +169,9 @@ impl Expression {
     pub(super) fn encode(self, list: &mut Vec<u8>) {
         let element = PushExprListAttrs::new(list).nested_elem();
         match self {
-            Self::Meta(key) => drop(element.nested_data_meta().push_key(key as u32).push_dreg(REGISTER)),
+            Self::Meta(key) => {
+                element.nested_data_meta().push_key(key as u32).push_dreg(REGISTER);
+            }
             Self::Payload { base, offset, bytes, register } => {
                 let payload = element.nested_data_payload().push_dreg(register);
                 payload.push_base(base as u32).push_offset(offset).push_len(bytes);

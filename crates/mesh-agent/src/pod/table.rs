@@ -21,20 +21,24 @@ const CHAIN: &CStr = c"output";
 const NFPROTO_INET: u8 = 1;
 const NFNL_SUBSYS_NFTABLES: u16 = 10;
 const NF_INET_LOCAL_OUT: u32 = 3;
-/// After `dstnat`, so that a pod's own rules, such as another mesh's, keep their connections.
+/// The chain's priority. It runs after `dstnat`, so that a pod's own rules, such as another mesh's, keep their
+/// connections.
 const PRIORITY: i32 = -99;
 
+/// A table with one chain, which has a redirect rule for each listener, and a set of frontends for each address family.
 pub(super) struct Table {
     netlink: Netlink,
     listeners: Vec<SocketAddr>,
-    /// What the sets contain. `None` if a predecessor filled them.
+    /// The frontends in the table's sets. `None` if a predecessor filled them, so that they are unknown.
     frontends: Option<Frontends>,
 }
 
 impl Table {
+    /// Creates the table in a pod's namespace, with rules that redirect to `listeners`, and empty sets.
     pub(super) fn create(namespace: &Namespace, listeners: Vec<SocketAddr>) -> io::Result<Self> {
         let netlink = Netlink::open(namespace, NETLINK_NETFILTER)?;
         rustix::net::sockopt::set_socket_send_buffer_size_force(&netlink, MAX_BATCH_BYTES)?;
+
         let mut batch = Batch::begin();
         batch.create_table();
         batch.replace_rules(None, &listeners);
@@ -42,15 +46,17 @@ impl Table {
         Ok(Self { netlink, listeners, frontends: Some(Frontends::default()) })
     }
 
+    /// Takes over a predecessor's table, through the netlink socket that owns it.
     pub(super) fn inherit(netlink: OwnedFd, listeners: Vec<SocketAddr>) -> Self {
         Self { netlink: Netlink(netlink), listeners, frontends: None }
     }
 
+    /// The frontends that are redirected. `None` for an inherited table until `set_frontends` is called.
     pub(super) fn frontends(&self) -> Option<&Frontends> {
         self.frontends.as_ref()
     }
 
-    /// Changes the sets atomically. An inherited table also gets the rules of this release.
+    /// Replaces the frontends in the sets, atomically. An inherited table also gets the rules of this release.
     pub(super) fn set_frontends(&mut self, frontends: &Frontends) -> io::Result<()> {
         if self.frontends() != Some(frontends) {
             let mut batch = Batch::begin();
@@ -58,17 +64,19 @@ impl Table {
                 batch.replace_rules(None, &self.listeners);
                 batch.flush_sets();
             }
+
             let previous = self.frontends.clone().unwrap_or_default();
             batch.remove_frontends(previous.difference(frontends));
             batch.add_frontends(frontends.difference(&previous));
             batch.commit(&self.netlink)?;
         }
-        // Also if they are equal, so that the next comparison is one of pointers.
+
+        // Store them even if they are equal, so that the next comparison is one of pointers.
         self.frontends = Some(frontends.clone());
         Ok(())
     }
 
-    /// Puts a rule before the redirects, or removes it.
+    /// Puts the test connection's rule before the redirects. `None` removes it.
     pub(super) fn set_probe_rule(&self, rule: Option<Vec<Expression>>) -> io::Result<()> {
         let mut batch = Batch::begin();
         batch.replace_rules(rule, &self.listeners);
@@ -82,7 +90,7 @@ impl AsFd for Table {
     }
 }
 
-/// A transaction.
+/// An nftables transaction: the kernel applies all of its changes or none.
 struct Batch(Messages);
 
 impl Batch {
@@ -97,6 +105,7 @@ impl Batch {
         netlink.request(&self.0, |_| {})
     }
 
+    /// Creates the table with its chain and its two sets. The transaction fails if the table exists.
     fn create_table(&mut self) {
         let mut table = Request::new().set_create().set_excl().op_newtable_do(&header());
         table.encode().push_name(TABLE).push_flags(TableFlags::Owner as u32);
@@ -115,21 +124,26 @@ impl Batch {
         }
     }
 
+    /// Replaces the chain's rules with `first`, if any, followed by a redirect for each listener.
     fn replace_rules(&mut self, first: Option<Vec<Expression>>, listeners: &[SocketAddr]) {
         let mut flush = Request::new().op_delrule_do(&header());
         flush.encode().push_table(TABLE).push_chain(CHAIN);
         self.0.push(&flush);
+
         for expressions in first.into_iter().chain(listeners.iter().copied().map(rules::redirect)) {
             let mut rule = Request::new().set_create().set_append().op_newrule_do(&header());
             let mut list = rule.encode().push_table(TABLE).push_chain(CHAIN).nested_expressions();
             for expression in expressions {
                 expression.encode(list.as_vec_mut());
             }
+
+            // Dropping the encoder ends the nested attribute.
             drop(list);
             self.0.push(&rule);
         }
     }
 
+    /// Empties both sets.
     fn flush_sets(&mut self) {
         for family in [IPV4, IPV6] {
             let mut flush = Request::new().op_delsetelem_do(&header());
@@ -155,6 +169,7 @@ impl Batch {
     }
 }
 
+/// Calls `visit` with the frontends of each address family, in chunks that fit in a message.
 fn for_each_chunk<'a>(
     frontends: impl Iterator<Item = &'a SocketAddr>,
     mut visit: impl FnMut(&Family, &[SocketAddr]),
@@ -167,6 +182,7 @@ fn for_each_chunk<'a>(
     }
 }
 
+/// Writes `frontends` into a request that adds elements to their family's set, or deletes them from it.
 fn encode_elements(list: PushSetelemListAttrs<&mut Vec<u8>>, family: &Family, frontends: &[SocketAddr]) {
     let mut elements = list.push_table(TABLE).push_set(family.set).nested_elements();
     for frontend in frontends {
@@ -175,10 +191,12 @@ fn encode_elements(list: PushSetelemListAttrs<&mut Vec<u8>>, family: &Family, fr
     }
 }
 
+/// The header of a request about our table, whose family `inet` covers both IPv4 and IPv6.
 fn header() -> Nfgenmsg {
     Nfgenmsg { nfgen_family: NFPROTO_INET, ..Nfgenmsg::new() }
 }
 
+/// The header of the messages that begin and end a transaction.
 fn batch_header() -> Nfgenmsg {
     let mut header = Nfgenmsg::new();
     header.set_res_id(NFNL_SUBSYS_NFTABLES);

@@ -16,18 +16,21 @@ const SOCK_DESTROY: u16 = 21;
 const AF_INET: u8 = 2;
 const AF_INET6: u8 = 10;
 const IPPROTO_TCP: u8 = 6;
-/// `ESTABLISHED`, `SYN_SENT` and `SYN_RECV`.
+/// The TCP states `ESTABLISHED`, `SYN_SENT` and `SYN_RECV`, as a bit mask.
 const OPEN_STATES: u32 = (1 << 1) | (1 << 2) | (1 << 3);
 
+/// A TCP socket in the pod, as the kernel's `sock_diag` interface lists it.
 struct Connection {
     local: SocketAddr,
     peer: SocketAddr,
-    /// Names this socket and no later one with the same addresses.
+    /// The request that identifies this socket, and no later one with the same addresses.
     request: ReqV2,
 }
 
-/// Aborts such connections if the pod has just started, so that a long-lived one, such as a gRPC channel, is opened
-/// again. In an older pod they may carry real work, and are only counted.
+/// Deals with the connections to `frontends` that the pod opened before its enrolment.
+///
+/// If the pod has just started (`is_new`), they are aborted, so that a long-lived one, such as a gRPC channel, is opened
+/// again. In an older pod they may carry real work, and are only counted in the log.
 pub(crate) fn handle_unrouted(
     pod: &str,
     is_new: bool,
@@ -38,11 +41,13 @@ pub(crate) fn handle_unrouted(
     if frontends.is_empty() {
         return Ok(());
     }
+
     let netlink = Netlink::open(namespace, NETLINK_SOCK_DIAG)?;
-    let unrouted = find(&netlink, frontends, &interception.listeners().addresses())?;
+    let unrouted = find_unrouted(&netlink, frontends, &interception.listeners().addresses())?;
     if unrouted.is_empty() {
         return Ok(());
     }
+
     if !is_new {
         tracing::info!(
             pod,
@@ -51,12 +56,19 @@ pub(crate) fn handle_unrouted(
         );
         return Ok(());
     }
-    unrouted.iter().try_for_each(|connection| abort(&netlink, connection))?;
+    for connection in &unrouted {
+        abort(&netlink, connection)?;
+    }
     tracing::info!(pod, connections = unrouted.len(), "aborted connections opened before enrolment");
     Ok(())
 }
 
-fn find(netlink: &Netlink, frontends: &Frontends, listeners: &[SocketAddr]) -> io::Result<Vec<Connection>> {
+/// The pod's connections to `frontends` that were not redirected to one of the `listeners`.
+fn find_unrouted(
+    netlink: &Netlink,
+    frontends: &Frontends,
+    listeners: &[SocketAddr],
+) -> io::Result<Vec<Connection>> {
     let mut unrouted = dump(netlink, |connection| frontends.contains(&connection.peer))?;
     if !unrouted.is_empty() {
         // A redirected connection looks the same, but its other end is at a listener. A dump is not atomic, so only
@@ -68,30 +80,40 @@ fn find(netlink: &Netlink, frontends: &Frontends, listeners: &[SocketAddr]) -> i
     Ok(unrouted)
 }
 
+/// Lists the pod's open TCP connections of both families for which `is_wanted` holds.
 fn dump(netlink: &Netlink, is_wanted: impl Fn(&Connection) -> bool) -> io::Result<Vec<Connection>> {
     let mut connections = Vec::new();
     for family in [AF_INET, AF_INET6] {
         let mut messages = Messages::default();
         messages.push(&Request::new().op_tcp_diag_dump(&request(family, Sockid::new())));
-        netlink.request(&messages, |reply| connections.extend(parse(reply).filter(&is_wanted)))?;
+        netlink.request(&messages, |reply| {
+            if let Some(connection) = parse(reply)
+                && is_wanted(&connection)
+            {
+                connections.push(connection);
+            }
+        })?;
     }
     Ok(connections)
 }
 
+/// Has the kernel destroy the connection's socket.
 fn abort(netlink: &Netlink, connection: &Connection) -> io::Result<()> {
     let mut messages = Messages::default();
     messages.push_raw(SOCK_DESTROY, 0, connection.request.as_slice());
     match netlink.request(&messages, |_| {}) {
-        // It has been closed since the dump.
+        // The connection has been closed since the dump.
         Err(error) if matches!(Errno::from_io_error(&error), Some(Errno::NOENT | Errno::STALE)) => Ok(()),
         result => result,
     }
 }
 
+/// A `sock_diag` request for the open TCP socket `sockid`, or for all of them in a dump.
 fn request(family: u8, sockid: Sockid) -> ReqV2 {
     ReqV2 { family, protocol: IPPROTO_TCP, states: OPEN_STATES, sockid, ..ReqV2::new() }
 }
 
+/// Parses one reply of a dump. `None` if it is too short.
 fn parse(reply: &[u8]) -> Option<Connection> {
     let Msg { family, sockid, .. } = Msg::new_from_slice(reply.get(..Msg::len())?)?;
     let ip = |bytes: [u8; 16]| match (family, bytes) {
@@ -99,6 +121,7 @@ fn parse(reply: &[u8]) -> Option<Connection> {
         // Java, for one, reaches IPv4 addresses through IPv6 sockets.
         _ => IpAddr::from(bytes).to_canonical(),
     };
-    let (local, peer) = ((ip(sockid.src), sockid.sport()).into(), (ip(sockid.dst), sockid.dport()).into());
+    let local = SocketAddr::new(ip(sockid.src), sockid.sport());
+    let peer = SocketAddr::new(ip(sockid.dst), sockid.dport());
     Some(Connection { local, peer, request: request(family, sockid) })
 }

@@ -19,9 +19,11 @@ use tokio::net::UnixStream;
 use super::{Message, ProtocolError, decode, encode};
 use crate::limits::{MAX_DESCRIPTORS, MAX_MESSAGE_BYTES, PEER_TIMEOUT};
 
+/// The room for a message's descriptors in the ancillary data.
 const CONTROL_BYTES: usize = rustix::cmsg_space!(ScmRights(MAX_DESCRIPTORS));
 
-/// A connection. Several threads may send, since each packet is atomic.
+/// A connection between a proxy and an agent, or between two agents. Several threads may send, since each packet is
+/// atomic.
 pub(crate) struct Channel(Socket);
 
 impl Channel {
@@ -34,26 +36,33 @@ impl Channel {
         Ok(channel)
     }
 
+    /// Makes `receive` fail after `PEER_TIMEOUT`.
     pub(crate) fn set_read_timeout(&self) -> io::Result<()> {
         self.0.set_read_timeout(Some(PEER_TIMEOUT))
     }
 
+    /// Whether the peer runs as this process's effective user. `false` if that cannot be determined.
     pub(crate) fn is_same_user(&self) -> bool {
         sockopt::socket_peercred(&self.0).is_ok_and(|peer| peer.uid == rustix::process::geteuid())
     }
 
+    /// Sends a message with these descriptors, as one packet.
     pub(crate) fn send(&self, message: &impl Message, descriptors: &[BorrowedFd<'_>]) -> io::Result<()> {
         let packet = encode(message)?;
         let mut space = [MaybeUninit::uninit(); CONTROL_BYTES];
         let mut control = SendAncillaryBuffer::new(&mut space);
-        if !descriptors.is_empty() && !control.push(SendAncillaryMessage::ScmRights(descriptors)) {
-            return Err(io::ErrorKind::InvalidInput.into());
+        if !descriptors.is_empty() {
+            let has_room = control.push(SendAncillaryMessage::ScmRights(descriptors));
+            if !has_room {
+                return Err(io::ErrorKind::InvalidInput.into());
+            }
         }
         retry_on_intr(|| sendmsg(&self.0, &[IoSlice::new(&packet)], &mut control, SendFlags::NOSIGNAL))?;
         Ok(())
     }
 
-    /// The next message. The kernel drops descriptors for which this process has no room, so count them.
+    /// Receives the next message with its descriptors. The kernel drops descriptors for which this process has no room,
+    /// so the caller must count them.
     pub(crate) fn receive<M: Message>(&self) -> Result<(M, Vec<OwnedFd>), ProtocolError> {
         let mut packet = [0; MAX_MESSAGE_BYTES];
         let mut space = [MaybeUninit::uninit(); CONTROL_BYTES];
@@ -61,12 +70,14 @@ impl Channel {
         let mut slices = [IoSliceMut::new(&mut packet)];
         let received = retry_on_intr(|| recvmsg(&self.0, &mut slices, &mut control, RecvFlags::CMSG_CLOEXEC))
             .map_err(io::Error::from)?;
+
         let mut descriptors = Vec::new();
         for message in control.drain() {
             if let RecvAncillaryMessage::ScmRights(rights) = message {
                 descriptors.extend(rights);
             }
         }
+
         match packet.get(..received.bytes) {
             Some([]) => Err(ProtocolError::Closed),
             Some(packet) if !received.flags.contains(ReturnFlags::TRUNC) => {
@@ -76,7 +87,8 @@ impl Channel {
         }
     }
 
-    /// Whether the peer has closed a connection on which it sends nothing more.
+    /// Whether the peer has closed the connection. Use it only where the peer sends nothing more: a message would be
+    /// consumed and count as a close.
     pub(crate) fn is_closed(&self) -> bool {
         let received = rustix::net::recv(&self.0, &mut [0; 1], RecvFlags::DONTWAIT);
         received != Err(rustix::io::Errno::AGAIN)
@@ -94,7 +106,7 @@ impl AsFd for Channel {
     }
 }
 
-/// A connection on a Tokio runtime. Both calls can be cancelled.
+/// A `Channel` on a Tokio runtime. Both `send` and `receive` can be cancelled.
 pub(crate) struct AsyncChannel {
     channel: Channel,
     /// The same socket, only to wait on. Tokio has no type for `SOCK_SEQPACKET`, and `AsyncFd` needs `unsafe`.
@@ -113,6 +125,7 @@ impl AsyncChannel {
     }
 
     pub(crate) async fn receive<M: Message>(&self) -> Result<(M, Vec<OwnedFd>), ProtocolError> {
+        // `async_io` must see an I/O error as such, to wait again after `WouldBlock`. Any other result is passed through.
         let attempt = || match self.channel.receive() {
             Err(ProtocolError::Io(error)) => Err(error),
             result => Ok(result),
@@ -125,22 +138,28 @@ impl AsyncChannel {
 pub(crate) struct Listener(Socket);
 
 impl Listener {
-    /// Listens at `path`, replacing an earlier socket.
+    /// Listens at `path`, replacing an earlier socket. The socket's file gets the permissions `mode`.
     pub(crate) fn bind(path: &Path, mode: u32) -> io::Result<Self> {
         let socket = Socket::new(Domain::UNIX, Type::SEQPACKET.nonblocking(), None)?;
-        match fs::remove_file(path) {
-            Err(error) if error.kind() != io::ErrorKind::NotFound => return Err(error),
-            _ => socket.bind(&SockAddr::unix(path)?)?,
+        if let Err(error) = fs::remove_file(path)
+            && error.kind() != io::ErrorKind::NotFound
+        {
+            return Err(error);
         }
+
+        socket.bind(&SockAddr::unix(path)?)?;
         fs::set_permissions(path, Permissions::from_mode(mode))?;
         socket.listen(4)?;
         Ok(Self(socket))
     }
 
-    /// A waiting connection, as a blocking channel whose sends time out.
+    /// Accepts a waiting connection, as a blocking channel whose sends time out. `None` if no connection is waiting.
     pub(crate) fn accept(&self) -> io::Result<Option<Channel>> {
         match self.0.accept() {
-            Ok((socket, _)) => socket.set_write_timeout(Some(PEER_TIMEOUT)).map(|()| Some(Channel(socket))),
+            Ok((socket, _)) => {
+                socket.set_write_timeout(Some(PEER_TIMEOUT))?;
+                Ok(Some(Channel(socket)))
+            }
             Err(error) if error.kind() == io::ErrorKind::WouldBlock => Ok(None),
             Err(error) => Err(error),
         }

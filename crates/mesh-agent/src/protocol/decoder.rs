@@ -8,11 +8,12 @@ use super::{Edit, ProtocolError, SetId};
 use crate::limits::{MAX_FRONTENDS, MAX_PODS, MAX_TOTAL_FRONTENDS, MAX_UID_BYTES};
 use crate::{DesiredPods, Frontends, PodUid};
 
-/// Before a commit there are the sets of the old state and of the new one.
+/// The maximum number of sets before a commit, when those of both the old state and the new one exist.
 const MAX_SETS: usize = 2 * MAX_PODS;
-/// Both states, and a copy that has yet to shrink.
+/// The maximum number of frontends before a commit: those of both states, and of a copied set that has yet to shrink.
 const MAX_PENDING_FRONTENDS: usize = 2 * MAX_TOTAL_FRONTENDS + MAX_FRONTENDS;
 
+/// The desired state that the edits on one connection have built so far.
 #[derive(Default)]
 pub(crate) struct StateDecoder {
     pods: BTreeMap<PodUid, SetId>,
@@ -20,18 +21,22 @@ pub(crate) struct StateDecoder {
 }
 
 impl StateDecoder {
-    /// After an error the decoder must not be used again.
+    /// Applies an edit. Fails if it names an unknown set or exceeds a limit. After an error the decoder must not be used
+    /// again.
     pub(crate) fn apply(&mut self, edit: Edit) -> Result<(), ProtocolError> {
         match edit {
             Edit::CreateSet { set, base } => {
-                let frontends = base.map(|base| self.set(base).cloned()).transpose()?;
-                self.sets.insert(set, frontends.unwrap_or_default());
-                require(self.sets.len() <= MAX_SETS && self.total() <= MAX_PENDING_FRONTENDS)
+                let frontends = match base {
+                    Some(base) => self.set(base)?.clone(),
+                    None => Frontends::default(),
+                };
+                self.sets.insert(set, frontends);
+                check_limit(self.sets.len() <= MAX_SETS && self.total_frontends() <= MAX_PENDING_FRONTENDS)
             }
             Edit::AddFrontends { set, frontends } => {
                 let set = self.set_mut(set)?;
                 set.extend(frontends);
-                require(set.len() <= MAX_FRONTENDS && self.total() <= MAX_PENDING_FRONTENDS)
+                check_limit(set.len() <= MAX_FRONTENDS && self.total_frontends() <= MAX_PENDING_FRONTENDS)
             }
             Edit::RemoveFrontends { set, frontends } => {
                 let set = self.set_mut(set)?;
@@ -41,10 +46,11 @@ impl StateDecoder {
                 Ok(())
             }
             Edit::SetPod { pod, set } => {
+                // Fails if the set does not exist.
                 self.set(set)?;
-                require(pod.len() <= MAX_UID_BYTES)?;
+                check_limit(pod.len() <= MAX_UID_BYTES)?;
                 self.pods.insert(pod, set);
-                require(self.pods.len() <= MAX_PODS)
+                check_limit(self.pods.len() <= MAX_PODS)
             }
             Edit::RemovePod { pod } => {
                 self.pods.remove(&pod);
@@ -53,14 +59,20 @@ impl StateDecoder {
         }
     }
 
+    /// Forgets the sets that no pod uses, and returns the desired state. Fails if it has too many frontends.
     pub(crate) fn commit(&mut self) -> Result<DesiredPods, ProtocolError> {
         let used: BTreeSet<SetId> = self.pods.values().copied().collect();
         self.sets.retain(|set, _| used.contains(set));
-        require(self.total() <= MAX_TOTAL_FRONTENDS)?;
-        self.pods.iter().map(|(pod, set)| Ok((pod.clone(), self.set(*set)?.clone()))).collect()
+        check_limit(self.total_frontends() <= MAX_TOTAL_FRONTENDS)?;
+
+        let mut desired = DesiredPods::new();
+        for (pod, set) in &self.pods {
+            desired.insert(pod.clone(), self.set(*set)?.clone());
+        }
+        Ok(desired)
     }
 
-    fn total(&self) -> usize {
+    fn total_frontends(&self) -> usize {
         self.sets.values().map(|set| set.len()).sum()
     }
 
@@ -68,11 +80,12 @@ impl StateDecoder {
         self.sets.get(&set).ok_or(ProtocolError::UnknownSet(set))
     }
 
+    /// A set for editing. It is copied first if it is shared, with another set or with a committed state.
     fn set_mut(&mut self, set: SetId) -> Result<&mut BTreeSet<SocketAddr>, ProtocolError> {
         self.sets.get_mut(&set).map(Arc::make_mut).ok_or(ProtocolError::UnknownSet(set))
     }
 }
 
-fn require(is_within_limits: bool) -> Result<(), ProtocolError> {
-    is_within_limits.then_some(()).ok_or(ProtocolError::Limit)
+fn check_limit(is_within_limit: bool) -> Result<(), ProtocolError> {
+    if is_within_limit { Ok(()) } else { Err(ProtocolError::Limit) }
 }

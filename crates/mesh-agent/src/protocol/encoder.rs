@@ -7,7 +7,8 @@ use super::{Edit, SetId};
 use crate::limits::{FRONTENDS_PER_MESSAGE, MAX_FRONTENDS, MAX_PODS, MAX_TOTAL_FRONTENDS, MAX_UID_BYTES};
 use crate::{DesiredPods, Frontends, PodUid};
 
-/// Why a pod is left out. The agent would close the connection, which affects all pods.
+/// Why a pod is left out of the state that the agent gets. If it were sent, the agent would close the connection, which
+/// affects all pods.
 #[derive(Clone, Copy, Debug, PartialEq, thiserror::Error)]
 pub(crate) enum Rejection {
     #[error("the pod's UID is longer than {MAX_UID_BYTES} bytes")]
@@ -29,69 +30,84 @@ pub(crate) struct StateEncoder {
 }
 
 impl StateEncoder {
-    /// The edits that lead to `desired`, which a commit must follow, and the pods that exceed a limit.
+    /// Returns the edits that lead to `desired`, and the pods that are left out because they exceed a limit. A commit
+    /// must follow the edits.
     pub(crate) fn update(&mut self, desired: &DesiredPods) -> (Vec<Edit>, BTreeMap<PodUid, Rejection>) {
         let (pods, rejected) = admit(desired);
         let removed = self.pods.keys().filter(|pod| !pods.contains_key(*pod));
         let mut edits: Vec<Edit> = removed.map(|pod| Edit::RemovePod { pod: pod.clone() }).collect();
+
         for (pod, frontends) in &pods {
             let previous = self.pods.get(pod).cloned();
-            if previous.as_ref() != Some(frontends) {
-                let known = self.sets.get(frontends).copied();
-                let set = known.unwrap_or_else(|| self.create_set(frontends, previous, &mut edits));
-                edits.push(Edit::SetPod { pod: pod.clone(), set });
+            if previous.as_ref() == Some(frontends) {
+                continue;
             }
+            let set = match self.sets.get(frontends) {
+                Some(existing) => *existing,
+                None => self.create_set(frontends, previous, &mut edits),
+            };
+            edits.push(Edit::SetPod { pod: pod.clone(), set });
         }
+
+        // At the commit, the agent too forgets the sets that no pod uses.
         let used: BTreeSet<&Frontends> = pods.values().collect();
         self.sets.retain(|frontends, _| used.contains(frontends));
         self.pods = pods;
         (edits, rejected)
     }
 
+    /// Adds the edits that create a set of `frontends`, and returns its ID. With a `base`, the set starts as a copy of
+    /// that one, so that only the difference is sent.
     fn create_set(&mut self, frontends: &Frontends, base: Option<Frontends>, edits: &mut Vec<Edit>) -> SetId {
         let set = self.next_set;
         self.next_set += 1;
-        edits
-            .push(Edit::CreateSet { set, base: base.as_ref().and_then(|base| self.sets.get(base)).copied() });
+        let base_id = base.as_ref().and_then(|base| self.sets.get(base)).copied();
+        edits.push(Edit::CreateSet { set, base: base_id });
+
         let base = base.unwrap_or_default();
-        edits.extend(
-            chunks(base.difference(frontends)).map(|frontends| Edit::RemoveFrontends { set, frontends }),
-        );
-        edits.extend(
-            chunks(frontends.difference(&base)).map(|frontends| Edit::AddFrontends { set, frontends }),
-        );
+        for removed in chunks(base.difference(frontends)) {
+            edits.push(Edit::RemoveFrontends { set, frontends: removed });
+        }
+        for added in chunks(frontends.difference(&base)) {
+            edits.push(Edit::AddFrontends { set, frontends: added });
+        }
+
         self.sets.insert(frontends.clone(), set);
         set
     }
 }
 
+/// Splits frontends into lists that each fit in a message.
 fn chunks<'a>(mut frontends: impl Iterator<Item = &'a SocketAddr>) -> impl Iterator<Item = Vec<SocketAddr>> {
-    std::iter::repeat_with(move || {
-        frontends.by_ref().take(FRONTENDS_PER_MESSAGE).copied().collect::<Vec<_>>()
+    std::iter::from_fn(move || {
+        let chunk: Vec<SocketAddr> = frontends.by_ref().take(FRONTENDS_PER_MESSAGE).copied().collect();
+        if chunk.is_empty() { None } else { Some(chunk) }
     })
-    .take_while(|chunk| !chunk.is_empty())
 }
 
+/// Splits the desired pods into those that fit in the agent's limits, in the order of their UIDs, and the others.
 fn admit(desired: &DesiredPods) -> (DesiredPods, BTreeMap<PodUid, Rejection>) {
-    let (mut pods, mut rejected) = (DesiredPods::new(), BTreeMap::new());
-    let (mut sets, mut total) = (BTreeSet::new(), 0);
+    let mut admitted = DesiredPods::new();
+    let mut rejected = BTreeMap::new();
+    let mut distinct_sets = BTreeSet::new();
+    let mut total_frontends = 0;
+
     for (pod, frontends) in desired {
-        let added = if sets.contains(frontends) { 0 } else { frontends.len() };
-        let rejection = if pod.len() > MAX_UID_BYTES {
-            Rejection::Uid
-        } else if pods.len() == MAX_PODS {
-            Rejection::Pods
+        // Pods with equal frontends share a set, which counts once.
+        let added = if distinct_sets.contains(frontends) { 0 } else { frontends.len() };
+        if pod.len() > MAX_UID_BYTES {
+            rejected.insert(pod.clone(), Rejection::Uid);
+        } else if admitted.len() == MAX_PODS {
+            rejected.insert(pod.clone(), Rejection::Pods);
         } else if frontends.len() > MAX_FRONTENDS {
-            Rejection::Frontends
-        } else if total + added > MAX_TOTAL_FRONTENDS {
-            Rejection::TotalFrontends
+            rejected.insert(pod.clone(), Rejection::Frontends);
+        } else if total_frontends + added > MAX_TOTAL_FRONTENDS {
+            rejected.insert(pod.clone(), Rejection::TotalFrontends);
         } else {
-            total += added;
-            sets.insert(frontends);
-            pods.insert(pod.clone(), frontends.clone());
-            continue;
-        };
-        rejected.insert(pod.clone(), rejection);
+            total_frontends += added;
+            distinct_sets.insert(frontends);
+            admitted.insert(pod.clone(), frontends.clone());
+        }
     }
-    (pods, rejected)
+    (admitted, rejected)
 }
