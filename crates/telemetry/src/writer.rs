@@ -26,7 +26,7 @@ use self::staging::Staging;
 /// How long a busy access log collects lines before it writes them. A line after a pause is written at once.
 const ACCESS_LOG_DELAY: Duration = Duration::from_millis(20);
 
-/// An access log is busy if its thread finds this many lines at once, which are 5,000 a second.
+/// An access log is busy if its thread finds this many lines at once. With `ACCESS_LOG_DELAY`, that is 5,000 a second.
 const BUSY_LINES: usize = 100;
 
 const THREAD_NAME: &str = "log-writer";
@@ -36,7 +36,7 @@ thread_local! {
     static LINE: Cell<String> = const { Cell::new(String::new()) };
 }
 
-/// Lost lines of the process log. There is one such log, however many proxies the process runs.
+/// The number of lost lines of the process log. There is one such log, however many proxies the process runs.
 static PROCESS_LOG_LOST: LazyLock<Arc<AtomicU64>> = LazyLock::new(Arc::default);
 
 /// Writes log lines on a thread of its own. Lines that find the queue full, or cannot be written, are dropped, counted
@@ -45,12 +45,13 @@ pub struct LogWriter {
     shared: Arc<WriterState>,
 }
 
+/// What the logging threads share with the thread that writes.
 struct WriterState {
     output: Output,
     losses: Losses,
     queue: LineQueue,
     staging: Staging,
-    /// The writer was dropped, so the thread stops waiting for a stalled output.
+    /// Set when the `LogWriter` is dropped, so that the thread stops waiting for a stalled output.
     closed: AtomicBool,
 }
 
@@ -61,7 +62,7 @@ impl LogWriter {
     /// How long an exiting process waits for its queued lines to be written.
     pub const FLUSH_TIMEOUT: Duration = Duration::from_secs(1);
 
-    /// A writer for the process's own log. Its losses are `portcullis_log_lost_total`.
+    /// A writer for the process's own log. Its lost lines are counted in the metric `portcullis_log_lost_total`.
     ///
     /// Fails if the thread cannot be started.
     pub fn process_log(destination: Destination) -> io::Result<LogWriter> {
@@ -69,8 +70,8 @@ impl LogWriter {
         LogWriter::start(Output::new(destination), losses, LogWriter::PROCESS_LOG_BYTES, Duration::ZERO)
     }
 
-    /// A writer for an access log, which queues at most `capacity` bytes and adds its losses to `lost`. A file is
-    /// opened by `reopen`, or else for the first line.
+    /// A writer for an access log at `path`, or on standard output without one. It queues at most `capacity` bytes, and
+    /// adds the number of lines that it loses to `lost`. A file is opened by `reopen`, or else for the first line.
     ///
     /// Fails if the thread cannot be started.
     pub fn access_log(path: Option<&Path>, capacity: usize, lost: &Arc<AtomicU64>) -> io::Result<LogWriter> {
@@ -79,23 +80,26 @@ impl LogWriter {
         LogWriter::start(Output::new(destination), losses, capacity, ACCESS_LOG_DELAY)
     }
 
-    /// Like [`LogWriter::access_log`], for a process that is already running. If the thread cannot be started, lines are
-    /// queued until [`portcullis_io::retry_thread_starts`] has started it.
+    /// Like [`LogWriter::access_log`], for a process that is already running. If the thread cannot be started, lines
+    /// are queued until [`portcullis_io::retry_thread_starts`] has started it.
     #[must_use]
     pub fn retried_access_log(path: &Path, capacity: usize, lost: &Arc<AtomicU64>) -> LogWriter {
         let destination = Destination::of(Some(path));
         let losses = Losses::for_access_log(&destination, lost);
         let retry = Retry::new(Operation::StartLogWriter, &destination);
         let shared = WriterState::new(Output::new(destination), losses, capacity);
-        let thread = Arc::clone(&shared);
-        portcullis_io::start_thread(THREAD_NAME, retry, move || thread.write_queued(ACCESS_LOG_DELAY));
+        let thread_state = Arc::clone(&shared);
+        portcullis_io::start_thread(THREAD_NAME, retry, move || thread_state.write_queued(ACCESS_LOG_DELAY));
         LogWriter { shared }
     }
 
+    /// Starts the thread, which collects lines for up to `delay` before it writes them.
     fn start(output: Output, losses: Losses, capacity: usize, delay: Duration) -> io::Result<LogWriter> {
         let shared = WriterState::new(output, losses, capacity);
-        let thread = Arc::clone(&shared);
-        std::thread::Builder::new().name(THREAD_NAME.into()).spawn(move || thread.write_queued(delay))?;
+        let thread_state = Arc::clone(&shared);
+        std::thread::Builder::new()
+            .name(THREAD_NAME.into())
+            .spawn(move || thread_state.write_queued(delay))?;
         Ok(LogWriter { shared })
     }
 
@@ -105,8 +109,10 @@ impl LogWriter {
         self.push(&line);
     }
 
+    /// Queues a copy of the line, and counts the lines that find the queue full.
     fn push(&self, line: &[u8]) {
-        self.shared.count_lost(self.shared.staging.push(line, &self.shared.queue));
+        let lost = self.shared.staging.push(line, &self.shared.queue);
+        self.shared.count_lost(lost);
     }
 
     /// Like [`LogWriter::write`], for a line that `format` writes into an empty, reused buffer.
@@ -120,19 +126,24 @@ impl LogWriter {
 
     /// Waits until the lines queued so far are written, but not past the deadline.
     pub fn flush(&self, deadline: Instant) {
-        let (done, is_done) = channel();
+        let (done, done_receiver) = channel();
         self.shared.flush_staged();
         self.shared.queue.request_flush(done);
-        let _ = is_done.recv_timeout(deadline.saturating_duration_since(Instant::now()));
+        let _ = done_receiver.recv_timeout(deadline.saturating_duration_since(Instant::now()));
     }
 
     /// Reopens the file after rotation. Returns false for a standard stream. On error the previous file stays in
     /// use, until a retry succeeds.
     pub fn reopen(&self) -> io::Result<bool> {
-        self.shared.output.reopen().inspect_err(|_| self.shared.queue.wake())
+        let result = self.shared.output.reopen();
+        if result.is_err() {
+            // The thread does the retry, and must learn when it is due.
+            self.shared.queue.wake();
+        }
+        result
     }
 
-    /// Opens the file, for a caller that gives up if that fails.
+    /// Opens the file, without a retry if that fails. Returns false for a standard stream.
     pub(crate) fn open_once(&self) -> io::Result<bool> {
         self.shared.output.try_open()
     }
@@ -146,7 +157,7 @@ impl Drop for LogWriter {
     }
 }
 
-/// Lines of the process's own log that were lost so far.
+/// The number of lines of the process's own log that were lost so far.
 pub(crate) fn process_log_lost() -> u64 {
     PROCESS_LOG_LOST.load(Ordering::Relaxed)
 }
@@ -162,23 +173,27 @@ impl WriterState {
         })
     }
 
+    /// Counts lines that were lost because the queue was full.
     fn count_lost(&self, lines: u64) {
         if lines > 0 {
             self.losses.add(lines, None);
         }
     }
 
+    /// Moves the lines in the threads' staging buffers to the queue.
     fn flush_staged(&self) {
         self.count_lost(self.staging.flush(&self.queue));
     }
 
-    /// Writes what is queued, until the writer is dropped.
+    /// The thread's loop: writes what is queued, until the writer is dropped. It collects lines for up to `delay`.
     fn write_queued(&self, delay: Duration) {
         let mut was_busy = false;
         loop {
-            // Staged lines do not wake this thread.
+            // A busy log stages its lines, which does not wake this thread. So it must not wait for a first line.
             let deadline = if was_busy { Some(Instant::now()) } else { self.output.retry_due() };
             let Some(work) = self.queue.take(delay, deadline) else { return };
+
+            // Stage lines only while the log is busy. What was staged since the last round is queued for the next.
             let lines: usize = work.batches.iter().map(|batch| batch.ends.len()).sum();
             let is_busy = lines >= BUSY_LINES && !delay.is_zero();
             self.staging.set_enabled(is_busy);
@@ -201,20 +216,31 @@ impl WriterState {
         }
     }
 
-    /// Writes as many whole lines at a time as the output takes in one piece.
+    /// Writes a batch, as many whole lines at a time as the output takes in one piece. The lines that a failed write
+    /// leaves incomplete are counted as lost.
     fn write_batch(&self, batch: &Batch) {
-        let (mut start, mut rest) = (0, batch.ends.as_slice());
+        let mut start = 0;
+        let mut unwritten_ends = batch.ends.as_slice();
         loop {
-            let count = rest.partition_point(|end| end - start <= self.output.batch_bytes()).max(1);
-            let Some((ends @ [.., end], later)) = rest.split_at_checked(count) else { return };
-            match self.output.write(batch.bytes.get(start..*end).unwrap_or_default(), &self.closed) {
+            // A line that is too long for one piece is written alone.
+            let fitting_lines =
+                unwritten_ends.partition_point(|end| end - start <= self.output.batch_bytes());
+            let Some((piece_ends, later_ends)) = unwritten_ends.split_at_checked(fitting_lines.max(1)) else {
+                return;
+            };
+            let Some(&piece_end) = piece_ends.last() else { return };
+
+            let piece = batch.bytes.get(start..piece_end).unwrap_or_default();
+            match self.output.write(piece, &self.closed) {
                 Ok(()) => self.losses.note_success(),
                 Err(failure) => {
-                    let lost = ends.iter().filter(|end| **end - start > failure.written).count();
+                    let lost = piece_ends.iter().filter(|end| **end - start > failure.written).count();
                     self.losses.add(lost as u64, Some(&failure.error));
                 }
             }
-            (start, rest) = (*end, later);
+
+            start = piece_end;
+            unwritten_ends = later_ends;
         }
     }
 }

@@ -55,7 +55,7 @@ impl fmt::Display for Destination {
     }
 }
 
-/// A destination in use.
+/// A destination that is being written to, with its open file and the state of its failures.
 pub(super) struct Output {
     destination: Destination,
     /// The file, while it is open.
@@ -64,37 +64,37 @@ pub(super) struct Output {
     is_regular: AtomicBool,
     /// Whether a write failed in the middle of a line.
     is_mid_line: AtomicBool,
-    /// The output stalled after its writer was dropped: nothing more is written.
+    /// Set if the output stalled after its writer was dropped. Nothing more is written then.
     is_abandoned: AtomicBool,
+    /// Reports failures to open the file, and says when to try again.
     opening: Mutex<Retry>,
-    /// Only reports: the next line is the retry.
+    /// Only reports failures to write. The next line is the retry.
     writing: Mutex<Retry>,
 }
 
 /// A write that failed.
 pub(super) struct WriteError {
-    /// Bytes that were written before.
+    /// The number of bytes that were written before the failure.
     pub(super) written: usize,
     pub(super) error: io::Error,
 }
 
 impl Output {
     pub(super) fn new(destination: Destination) -> Output {
-        let (is_regular, is_mid_line, is_abandoned) = Default::default();
         let opening = Mutex::new(Retry::new(Operation::OpenLog, &destination));
         let writing = Mutex::new(Retry::new(Operation::WriteLog, &destination));
         Output {
             destination,
             file: ArcSwapOption::empty(),
-            is_regular,
-            is_mid_line,
-            is_abandoned,
+            is_regular: AtomicBool::new(false),
+            is_mid_line: AtomicBool::new(false),
+            is_abandoned: AtomicBool::new(false),
             opening,
             writing,
         }
     }
 
-    /// Like [`Output::try_open`], and a failure is to be retried.
+    /// Like [`Output::try_open`], but a failure is reported and schedules a retry.
     pub(super) fn reopen(&self) -> io::Result<bool> {
         let result = self.try_open();
         lock(&self.opening).record(&result);
@@ -106,29 +106,29 @@ impl Output {
         lock(&self.opening).due()
     }
 
-    /// Opens the file anew. Returns false if there is none. A FIFO without a reader is not an error: it is opened once
-    /// it has one.
+    /// Opens the file anew. Returns false if the destination is a standard stream. A FIFO without a reader is not an
+    /// error: it is opened once it has one.
     pub(super) fn try_open(&self) -> io::Result<bool> {
         let Destination::File(path) = &self.destination else { return Ok(false) };
         match self.open(path) {
+            Ok(_) => {}
             Err(error) if error.kind() == io::ErrorKind::BrokenPipe => self.file.store(None),
-            opened => drop(opened?),
+            Err(error) => return Err(error),
         }
         Ok(true)
     }
 
+    /// Opens the file at `path` for appending, and makes it the current one. Fails with `BrokenPipe` if it is a FIFO
+    /// without a reader.
     fn open(&self, path: &Path) -> io::Result<Arc<File>> {
         let flags = (OFlags::NONBLOCK | OFlags::NOCTTY).bits().cast_signed();
-        let file = OpenOptions::new().create(true).append(true).custom_flags(flags).open(path);
-        let file = Arc::new(file.map_err(|error| {
-            let is_fifo = || path.metadata().is_ok_and(|metadata| metadata.file_type().is_fifo());
-            match Errno::from_io_error(&error) {
-                Some(Errno::NXIO) if is_fifo() => {
-                    io::Error::new(io::ErrorKind::BrokenPipe, "the FIFO has no reader")
-                }
-                _ => error,
+        let file = match OpenOptions::new().create(true).append(true).custom_flags(flags).open(path) {
+            Ok(file) => Arc::new(file),
+            Err(error) if Errno::from_io_error(&error) == Some(Errno::NXIO) && is_fifo(path) => {
+                return Err(io::Error::new(io::ErrorKind::BrokenPipe, "the FIFO has no reader"));
             }
-        })?);
+            Err(error) => return Err(error),
+        };
         self.file.store(Some(Arc::clone(&file)));
         Ok(file)
     }
@@ -138,37 +138,50 @@ impl Output {
         if self.is_regular.load(Ordering::Relaxed) { usize::MAX } else { PIPE_BUF }
     }
 
-    /// Writes lines. Waits while the output has no room, until `closed` is set.
+    /// Writes whole lines. Waits while the output has no room, until `closed` is set. Once it has given up such a wait,
+    /// all later writes fail at once.
     pub(super) fn write(&self, lines: &[u8], closed: &AtomicBool) -> Result<(), WriteError> {
         if self.is_abandoned.load(Ordering::Relaxed) {
             return Err(WriteError { written: 0, error: Errno::TIMEDOUT.into() });
         }
-        self.write_locked(lines, closed).inspect_err(|failure| {
+
+        let result = self.write_to_destination(lines, closed);
+        if let Err(failure) = &result {
             let has_stalled = failure.error.kind() == io::ErrorKind::TimedOut;
             self.is_abandoned.store(has_stalled && closed.load(Ordering::Relaxed), Ordering::Relaxed);
-        })
+        }
+        result
     }
 
-    fn write_locked(&self, lines: &[u8], closed: &AtomicBool) -> Result<(), WriteError> {
-        // The locks keep the lines of several writers apart.
+    /// Writes lines to the standard stream or the file. The file is opened first if it is not open.
+    fn write_to_destination(&self, lines: &[u8], closed: &AtomicBool) -> Result<(), WriteError> {
+        // The locks of the standard streams keep the lines of several writers apart.
         let path = match &self.destination {
             Destination::Stdout => return self.write_to(io::stdout().lock().as_fd(), lines, closed),
             Destination::Stderr => return self.write_to(io::stderr().lock().as_fd(), lines, closed),
             Destination::File(path) => path,
         };
-        let file =
-            self.file.load_full().map_or_else(|| record(&self.opening, self.open(path), |error| error), Ok);
-        let file = file.map_err(|error| WriteError { written: 0, error })?;
-        let written = self.write_to(file.as_fd(), lines, closed);
-        record(&self.writing, written, |failure| &failure.error).inspect_err(|failure| {
-            if failure.error.kind() == io::ErrorKind::BrokenPipe {
-                // The next reader may recreate the FIFO, and has not seen the partial line.
-                self.file.store(None);
-                self.is_mid_line.store(false, Ordering::Relaxed);
-            }
-        })
+
+        let file = if let Some(file) = self.file.load_full() {
+            file
+        } else {
+            let opened = self.open(path);
+            record_attempt(&self.opening, opened.as_ref().err());
+            opened.map_err(|error| WriteError { written: 0, error })?
+        };
+
+        let result = self.write_to(file.as_fd(), lines, closed);
+        let error = result.as_ref().err().map(|failure| &failure.error);
+        record_attempt(&self.writing, error);
+        if error.is_some_and(|error| error.kind() == io::ErrorKind::BrokenPipe) {
+            // The FIFO's reader has gone. The next one may recreate the FIFO, and has not seen the partial line.
+            self.file.store(None);
+            self.is_mid_line.store(false, Ordering::Relaxed);
+        }
+        result
     }
 
+    /// Writes lines to a descriptor. A line that the previous write left incomplete is ended first.
     fn write_to(&self, fd: BorrowedFd<'_>, lines: &[u8], closed: &AtomicBool) -> Result<(), WriteError> {
         let is_regular =
             rustix::fs::fstat(fd).is_ok_and(|stat| FileType::from_raw_mode(stat.st_mode).is_file());
@@ -176,28 +189,39 @@ impl Output {
         if self.is_mid_line.load(Ordering::Relaxed) {
             write_all(fd, b"\n", is_regular, closed)?;
         }
+
         let result = write_all(fd, lines, is_regular, closed);
-        let written = result.as_ref().err().and_then(|failure| lines.get(..failure.written));
-        let is_mid_line = written.and_then(<[u8]>::last).is_some_and(|last| *last != b'\n');
+        let is_mid_line = match &result {
+            Ok(()) => false,
+            Err(failure) => {
+                let written = lines.get(..failure.written).unwrap_or_default();
+                written.last().is_some_and(|last| *last != b'\n')
+            }
+        };
         self.is_mid_line.store(is_mid_line, Ordering::Relaxed);
         result
     }
+}
+
+fn is_fifo(path: &Path) -> bool {
+    path.metadata().is_ok_and(|metadata| metadata.file_type().is_fifo())
 }
 
 fn lock(retry: &Mutex<Retry>) -> MutexGuard<'_, Retry> {
     retry.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
-/// Records an attempt and returns its result. A reader that is absent or has stalled is no failure of ours.
-fn record<T, E>(retry: &Mutex<Retry>, result: Result<T, E>, cause: fn(&E) -> &io::Error) -> Result<T, E> {
-    match result.as_ref().map_err(cause) {
-        Ok(_) => lock(retry).succeeded(),
-        Err(error) if matches!(error.kind(), io::ErrorKind::BrokenPipe | io::ErrorKind::TimedOut) => {}
-        Err(error) => lock(retry).failed_with(error),
+/// Records an attempt that failed with `error`, or succeeded if there is none. A reader that is absent or has stalled is
+/// no failure of ours, so such an attempt is not recorded.
+fn record_attempt(retry: &Mutex<Retry>, error: Option<&io::Error>) {
+    match error {
+        None => lock(retry).succeeded(),
+        Some(error) if matches!(error.kind(), io::ErrorKind::BrokenPipe | io::ErrorKind::TimedOut) => {}
+        Some(error) => lock(retry).failed_with(error),
     }
-    result
 }
 
+/// Writes all bytes. Unless `fd` is a regular file, it waits for room before each write, until `closed` is set.
 fn write_all(
     fd: BorrowedFd<'_>,
     bytes: &[u8],
@@ -218,8 +242,10 @@ fn write_all(
     Ok(())
 }
 
-/// The standard streams are shared with other processes and so cannot be made non-blocking. A pipe that is ready takes
-/// `PIPE_BUF` bytes without blocking.
+/// Waits until `fd` has room, and writes at most `PIPE_BUF` bytes, which a pipe that is ready takes without blocking.
+/// Fails with `TIMEDOUT` if `closed` is set while there is no room.
+///
+/// The standard streams are shared with other processes and so cannot be made non-blocking.
 fn write_when_ready(fd: BorrowedFd<'_>, bytes: &[u8], closed: &AtomicBool) -> Result<usize, Errno> {
     while poll(&mut [PollFd::new(&fd, PollFlags::OUT)], Some(&STALL_POLL_INTERVAL))? == 0 {
         if closed.load(Ordering::Relaxed) {

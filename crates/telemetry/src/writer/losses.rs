@@ -10,10 +10,11 @@ use super::Destination;
 /// The minimum interval between two reports about one log.
 const REPORT_INTERVAL: Duration = Duration::from_secs(10);
 
-/// The losses of one log.
+/// Counts the lines that one log has lost, and reports them in the process's log at a limited rate.
 pub(super) struct Losses {
     path: String,
-    /// The reports go to this log itself, so they have to wait until it can be written again.
+    /// Whether this is the process's log. The reports then go to this log itself, so they have to wait until it can be
+    /// written again.
     is_process_log: bool,
     /// The counter behind the metric. Several logs may share it.
     total: Arc<AtomicU64>,
@@ -33,15 +34,19 @@ struct State {
 
 impl Losses {
     pub(super) fn for_access_log(destination: &Destination, total: &Arc<AtomicU64>) -> Losses {
-        let (path, total) = (destination.to_string(), Arc::clone(total));
-        Losses { path, is_process_log: false, total, state: Mutex::default() }
+        Losses {
+            path: destination.to_string(),
+            is_process_log: false,
+            total: Arc::clone(total),
+            state: Mutex::default(),
+        }
     }
 
     pub(super) fn for_process_log(destination: &Destination, total: &Arc<AtomicU64>) -> Losses {
         Losses { is_process_log: true, ..Losses::for_access_log(destination, total) }
     }
 
-    /// The lock is never held during I/O.
+    /// Locks the state. The lock is never held during I/O.
     fn state(&self) -> MutexGuard<'_, State> {
         self.state.lock().unwrap_or_else(PoisonError::into_inner)
     }
@@ -52,12 +57,15 @@ impl Losses {
         let mut state = self.state();
         state.unreported += lines;
         state.cause = error.map(ToString::to_string);
-        state.is_failing |= error.is_some();
+        if error.is_some() {
+            state.is_failing = true;
+        }
         if !self.is_process_log {
             self.report(state);
         }
     }
 
+    /// Records that a write has succeeded.
     pub(super) fn note_success(&self) {
         self.state().is_failing = false;
     }
@@ -70,17 +78,24 @@ impl Losses {
         }
     }
 
+    /// Logs a warning about the unreported losses, unless there are none or the last report is too recent.
     fn report(&self, mut state: MutexGuard<'_, State>) {
         if state.unreported == 0 || state.reported_at.is_some_and(|at| at.elapsed() < REPORT_INTERVAL) {
             return;
         }
         state.reported_at = Some(Instant::now());
-        let (lost, cause) = (std::mem::take(&mut state.unreported), state.cause.take());
-        drop(state); // the report may be lost itself, and counted here
-        let (path, cause) = (&self.path, cause.as_deref().unwrap_or("the queue is full"));
-        match self.is_process_log {
-            true => tracing::warn!(%path, lost, cause, "log lines were lost"),
-            false => tracing::warn!(%path, lost, cause, "access log lines were lost"),
+        let lost = std::mem::take(&mut state.unreported);
+        let error = state.cause.take();
+
+        // Unlock before logging: the report may itself be lost, and would then be counted here.
+        drop(state);
+
+        let path = &self.path;
+        let cause = error.as_deref().unwrap_or("the queue is full");
+        if self.is_process_log {
+            tracing::warn!(%path, lost, cause, "log lines were lost");
+        } else {
+            tracing::warn!(%path, lost, cause, "access log lines were lost");
         }
     }
 }

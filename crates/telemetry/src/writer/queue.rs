@@ -7,7 +7,7 @@ use std::sync::mpsc::{Sender, channel};
 use std::sync::{Condvar, Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
 
-/// The size of a batch in bytes, unless it is one longer line.
+/// The maximum size of a batch in bytes, unless it is one longer line.
 const BATCH_BYTES: usize = 128 * 1024;
 /// The number of empty batches that are kept for reuse.
 const SPARE_BATCHES: usize = 2;
@@ -27,6 +27,7 @@ impl Batch {
     }
 
     fn lines(&self) -> impl Iterator<Item = &[u8]> {
+        // Each line starts where the previous one ends.
         let starts = std::iter::once(&0).chain(&self.ends);
         starts.zip(&self.ends).filter_map(|(start, end)| self.bytes.get(*start..*end))
     }
@@ -40,36 +41,43 @@ impl Batch {
 /// What the writing thread has to do next.
 pub(super) struct QueuedWork {
     pub(super) batches: Vec<Batch>,
-    /// To be acknowledged when the batches are written or dropped.
+    /// The requests for a flush, to be acknowledged once the batches are written or dropped.
     pub(super) flushes: Vec<Sender<()>>,
 }
 
+/// A queue of lines with a limit on their memory. Any thread may add lines, and one thread takes them.
 pub(super) struct LineQueue {
     state: Mutex<QueueState>,
     changed: Condvar,
-    /// In bytes.
+    /// The limit on the memory of the queued lines, in bytes.
     capacity: usize,
 }
 
 #[derive(Default)]
 struct QueueState {
+    /// The batches that take no more lines, oldest first.
     full: Vec<Batch>,
+    /// The batch that new lines are added to.
     filling: Batch,
+    /// Empty batches, kept to reuse their memory.
     spare: Vec<Batch>,
+    /// The requests for a flush that the writing thread has yet to take.
     flushes: Vec<Sender<()>>,
     /// The memory of the lines that are queued or being written, in bytes.
     cost: usize,
-    /// The writing thread waits for a first line.
+    /// Whether the writing thread waits for a first line.
     is_idle: bool,
     is_closed: bool,
 }
 
 impl QueueState {
-    /// Whether waiting for more lines would gain nothing, or keep somebody waiting.
+    /// Whether the writing thread should take the lines now, because waiting for more would gain nothing or keep
+    /// somebody waiting.
     fn is_urgent(&self, capacity: usize) -> bool {
         !self.full.is_empty() || !self.flushes.is_empty() || self.is_closed || self.cost > capacity / 2
     }
 
+    /// Moves the batch that is being filled to the full ones, unless it is empty.
     fn finish_batch(&mut self) {
         if !self.filling.ends.is_empty() {
             let next = self.spare.pop().unwrap_or_default();
@@ -87,7 +95,7 @@ impl LineQueue {
         self.state.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Returns false if the line does not fit. An empty queue accepts a line of any length.
+    /// Queues a line. Returns false if the line does not fit. An empty queue accepts a line of any length.
     pub(super) fn push(&self, line: &[u8]) -> bool {
         self.push_all(std::iter::once(line)) == 0
     }
@@ -102,11 +110,13 @@ impl LineQueue {
         lost
     }
 
+    /// Queues the lines that fit, and wakes the writing thread if it should act. Returns the number of the other lines.
     fn push_all<'l>(&self, lines: impl Iterator<Item = &'l [u8]>) -> u64 {
         let mut state = self.lock();
         let was_urgent = state.is_urgent(self.capacity);
         let mut lost = 0;
         for line in lines {
+            // A line also takes an entry in its batch's `ends`.
             let cost = line.len() + size_of::<usize>();
             if state.cost > 0 && state.cost.saturating_add(cost) > self.capacity {
                 lost += 1;
@@ -118,9 +128,11 @@ impl LineQueue {
             state.filling.push(line);
             state.cost += cost;
         }
-        let wakes = std::mem::take(&mut state.is_idle) || (!was_urgent && state.is_urgent(self.capacity));
+
+        let was_idle = std::mem::take(&mut state.is_idle);
+        let must_wake = was_idle || (!was_urgent && state.is_urgent(self.capacity));
         drop(state);
-        if wakes {
+        if must_wake {
             self.changed.notify_one();
         }
         lost
@@ -134,6 +146,7 @@ impl LineQueue {
 
     /// Makes [`LineQueue::take`] return, so that its caller can choose another deadline.
     pub(super) fn wake(&self) {
+        // A flush whose acknowledgement nobody waits for.
         let (done, _) = channel();
         self.request_flush(done);
     }
@@ -144,37 +157,54 @@ impl LineQueue {
         self.changed.notify_one();
     }
 
-    /// Collects lines for up to `delay`, or if none came, waits for the first or for the `deadline`. `None` once the
-    /// queue is closed and empty.
+    /// Takes the queued lines and requests for a flush. `None` once the queue is closed and empty.
+    ///
+    /// It first collects lines for up to `delay`. If none came, it waits for the first line or for the `deadline`. Both
+    /// waits end early when the queue is urgent.
     pub(super) fn take(&self, delay: Duration, deadline: Option<Instant>) -> Option<QueuedWork> {
-        let can_wait = |state: &mut QueueState| !state.is_urgent(self.capacity);
-        let collected = self.changed.wait_timeout_while(self.lock(), delay, can_wait);
+        let collected =
+            self.changed.wait_timeout_while(self.lock(), delay, |state| !state.is_urgent(self.capacity));
         let (state, _) = collected.unwrap_or_else(PoisonError::into_inner);
-        let is_idle = |state: &mut QueueState| {
-            state.is_idle = state.filling.ends.is_empty() && can_wait(state);
-            state.is_idle
-        };
-        let mut state = match deadline {
-            Some(deadline) => {
-                let timeout = deadline.saturating_duration_since(Instant::now());
-                self.changed
-                    .wait_timeout_while(state, timeout, is_idle)
-                    .unwrap_or_else(PoisonError::into_inner)
-                    .0
-            }
-            None => self.changed.wait_while(state, is_idle).unwrap_or_else(PoisonError::into_inner),
-        };
+        let mut state = self.wait_for_first_line(state, deadline);
+
         state.finish_batch();
-        let (batches, flushes) = (std::mem::take(&mut state.full), std::mem::take(&mut state.flushes));
-        (!batches.is_empty() || !flushes.is_empty() || !state.is_closed)
-            .then_some(QueuedWork { batches, flushes })
+        let batches = std::mem::take(&mut state.full);
+        let flushes = std::mem::take(&mut state.flushes);
+        if state.is_closed && batches.is_empty() && flushes.is_empty() {
+            return None;
+        }
+        Some(QueuedWork { batches, flushes })
     }
 
-    /// Frees the capacity that a batch took.
+    /// Waits until the queue has a line or is urgent, but not past the `deadline`.
+    fn wait_for_first_line<'q>(
+        &'q self,
+        state: MutexGuard<'q, QueueState>,
+        deadline: Option<Instant>,
+    ) -> MutexGuard<'q, QueueState> {
+        // Each check also updates `is_idle`, which tells `push_all` to wake this thread.
+        let keep_waiting = |state: &mut QueueState| {
+            state.is_idle = state.filling.ends.is_empty() && !state.is_urgent(self.capacity);
+            state.is_idle
+        };
+        let Some(deadline) = deadline else {
+            return self.changed.wait_while(state, keep_waiting).unwrap_or_else(PoisonError::into_inner);
+        };
+
+        let timeout = deadline.saturating_duration_since(Instant::now());
+        let waited = self.changed.wait_timeout_while(state, timeout, keep_waiting);
+        let (state, _) = waited.unwrap_or_else(PoisonError::into_inner);
+        state
+    }
+
+    /// Frees the capacity that a written batch took, and keeps the batch for reuse if spare ones are lacking.
     pub(super) fn release(&self, mut batch: Batch) {
         let cost = batch.bytes.len() + size_of_val(batch.ends.as_slice());
         batch.clear();
+
+        // One very long line must not keep its memory in use.
         batch.bytes.shrink_to(2 * BATCH_BYTES);
+
         let mut state = self.lock();
         state.cost -= cost;
         if state.spare.len() < SPARE_BATCHES {

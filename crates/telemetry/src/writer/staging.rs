@@ -1,4 +1,5 @@
-//! A buffer for each thread in front of the queue, so that the workers of a busy proxy do not take one lock for each line.
+//! Staging: a buffer for each thread in front of the queue, so that the workers of a busy proxy do not all take the
+//! queue's lock for each line.
 //!
 //! A log that is not busy passes its lines on at once, and so keeps those of different threads in order.
 
@@ -7,24 +8,26 @@ use std::sync::{Mutex, PoisonError};
 
 use super::queue::{Batch, LineQueue};
 
-/// Further threads share the buffers.
+/// The number of buffers. If there are more threads, they share the buffers.
 const BUFFERS: usize = 64;
 
-/// A buffer is passed on when it has this many bytes.
+/// A buffer's lines are passed on to the queue when the next line would take it beyond this many bytes.
 const BUFFER_BYTES: usize = 8 << 10;
 
+/// The number of threads that have been given a buffer.
 static THREADS: AtomicUsize = AtomicUsize::new(0);
 
 thread_local! {
+    /// The index of this thread's buffer.
     static OWN_BUFFER: usize = THREADS.fetch_add(1, Ordering::Relaxed) % BUFFERS;
 }
 
-/// Aligned, so that no two share a cache line.
+/// One thread's staged lines. It is aligned, so that no two buffers share a cache line.
 #[derive(Default)]
 #[repr(align(128))]
 struct Buffer(Mutex<Batch>);
 
-/// Its methods return the number of lines that found the queue full.
+/// The staging buffers of one log.
 pub(super) struct Staging {
     buffers: Box<[Buffer]>,
     is_enabled: AtomicBool,
@@ -38,28 +41,36 @@ impl Staging {
         }
     }
 
-    /// While this is set, and once afterwards, somebody must call [`Staging::flush`].
+    /// Turns staging on or off. While it is on, and once after it is turned off, the caller must call
+    /// [`Staging::flush`], or lines stay in the buffers.
     pub(super) fn set_enabled(&self, is_enabled: bool) {
         self.is_enabled.store(is_enabled, Ordering::Relaxed);
     }
 
-    /// Adds a line to the calling thread's buffer, or to the queue.
+    /// Adds a line to the calling thread's buffer. If staging is off or the buffer is full, the buffer's lines and then
+    /// this one go to the queue. Returns the number of lines that found the queue full.
     pub(super) fn push(&self, line: &[u8], queue: &LineQueue) -> u64 {
         let Some(buffer) = self.buffers.get(OWN_BUFFER.with(|index| *index)) else { return 1 };
-        // Locked before the flag is read, so that no line is left behind after the last flush.
+        // The buffer is locked before the flag is read, so that no line is left behind after the last flush.
         let mut batch = buffer.0.lock().unwrap_or_else(PoisonError::into_inner);
         if self.is_enabled.load(Ordering::Relaxed) && batch.bytes.len() + line.len() <= BUFFER_BYTES {
             batch.push(line);
             return 0;
         }
-        queue.append(&mut batch) + u64::from(!queue.push(line))
+
+        let lost_staged = queue.append(&mut batch);
+        let is_queued = queue.push(line);
+        lost_staged + u64::from(!is_queued)
     }
 
-    /// Moves the lines of all threads to the queue.
+    /// Moves the lines of all threads to the queue. Returns the number of lines that found the queue full.
     pub(super) fn flush(&self, queue: &LineQueue) -> u64 {
-        let batches =
-            self.buffers.iter().map(|buffer| buffer.0.lock().unwrap_or_else(PoisonError::into_inner));
-        batches.map(|mut batch| queue.append(&mut batch)).sum()
+        let mut lost = 0;
+        for buffer in &self.buffers {
+            let mut batch = buffer.0.lock().unwrap_or_else(PoisonError::into_inner);
+            lost += queue.append(&mut batch);
+        }
+        lost
     }
 }
 

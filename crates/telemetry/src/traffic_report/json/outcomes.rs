@@ -1,4 +1,4 @@
-//! The JSON form of what an [`OutcomeReport`] has beside its traffic.
+//! The JSON form of the fields that an [`OutcomeReport`] has in addition to its traffic.
 
 use std::collections::BTreeMap;
 
@@ -7,10 +7,11 @@ use serde::{Deserialize, Serialize};
 use super::OriginJson;
 use crate::{EndpointFault, OutcomeKey, OutcomeReport, SeriesKey, Stage, TrafficReport, Unobserved};
 
-/// What a native proxy may be unable to show, by its name in JSON.
+/// The things that a native proxy may be unable to observe, each with its name in JSON.
 const UNOBSERVED: [(&str, Unobserved); 2] =
     [("furtherSources", Unobserved::FurtherSources), ("quicHandshakes", Unobserved::QuicHandshakes)];
 
+/// An `OutcomeReport` without its traffic. Its maps are lists here, because their keys are not strings.
 #[derive(Default, Serialize, Deserialize)]
 #[serde(default)]
 pub(super) struct OutcomesJson {
@@ -24,6 +25,7 @@ pub(super) struct OutcomesJson {
     unobserved: Vec<String>,
 }
 
+/// The counts by reason for one `OutcomeKey`, together with the fields of that key.
 #[derive(Serialize, Deserialize)]
 struct CountsJson {
     stage: Stage,
@@ -35,6 +37,7 @@ struct CountsJson {
     reasons: BTreeMap<String, u64>,
 }
 
+/// The JSON form of a `SeriesKey`.
 #[derive(Serialize, Deserialize)]
 struct KeyJson {
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -43,6 +46,7 @@ struct KeyJson {
     route: Option<OriginJson>,
     #[serde(skip_serializing_if = "Option::is_none")]
     backend: Option<OriginJson>,
+    /// The backend's port.
     #[serde(skip_serializing_if = "Option::is_none")]
     port: Option<u16>,
 }
@@ -88,12 +92,13 @@ impl From<&OutcomeReport> for OutcomesJson {
 }
 
 impl OutcomesJson {
+    /// Builds the report from these outcomes and its `traffic`. Unknown names in `unobserved` are ignored.
     pub(super) fn into_report(self, traffic: TrafficReport) -> OutcomeReport {
         let counts = self.counts.into_iter().map(|CountsJson { stage, series, port, host, reasons }| {
             (OutcomeKey { stage, series: series.into(), port, host }, reasons)
         });
         let unobserved =
-            UNOBSERVED.into_iter().filter(|(name, _)| self.unobserved.iter().any(|own| own == name));
+            UNOBSERVED.into_iter().filter(|(name, _)| self.unobserved.iter().any(|listed| listed == name));
         OutcomeReport {
             unobserved: unobserved.map(|(_, kind)| kind).collect(),
             counts: counts.collect(),
