@@ -22,7 +22,7 @@ pub(crate) fn reference(certificate: &Certificate) -> SdsSecretConfig {
     reference_by_name(&names::certificate(certificate.origin()))
 }
 
-/// The resource of a certificate.
+/// The Secret of a certificate, with its private key and its OCSP staple.
 pub(crate) fn resource(certificate: &Certificate) -> Arc<Resource> {
     let key = certificate.certified_key();
     let chain = key.cert.iter().map(|der| pem("CERTIFICATE", der)).collect::<String>();
@@ -32,12 +32,14 @@ pub(crate) fn resource(certificate: &Certificate) -> Arc<Resource> {
         PrivateKeyDer::Sec1(_) => "EC PRIVATE KEY",
         _ => "PRIVATE KEY",
     };
+
     let tls_certificate = TlsCertificate {
         certificate_chain: Some(text(chain)),
         private_key: Some(text(pem(label, private.secret_der()))),
         ocsp_staple: key.ocsp.clone().map(bytes),
         ..TlsCertificate::default()
     };
+
     let name = names::certificate(certificate.origin());
     let secret =
         Secret { name: name.to_string(), r#type: Some(secret::Type::TlsCertificate(tls_certificate)) };
@@ -65,7 +67,9 @@ pub(crate) fn generic(name: Arc<str>, value: &Credential, origin: &Origin) -> Ar
 /// The Secret for client validation. It is named after its content, so that a change of CAs changes the filter
 /// chains and drains their connections.
 pub(crate) fn validation(context: CertificateValidationContext) -> Arc<Resource> {
-    let name = names::client_validation(&encode("".into(), &context, Vec::new()).version);
+    // A resource's version is the digest of its content.
+    let digest = encode("".into(), &context, Vec::new()).version;
+    let name = names::client_validation(&digest);
     let secret = Secret { name: name.to_string(), r#type: Some(secret::Type::ValidationContext(context)) };
     Arc::new(encode(name, &secret, Vec::new()))
 }

@@ -32,34 +32,37 @@ pub(crate) fn downstream(
     alpn: Vec<String>,
     upstreams: &UpstreamRecorder<'_>,
 ) -> DownstreamTlsContext {
-    let validated = server.clients.as_ref();
+    let clients = server.clients.as_ref();
+    let validation = clients.map(|clients| {
+        let name = upstreams.validation_secret(clients, || secrets::validation(client_validation(clients)));
+        ValidationContextType::ValidationContextSdsSecretConfig(SdsSecretConfig {
+            name,
+            sds_config: Some(ads_config_source()),
+        })
+    });
     let common = CommonTlsContext {
         tls_params: Some(parameters(&server.options)),
         tls_certificate_sds_secret_configs: server
             .certificates
             .iter()
-            .map(|one| secrets::reference(one))
+            .map(|certificate| secrets::reference(certificate))
             .collect(),
         alpn_protocols: alpn,
-        validation_context_type: validated.map(|clients| {
-            let name =
-                upstreams.validation_secret(clients, || secrets::validation(client_validation(clients)));
-            ValidationContextType::ValidationContextSdsSecretConfig(SdsSecretConfig {
-                name,
-                sds_config: Some(ads_config_source()),
-            })
-        }),
+        validation_context_type: validation,
         ..CommonTlsContext::default()
     };
+
+    // Envoy allows both kinds of resumption by default.
+    let disables_stateful = resumption.is_some_and(|allowed| !allowed.stateful);
+    let disables_stateless = resumption.is_some_and(|allowed| !allowed.stateless);
     DownstreamTlsContext {
         common_tls_context: Some(common),
-        require_client_certificate: validated.map(|clients| {
+        require_client_certificate: clients.map(|clients| {
             boolean(matches!(clients.mode, ClientMode::AllowValidOnly | ClientMode::RequireAny))
         }),
-        disable_stateful_session_resumption: resumption.is_some_and(|allowed| !allowed.stateful),
-        session_ticket_keys_type: resumption
-            .filter(|allowed| !allowed.stateless)
-            .map(|_| SessionTicketKeysType::DisableStatelessSessionResumption(true)),
+        disable_stateful_session_resumption: disables_stateful,
+        session_ticket_keys_type: disables_stateless
+            .then_some(SessionTicketKeysType::DisableStatelessSessionResumption(true)),
         ..DownstreamTlsContext::default()
     }
 }
@@ -69,23 +72,28 @@ pub(crate) fn accepts_untrusted(mode: ClientMode) -> bool {
     matches!(mode, ClientMode::AllowInsecureFallback | ClientMode::RequireAny)
 }
 
+/// How Envoy validates the certificates of clients.
 fn client_validation(clients: &ClientValidation) -> CertificateValidationContext {
-    let verification = match accepts_untrusted(clients.mode) {
-        true => TrustChainVerification::AcceptUntrusted,
-        false => TrustChainVerification::VerifyTrustChain,
+    let verification = if accepts_untrusted(clients.mode) {
+        TrustChainVerification::AcceptUntrusted
+    } else {
+        TrustChainVerification::VerifyTrustChain
     };
-    let context = match clients.authorities.all().next() {
-        Some(_) => CertificateValidationContext {
+
+    let has_authorities = clients.authorities.all().next().is_some();
+    let context = if has_authorities {
+        CertificateValidationContext {
             trusted_ca: Some(text(ca_bundle_pem(&clients.authorities))),
             ..certificate_checks(&clients.checks)
-        },
-        None => trusting_nobody(),
+        }
+    } else {
+        trusting_nobody()
     };
     CertificateValidationContext { trust_chain_verification: verification.into(), ..context }
 }
 
-/// Without a CA, Envoy would neither require nor verify a certificate. So it gets one that has signed nothing and is not
-/// named to clients, and a hash that no certificate has.
+/// A validation that no certificate passes. Without a CA, Envoy would neither require nor verify a certificate. So it gets one that
+/// has signed nothing and is not named to clients, and a hash that no certificate has.
 fn trusting_nobody() -> CertificateValidationContext {
     CertificateValidationContext {
         trusted_ca: Some(text(include_str!("tls/placeholder_ca.pem").to_owned())),
@@ -95,6 +103,7 @@ fn trusting_nobody() -> CertificateValidationContext {
     }
 }
 
+/// What a client's certificate must satisfy besides being signed by a trusted CA.
 fn certificate_checks(checks: &CertificateChecks) -> CertificateValidationContext {
     CertificateValidationContext {
         match_typed_subject_alt_names: checks.subject_alt_names.iter().map(client_name).collect(),
@@ -107,6 +116,7 @@ fn certificate_checks(checks: &CertificateChecks) -> CertificateValidationContex
     }
 }
 
+/// The matcher for a subject alternative name that a client's certificate may have.
 fn client_name(name: &SanMatch) -> SubjectAltNameMatcher {
     let (kind, oid) = match &name.kind {
         SanKind::Dns => (SanType::Dns, ""),
@@ -134,26 +144,30 @@ pub(crate) fn upstream(
         UpstreamName::Given(name) => name.as_str(),
         UpstreamName::OfEndpoints(_) | UpstreamName::OfRequest => "",
     };
-    // The cluster's HTTP options then set the SNI and the expected name.
+    // With a name for each request, the cluster's HTTP options set the SNI and the expected name.
     let is_per_request = tls.server_name == UpstreamName::OfRequest;
-    let expected = match tls.names.is_empty() && !is_per_request {
-        true => vec![subject(SanType::Dns, exact(sni))],
-        false => tls.names.iter().map(subject_name).collect(),
+    let expected_names = if tls.names.is_empty() && !is_per_request {
+        vec![subject(SanType::Dns, exact(sni))]
+    } else {
+        tls.names.iter().map(subject_name).collect()
     };
-    let mut validation =
-        CertificateValidationContext { match_typed_subject_alt_names: expected, ..Default::default() };
-    match &tls.trust {
+
+    let trusted_ca = match &tls.trust {
         // Envoy rejects `system_root_certs`, so it needs the path.
-        Trust::System => validation.trusted_ca = Some(file(system_ca_bundle)),
-        Trust::Given(set) => validation.trusted_ca = Some(text(ca_bundle_pem(set))),
-        Trust::Unchecked => {}
-    }
-    let checked = (tls.trust != Trust::Unchecked).then_some(validation);
+        Trust::System => Some(file(system_ca_bundle)),
+        Trust::Given(set) => Some(text(ca_bundle_pem(set))),
+        Trust::Unchecked => None,
+    };
+    let validation = trusted_ca.map(|trusted_ca| CertificateValidationContext {
+        trusted_ca: Some(trusted_ca),
+        match_typed_subject_alt_names: expected_names,
+        ..Default::default()
+    });
     let common = CommonTlsContext {
         tls_params: Some(parameters(&tls.options)),
         tls_certificate_sds_secret_configs: client_certificate.map(secrets::reference).into_iter().collect(),
         alpn_protocols: tls.alpn.as_deref().map_or(default_alpn, names),
-        validation_context_type: checked.map(ValidationContextType::ValidationContext),
+        validation_context_type: validation.map(ValidationContextType::ValidationContext),
         ..CommonTlsContext::default()
     };
     UpstreamTlsContext {
@@ -165,6 +179,7 @@ pub(crate) fn upstream(
     }
 }
 
+/// The matcher for a subject alternative name that a backend's certificate may have.
 fn subject_name(name: &SubjectName) -> SubjectAltNameMatcher {
     match name {
         SubjectName::Uri(uri) => subject(SanType::Uri, exact(uri)),

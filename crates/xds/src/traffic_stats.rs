@@ -23,7 +23,7 @@ pub const PREFIX: &str = "portcullis";
 pub const REQUESTS: &str = "rq_total";
 /// The counter of the requests for an IP address that got 404, by [`ROUTE_TAG`].
 pub const BARE_ADDRESS_REQUESTS: &str = "rq_bare_address";
-/// The histogram of their durations in milliseconds, by [`ROUTE_TAG`] and [`CLUSTER_TAG`].
+/// The histogram of the requests' durations in milliseconds, by [`ROUTE_TAG`] and [`CLUSTER_TAG`].
 pub const DURATIONS: &str = "rq_time";
 
 /// The name of Envoy's route: `KIND/NAMESPACE/NAME/RULE/MATCH`. Empty if no rule matched.
@@ -49,13 +49,14 @@ pub(crate) fn loggers(listeners: &[&Arc<Listener>], is_for_bare_address: AccessL
         return Vec::new();
     }
     let mut loggers = vec![logger(requests(), vec![durations()])];
+
     // Only a client that knows the name reaches a TLS listener with a hostname.
-    if listeners
+    let is_reachable_by_address = listeners
         .iter()
-        .any(|listener| listener.protocol.tls().is_none() || listener.hostname == HostPattern::Any)
-    {
-        let of_bare_addresses = logger(counter(BARE_ADDRESS_REQUESTS, vec![route_tag()]), Vec::new());
-        loggers.push(AccessLog { filter: Some(is_for_bare_address), ..of_bare_addresses });
+        .any(|listener| listener.protocol.tls().is_none() || listener.hostname == HostPattern::Any);
+    if is_reachable_by_address {
+        let bare_address_logger = logger(counter(BARE_ADDRESS_REQUESTS, vec![route_tag()]), Vec::new());
+        loggers.push(AccessLog { filter: Some(is_for_bare_address), ..bare_address_logger });
     }
     loggers
 }
@@ -70,7 +71,8 @@ fn logger(counter: Counter, histograms: Vec<Histogram>) -> AccessLog {
     }
 }
 
-/// All listeners share it, so that the limits hold for the process, and counts outlive a listener's update.
+/// The scope of the statistics. All listeners share it, so that the limits hold for the process, and counts outlive a listener's
+/// update.
 fn scope() -> Scope {
     Scope {
         prefix: PREFIX.to_owned(),
@@ -81,7 +83,8 @@ fn scope() -> Scope {
     }
 }
 
-/// The response's details would be more exact than its flags, but clients can vary them without bound.
+/// The counter of finished requests. It is tagged with the response's flags: its details would be more exact, but clients can vary
+/// them without bound.
 fn requests() -> Counter {
     let mut tags = route_tags();
     tags.extend([

@@ -27,7 +27,7 @@ use cached::{CachedResource, ResourceInput};
 pub struct Translator {
     settings: Settings,
     process: ProcessLimits,
-    /// Without patches.
+    /// The resources of the last update, without patches.
     snapshot: Snapshot,
     previous: Cache,
     patcher: Patcher,
@@ -38,17 +38,21 @@ pub struct Translator {
 struct Cache {
     listeners: BTreeMap<BindAddress, CachedResource>,
     tables: BTreeMap<Arc<str>, CachedResource>,
-    secrets: BTreeMap<Origin, (Arc<Certificate>, Arc<Resource>)>,
+    secrets: CachedCertificates,
     clusters: Vec<CachedCluster>,
 }
 
+/// Each certificate in use with its Secret, by the object that it comes from.
+type CachedCertificates = BTreeMap<Origin, (Arc<Certificate>, Arc<Resource>)>;
+
+/// An encoded cluster and its endpoints, with the inputs that they were built from.
 #[derive(Debug)]
 struct CachedCluster {
     used: UsedCluster,
     limits: ClusterLimits,
     endpoints: Option<Arc<Endpoints>>,
     resource: Arc<Resource>,
-    /// Its EDS resource, unless its endpoints are inline.
+    /// The cluster's EDS resource. `None` if its endpoints are inline, or it has none.
     assignment: Option<Arc<Resource>>,
 }
 
@@ -65,54 +69,52 @@ impl Translator {
         }
     }
 
-    /// For a process with these limits.
+    /// Makes the translator fit its clusters to an Envoy process with these limits.
     #[must_use]
     pub fn within(self, process: ProcessLimits) -> Translator {
         Translator { process, ..self }
     }
 
-    /// The resources of a model.
+    /// Translates a model, and returns its resources with the patches applied.
     pub fn update(&mut self, model: &Arc<Model>) -> &Snapshot {
         let old_cache = std::mem::take(&mut self.previous);
         let backends = Backends::new(model);
+
+        // Listeners and route tables come first, because they determine which clusters and certificates are needed.
         let (listeners, tables) = self.listeners_and_tables(&backends, old_cache.listeners, old_cache.tables);
-        let cached = || listeners.values().chain(tables.values());
-        let used = routes::sort_and_dedup(cached().flat_map(|cached| &cached.used).cloned().collect());
-        let udp_clusters: Vec<_> = cached().flat_map(|cached| cached.udp_clusters.clone()).collect();
+        let used_by_all = listeners.values().chain(tables.values()).flat_map(|cached| &cached.used);
+        let used = routes::sort_and_dedup(used_by_all.cloned().collect());
         let secrets = certificates(model, &used, old_cache.secrets);
         let clusters = self.clusters(&backends, used, old_cache.clusters);
-        let assignments: Vec<_> = clusters.iter().filter_map(|cluster| cluster.assignment.clone()).collect();
+
+        let cache = Cache { listeners, tables, secrets, clusters };
+        self.renew_snapshot(&cache);
+        self.previous = cache;
+        self.patcher.update(model, &self.snapshot)
+    }
+
+    /// Replaces the contents of the snapshot by the resources in `cache`.
+    fn renew_snapshot(&mut self, cache: &Cache) {
+        let Cache { listeners, tables, secrets, clusters } = cache;
+
+        let certificates = secrets.values().map(|(_, secret)| secret);
         let validations = listeners.values().flat_map(|cached| &cached.validations);
         let credentials: BTreeMap<_, _> = tables.values().flat_map(|cached| &cached.credentials).collect();
-        let resources = [
-            (
-                ResourceType::Secret,
-                secrets
-                    .values()
-                    .map(|(_, secret)| secret)
-                    .chain(validations)
-                    .chain(credentials.into_values())
-                    .cloned()
-                    .collect(),
-            ),
-            (
-                ResourceType::Cluster,
-                self.no_endpoints()
-                    .into_iter()
-                    .chain(udp_clusters)
-                    .chain(clusters.iter().map(|cluster| Arc::clone(&cluster.resource)))
-                    .collect(),
-            ),
-            (ResourceType::Endpoints, assignments),
-            (ResourceType::Listener, listeners.values().map(|cached| Arc::clone(&cached.resource)).collect()),
-            (ResourceType::Routes, tables.values().map(|cached| Arc::clone(&cached.resource)).collect()),
-        ];
-        for (kind, resources) in resources {
-            self.snapshot.renew(kind, resources);
-        }
+        let all_secrets = certificates.chain(validations).chain(credentials.into_values());
+        self.snapshot.renew(ResourceType::Secret, all_secrets.cloned());
+
+        let no_endpoints = self.no_endpoints();
+        let udp_clusters = listeners.values().chain(tables.values()).flat_map(|cached| &cached.udp_clusters);
+        let backend_clusters = clusters.iter().map(|cluster| &cluster.resource);
+        let all_clusters = std::iter::once(&no_endpoints).chain(udp_clusters).chain(backend_clusters);
+        self.snapshot.renew(ResourceType::Cluster, all_clusters.cloned());
+
+        self.snapshot
+            .renew(ResourceType::Endpoints, clusters.iter().filter_map(|cluster| cluster.assignment.clone()));
+        self.snapshot
+            .renew(ResourceType::Listener, listeners.values().map(|cached| Arc::clone(&cached.resource)));
+        self.snapshot.renew(ResourceType::Routes, tables.values().map(|cached| Arc::clone(&cached.resource)));
         self.snapshot.put_modules(tables.values().flat_map(|cached| cached.modules.clone()).collect());
-        self.previous = Cache { listeners, tables, secrets, clusters };
-        self.patcher.update(model, &self.snapshot)
     }
 
     /// The EnvoyPatchPolicies that the last update left out.
@@ -134,54 +136,60 @@ impl Translator {
     fn listeners_and_tables(
         &self,
         backends: &Backends<'_>,
-        mut listeners: BTreeMap<BindAddress, CachedResource>,
-        mut tables: BTreeMap<Arc<str>, CachedResource>,
+        mut old_listeners: BTreeMap<BindAddress, CachedResource>,
+        mut old_tables: BTreeMap<Arc<str>, CachedResource>,
     ) -> (BTreeMap<BindAddress, CachedResource>, BTreeMap<Arc<str>, CachedResource>) {
-        let (settings, locality) = (&self.settings, &self.settings.locality);
-        let (mut new_listeners, mut new_tables) = (BTreeMap::new(), BTreeMap::new());
+        let settings = &self.settings;
+        let mut listeners = BTreeMap::new();
+        let mut tables = BTreeMap::new();
         for (address, port) in &backends.model.ports {
-            let input = ResourceInput {
-                listeners: port.listeners.iter().cloned().collect(),
-                port_hostnames: Arc::default(),
-            };
-            let build = |_: &ResourceInput, upstreams: &UpstreamRecorder<'_>, _: &mut VirtualHostCache| {
-                listeners::resource(address, port, settings, upstreams)
-            };
-            let cached = CachedResource::update(listeners.remove(address), input, backends, locality, build);
-            new_listeners.extend(cached.map(|cached| (*address, cached)));
+            if let Some(cached) = listener(address, port, old_listeners.remove(address), backends, settings) {
+                listeners.insert(*address, cached);
+            }
             if address.transport == Transport::Udp {
                 continue; // HTTP/3 uses the tables of the TCP port
             }
-            for (name, input, tls) in tables_of(address, port) {
-                let build = |input: &ResourceInput,
-                             upstreams: &UpstreamRecorder<'_>,
-                             hosts: &mut VirtualHostCache| {
-                    Some(table(&name, input, tls, settings, upstreams, hosts))
-                };
-                let cached = CachedResource::update(tables.remove(&name), input, backends, locality, build);
-                new_tables.extend(cached.map(|cached| (name, cached)));
+
+            for TablePlan { name, input, is_tls } in tables_of(address, port) {
+                let scheme = Scheme { tls: is_tls, port_offset: settings.port_offset };
+                let cached = CachedResource::update(
+                    old_tables.remove(&name),
+                    input,
+                    backends,
+                    &settings.locality,
+                    |input, upstreams, hosts| Some(table(&name, input, scheme, settings, upstreams, hosts)),
+                );
+                if let Some(cached) = cached {
+                    tables.insert(name, cached);
+                }
             }
         }
-        (new_listeners, new_tables)
+        (listeners, tables)
     }
 
-    fn no_endpoints(&self) -> Option<Arc<Resource>> {
+    /// The cluster without endpoints. It never changes, so it is built only once.
+    fn no_endpoints(&self) -> Arc<Resource> {
         let previous = self.snapshot.get(ResourceType::Cluster, names::NO_ENDPOINTS);
-        Some(previous.map_or_else(clusters::no_endpoints, Arc::clone))
+        previous.map_or_else(clusters::no_endpoints, Arc::clone)
     }
 
+    /// The `used` clusters with their endpoints, reusing the `previous` ones where possible.
     fn clusters(
         &self,
         backends: &Backends<'_>,
         used: UsedClusters,
         previous: Vec<CachedCluster>,
     ) -> Vec<CachedCluster> {
-        let mut previous: HashMap<Arc<str>, CachedCluster> =
+        let mut previous_by_name: HashMap<Arc<str>, CachedCluster> =
             previous.into_iter().map(|cached| (Arc::clone(&cached.resource.name), cached)).collect();
         let shares = DescriptorShares::new(&self.process, &used);
-        used.into_iter()
-            .map(|(name, used)| self.cluster(&name, used, previous.remove(&name).as_ref(), backends, &shares))
-            .collect()
+
+        let mut clusters = Vec::with_capacity(used.len());
+        for (name, used) in used {
+            let previous = previous_by_name.remove(&name);
+            clusters.push(self.cluster(&name, used, previous.as_ref(), backends, &shares));
+        }
+        clusters
     }
 
     /// A cluster and its endpoints, each reused if its input is unchanged.
@@ -193,40 +201,50 @@ impl Translator {
         backends: &Backends<'_>,
         shares: &DescriptorShares<'_>,
     ) -> CachedCluster {
-        let endpoints = backends.endpoints(
-            &used.cluster.key.endpoints,
-            previous.and_then(|previous| previous.endpoints.as_ref()),
-        );
-        let with_same_endpoints =
-            previous.filter(|previous| routes::is_same_arc(&previous.endpoints, &endpoints));
-        let assign = || {
-            let eds_endpoints =
-                endpoints.as_ref().filter(|endpoints| !endpoints::has_dns_names(endpoints))?;
-            Some(endpoints::resource(&used.cluster, eds_endpoints, &self.settings.locality))
+        let previous_endpoints = previous.and_then(|previous| previous.endpoints.as_ref());
+        let endpoints = backends.endpoints(&used.cluster.key.endpoints, previous_endpoints);
+        let has_same_endpoints =
+            previous.is_some_and(|previous| routes::is_same_arc(&previous.endpoints, &endpoints));
+
+        let assignment = match previous {
+            Some(previous)
+                if has_same_endpoints
+                    && previous.layout() == EndpointLayout::from_policy(&used.cluster.policy) =>
+            {
+                previous.assignment.clone()
+            }
+            _ => self.assignment(&used, endpoints.as_deref()),
         };
-        let has_same_layout = |previous: &&CachedCluster| {
-            EndpointLayout::from_policy(&previous.used.cluster.policy)
-                == EndpointLayout::from_policy(&used.cluster.policy)
-        };
-        let assignment = with_same_endpoints
-            .filter(has_same_layout)
-            .map_or_else(assign, |previous| previous.assignment.clone());
+        let uses_eds = assignment.is_some();
+        let inline_endpoints = if uses_eds { None } else { endpoints.as_deref() };
+        let limits = shares.limits_for(&used, inline_endpoints);
+
         // A cluster that uses EDS does not contain its endpoints, so it can be reused when only they change.
-        let still_uses_eds =
-            previous.filter(|previous| previous.assignment.is_some() && assignment.is_some());
-        let limits = shares.limits_for(&used, endpoints.as_deref().filter(|_| assignment.is_none()));
-        let is_current =
-            |previous: &&CachedCluster| previous.used.is_same(&used) && previous.limits == limits;
-        let resource = match with_same_endpoints.or(still_uses_eds).filter(is_current) {
+        let reusable = previous.filter(|previous| {
+            let still_uses_eds = uses_eds && previous.assignment.is_some();
+            (has_same_endpoints || still_uses_eds)
+                && previous.used.is_same(&used)
+                && previous.limits == limits
+        });
+        let resource = match reusable {
             Some(previous) => Arc::clone(&previous.resource),
             None => clusters::resource(name, &used, endpoints.as_deref(), &self.settings, limits),
         };
         CachedCluster { used, limits, endpoints, resource, assignment }
     }
+
+    /// The EDS resource of a cluster. `None` if it has no endpoints, or has DNS names, which EDS does not accept.
+    fn assignment(&self, used: &UsedCluster, backend_endpoints: Option<&Endpoints>) -> Option<Arc<Resource>> {
+        let backend_endpoints = backend_endpoints?;
+        if endpoints::has_dns_names(backend_endpoints) {
+            return None;
+        }
+        Some(endpoints::resource(&used.cluster, backend_endpoints, &self.settings.locality))
+    }
 }
 
 impl UsedCluster {
-    /// Whether it is the same cluster with the same client certificate, TLS defaults and statistics.
+    /// Whether both are the same cluster with the same client certificate, TLS defaults and statistics.
     fn is_same(&self, other: &UsedCluster) -> bool {
         Arc::ptr_eq(&self.cluster, &other.cluster)
             && routes::is_same_arc(&self.client_certificate, &other.client_certificate)
@@ -235,68 +253,96 @@ impl UsedCluster {
     }
 }
 
+/// The Envoy listener of a port: `previous` if that can be reused, or else a new one. `None` if the port offset overflows the port
+/// range.
+fn listener(
+    address: &BindAddress,
+    port: &Port,
+    previous: Option<CachedResource>,
+    backends: &Backends<'_>,
+    settings: &Settings,
+) -> Option<CachedResource> {
+    let input =
+        ResourceInput { listeners: port.listeners.iter().cloned().collect(), port_hostnames: Arc::default() };
+    CachedResource::update(previous, input, backends, &settings.locality, |_, upstreams, _| {
+        listeners::resource(address, port, settings, upstreams)
+    })
+}
+
+/// Builds a route table, and attaches its input, from which it can be rebuilt if Envoy rejects it.
 fn table(
     name: &Arc<str>,
     input: &ResourceInput,
-    tls: bool,
+    scheme: Scheme,
     settings: &Settings,
     upstreams: &UpstreamRecorder<'_>,
     hosts: &mut VirtualHostCache,
 ) -> Arc<Resource> {
-    let (listeners, port_hostnames) = (input.listeners.clone(), Arc::clone(&input.port_hostnames));
-    let (scheme, upstream_scope) =
-        (Scheme { tls, port_offset: settings.port_offset }, settings.upstreams.clone());
-    let mut source = TableSource { listeners, port_hostnames, scheme, upstream_scope, clusters: Vec::new() };
+    let mut source = TableSource {
+        listeners: input.listeners.clone(),
+        port_hostnames: Arc::clone(&input.port_hostnames),
+        scheme,
+        upstream_scope: settings.upstreams.clone(),
+        clusters: Vec::new(),
+    };
     let table = source.table(name, upstreams, hosts);
+
+    // Which clusters the table uses is known only now that it is built.
     source.clusters = upstreams.clusters();
     Arc::new(table.with_table_recovery(Arc::new(source)))
 }
 
-/// The server and client certificates in use.
-fn certificates(
-    model: &Model,
-    used: &UsedClusters,
-    mut previous: BTreeMap<Origin, (Arc<Certificate>, Arc<Resource>)>,
-) -> BTreeMap<Origin, (Arc<Certificate>, Arc<Resource>)> {
+/// The server and client certificates in use, each with its Secret. A Secret is reused if its certificate is unchanged.
+fn certificates(model: &Model, used: &UsedClusters, mut previous: CachedCertificates) -> CachedCertificates {
     let listeners = model.ports.values().flat_map(|port| &port.listeners);
     let server_certificates = listeners.flat_map(|listener| {
         let served = listener.protocol.tls().into_iter().flat_map(|tls| tls.all_certificates());
         served.chain(&listener.acme_challenge)
     });
     let client_certificates = used.iter().filter_map(|(_, used)| used.client_certificate.as_ref());
-    let all: BTreeMap<&Origin, &Arc<Certificate>> = server_certificates
+    let by_origin: BTreeMap<&Origin, &Arc<Certificate>> = server_certificates
         .chain(client_certificates)
         .map(|certificate| (certificate.origin(), certificate))
         .collect();
-    let cached = |(origin, certificate): (&Origin, &Arc<Certificate>)| {
-        let is_same_arc = |(previous, _): &(Arc<Certificate>, _)| Arc::ptr_eq(previous, certificate);
-        let cached = previous.remove(origin).filter(is_same_arc);
-        let cached = cached.unwrap_or_else(|| (Arc::clone(certificate), secrets::resource(certificate)));
-        (origin.clone(), cached)
-    };
-    all.into_iter().map(cached).collect()
+
+    let entries = by_origin.into_iter().map(|(origin, certificate)| {
+        let entry = match previous.remove(origin) {
+            Some((old_certificate, secret)) if Arc::ptr_eq(&old_certificate, certificate) => {
+                (old_certificate, secret)
+            }
+            _ => (Arc::clone(certificate), secrets::resource(certificate)),
+        };
+        (origin.clone(), entry)
+    });
+    entries.collect()
 }
 
-/// The route tables of an address: the name and input of each, and whether it is for TLS.
-fn tables_of(address: &BindAddress, port: &Port) -> Vec<(Arc<str>, ResourceInput, bool)> {
+/// A route table that a port needs.
+struct TablePlan {
+    name: Arc<str>,
+    input: ResourceInput,
+    is_tls: bool,
+}
+
+/// The route tables of an address: one for its plaintext listeners, and those that its TLS listeners share.
+fn tables_of(address: &BindAddress, port: &Port) -> Vec<TablePlan> {
     let mut tables = Vec::new();
     let plaintext = listeners::plaintext(port);
     if !plaintext.is_empty() {
         let listeners = plaintext.into_iter().map(Arc::clone).collect();
-        tables.push((
-            names::plaintext_routes(address),
-            ResourceInput { listeners, port_hostnames: Arc::default() },
-            false,
-        ));
+        let input = ResourceInput { listeners, port_hostnames: Arc::default() };
+        tables.push(TablePlan { name: names::plaintext_routes(address), input, is_tls: false });
     }
+
     let over_tls = listeners::over_tls(port);
     let hostnames: Arc<[HostPattern]> = over_tls.iter().map(|listener| listener.hostname.clone()).collect();
     let mut by_table: BTreeMap<Arc<str>, Vec<_>> = BTreeMap::new();
     for listener in over_tls {
         by_table.entry(names::tls_routes(address, listener)).or_default().push(Arc::clone(listener));
     }
-    let table =
-        |(name, listeners)| (name, ResourceInput { listeners, port_hostnames: Arc::clone(&hostnames) }, true);
-    tables.extend(by_table.into_iter().map(table));
+    for (name, listeners) in by_table {
+        let input = ResourceInput { listeners, port_hostnames: Arc::clone(&hostnames) };
+        tables.push(TablePlan { name, input, is_tls: true });
+    }
     tables
 }

@@ -98,7 +98,7 @@ pub(crate) fn duration(duration: Duration) -> protobuf::Duration {
     }
 }
 
-/// For the durations that Envoy rejects below a millisecond.
+/// A duration of at least a millisecond, for the fields in which Envoy rejects a shorter one.
 pub(crate) fn positive_duration(time: Duration) -> protobuf::Duration {
     duration(time.max(Duration::from_millis(1)))
 }

@@ -17,13 +17,17 @@ use crate::values::exact;
 
 /// The upgrades that a rule allows. `None` means every protocol, but not CONNECT.
 fn allowed(rule: &Rule) -> Option<&[Upgrade]> {
-    // The buffer filter would wait forever for the end of an upgraded request.
-    let buffers = || rule.filters.iter().any(|filter| matches!(filter, Filter::RequestBuffer(_)));
-    let listed = rule.options.as_ref().and_then(|options| options.upgrades.as_deref());
-    listed.or_else(|| buffers().then_some(&[][..]))
+    if let Some(listed) = rule.options.as_ref().and_then(|options| options.upgrades.as_deref()) {
+        return Some(listed);
+    }
+
+    // The buffer filter would wait forever for the end of an upgraded request, so a rule that has it allows none.
+    let buffers_requests = rule.filters.iter().any(|filter| matches!(filter, Filter::RequestBuffer(_)));
+    if buffers_requests { Some(&[]) } else { None }
 }
 
-/// The route that responds 403 to the upgrades that a rule does not allow. It has the match of `base`.
+/// The route that responds 403 to the upgrades that a rule does not allow. It has the match of `base`. `None` if the rule allows
+/// every protocol.
 pub(super) fn denied_upgrades(rule: &Rule, base: &Route) -> Option<Route> {
     let protocols = allowed(rule)?.iter().filter_map(|upgrade| match upgrade {
         Upgrade::Protocol(name) => Some(regex_escape(name)),
@@ -32,49 +36,68 @@ pub(super) fn denied_upgrades(rule: &Rule, base: &Route) -> Option<Route> {
     let is_allowed =
         header_regex(ORIGINAL_UPGRADE_HEADER, format!("(?i)(?:{})", protocols.collect::<Vec<_>>().join("|")));
     let is_denied = HeaderMatcher { invert_match: true, treat_missing_header_as_empty: true, ..is_allowed };
-    let route =
-        rule::direct_response(Route { typed_per_filter_config: chain::disabled(), ..base.clone() }, 403);
     // Every upgrade passes the connection manager as a WebSocket upgrade.
-    Some(with_header_match(with_header_match(route, &header("upgrade", exact(WEBSOCKET))), &is_denied))
+    let is_upgrade = header("upgrade", exact(WEBSOCKET));
+
+    let forbidden =
+        rule::direct_response(Route { typed_per_filter_config: chain::disabled(), ..base.clone() }, 403);
+    Some(with_header_match(with_header_match(forbidden, &is_upgrade), &is_denied))
 }
 
 /// The routes for CONNECT requests, which match no other route because they have no path. They are matched as
-/// requests for `/`. `misdirected` is the 421 route of a TLS listener. It does not allow CONNECT, so Envoy responds 403.
+/// requests for `/`. Empty if no rule allows CONNECT.
+///
+/// `misdirected` is the 421 route of a TLS listener. That route does not allow CONNECT, so Envoy responds 403 on it.
 pub(super) fn connect_routes(
     misdirected: Option<&Route>,
     hosts: &[HostMatches<'_>],
     context: &RuleContext<'_>,
 ) -> Vec<Route> {
     let mut routes = Vec::new();
-    for (host, ranked) in hosts.iter().flat_map(|host| host.http.iter().map(move |ranked| (host, ranked))) {
-        let Some(config) = connect_config(ranked.rule).filter(|_| matches_root(&ranked.matched.path)) else {
-            continue;
-        };
-        for mut route in rule::routes(ranked, context) {
-            if let Some(Action::Route(action)) = &mut route.action {
-                action.upgrade_configs = vec![config.clone()];
+    for host in hosts {
+        for ranked in &host.http {
+            let Some(config) = connect_config(ranked.rule) else { continue };
+            if !matches_root(&ranked.matched.path) {
+                continue;
             }
-            if !host.covers_all {
-                route = with_header_match(route, &header_regex(":authority", authority_regex(host.hostname)));
+
+            for mut route in rule::routes(ranked, context) {
+                if let Some(Action::Route(action)) = &mut route.action {
+                    action.upgrade_configs = vec![config.clone()];
+                }
+                // These routes are one list for the whole virtual host, so each must test its own hostname.
+                if !host.covers_all {
+                    route =
+                        with_header_match(route, &header_regex(":authority", authority_regex(host.hostname)));
+                }
+                routes.push(route);
             }
-            routes.push(route);
         }
     }
-    let misdirected = misdirected.filter(|_| !routes.is_empty()).cloned();
-    misdirected.into_iter().chain(routes).map(|route| for_connect(route, context)).collect()
+
+    if !routes.is_empty()
+        && let Some(misdirected) = misdirected
+    {
+        routes.insert(0, misdirected.clone());
+    }
+    routes.into_iter().map(|route| for_connect(route, context)).collect()
 }
 
+/// The setting that allows CONNECT on a rule's routes. `None` if the rule does not allow it.
 fn connect_config(rule: &Rule) -> Option<UpgradeConfig> {
-    rule.options.as_ref()?.upgrades.iter().flatten().find_map(|upgrade| match upgrade {
+    let upgrades = rule.options.as_ref()?.upgrades.as_ref()?;
+    upgrades.iter().find_map(|upgrade| match upgrade {
         Upgrade::Protocol(_) => None,
         Upgrade::Connect { terminate } => Some(UpgradeConfig {
             upgrade_type: "CONNECT".to_owned(),
+            // With this, Envoy sends the backend only the tunnel's data. Without it, Envoy forwards the CONNECT request.
             connect_config: terminate.then(ConnectConfig::default),
             enabled: None,
         }),
     })
 }
 
+/// Whether a path match accepts the path `/`.
 fn matches_root(path: &PathMatch) -> bool {
     match path {
         PathMatch::Exact(path) => &**path == "/",
@@ -84,7 +107,7 @@ fn matches_root(path: &PathMatch) -> bool {
     }
 }
 
-/// Makes a route match CONNECT requests in place of its path.
+/// Makes a route match CONNECT requests in place of its path. They have no path to check, and their data is no body to limit.
 fn for_connect(mut route: Route, context: &RuleContext<'_>) -> Route {
     if let Some(matched) = &mut route.r#match {
         matched.path_specifier = Some(PathSpecifier::ConnectMatcher(ConnectMatcher {}));

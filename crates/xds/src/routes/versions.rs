@@ -22,12 +22,13 @@ impl RuleVersions {
         self.0.iter().map(|(listener, rule)| (listener, rule))
     }
 
-    /// The version for a listener: its own, else the first. `None` if there are no versions.
+    /// The version for a listener: its own, or else the first of any listener. `None` if there are no versions.
     pub(crate) fn for_listener(&self, listener: &ListenerId) -> Option<&Arc<Rule>> {
-        self.0.iter().find(|(other, _)| other == listener).or(self.0.first()).map(|(_, rule)| rule)
+        let (_, rule) = self.0.iter().find(|(owner, _)| owner == listener).or(self.0.first())?;
+        Some(rule)
     }
 
-    /// Replaces each version, or leaves it out.
+    /// Replaces each version by the result of `replace`, and leaves out those for which that is `None`.
     pub(crate) fn filter_map(&self, replace: impl Fn(&Rule) -> Option<Rule>) -> RuleVersions {
         let replaced = self
             .by_listener()

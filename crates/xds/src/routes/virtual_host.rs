@@ -22,86 +22,126 @@ use crate::limits::MAX_LIST_ROUTES;
 use crate::values::{matcher, regex};
 use crate::{ambiguous_paths, names};
 
-/// The virtual host of a group. `context` is that of its first hostname.
+/// The virtual host of a group of hostnames. `context` is that of the group's first hostname. The rules in `widened` respond 500.
 pub(super) fn build(group: &HostGroup<'_>, context: &RuleContext<'_>, widened: &WidenedRules) -> VirtualHost {
     let listener = context.listener;
+
+    // If the group needs a list but may not have one, its tree gets matches that it cannot express. Those are widened, and respond 500.
+    let is_denied_list = !group.is_list && group.routes.iter().any(|host| host.needs_list);
     let rules = group.routes.iter().flat_map(|host| host.routes()).flat_map(|route| &route.rules);
-    // A tree has to serve matches that it cannot express: those are widened, and respond 500.
-    let needs_list = !group.is_list && group.routes.iter().any(|host| host.needs_list);
     let widened_matches = WidenedMatches::new(listener, rules, |rule, matched| {
-        widened.contains(&rule.id) || (needs_list && !tree::can_express(matched))
+        widened.contains(&rule.id) || (is_denied_list && !tree::can_express(matched))
     });
-    let rank = |routes| rank_matches(routes, context, &widened_matches);
-    let lists: Vec<_> = group.routes.iter().map(|host| (host, rank(&host.grpc), rank(&host.http))).collect();
-    let hosts: Vec<HostMatches<'_>> = (lists.iter())
-        .map(|(host, grpc, http)| HostMatches {
+
+    let lists: Vec<HostLists<'_>> = group
+        .routes
+        .iter()
+        .map(|host| HostLists {
             hostname: host.hostname,
-            // `meet` is the intersection of two hostname patterns.
-            covers_all: group.hostnames.iter().all(|one| host.hostname.meet(one) == Some(one)),
-            grpc: grpc.matches(),
-            http: http.matches(),
+            grpc: rank_matches(&host.grpc, context, &widened_matches),
+            http: rank_matches(&host.http, context, &widened_matches),
         })
         .collect();
+    let hosts: Vec<HostMatches<'_>> = lists.iter().map(|lists| lists.matches(group)).collect();
+
+    // All GRPCRoutes precede all HTTPRoutes.
     let grpc = hosts.iter().flat_map(|host| &host.grpc);
-    let all: Vec<RankedMatch<'_>> = grpc.chain(hosts.iter().flat_map(|host| &host.http)).copied().collect();
+    let http = hosts.iter().flat_map(|host| &host.http);
+    let all: Vec<RankedMatch<'_>> = grpc.chain(http).copied().collect();
+
     let typed_per_filter_config = chain::for_virtual_host(all.iter().map(|ranked| &**ranked.rule), context);
     let (routes, matcher) = routing(group, &hosts, &all, context);
+
     let prefix = names::host_prefix(&listener.id);
-    let domains = || group.hostnames.iter().filter_map(|hostname| domain(hostname));
-    let shared = if group.hostnames.len() > 1 { "+" } else { "" };
-    let name = format!("{prefix}{}{shared}", domains().next().unwrap_or_default());
     // `tuning` holds the listener's options; `hosts` enables per-hostname statistics.
     let virtual_clusters =
         if listener.tuning.statistics.hosts { hostname_virtual_clusters(group, &prefix) } else { Vec::new() };
-    let domains = domains().flat_map(with_trailing_dot).collect();
-    let request_body_buffer_limit = retry::host_buffer_limit(listener);
     VirtualHost {
-        name,
-        domains,
+        name: name(group, &prefix),
+        domains: group
+            .hostnames
+            .iter()
+            .filter_map(|hostname| domain(hostname))
+            .flat_map(with_trailing_dot)
+            .collect(),
         routes,
         virtual_clusters,
         typed_per_filter_config,
         matcher,
         metadata: ambiguous_paths::host_metadata(&unevenly_protected_domains(group, &hosts), listener),
-        request_body_buffer_limit,
+        request_body_buffer_limit: retry::host_buffer_limit(listener),
     }
 }
 
-/// The domains of a group whose rules are not all protected alike.
+/// The ranked matches of the routes with one hostname. It owns what a `HostMatches` refers to.
+struct HostLists<'r> {
+    hostname: &'r HostPattern,
+    grpc: MatchList<'r>,
+    http: MatchList<'r>,
+}
+
+impl HostLists<'_> {
+    fn matches(&self, group: &HostGroup<'_>) -> HostMatches<'_> {
+        // `meet` is the intersection of two hostname patterns.
+        let covers_all =
+            group.hostnames.iter().all(|hostname| self.hostname.meet(hostname) == Some(hostname));
+        HostMatches {
+            hostname: self.hostname,
+            covers_all,
+            grpc: self.grpc.matches(),
+            http: self.http.matches(),
+        }
+    }
+}
+
+/// The name of a group's virtual host: its listener's `prefix`, its first domain, and `+` if it has further ones.
+fn name(group: &HostGroup<'_>, prefix: &str) -> String {
+    let first_domain = group.hostnames.iter().find_map(|hostname| domain(hostname)).unwrap_or_default();
+    let more = if group.hostnames.len() > 1 { "+" } else { "" };
+    format!("{prefix}{first_domain}{more}")
+}
+
+/// The domains of a group whose rules are not all protected alike. A domain's rules are those of every hostname that covers it.
 fn unevenly_protected_domains(group: &HostGroup<'_>, hosts: &[HostMatches<'_>]) -> Vec<String> {
     let by_hostname: HashMap<_, _> = hosts.iter().map(|host| (host.hostname, host)).collect();
     // Many hostnames may share the rules of a wildcard, so each hostname's are compared only once.
-    let is_even: HashMap<_, _> = hosts
+    let is_even_by_hostname: HashMap<_, _> = hosts
         .iter()
         .map(|host| (host.hostname, are_protected_alike(host.grpc.iter().chain(&host.http))))
         .collect();
-    let is_uneven = |hostname: &HostPattern| {
+
+    let mut domains = Vec::new();
+    for hostname in &group.hostnames {
         let covering: Vec<_> = hostname.covering().filter_map(|pattern| by_hostname.get(&pattern)).collect();
+
+        // The rules are all alike if each covering hostname's are alike, and one rule of each is like that of the others.
         let first_matches = covering.iter().filter_map(|host| host.grpc.first().or(host.http.first()));
-        !are_protected_alike(first_matches)
-            || covering.iter().any(|host| is_even.get(host.hostname) == Some(&false))
-    };
-    group
-        .hostnames
-        .iter()
-        .filter(|hostname| is_uneven(hostname))
-        .filter_map(|hostname| domain(hostname))
-        .collect()
+        let is_uneven = !are_protected_alike(first_matches)
+            || covering.iter().any(|host| is_even_by_hostname.get(host.hostname) == Some(&false));
+        if is_uneven {
+            domains.extend(domain(hostname));
+        }
+    }
+    domains
 }
 
 fn are_protected_alike<'m>(mut matches: impl Iterator<Item = &'m RankedMatch<'m>> + Clone) -> bool {
-    let first = matches.clone().next();
-    first.is_none_or(|first| matches.all(|one| one.rule.is_protected_like(first.rule)))
+    let Some(first) = matches.clone().next() else { return true };
+    matches.all(|ranked| ranked.rule.is_protected_like(first.rule))
 }
 
+/// The matches of these routes in order of precedence. Widened ones are replaced after they are ordered.
 fn rank_matches<'r>(
     routes: &[&'r Arc<ModelRoute>],
     context: &RuleContext<'_>,
     widened_matches: &'r WidenedMatches<'r>,
 ) -> MatchList<'r> {
     let order = context.listener.route_order;
-    let ordered = in_order(order, routes.iter().copied()).into_iter();
-    MatchList::new(order, &ordered.map(|one| widened_matches.apply(one)).collect::<Vec<_>>())
+    let ordered: Vec<_> = in_order(order, routes.iter().copied())
+        .into_iter()
+        .map(|entry| widened_matches.apply(entry))
+        .collect();
+    MatchList::new(order, &ordered)
 }
 
 /// The virtual host's route list or its match tree; the other is empty. `all` has the matches of `hosts` in
@@ -113,10 +153,13 @@ fn routing(
     context: &RuleContext<'_>,
 ) -> (Vec<Route>, Option<Matcher>) {
     let listener = context.listener;
-    let first = context.tls.then(|| rule::exempt(misdirected::route_for_other_listeners(listener), context));
+    let misdirected =
+        context.tls.then(|| rule::exempt(misdirected::route_for_other_listeners(listener), context));
     if let ListenerFilters::Fail(failure) = &listener.filters {
-        return (first.into_iter().chain([rule::catch_all(failure.status)]).collect(), None);
+        return (misdirected.into_iter().chain([rule::catch_all(failure.status)]).collect(), None);
     }
+
+    // The routes for requests that no rule matches.
     let mut last = Vec::new();
     if context.responds_to_probes {
         last.push(rule::probe(context));
@@ -125,41 +168,47 @@ fn routing(
     if !chain::is_route_final(context) {
         last.push(rule::not_found(context));
     }
-    let connect = tunnels::connect_routes(first.as_ref(), hosts, context);
-    if group.is_list || (group.hostnames.len() == 1 && all.len() <= MAX_LIST_ROUTES) {
+    let connect = tunnels::connect_routes(misdirected.as_ref(), hosts, context);
+
+    // A match may become several routes, so whether a list is small enough is known only once it is built.
+    let is_shared = group.hostnames.len() > 1;
+    let may_be_small = group.hostnames.len() == 1 && all.len() <= MAX_LIST_ROUTES;
+    if group.is_list || may_be_small {
         let routes = list(all, context);
         if group.is_list || routes.len() <= MAX_LIST_ROUTES {
-            return (connect.into_iter().chain(first).chain(routes).chain(last).collect(), None);
+            return (connect.into_iter().chain(misdirected).chain(routes).chain(last).collect(), None);
         }
     }
-    (Vec::new(), tree::build(connect, first.as_slice(), hosts, &last, group.hostnames.len() > 1, context))
+    (Vec::new(), tree::build(connect, misdirected.as_slice(), hosts, &last, is_shared, context))
 }
 
-/// The routes for these matches, in their order.
-fn list(ranked: &[RankedMatch<'_>], context: &RuleContext<'_>) -> Vec<Route> {
-    let cors = ranked.iter().any(|ranked| ranked.rule.cors().is_some());
-    let preflight_routes = if cors { preflights::routes(ranked, context) } else { Vec::new() };
-    preflight_routes
-        .into_iter()
-        .chain(ranked.iter().flat_map(|ranked| rule::routes_for_all_methods(ranked, context)))
-        .collect()
+/// The routes for these matches in their order, after those for CORS preflights.
+fn list(matches: &[RankedMatch<'_>], context: &RuleContext<'_>) -> Vec<Route> {
+    let has_cors = matches.iter().any(|ranked| ranked.rule.cors().is_some());
+    let mut routes = if has_cors { preflights::routes(matches, context) } else { Vec::new() };
+    for ranked in matches {
+        routes.extend(rule::routes_for_all_methods(ranked, context));
+    }
+    routes
 }
 
 /// A virtual cluster for each hostname, for statistics. Envoy uses the first that matches, so the most specific
 /// come first.
 fn hostname_virtual_clusters(group: &HostGroup<'_>, prefix: &str) -> Vec<VirtualCluster> {
-    let virtual_cluster = |hostname: &&HostPattern| {
-        let requests = match group.hostnames.len() {
-            1 => HeaderMatcher {
+    let mut virtual_clusters = Vec::new();
+    for hostname in group.hostnames.iter().rev() {
+        let Some(domain) = domain(hostname) else { continue };
+        let requests = if group.hostnames.len() == 1 {
+            // Every request of the virtual host is for this hostname.
+            HeaderMatcher {
                 name: ":authority".to_owned(),
                 header_match_specifier: Some(HeaderMatchSpecifier::PresentMatch(true)),
                 ..HeaderMatcher::default()
-            },
-            _ => {
-                header(":authority", matcher(MatchPattern::SafeRegex(regex(tree::authority_regex(hostname)))))
             }
+        } else {
+            header(":authority", matcher(MatchPattern::SafeRegex(regex(tree::authority_regex(hostname)))))
         };
-        Some(VirtualCluster { name: format!("{prefix}{}", domain(hostname)?), headers: vec![requests] })
-    };
-    group.hostnames.iter().rev().filter_map(virtual_cluster).collect()
+        virtual_clusters.push(VirtualCluster { name: format!("{prefix}{domain}"), headers: vec![requests] });
+    }
+    virtual_clusters
 }

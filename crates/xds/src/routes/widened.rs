@@ -2,8 +2,9 @@
 //! cannot express.
 //!
 //! Dropping such a match would let its requests fall through to a broader route, which may lack its protections. So
-//! it is *widened* to a simpler match that covers at least the same requests, and responds 500. One that is no longer
-//! confined to the path that it named is a catch-all, so that it closes no rule of another namespace.
+//! it is *widened* to a simpler match that covers at least the same requests, and responds 500. A widened match that is no longer
+//! confined to the path that it named becomes a catch-all, which ranks last against other namespaces, and so closes none of their
+//! rules.
 
 use std::collections::HashMap;
 use std::sync::Arc;
@@ -24,36 +25,56 @@ const PREFIX_BYTES: usize = 32;
 /// A match that covers all requests of another, without its regular expressions or query parameters. Of a gRPC
 /// match (`PathMatch::Call`), only exact service and method names are kept.
 pub(crate) fn widened(matched: &Match) -> Match {
-    let exact = |name: &Option<ValueMatch>| name.clone().filter(|name| matches!(name, ValueMatch::Exact(_)));
+    let if_exact =
+        |name: &Option<ValueMatch>| name.clone().filter(|name| matches!(name, ValueMatch::Exact(_)));
     let path = match &matched.path {
         PathMatch::Regex(pattern) => widened_path(pattern.as_str()),
         PathMatch::Call(call) => {
-            PathMatch::Call(CallMatch { service: exact(&call.service), method: exact(&call.method) })
+            PathMatch::Call(CallMatch { service: if_exact(&call.service), method: if_exact(&call.method) })
         }
         path @ (PathMatch::Exact(_) | PathMatch::Prefix(_)) => path.clone(),
     };
-    let value = |value: &ValueMatch| match value {
-        ValueMatch::Exact(_) => Some(value.clone()),
-        ValueMatch::Regex(_) => Pattern::new(".*").ok().map(ValueMatch::Regex),
-    };
-    let header =
-        |header: &HeaderMatch| Some(HeaderMatch { name: header.name.clone(), value: value(&header.value)? });
-    let cookie = |cookie: &CookieMatch| {
-        Some(CookieMatch { name: Arc::clone(&cookie.name), value: value(&cookie.value)? })
-    };
-    let headers = matched.headers.iter().filter_map(header).collect();
-    let cookies = matched.cookies.iter().filter_map(cookie).collect();
-    Match { path, method: matched.method.clone(), headers, query: Vec::new(), cookies }
+
+    let headers = matched.headers.iter().filter_map(|header| {
+        Some(HeaderMatch { name: header.name.clone(), value: widened_value(&header.value)? })
+    });
+    let cookies = matched.cookies.iter().filter_map(|cookie| {
+        Some(CookieMatch { name: Arc::clone(&cookie.name), value: widened_value(&cookie.value)? })
+    });
+    Match {
+        path,
+        method: matched.method.clone(),
+        headers: headers.collect(),
+        query: Vec::new(),
+        cookies: cookies.collect(),
+    }
 }
 
-/// All paths that start with the literal text of an expression. Those of an Ingress ignore case.
+/// An exact value as it is, and a regular expression as one for any value.
+fn widened_value(value: &ValueMatch) -> Option<ValueMatch> {
+    match value {
+        ValueMatch::Exact(_) => Some(value.clone()),
+        ValueMatch::Regex(_) => Pattern::new(".*").ok().map(ValueMatch::Regex),
+    }
+}
+
+/// A match for all paths that start with the literal text of an expression. If the expression ignores case, as an Ingress's does, so
+/// does the result.
 fn widened_path(expression: &str) -> PathMatch {
-    let (flags, rest) = expression.strip_prefix("(?i)").map_or(("", expression), |rest| ("(?i)", rest));
-    let prefix = literal_prefix(rest);
-    let prefix = prefix.get(..PREFIX_BYTES).unwrap_or(&prefix);
-    let pattern =
-        Pattern::new(&format!("{flags}{}.*", regex_escape(prefix))).ok().filter(|_| prefix.len() > 1);
-    pattern.map_or_else(|| PathMatch::Prefix("".into()), PathMatch::Regex)
+    let (flags, rest) = match expression.strip_prefix("(?i)") {
+        Some(rest) => ("(?i)", rest),
+        None => ("", expression),
+    };
+    let whole_prefix = literal_prefix(rest);
+    let prefix = whole_prefix.get(..PREFIX_BYTES).unwrap_or(&whole_prefix);
+
+    // A prefix of at most the leading slash says nothing about the path.
+    if prefix.len() > 1
+        && let Ok(pattern) = Pattern::new(&format!("{flags}{}.*", regex_escape(prefix)))
+    {
+        return PathMatch::Regex(pattern);
+    }
+    PathMatch::Prefix("".into())
 }
 
 /// Whether a widened match still names the beginning of its path, and has lost nothing else.
@@ -62,7 +83,7 @@ fn stays_within_path(written: &Match, wide: &Match) -> bool {
     keeps_conditions && (wide.path == written.path || !matches_all_paths(&wide.path))
 }
 
-/// A rule with the same matches that responds 500.
+/// A rule with the same matches and the same precedence that responds 500.
 pub(crate) fn as_failing_rule(rule: &Rule, message: Arc<str>) -> Rule {
     let failure = Failure { status: 500, reason: FailureReason::RuleInvalid, message };
     let precedence = RuleOptions {
@@ -74,38 +95,57 @@ pub(crate) fn as_failing_rule(rule: &Rule, message: Arc<str>) -> Rule {
     Rule { filters: Vec::new(), action: Action::Fail(failure), options, ..rule.clone() }
 }
 
-/// The replacements for some matches of a virtual host: for each affected rule, its version that responds 500 and,
-/// by match index, the widened matches. Matches are replaced after they are ordered, so each keeps its precedence.
-pub(super) struct WidenedMatches<'r>(HashMap<&'r RuleId, (Arc<Rule>, Vec<Option<Match>>)>);
+/// The replacements for some matches of a virtual host, by rule. Matches are replaced after they are ordered, so each keeps its
+/// precedence.
+pub(super) struct WidenedMatches<'r>(HashMap<&'r RuleId, WidenedRule>);
+
+/// What stands in for the widened matches of one rule.
+struct WidenedRule {
+    /// The rule's version that responds 500.
+    failing: Arc<Rule>,
+    /// The widened version of each of the rule's matches, by index. `None` for a match that stays as it is.
+    matches: Vec<Option<Match>>,
+}
+
+impl WidenedRule {
+    fn new(rule: &Rule, listener: &Listener, is_widened: impl Fn(&Rule, &Match) -> bool) -> WidenedRule {
+        let matches: Vec<_> =
+            rule.matches.iter().map(|matched| is_widened(rule, matched).then(|| widened(matched))).collect();
+        let mut failing = as_failing_rule(rule, Arc::default());
+
+        // A rule from the listener's own namespace keeps its precedence in any case.
+        let owns_listener = rule.id.route.namespace == listener.id.owner.namespace;
+        let leaves_its_path = |(written, wide): (&Match, &Option<Match>)| {
+            wide.as_ref().is_some_and(|wide| !stays_within_path(written, wide))
+        };
+        if !owns_listener && rule.matches.iter().zip(&matches).any(leaves_its_path) {
+            Arc::make_mut(failing.options.get_or_insert_default()).catch_all = Some(CatchAll::Fallback);
+        }
+        WidenedRule { failing: Arc::new(failing), matches }
+    }
+}
 
 impl<'r> WidenedMatches<'r> {
-    /// For the matches of these rules that `is_widened` selects.
+    /// The replacements for those matches of `rules` that `is_widened` selects.
     pub(super) fn new(
         listener: &Listener,
         rules: impl Iterator<Item = &'r Arc<Rule>>,
         is_widened: impl Fn(&Rule, &Match) -> bool,
     ) -> WidenedMatches<'r> {
-        let affected = rules.filter(|rule| rule.matches.iter().any(|matched| is_widened(rule, matched)));
-        let replaced = |rule: &'r Arc<Rule>| {
-            let each = rule.matches.iter().map(|matched| is_widened(rule, matched).then(|| widened(matched)));
-            let each: Vec<_> = each.collect();
-            let mut failing = as_failing_rule(rule, Arc::default());
-            let mut pairs =
-                rule.matches.iter().zip(&each).filter_map(|(written, wide)| Some((written, wide.as_ref()?)));
-            let owns_listener = rule.id.route.namespace == listener.id.owner.namespace;
-            if !owns_listener && !pairs.all(|(written, wide)| stays_within_path(written, wide)) {
-                Arc::make_mut(failing.options.get_or_insert_default()).catch_all = Some(CatchAll::Fallback);
+        let mut by_rule = HashMap::new();
+        for rule in rules {
+            if rule.matches.iter().any(|matched| is_widened(rule, matched)) {
+                by_rule.insert(&rule.id, WidenedRule::new(rule, listener, &is_widened));
             }
-            (&rule.id, (Arc::new(failing), each))
-        };
-        WidenedMatches(affected.map(replaced).collect())
+        }
+        WidenedMatches(by_rule)
     }
 
-    /// A match, or its replacement.
+    /// A match's replacement if it is widened, and otherwise the match itself.
     pub(super) fn apply<'a>(&'a self, ranked: Ordered<'a>) -> Ordered<'a> {
-        let Some((rule, matches)) = self.0.get(&ranked.rule.id) else { return ranked };
+        let Some(WidenedRule { failing, matches }) = self.0.get(&ranked.rule.id) else { return ranked };
         match matches.get(ranked.match_index) {
-            Some(Some(matched)) => Ordered { rule, matched, ..ranked },
+            Some(Some(matched)) => Ordered { rule: failing, matched, ..ranked },
             _ => ranked,
         }
     }

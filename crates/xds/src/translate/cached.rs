@@ -22,9 +22,9 @@ use crate::routes::{UpstreamRecorder, UsedClusters, UsedCredentials, VirtualHost
 pub(super) struct CachedResource {
     input: ResourceInput,
     pub(super) resource: Arc<Resource>,
-    /// The clusters that it uses.
+    /// The clusters that the resource uses.
     pub(super) used: UsedClusters,
-    /// The weighted UDP clusters generated for it.
+    /// The weighted UDP clusters that were generated for a listener.
     pub(super) udp_clusters: Vec<Arc<Resource>>,
     /// The credentials that a route table injects.
     pub(super) credentials: UsedCredentials,
@@ -39,7 +39,7 @@ pub(super) struct CachedResource {
 /// What a resource is built from.
 #[derive(Debug)]
 pub(super) struct ResourceInput {
-    /// The Gateway listeners that it serves.
+    /// The Gateway listeners that the resource serves.
     pub(super) listeners: Vec<Arc<Listener>>,
     /// For a route table behind TLS, the hostnames of all such listeners on its port. Otherwise empty.
     pub(super) port_hostnames: Arc<[HostPattern]>,
@@ -61,11 +61,14 @@ impl CachedResource {
             }
             hosts = previous.hosts;
         }
+
         // `tuning` holds the listener's options, such as telemetry settings.
         let statistics = input.listeners.first().map(|listener| listener.tuning.statistics);
         let upstreams = UpstreamRecorder::new(backends, locality, statistics.unwrap_or_default());
         let resource = build(&input, &upstreams, &mut hosts)?;
-        let (validations, credentials) = (upstreams.validations(), upstreams.credentials());
+
+        let validations = upstreams.validations();
+        let credentials = upstreams.credentials();
         let modules = upstreams.modules();
         let (used, udp_clusters) = upstreams.into_used();
         Some(CachedResource { input, resource, used, udp_clusters, credentials, modules, validations, hosts })
@@ -82,9 +85,7 @@ impl CachedResource {
 impl ResourceInput {
     /// Compares listeners by pointer: one that did not change keeps its `Arc` from one model to the next.
     fn is_same(&self, other: &ResourceInput) -> bool {
-        let is_same_arc = |(one, other): (&Arc<Listener>, &Arc<Listener>)| Arc::ptr_eq(one, other);
-        self.listeners.len() == other.listeners.len()
-            && self.listeners.iter().zip(&other.listeners).all(is_same_arc)
+        self.listeners.iter().map(Arc::as_ptr).eq(other.listeners.iter().map(Arc::as_ptr))
             && self.port_hostnames == other.port_hostnames
     }
 }

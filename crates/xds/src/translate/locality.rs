@@ -8,13 +8,11 @@ use std::sync::Arc;
 use portcullis_ads::Resource;
 use portcullis_model::{Endpoints, Locality, Model};
 
-use super::cached::{CachedResource, ResourceInput};
 use super::{CachedCluster, Translator};
 use crate::backends::Backends;
 use crate::endpoints::EndpointLayout;
-use crate::routes::{UpstreamRecorder, VirtualHostCache};
 use crate::settings::Settings;
-use crate::{clusters, endpoints, listeners};
+use crate::{clusters, endpoints};
 
 impl Translator {
     /// The endpoints that the last update sent in their backend's EDS resource.
@@ -33,59 +31,65 @@ impl Translator {
         endpoints::shared_resource(all, locality)
     }
 
-    /// The EDS resources of the last update that belong to one cluster and depend on the locality, for an Envoy in this one.
+    /// The EDS resources of the last update that belong to one cluster and depend on the locality, built again for an Envoy in
+    /// `locality`.
     #[must_use]
     pub fn cluster_endpoints_in(&self, locality: &Locality) -> Vec<Arc<Resource>> {
-        let over_eds = self.previous.clusters.iter().filter(|cluster| cluster.assignment.is_some());
-        let unshared = over_eds.filter(|cluster| !cluster.layout().is_shared());
-        let resource = |cluster: &CachedCluster| {
-            Some(endpoints::resource(&cluster.used.cluster, cluster.local_endpoints()?, locality))
-        };
-        unshared.filter_map(resource).collect()
+        let mut resources = Vec::new();
+        for cluster in &self.previous.clusters {
+            let has_own_eds_resource = cluster.assignment.is_some() && !cluster.layout().is_shared();
+            if has_own_eds_resource && let Some(all) = cluster.locality_dependent_endpoints() {
+                resources.push(endpoints::resource(&cluster.used.cluster, all, locality));
+            }
+        }
+        resources
     }
 
-    /// The clusters of the last update that contain their endpoints, for an Envoy in this locality: those with DNS
+    /// The clusters of the last update that contain their endpoints, built again for an Envoy in this locality: those with DNS
     /// names and hints or zones, and those of weighted UDP routes. `model` is that of the last update.
     #[must_use]
     pub fn inline_clusters_in(&self, model: &Model, locality: &Locality) -> Vec<Arc<Resource>> {
         let settings = Settings { locality: locality.clone(), ..self.settings.clone() };
-        let dns_clusters = self.previous.clusters.iter().filter(|cluster| cluster.assignment.is_none());
-        let dns_clusters = dns_clusters.filter_map(|cluster| {
-            let all = cluster.local_endpoints()?;
-            Some(clusters::resource(
-                &cluster.resource.name,
-                &cluster.used,
-                Some(all),
-                &settings,
-                cluster.limits,
-            ))
-        });
-        let mut inline: Vec<Arc<Resource>> = dns_clusters.collect();
-        let weighted = self.previous.listeners.iter().filter(|(_, cached)| !cached.udp_clusters.is_empty());
+
+        let mut inline = Vec::new();
+        for cluster in &self.previous.clusters {
+            if cluster.assignment.is_none()
+                && let Some(all) = cluster.locality_dependent_endpoints()
+            {
+                inline.push(clusters::resource(
+                    &cluster.resource.name,
+                    &cluster.used,
+                    Some(all),
+                    &settings,
+                    cluster.limits,
+                ));
+            }
+        }
+
+        // A weighted UDP cluster is generated while its listener is built, so that is built again. `Backends` indexes the whole model,
+        // and is therefore made only if there is such a listener.
         let mut backends = None;
-        for (address, port) in weighted.filter_map(|(address, _)| model.ports.get_key_value(address)) {
+        for (address, cached) in &self.previous.listeners {
+            if cached.udp_clusters.is_empty() {
+                continue;
+            }
+            let Some(port) = model.ports.get(address) else { continue };
             let backends = backends.get_or_insert_with(|| Backends::new(model));
-            let input = ResourceInput {
-                listeners: port.listeners.iter().cloned().collect(),
-                port_hostnames: Arc::default(),
-            };
-            let build = |_: &ResourceInput, upstreams: &UpstreamRecorder<'_>, _: &mut VirtualHostCache| {
-                listeners::resource(address, port, &settings, upstreams)
-            };
-            let listener = CachedResource::update(None, input, backends, locality, build);
-            inline.extend(listener.into_iter().flat_map(|listener| listener.udp_clusters));
+            if let Some(rebuilt) = super::listener(address, port, None, backends, &settings) {
+                inline.extend(rebuilt.udp_clusters);
+            }
         }
         inline
     }
 }
 
 impl CachedCluster {
-    fn layout(&self) -> EndpointLayout<'_> {
+    pub(super) fn layout(&self) -> EndpointLayout<'_> {
         EndpointLayout::from_policy(&self.used.cluster.policy)
     }
 
-    /// Its endpoints, if their selection depends on the locality.
-    fn local_endpoints(&self) -> Option<&Endpoints> {
+    /// The cluster's endpoints, if their selection depends on the locality.
+    fn locality_dependent_endpoints(&self) -> Option<&Endpoints> {
         self.endpoints.as_deref().filter(|all| self.layout().depends_on_locality(all))
     }
 }
