@@ -6,8 +6,8 @@
 //!
 //! Read in this order: `entry` (what is reported about a request), `access_log` and `writer` (log lines), `metrics`
 //! (counters and exposition), `capture` and `trace` (headers and spans), `sinks` and `otlp` (export), `in_flight`
-//! (format operators outside of logs). `endpoints`, `mesh`, `outcome`, `outcome_report`, `tap_filter`, `traffic_reader` and
-//! `traffic_report` are what the proxy shares with its views.
+//! (format operators outside of logs). `endpoints`, `mesh`, `outcome`, `outcome_report`, `tap_filter`, `traffic_reader`
+//! and `traffic_report` hold the types that the proxy shares with the tools that display its state.
 #![forbid(unsafe_code)]
 
 mod access_log;

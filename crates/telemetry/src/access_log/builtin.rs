@@ -54,9 +54,10 @@ impl BuiltinLog {
     pub fn open(options: &AccessLogOptions, logs: &ConfiguredLogs) -> Result<BuiltinLog, OpenLogError> {
         let path = options.path.as_deref();
         let writer = logs.writer(path).map_err(OpenLogError::Thread)?;
-        writer.open_once().map_err(|error| {
-            OpenLogError::File(path.unwrap_or(Path::new("standard output")).to_owned(), error)
-        })?;
+        if let Err(error) = writer.open_once() {
+            let shown_path = path.unwrap_or(Path::new("standard output"));
+            return Err(OpenLogError::File(shown_path.to_owned(), error));
+        }
         Ok(BuiltinLog { format: options.format, writer })
     }
 
@@ -78,6 +79,7 @@ impl BuiltinLog {
         self.write_line(entry, builtin_l4::text, builtin_l4::json);
     }
 
+    /// Renders `entry` with `text` or `json`, as the log's format says, escapes control characters and queues the line.
     fn write_line<E>(&self, entry: &E, text: fn(&E, &mut String), json: fn(&E, &mut String)) {
         self.writer.write_with(|line| {
             let escaped = match self.format {
@@ -103,7 +105,7 @@ impl BuiltinLog {
     }
 }
 
-/// Fields in a fixed order. Those that the client controls are quoted and escaped.
+/// Writes a request's line as text, with fields in a fixed order. Fields that the client controls are quoted and escaped.
 fn text(entry: &RequestEntry<'_>, line: &mut String) {
     let [method, authority, target, user_agent] = entry.summary.map_or(["-"; 4], RequestSummary::parts);
     append!(line, SystemTime::now(), " ", entry.client, " ", QuotedText([method, " ", authority, target]));
@@ -112,23 +114,31 @@ fn text(entry: &RequestEntry<'_>, line: &mut String) {
     append!(line, " listener=", or_dash(entry.listener.map(|listener| &listener.id)));
     append!(line, " route=", or_dash(entry.route), " rule=", or_dash(rule_index(entry)));
     append!(line, " endpoint=", or_dash(entry.endpoint), " attempts=", u64::from(entry.attempts), " id=");
+
     // A listener may keep the client's own ID, so one that could pass for further fields is quoted.
     let id = &*lossy(entry.request_id);
-    if id.bytes().fold(true, |all, byte| all & byte.is_ascii_graphic() & (byte != b'"')) {
+    if can_stand_unquoted(id) {
         append!(line, id);
     } else {
         append!(line, QuotedText(id));
     }
+
     append!(line, " agent=", QuotedText(user_agent));
     if let Some(pod) = entry.client_pod {
         append!(line, " client_pod=", pod);
     }
 }
 
-/// Fields in alphabetical order.
+/// Whether `text` has only visible ASCII characters other than `"`. Without an early exit the loop is vectorized.
+fn can_stand_unquoted(text: &str) -> bool {
+    text.bytes().fold(true, |all, byte| all & byte.is_ascii_graphic() & (byte != b'"'))
+}
+
+/// Writes a request's line as a JSON object, with fields in alphabetical order.
 fn json(entry: &RequestEntry<'_>, line: &mut String) {
     let parts = entry.summary.map_or([None; 4], |summary| summary.parts().map(Some));
     let [method, authority, target, user_agent] = parts.map(string_or_null);
+
     append!(line, r#"{"attempts":"#, u64::from(entry.attempts), r#","authority":"#, authority);
     append!(line, r#","bytes_received":"#, entry.received, r#","bytes_sent":"#, entry.sent);
     append!(line, r#","client":"#, JsonString(entry.client));

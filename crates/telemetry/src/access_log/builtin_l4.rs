@@ -5,7 +5,7 @@ use std::time::SystemTime;
 use super::line::{JsonMillis, JsonString, QuotedText, append, or_dash, string_or_null};
 use crate::entry::SessionEntry;
 
-/// Fields in a fixed order. The server name, which the client controls, is quoted and escaped.
+/// Writes a session's line as text, with fields in a fixed order. The server name, which the client controls, is quoted and escaped.
 pub(super) fn text(entry: &SessionEntry<'_>, line: &mut String) {
     let session = QuotedText([entry.protocol.as_str(), " ", entry.server_name.unwrap_or("-")]);
     append!(line, SystemTime::now(), " ", entry.client, " ", session, " - ", entry.reason.as_str());
@@ -17,7 +17,7 @@ pub(super) fn text(entry: &SessionEntry<'_>, line: &mut String) {
     }
 }
 
-/// The fields of a request's line that apply at L4, plus the server name.
+/// Writes a session's line as a JSON object: those fields of a request's line that apply at L4, plus the server name.
 pub(super) fn json(entry: &SessionEntry<'_>, line: &mut String) {
     append!(line, r#"{"attempts":"#, u64::from(entry.attempts));
     append!(line, r#","bytes_received":"#, entry.received, r#","bytes_sent":"#, entry.sent);

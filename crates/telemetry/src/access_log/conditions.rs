@@ -9,71 +9,96 @@ use portcullis_model::{AccessLog, Field, Operator};
 
 use super::Values;
 
+/// The format operator that yields a request's path with its query.
 static PATH: LazyLock<Operator> = LazyLock::new(|| Operator::Request(field(&":path".into())));
 
-/// The compiled conditions of all logs, by their source.
+/// The compiled conditions of all logs, by their source text.
 #[derive(Default)]
 pub(super) struct LogConditions(ArcSwap<HashMap<Arc<str>, Arc<Condition>>>);
 
 impl LogConditions {
     /// Compiles the new conditions of these logs, and drops the unused ones.
     pub(super) fn update(&self, logs: &[&AccessLog]) {
-        let before = self.0.load();
+        let previous = self.0.load();
         let mut compiled = HashMap::new();
         for source in logs.iter().flat_map(|log| &log.conditions) {
-            if !compiled.contains_key(source) {
-                let condition =
-                    before.get(source).cloned().or_else(|| Condition::new(source).ok().map(Arc::new));
-                compiled.extend(condition.map(|condition| (Arc::clone(source), condition)));
+            if compiled.contains_key(source) {
+                continue;
+            }
+            if let Some(condition) = previous.get(source) {
+                compiled.insert(Arc::clone(source), Arc::clone(condition));
+            } else if let Ok(condition) = Condition::new(source) {
+                compiled.insert(Arc::clone(source), Arc::new(condition));
             }
         }
-        if !(compiled.is_empty() && before.is_empty()) {
+
+        if !compiled.is_empty() || !previous.is_empty() {
             self.0.store(Arc::new(compiled));
         }
     }
 
-    /// Whether the log takes this entry. A condition that does not compile counts as true, so that no line is lost.
+    /// Whether `log` takes the entry that `values` describes: it has no conditions, or at least one of them holds.
+    ///
+    /// A condition that does not compile counts as true, so that no line is lost.
     pub(super) fn accepts(&self, log: &AccessLog, values: &Values<'_>) -> bool {
-        let holds = |condition: &Arc<Condition>| condition.holds(|attribute| value(attribute, values));
-        log.conditions.is_empty()
-            || log.conditions.iter().any(|source| self.0.load().get(source).is_none_or(holds))
+        if log.conditions.is_empty() {
+            return true;
+        }
+        log.conditions.iter().any(|source| match self.0.load().get(source) {
+            Some(condition) => condition.holds(|attribute| attribute_value(attribute, values)),
+            None => true,
+        })
     }
 }
 
-/// The operators for the headers that a log's conditions read, which have to be captured.
+/// The format operators for the headers that a log's conditions read. These headers have to be captured.
 pub(crate) fn header_operators(log: &AccessLog) -> Vec<Operator> {
     let conditions: Vec<_> = log.conditions.iter().filter_map(|source| Condition::new(source).ok()).collect();
-    let operator = |attribute: &Attribute| match attribute {
+    conditions.iter().flat_map(Condition::attributes).filter_map(header_operator).collect()
+}
+
+/// The format operator for the header that `attribute` reads. `None` if it reads no header.
+fn header_operator(attribute: &Attribute) -> Option<Operator> {
+    match attribute {
         Attribute::RequestHeader(name) => Some(Operator::Request(field(name))),
         Attribute::ResponseHeader(name) => Some(Operator::Response(field(name))),
         Attribute::UrlPath | Attribute::Query => Some(PATH.clone()),
         _ => None,
-    };
-    conditions.iter().flat_map(Condition::attributes).filter_map(operator).collect()
+    }
 }
 
 fn field(name: &Arc<str>) -> Field {
     Field { name: Arc::clone(name), otherwise: None }
 }
 
-/// An attribute has the value of the format operator with the same meaning.
-fn value(attribute: &Attribute, values: &Values<'_>) -> Option<AttributeValue> {
-    let written = |operator: &Operator| {
-        let mut text = String::new();
-        values.write(operator, &mut text).then_some(text)
-    };
-    let text = |operator| written(&operator).map(AttributeValue::Text);
-    let number = |operator| written(&operator)?.parse().ok().map(AttributeValue::Number);
+/// The value of a format operator as text. `None` if the operator has no value for this entry.
+fn operator_text(operator: &Operator, values: &Values<'_>) -> Option<String> {
+    let mut text = String::new();
+    let has_value = values.write(operator, &mut text);
+    has_value.then_some(text)
+}
+
+/// The value of a CEL attribute, which is that of the format operator with the same meaning. `None` if the entry has no such value.
+fn attribute_value(attribute: &Attribute, values: &Values<'_>) -> Option<AttributeValue> {
+    let text = |operator| operator_text(&operator, values).map(AttributeValue::Text);
+    let number = |operator| operator_text(&operator, values)?.parse().ok().map(AttributeValue::Number);
     let (started, destination) = match values {
         Values::Request(entry, captured) => (entry.started, captured.destination),
         Values::InFlight(request) => (request.entry.started, None),
         Values::Session(entry) => (entry.started, None),
     };
+
     match attribute {
         Attribute::RequestHeader(name) => text(Operator::Request(field(name))),
-        Attribute::UrlPath => Some(AttributeValue::Text(written(&PATH)?.split('?').next()?.to_owned())),
+        Attribute::UrlPath => {
+            let target = operator_text(&PATH, values)?;
+            let path = target.split('?').next()?;
+            Some(AttributeValue::Text(path.to_owned()))
+        }
         Attribute::Query => {
-            Some(AttributeValue::Text(written(&PATH)?.split_once('?').unwrap_or_default().1.to_owned()))
+            let target = operator_text(&PATH, values)?;
+            let (_, query) = target.split_once('?').unwrap_or_default();
+            Some(AttributeValue::Text(query.to_owned()))
         }
         Attribute::Protocol => text(Operator::Protocol),
         Attribute::Duration => Some(AttributeValue::Duration(started.elapsed())),
@@ -95,12 +120,15 @@ fn value(attribute: &Attribute, values: &Values<'_>) -> Option<AttributeValue> {
             destination.map(|address| AttributeValue::Number(address.port().into()))
         }
         Attribute::ServerName => {
-            Some(AttributeValue::Text(written(&Operator::ServerName).unwrap_or_default()))
+            let server_name = operator_text(&Operator::ServerName, values).unwrap_or_default();
+            Some(AttributeValue::Text(server_name))
         }
         Attribute::TerminationDetails => text(Operator::ConnectionTerminationDetails),
         Attribute::UpstreamAddress => text(Operator::UpstreamHost),
         Attribute::UpstreamPort => {
-            written(&Operator::UpstreamHost)?.rsplit_once(':')?.1.parse().ok().map(AttributeValue::Number)
+            let address = operator_text(&Operator::UpstreamHost, values)?;
+            let (_, port) = address.rsplit_once(':')?;
+            port.parse().ok().map(AttributeValue::Number)
         }
         Attribute::UpstreamFailureReason => text(Operator::UpstreamTransportFailureReason),
         Attribute::UpstreamAttempts => number(Operator::UpstreamAttempts),

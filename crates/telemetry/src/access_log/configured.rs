@@ -18,17 +18,19 @@ use crate::entry::{RequestEntry, SessionEntry};
 use crate::otlp::Exporter;
 use crate::writer::LogWriter;
 
-/// The open access log files, by path.
+/// The access logs that listeners configure: their open files and their compiled conditions.
 pub struct ConfiguredLogs {
+    /// The writer of each open file, by path.
     files: ArcSwap<HashMap<Arc<str>, Arc<LogWriter>>>,
     conditions: LogConditions,
     /// The queue size of each file, in bytes.
     queue_bytes: usize,
+    /// The number of lines that were dropped, shared by all writers.
     lost: Arc<AtomicU64>,
 }
 
 impl ConfiguredLogs {
-    /// `queue_bytes` bounds the queue of each file.
+    /// Starts without any open file. `queue_bytes` bounds the queue of each file.
     #[must_use]
     pub fn new(queue_bytes: usize) -> ConfiguredLogs {
         ConfiguredLogs {
@@ -39,7 +41,7 @@ impl ConfiguredLogs {
         }
     }
 
-    /// Starts the writer of an access log. `None` is standard output.
+    /// Starts the writer of an access log. Without a `path`, it writes to standard output.
     pub(super) fn writer(&self, path: Option<&Path>) -> io::Result<LogWriter> {
         LogWriter::access_log(path, self.queue_bytes, &self.lost)
     }
@@ -48,21 +50,23 @@ impl ConfiguredLogs {
     pub fn open<'l>(&self, listeners: impl Iterator<Item = &'l Arc<Listener>>) {
         let logs: Vec<&AccessLog> = listeners.flat_map(|listener| &*listener.access_logs).collect();
         self.conditions.update(&logs);
-        let before = self.files.load();
+
+        let previous = self.files.load();
         let mut files = HashMap::new();
         for path in logs.iter().flat_map(|log| &log.files) {
             if !files.contains_key(path) {
-                let writer = before.get(path).cloned().unwrap_or_else(|| self.start(path));
+                let writer = previous.get(path).cloned().unwrap_or_else(|| self.start_writer(path));
                 files.insert(Arc::clone(path), writer);
             }
         }
-        if !(files.is_empty() && before.is_empty()) {
+
+        if !files.is_empty() || !previous.is_empty() {
             self.files.store(Arc::new(files));
         }
     }
 
-    /// A file that cannot be opened still gets a writer, which counts lost lines and retries.
-    fn start(&self, path: &str) -> Arc<LogWriter> {
+    /// Starts the writer of a configured file. A file that cannot be opened still gets a writer, which counts lost lines and retries.
+    fn start_writer(&self, path: &str) -> Arc<LogWriter> {
         let writer = LogWriter::retried_access_log(Path::new(path), self.queue_bytes, &self.lost);
         let _ = writer.reopen(); // it reports its own failure
         Arc::new(writer)
@@ -73,13 +77,20 @@ impl ConfiguredLogs {
     /// # Errors
     /// If a file cannot be opened. The others are reopened regardless.
     pub fn reopen(&self) -> io::Result<bool> {
+        // Every file is tried before the first error is returned.
         let results: Vec<_> = self.files.load().values().map(|writer| writer.reopen()).collect();
-        results.into_iter().try_fold(false, |any, result| Ok(result? || any))
+        let mut has_reopened = false;
+        for result in results {
+            has_reopened |= result?;
+        }
+        Ok(has_reopened)
     }
 
     /// Waits until the queued lines are written, or until the deadline.
     pub fn flush(&self, deadline: Instant) {
-        self.files.load().values().for_each(|writer| writer.flush(deadline));
+        for writer in self.files.load().values() {
+            writer.flush(deadline);
+        }
     }
 
     /// The number of lines lost by all access logs, including those since removed.
@@ -101,6 +112,7 @@ impl ConfiguredLogs {
     ) {
         let values = Values::Request(entry, capture.values());
         Self::export_spans(entry, capture, exporter);
+
         // A request that matched no listener goes to every log of the port.
         let logs = entry.listener.map_or(capture.port_logs(), |listener| &listener.access_logs);
         let has_line = |subject: LogSubject| {
@@ -121,7 +133,7 @@ impl ConfiguredLogs {
         }
     }
 
-    /// Writes the log lines of an attempt that is retried. [`write`](Self::write) has those of the last one.
+    /// Writes the log lines of an attempt that is retried. [`write`](Self::write) writes those of the last attempt.
     pub fn write_attempt<C>(
         &self,
         entry: &RequestEntry<'_>,
@@ -156,6 +168,7 @@ impl ConfiguredLogs {
         );
     }
 
+    /// Sends an entry to the collectors and files of each log whose subject passes `has_line` and whose conditions accept the entry.
     fn write_lines<C>(
         &self,
         logs: &[AccessLog],
@@ -164,8 +177,13 @@ impl ConfiguredLogs {
         exporter: &Exporter<'_, C>,
     ) {
         let files = self.files.load();
-        for log in logs.iter().filter(|log| has_line(log.subject) && self.conditions.accepts(log, values)) {
-            log.services.iter().for_each(|service| exporter.log(service, values));
+        for log in logs {
+            if !has_line(log.subject) || !self.conditions.accepts(log, values) {
+                continue;
+            }
+            for service in &*log.services {
+                exporter.log(service, values);
+            }
             for writer in log.files.iter().filter_map(|path| files.get(path)) {
                 writer.write_with(|line| format::line(&log.format, values, line));
             }

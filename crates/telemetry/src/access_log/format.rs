@@ -20,7 +20,7 @@ pub(crate) const ABSENT: &str = "-";
 pub struct ExpansionBudget(Cell<usize>);
 
 impl ExpansionBudget {
-    /// Appends an operator's value, cut to `length` and to the budget. Returns false if it has none.
+    /// Appends an operator's value, cut to `length` and to the budget. Returns false if the operator has no value.
     fn write(
         &self,
         values: &Values<'_>,
@@ -28,13 +28,17 @@ impl ExpansionBudget {
         length: Option<usize>,
         into: &mut String,
     ) -> bool {
-        let room =
-            FormatString::MAX_EXPANSION_BYTES.saturating_sub(self.0.get()).max(FormatString::MIN_VALUE_BYTES);
-        let (start, limit) = (into.len(), length.map_or(room, |length| length.min(room)));
+        // Even when the budget is used up, each value may still have a minimum of bytes.
+        let remaining = FormatString::MAX_EXPANSION_BYTES.saturating_sub(self.0.get());
+        let room = remaining.max(FormatString::MIN_VALUE_BYTES);
+        let limit = length.map_or(room, |length| length.min(room));
+
+        let start = into.len();
         let has_value = values.write_up_to(operator, limit, into);
         if into.len() - start > limit {
             into.truncate(into.floor_char_boundary(start + limit));
         }
+
         self.0.set(self.0.get() + into.len() - start);
         has_value
     }
@@ -44,47 +48,62 @@ impl ExpansionBudget {
 pub(super) fn line(format: &LogFormat, values: &Values<'_>, line: &mut String) {
     let budget = &ExpansionBudget::default();
     match format {
-        LogFormat::Text(format) => return text(format, values, budget, line, ABSENT, escape_from),
+        LogFormat::Text(format) => {
+            // A text format has its own line break, and its values are escaped one by one.
+            append_text(format, values, budget, line, ABSENT, escape_from);
+            return;
+        }
         LogFormat::Json(fields) => {
-            let mut value = String::with_capacity(256);
-            object(fields, line, |format, line| json(format, values, budget, &mut value, line));
+            let mut scratch = String::with_capacity(256);
+            append_object(fields, line, |format, line| {
+                append_json_value(format, values, budget, &mut scratch, line);
+            });
         }
         LogFormat::NestedJson(fields) => {
-            nested(fields, values, budget, &mut String::with_capacity(256), line);
+            let mut scratch = String::with_capacity(256);
+            append_nested_object(fields, values, budget, &mut scratch, line);
         }
     }
+
     if let Cow::Owned(escaped) = escape::json(line) {
         *line = escaped;
     }
     line.push('\n');
 }
 
-fn object<V>(fields: &BTreeMap<Arc<str>, V>, line: &mut String, mut write: impl FnMut(&V, &mut String)) {
+/// Appends a JSON object with the keys of `fields`. `append_value` appends the value of each key.
+fn append_object<V>(
+    fields: &BTreeMap<Arc<str>, V>,
+    line: &mut String,
+    mut append_value: impl FnMut(&V, &mut String),
+) {
     line.push('{');
     for (index, (key, field)) in fields.iter().enumerate() {
-        append!(line, if index == 0 { "" } else { "," }, JsonString(&**key), ":");
-        write(field, line);
+        let separator = if index == 0 { "" } else { "," };
+        append!(line, separator, JsonString(&**key), ":");
+        append_value(field, line);
     }
     line.push('}');
 }
 
-fn nested(
+/// Appends a JSON object whose fields may be objects themselves. `scratch` is a buffer that all values reuse.
+fn append_nested_object(
     fields: &BTreeMap<Arc<str>, JsonField>,
     values: &Values<'_>,
     budget: &ExpansionBudget,
-    value: &mut String,
+    scratch: &mut String,
     line: &mut String,
 ) {
-    object(fields, line, |field, line| match field {
-        JsonField::Value(format) => json(format, values, budget, value, line),
-        JsonField::Object(inner) => nested(inner, values, budget, value, line),
+    append_object(fields, line, |field, line| match field {
+        JsonField::Value(format) => append_json_value(format, values, budget, scratch, line),
+        JsonField::Object(inner) => append_nested_object(inner, values, budget, scratch, line),
     });
 }
 
 /// Renders a format string, with control characters escaped.
 pub(crate) fn render(format: &FormatString, values: &Values<'_>, budget: &ExpansionBudget) -> String {
     let mut rendered = String::new();
-    text(format, values, budget, &mut rendered, ABSENT, escape_from);
+    append_text(format, values, budget, &mut rendered, ABSENT, escape_from);
     rendered
 }
 
@@ -96,12 +115,12 @@ pub(crate) fn expand(
     absent: &str,
 ) -> String {
     let mut expanded = String::new();
-    text(format, values, budget, &mut expanded, absent, |_, _| {});
+    append_text(format, values, budget, &mut expanded, absent, leave_unescaped);
     expanded
 }
 
-/// Appends a rendered format. `escape` receives the line and the offset of the value just written.
-fn text(
+/// Appends a rendered format, with `absent` for a missing value. `escape` receives the line and the offset of the value just written.
+fn append_text(
     format: &FormatString,
     values: &Values<'_>,
     budget: &ExpansionBudget,
@@ -131,25 +150,32 @@ fn escape_from(line: &mut String, start: usize) {
     }
 }
 
-/// A format that is a single operator keeps its type; any other is a string. Only JSON escaping applies.
-fn json(
+/// The counterpart of `escape_from` for values that need no escaping.
+#[inline]
+fn leave_unescaped(_line: &mut String, _start: usize) {}
+
+/// Appends a rendered format as a JSON value. Only JSON escaping applies. `scratch` is a buffer that all values reuse.
+///
+/// A format that is a single operator keeps the operator's type, so it may be a number or `null`. Any other format is a string.
+fn append_json_value(
     format: &FormatString,
     values: &Values<'_>,
     budget: &ExpansionBudget,
-    value: &mut String,
+    scratch: &mut String,
     line: &mut String,
 ) {
-    value.clear();
+    scratch.clear();
     if let [Part::Operator { operator, length }] = format.parts() {
-        if !budget.write(values, operator, *length, value) {
+        let has_value = budget.write(values, operator, *length, scratch);
+        if !has_value {
             line.push_str("null");
         } else if operator.is_number() && length.is_none() {
-            line.push_str(value);
+            line.push_str(scratch);
         } else {
-            append!(line, JsonString(&**value));
+            append!(line, JsonString(&**scratch));
         }
     } else {
-        text(format, values, budget, value, ABSENT, |_, _| {});
-        append!(line, JsonString(&**value));
+        append_text(format, values, budget, scratch, ABSENT, leave_unescaped);
+        append!(line, JsonString(&**scratch));
     }
 }

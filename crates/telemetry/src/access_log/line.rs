@@ -88,11 +88,12 @@ impl LogValue for ListenerId {
 impl LogValue for SystemTime {
     fn append_to(&self, line: &mut String) {
         let time = self.duration_since(UNIX_EPOCH).unwrap_or_default();
-        LAST_SECOND.with_borrow_mut(|(second, text)| {
-            if std::mem::replace(second, time.as_secs()) != time.as_secs() {
-                let whole = Timestamp::from_second(time.as_secs().cast_signed()).unwrap_or_default();
-                *text = whole.to_string();
-                text.pop();
+        LAST_SECOND.with_borrow_mut(|(cached_second, text)| {
+            if *cached_second != time.as_secs() {
+                *cached_second = time.as_secs();
+                let whole_second = Timestamp::from_second(time.as_secs().cast_signed()).unwrap_or_default();
+                *text = whole_second.to_string();
+                text.pop(); // the `Z`, which follows the milliseconds
             }
             line.push_str(text);
         });
@@ -110,10 +111,12 @@ impl LogValue for Duration {
     }
 }
 
+/// Appends the last decimal digit of `number`.
 fn push_digit(line: &mut String, number: u64) {
     line.push(char::from(b'0' + (number % 10) as u8));
 }
 
+/// Appends a decimal point and three digits.
 fn push_thousandths(line: &mut String, thousandths: u32) {
     line.push('.');
     for unit in [100, 10, 1] {
@@ -177,12 +180,12 @@ pub(super) struct JsonMillis(pub(super) Duration);
 impl LogValue for JsonMillis {
     fn append_to(&self, line: &mut String) {
         self.0.append_to(line);
-        let zeros = line.bytes().rev().take(2).take_while(|digit| *digit == b'0').count();
-        line.truncate(line.len() - zeros);
+        let trailing_zeros = line.bytes().rev().take(2).take_while(|digit| *digit == b'0').count();
+        line.truncate(line.len() - trailing_zeros);
     }
 }
 
-/// Appends a value in quotes. `escaped`, which adds its own quotes, is only called if there may be a need.
+/// Appends a value in quotes. If the value is not plain ASCII, it is replaced by the result of `escaped`, which adds its own quotes.
 fn quote(line: &mut String, value: &impl LogValue, escaped: fn(&str) -> String) {
     let start = line.len();
     append!(line, "\"", value);

@@ -1,4 +1,6 @@
 //! The values of format operators, such as `%RESPONSE_CODE%`.
+//!
+//! Every function here that returns `bool` appends an operator's value to `into`, and returns whether the operator has a value.
 
 use std::fmt::Write;
 use std::net::SocketAddr;
@@ -28,7 +30,7 @@ pub(crate) static HOSTNAME: LazyLock<String> =
     LazyLock::new(|| rustix::system::uname().nodename().to_string_lossy().into_owned());
 
 impl Values<'_> {
-    /// Appends an operator's value, unescaped. Returns false if it has none.
+    /// Appends an operator's value, unescaped. Returns false if the operator has no value.
     pub(crate) fn write(&self, operator: &Operator, into: &mut String) -> bool {
         self.write_up_to(operator, usize::MAX, into)
     }
@@ -47,8 +49,7 @@ impl Values<'_> {
     }
 }
 
-/// Appends a value of a finished request. Like every function below that returns `bool`, it returns whether the
-/// operator has a value.
+/// Appends an operator's value for a finished request, from what was captured of the request or else from its entry.
 fn captured_value(
     entry: &RequestEntry<'_>,
     captured: &CapturedValues<'_>,
@@ -66,7 +67,7 @@ fn captured_value(
         }
         Operator::ServerName => captured.server_name.is_some_and(|name| text(into, name)),
         Operator::PeerAddress | Operator::PeerIp | Operator::PeerPort => {
-            client(into, captured.peer.unwrap_or(entry.client), operator)
+            address_part(into, captured.peer.unwrap_or(entry.client), operator)
         }
         Operator::Ja3Fingerprint | Operator::Ja4Fingerprint => {
             fingerprint(into, captured.fingerprints, operator)
@@ -75,7 +76,7 @@ fn captured_value(
     }
 }
 
-/// The pseudo-headers for the `$namespace` and `$ingress_name` of ingress-nginx.
+/// The value of the pseudo-header `name`, if it is one of those for the `$namespace` and `$ingress_name` of ingress-nginx.
 fn route_part<'e>(entry: &RequestEntry<'e>, name: &str) -> Option<&'e str> {
     match name {
         ":route-namespace" => Some(&entry.rule?.route.namespace),
@@ -84,6 +85,7 @@ fn route_part<'e>(entry: &RequestEntry<'e>, name: &str) -> Option<&'e str> {
     }
 }
 
+/// Appends an operator's value for a request in progress, from the request itself or else from its entry.
 fn in_flight_value(
     request: &InFlightRequest<'_>,
     operator: &Operator,
@@ -99,7 +101,9 @@ fn in_flight_value(
         }
         Operator::ResponseCode => request.response.is_some_and(|head| number(into, head.status().into())),
         Operator::ServerName => request.server_name.is_some_and(|name| text(into, name)),
-        Operator::PeerAddress | Operator::PeerIp | Operator::PeerPort => client(into, request.peer, operator),
+        Operator::PeerAddress | Operator::PeerIp | Operator::PeerPort => {
+            address_part(into, request.peer, operator)
+        }
         Operator::Ja3Fingerprint | Operator::Ja4Fingerprint => {
             fingerprint(into, request.fingerprints, operator)
         }
@@ -107,11 +111,12 @@ fn in_flight_value(
     }
 }
 
+/// Appends the value of an operator that needs only the request's entry.
 fn request_value(entry: &RequestEntry<'_>, operator: &Operator, into: &mut String) -> bool {
     use Operator::*;
     match operator {
         StartTime(form) => form.write(start_time(entry.started), into).is_ok(),
-        Duration => number(into, millis(entry.started)),
+        Duration => number(into, elapsed_millis(entry.started)),
         Protocol => text(into, entry.protocol()),
         ResponseCode => number(into, entry.status.into()),
         ResponseCodeDetails => text(into, details(entry.reason)),
@@ -119,7 +124,7 @@ fn request_value(entry: &RequestEntry<'_>, operator: &Operator, into: &mut Strin
         UpstreamTransportFailureReason => transport_failure(into, entry.reason),
         BytesReceived => number(into, entry.received),
         BytesSent => number(into, entry.sent),
-        ClientAddress | ClientIp | ClientPort => client(into, entry.client, operator),
+        ClientAddress | ClientIp | ClientPort => address_part(into, entry.client, operator),
         UpstreamHost => entry.endpoint.is_some_and(|endpoint| text(into, endpoint)),
         UpstreamCluster => entry.cluster.is_some_and(|cluster| display(into, cluster)),
         UpstreamAttempts => number(into, entry.attempts.into()),
@@ -131,19 +136,20 @@ fn request_value(entry: &RequestEntry<'_>, operator: &Operator, into: &mut Strin
     }
 }
 
+/// Appends an operator's value for an L4 connection or UDP flow.
 fn session_value(entry: &SessionEntry<'_>, operator: &Operator, into: &mut String) -> bool {
     use Operator::*;
     match operator {
         StartTime(form) => form.write(start_time(entry.started), into).is_ok(),
-        Duration => number(into, millis(entry.started)),
+        Duration => number(into, elapsed_millis(entry.started)),
         ResponseCode => number(into, 0),
         ResponseFlags => text(into, flags(entry.reason)),
         ConnectionTerminationDetails => entry.reason != Reason::Ok && text(into, entry.reason.as_str()),
         UpstreamTransportFailureReason => transport_failure(into, entry.reason),
         BytesReceived => number(into, entry.received),
         BytesSent => number(into, entry.sent),
-        ClientAddress | ClientIp | ClientPort => client(into, entry.client, operator),
-        PeerAddress | PeerIp | PeerPort => client(into, entry.peer, operator),
+        ClientAddress | ClientIp | ClientPort => address_part(into, entry.client, operator),
+        PeerAddress | PeerIp | PeerPort => address_part(into, entry.peer, operator),
         Ja3Fingerprint | Ja4Fingerprint => fingerprint(into, entry.fingerprints, operator),
         UpstreamHost => entry.endpoint.is_some_and(|endpoint| text(into, endpoint)),
         UpstreamCluster => entry.cluster.is_some_and(|cluster| display(into, cluster)),
@@ -173,13 +179,15 @@ fn lossy(into: &mut String, value: &[u8]) -> bool {
     text(into, &line::lossy(value))
 }
 
-/// Appends enough of a header's value for `limit` bytes, with the whole character at that position.
+/// Appends the start of a header's value: at least `limit` bytes, and the whole character at that position. The caller makes the exact cut.
 fn header(into: &mut String, value: &[u8], limit: usize) -> bool {
-    lossy(into, value.get(..limit.saturating_add(size_of::<char>())).unwrap_or(value))
+    let end = limit.saturating_add(size_of::<char>());
+    lossy(into, value.get(..end).unwrap_or(value))
 }
 
-fn client(into: &mut String, client: SocketAddr, operator: &Operator) -> bool {
-    let address = SocketAddr::new(client.ip().to_canonical(), client.port());
+/// Appends the IP address, the port or both, as `operator` asks. An IPv4-mapped address is written as IPv4.
+fn address_part(into: &mut String, address: SocketAddr, operator: &Operator) -> bool {
+    let address = SocketAddr::new(address.ip().to_canonical(), address.port());
     match operator {
         Operator::ClientIp | Operator::PeerIp => address.ip().append_to(into),
         Operator::ClientPort | Operator::PeerPort => u64::from(address.port()).append_to(into),
@@ -188,18 +196,21 @@ fn client(into: &mut String, client: SocketAddr, operator: &Operator) -> bool {
     true
 }
 
+/// Appends the JA3 or the JA4 fingerprint, as `operator` asks.
 fn fingerprint(into: &mut String, fingerprints: Option<&TlsFingerprints>, operator: &Operator) -> bool {
-    let value = fingerprints.and_then(|TlsFingerprints { ja3, ja4 }| match operator {
+    let Some(TlsFingerprints { ja3, ja4 }) = fingerprints else { return false };
+    let value = match operator {
         Operator::Ja3Fingerprint => ja3.as_deref(),
         _ => ja4.as_deref(),
-    });
+    };
     value.is_some_and(|value| text(into, value))
 }
 
-fn millis(started: Instant) -> u64 {
+fn elapsed_millis(started: Instant) -> u64 {
     u64::try_from(started.elapsed().as_millis()).unwrap_or(u64::MAX)
 }
 
+/// The wall-clock time of the instant `started`.
 fn start_time(started: Instant) -> Timestamp {
     let now = Timestamp::now();
     now.checked_sub(started.elapsed()).unwrap_or(now)
@@ -213,6 +224,7 @@ fn details(reason: Reason) -> &'static str {
     }
 }
 
+/// Appends the reason code, if it means that the connection to the backend failed.
 fn transport_failure(into: &mut String, reason: Reason) -> bool {
     use Reason::*;
     let is_transport = matches!(
