@@ -37,19 +37,30 @@ pub struct CapturePlan<C> {
 }
 
 impl<C> CapturePlan<C> {
-    /// `None` if the port neither logs nor traces. `open` creates the channel to a collector.
+    /// The plan for `port`. `None` if the port neither logs nor traces. `open` creates the channel to a collector.
     pub fn new(port: &Port, open: OpenChannel<'_, C>) -> Option<Arc<CapturePlan<C>>> {
         let logs: BTreeSet<&AccessLog> =
             port.listeners.iter().flat_map(|listener| &*listener.access_logs).collect();
         let tracer = port.listeners.first().and_then(|listener| Tracer::new(listener, open));
-        let exported =
-            logs.iter().flat_map(|log| &log.services).flat_map(formats).flat_map(FormatString::parts);
-        let parts = logs.iter().flat_map(|log| log.format.parts()).chain(exported);
-        let of_conditions: Vec<Operator> = logs.iter().copied().flat_map(header_operators).collect();
-        let operators = parts.chain(tracer.iter().flat_map(Tracer::parts)).filter_map(operator);
-        let headers = CapturePlan::for_operators(&operators.chain(&of_conditions).collect::<Vec<_>>());
-        let logs: Box<[AccessLog]> = logs.into_iter().cloned().collect();
-        (!logs.is_empty() || tracer.is_some()).then(|| Arc::new(CapturePlan { logs, tracer, ..headers }))
+        if logs.is_empty() && tracer.is_none() {
+            return None;
+        }
+
+        // Operators appear in the formats of files and collectors, in span tags, and in the conditions of logs.
+        let mut parts: Vec<&Part> = Vec::new();
+        for log in &logs {
+            parts.extend(log.format.parts());
+            parts.extend(log.services.iter().flat_map(exported_formats).flat_map(FormatString::parts));
+        }
+        if let Some(tracer) = &tracer {
+            parts.extend(tracer.parts());
+        }
+        let condition_operators: Vec<Operator> = logs.iter().copied().flat_map(header_operators).collect();
+        let operators: Vec<_> = parts.into_iter().filter_map(operator).chain(&condition_operators).collect();
+        let header_plan = CapturePlan::for_operators(&operators);
+
+        let logs = logs.into_iter().cloned().collect();
+        Some(Arc::new(CapturePlan { logs, tracer, ..header_plan }))
     }
 
     /// A plan that only captures the headers that these parts refer to.
@@ -62,21 +73,23 @@ impl<C> CapturePlan<C> {
         self.logs.iter().any(|log| log.subject == LogSubject::Connections)
     }
 
+    /// A plan without logs or a tracer, which captures the headers that these operators refer to.
     fn for_operators(operators: &[&Operator]) -> CapturePlan<C> {
-        let request = operators.iter().filter_map(|operator| match operator {
+        let request_fields = operators.iter().filter_map(|operator| match operator {
             Operator::Request(field) => Some(field),
             _ => None,
         });
-        let response = operators.iter().filter_map(|operator| match operator {
+        let response_fields = operators.iter().filter_map(|operator| match operator {
             Operator::Response(field) => Some(field),
             _ => None,
         });
-        let request = names(request);
+
+        let request = sorted_header_names(request_fields);
         let has_pseudo_headers = request.iter().any(|name| pseudo_headers::NAMES.contains(&&**name));
         CapturePlan {
             request,
             has_pseudo_headers,
-            response: names(response),
+            response: sorted_header_names(response_fields),
             logs: Box::default(),
             tracer: None,
         }
@@ -90,7 +103,8 @@ fn operator(part: &Part) -> Option<&Operator> {
     }
 }
 
-fn formats(service: &LogService) -> Vec<&FormatString> {
+/// The format strings of the records that are sent to a log service.
+fn exported_formats(service: &LogService) -> Vec<&FormatString> {
     match &service.kind {
         LogServiceKind::OpenTelemetry { body, attributes, .. } => {
             body.iter().chain(attributes.values()).collect()
@@ -99,9 +113,15 @@ fn formats(service: &LogService) -> Vec<&FormatString> {
     }
 }
 
-fn names<'f>(fields: impl Iterator<Item = &'f Field>) -> Box<[Arc<str>]> {
-    let names: BTreeSet<&Arc<str>> =
-        fields.flat_map(|field| [Some(&field.name), field.otherwise.as_ref()]).flatten().collect();
+/// The names of the headers that `fields` read, including their fallbacks, sorted and without duplicates.
+fn sorted_header_names<'f>(fields: impl Iterator<Item = &'f Field>) -> Box<[Arc<str>]> {
+    let mut names = BTreeSet::new();
+    for field in fields {
+        names.insert(&field.name);
+        if let Some(fallback) = &field.otherwise {
+            names.insert(fallback);
+        }
+    }
     names.into_iter().cloned().collect()
 }
 
@@ -110,7 +130,7 @@ pub struct RequestCapture<C> {
     plan: Arc<CapturePlan<C>>,
     /// All header values, concatenated.
     text: Vec<u8>,
-    /// The position of each value in `text`: request headers first, then response headers.
+    /// The position in `text` of each header of the plan: request headers first, then response headers. `None` for an absent header.
     ranges: Vec<Option<Range<usize>>>,
     server_name: Option<Arc<str>>,
     /// When the last attempt began, if its times are logged.
@@ -169,11 +189,17 @@ impl<C> RequestCapture<C> {
     ) {
         let (Some(tracer), Some(trace)) = (&self.plan.tracer, &mut self.trace) else { return };
         tracer.resample(trace, rule, head, random);
-        trace.rule = trace.server_span.sampled.then(|| {
+
+        // The rule's tags may read other headers than the port's plan, so a sampled request gets a second capture.
+        trace.rule = if trace.server_span.sampled {
             let mut capture = RequestCapture::new(&rule.plan, head, scheme, self.server_name.clone(), random);
-            (capture.peer, capture.fingerprints) = (self.peer, self.fingerprints.clone());
-            Box::new(RuleTrace { tracer: Arc::clone(rule), capture })
-        });
+            capture.peer = self.peer;
+            capture.fingerprints.clone_from(&self.fingerprints);
+            Some(Box::new(RuleTrace { tracer: Arc::clone(rule), capture }))
+        } else {
+            None
+        };
+
         // The ID encodes the sampling decision, which may just have changed.
         self.store_named("x-request-id", head.fields.get(b"x-request-id"));
     }
@@ -181,17 +207,22 @@ impl<C> RequestCapture<C> {
     /// Cuts the captured query off at the first credential.
     pub fn redact(&mut self, secrets: &SecretParameters) {
         self.truncate(":path", |target| secrets.loggable_length(target));
-        self.truncate(":query", |query| secrets.loggable_length(&[b"?", query].concat()).saturating_sub(1));
+        self.truncate(":query", |query| {
+            // `loggable_length` takes a target, in which the query follows a `?`.
+            let target = [b"?", query].concat();
+            secrets.loggable_length(&target).saturating_sub(1)
+        });
         if let Some(rule) = self.trace.as_mut().and_then(|trace| trace.rule.as_mut()) {
             rule.capture.redact(secrets);
         }
     }
 
-    fn truncate(&mut self, header: &str, length: impl FnOnce(&[u8]) -> usize) {
-        let index = self.plan.request.binary_search_by(|name| (**name).cmp(header)).ok();
-        if let Some(range) = index.and_then(|index| self.ranges.get_mut(index)?.as_mut()) {
-            range.end = range.start + length(self.text.get(range.clone()).unwrap_or_default());
-        }
+    /// Shortens a captured request header to the length that `new_length` computes from its value.
+    fn truncate(&mut self, header: &str, new_length: impl FnOnce(&[u8]) -> usize) {
+        let Ok(index) = self.plan.request.binary_search_by(|name| (**name).cmp(header)) else { return };
+        let Some(Some(range)) = self.ranges.get_mut(index) else { return };
+        let value = self.text.get(range.clone()).unwrap_or_default();
+        range.end = range.start + new_length(value);
     }
 
     /// Replaces a request header in what was captured for the matched rule's spans, which filters may already have set.
@@ -214,11 +245,12 @@ impl<C> RequestCapture<C> {
 
     /// Stores a request header, if the plan has it.
     fn store_named(&mut self, name: &str, value: Option<&[u8]>) {
-        if let Ok(index) = self.plan.request.binary_search_by(|one| (**one).cmp(name)) {
+        if let Ok(index) = self.plan.request.binary_search_by(|planned| (**planned).cmp(name)) {
             self.store(index, value);
         }
     }
 
+    /// Stores the value of the plan's header at `index`. Without a value, what was stored before stays.
     fn store(&mut self, index: usize, value: Option<&[u8]>) {
         if let (Some(range), Some(value)) = (self.ranges.get_mut(index), value) {
             *range = Some(self.text.len()..self.text.len() + value.len());
@@ -228,7 +260,9 @@ impl<C> RequestCapture<C> {
 
     /// The tracer and the trace, if the request is sampled.
     pub(crate) fn sampled(&self) -> Option<(&Tracer<C>, &Trace)> {
-        self.plan.tracer.as_ref().zip(self.trace.as_ref().filter(|trace| trace.server_span.sampled))
+        let tracer = self.plan.tracer.as_ref()?;
+        let trace = self.trace.as_ref()?;
+        trace.server_span.sampled.then_some((tracer, trace))
     }
 
     /// The logs of all listeners of the port.
@@ -272,11 +306,18 @@ impl CapturedValues<'_> {
 
     /// A response header, or its fallback.
     pub(crate) fn response_header(&self, field: &Field) -> Option<&[u8]> {
-        self.header(field, |name| Some(self.request.len() + self.response.binary_search(name).ok()?))
+        self.header(field, |name| {
+            let position = self.response.binary_search(name).ok()?;
+            Some(self.request.len() + position)
+        })
     }
 
-    fn header(&self, field: &Field, index: impl Fn(&Arc<str>) -> Option<usize>) -> Option<&[u8]> {
-        let value = |name: &Arc<str>| self.text.get(self.ranges.get(index(name)?)?.clone()?);
+    /// The value of a header, or of its fallback. `index_of` gives the index of a name in `ranges`.
+    fn header(&self, field: &Field, index_of: impl Fn(&Arc<str>) -> Option<usize>) -> Option<&[u8]> {
+        let value = |name: &Arc<str>| {
+            let range = self.ranges.get(index_of(name)?)?.clone()?;
+            self.text.get(range)
+        };
         value(&field.name).or_else(|| field.otherwise.as_ref().and_then(value))
     }
 }

@@ -21,9 +21,9 @@ pub struct EndpointsReport {
 pub struct ReportedBackend {
     /// `Service` or `Backend`.
     pub kind: String,
-    /// Its namespace.
+    /// The backend's namespace.
     pub namespace: String,
-    /// Its name.
+    /// The backend's name.
     pub name: String,
     /// The Service's port; none for a `Backend`, whose endpoints have ports of their own.
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -42,18 +42,18 @@ pub struct ReportedEndpoint {
     pub address: String,
     /// `ready` or `draining`.
     pub state: String,
-    /// Whether it currently takes requests.
+    /// Whether the endpoint currently takes requests.
     pub used: bool,
-    /// The remaining time of its ejection, in seconds.
+    /// The remaining time of the endpoint's ejection, in seconds. Absent if it is not ejected.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub ejected_for_seconds: Option<u64>,
-    /// Whether it is in slow start.
+    /// Whether the endpoint is in slow start.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub slow_start: bool,
-    /// Whether it fails an active health check, or waits for its first.
+    /// Whether the endpoint fails an active health check, or waits for its first.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub unhealthy: bool,
-    /// The connections or requests that have failed since its last response, if any. Absent while it is ejected.
+    /// The connections or requests that have failed since the endpoint's last response, if any. Absent while it is ejected.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub consecutive_failures: Option<u64>,
     /// How long ago the last of the `consecutive_failures` was, in seconds. Absent without them.

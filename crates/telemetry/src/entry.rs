@@ -11,7 +11,7 @@ use portcullis_model::{ClusterKey, Listener, Origin, Reason, RuleId, SecretParam
 /// A finished HTTP request.
 #[derive(Clone, Copy)]
 pub struct RequestEntry<'r> {
-    /// When its head was received.
+    /// When the request's head was received.
     pub started: Instant,
     /// The client's address.
     pub client: SocketAddr,
@@ -56,23 +56,20 @@ impl RequestEntry<'_> {
 pub struct RequestSummary {
     /// Method, authority, path with query, and User-Agent, in one allocation.
     text: String,
-    /// Where each of the first three ends.
+    /// The offsets in `text` at which the method, the authority and the path with query end.
     ends: [usize; 3],
 }
 
 impl RequestSummary {
-    /// Copies them from a head, before filters change it.
+    /// Copies the logged parts from `head`. Call this before filters change the head.
     #[must_use]
     pub fn of(head: &RequestHead) -> RequestSummary {
         let parts = [head.method_name(), head.authority().unwrap_or_default(), head.path()];
-        RequestSummary::new(
-            parts,
-            head.query(),
-            head.fields.known_value(Known::UserAgent).unwrap_or_default(),
-        )
+        let user_agent = head.fields.known_value(Known::UserAgent).unwrap_or_default();
+        RequestSummary::new(parts, head.query(), user_agent)
     }
 
-    /// All but the User-Agent must be ASCII, as they are in a valid head.
+    /// Joins the parts. All but the User-Agent must be ASCII, as they are in a valid head.
     pub(crate) fn new(
         [method, authority, path]: [&[u8]; 3],
         query: Option<&[u8]>,
@@ -81,6 +78,7 @@ impl RequestSummary {
         let separator: &[u8] = if query.is_some() { b"?" } else { b"" };
         let text = [method, authority, path, separator, query.unwrap_or_default(), user_agent].concat();
         let ends = [method.len(), method.len() + authority.len(), text.len() - user_agent.len()];
+        // Only the User-Agent can be invalid UTF-8. It comes last, so replacing bytes in it leaves `ends` correct.
         let text = String::from_utf8(text)
             .unwrap_or_else(|error| String::from_utf8_lossy(error.as_bytes()).into_owned());
         RequestSummary { text, ends }
@@ -88,8 +86,13 @@ impl RequestSummary {
 
     /// Method, authority, path with query, and User-Agent.
     pub(crate) fn parts(&self) -> [&str; 4] {
-        let [method, authority, target] = self.ends;
-        let ranges = [0..method, method..authority, authority..target, target..self.text.len()];
+        let [method_end, authority_end, target_end] = self.ends;
+        let ranges = [
+            0..method_end,
+            method_end..authority_end,
+            authority_end..target_end,
+            target_end..self.text.len(),
+        ];
         ranges.map(|range: Range<usize>| self.text.get(range).unwrap_or_default())
     }
 
@@ -117,7 +120,9 @@ impl RequestSummary {
     /// Cuts the query off at the first credential.
     pub fn redact(&mut self, secrets: &SecretParameters) {
         let [method, authority, target, user_agent] = self.parts().map(str::as_bytes);
-        if let Some((kept, [_, ..])) = target.split_at_checked(secrets.loggable_length(target)) {
+        if let Some((kept, cut_off)) = target.split_at_checked(secrets.loggable_length(target))
+            && !cut_off.is_empty()
+        {
             *self = RequestSummary::new([method, authority, kept], None, user_agent);
         }
     }
@@ -159,15 +164,15 @@ impl L4Protocol {
 /// A finished L4 connection or UDP flow.
 #[derive(Clone, Copy)]
 pub struct SessionEntry<'r> {
-    /// When it started.
+    /// When the session started.
     pub started: Instant,
-    /// Its protocol.
+    /// The session's protocol.
     pub protocol: L4Protocol,
     /// The client's address.
     pub client: SocketAddr,
     /// The client pod as `NAMESPACE/NAME`. Only in mesh mode.
     pub client_pod: Option<&'r str>,
-    /// The listener that accepted it.
+    /// The listener that accepted the session.
     pub listener: &'r Listener,
     /// The SNI name.
     pub server_name: Option<&'r str>,
@@ -183,7 +188,7 @@ pub struct SessionEntry<'r> {
     pub endpoint: Option<&'r str>,
     /// The number of connection attempts.
     pub attempts: u32,
-    /// Why it ended.
+    /// Why the session ended.
     pub reason: Reason,
     /// Bytes from the client.
     pub received: u64,

@@ -29,6 +29,7 @@ pub fn json(serialized: &str) -> Cow<'_, str> {
     })
 }
 
+/// Copies `text`, with each character for which `is_escaped` holds written by `escape`. Borrows `text` if there is none.
 fn replace(
     text: &str,
     is_escaped: impl Fn(char) -> bool,
@@ -39,6 +40,7 @@ fn replace(
     if is_printable_ascii || !text.contains(&is_escaped) {
         return Cow::Borrowed(text);
     }
+
     let mut escaped = String::with_capacity(text.len() + 16);
     for char in text.chars() {
         if is_escaped(char) { escape(char, &mut escaped) } else { escaped.push(char) }

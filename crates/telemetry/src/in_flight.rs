@@ -13,15 +13,15 @@ use crate::entry::{RequestEntry, TlsFingerprints};
 /// A request that has not ended, so that its heads need not be captured.
 #[derive(Clone, Copy)]
 pub struct InFlightRequest<'r> {
-    /// What is known about it so far.
+    /// What is known about the request so far.
     pub entry: RequestEntry<'r>,
-    /// Its head.
+    /// The request head.
     pub request: &'r RequestHead,
-    /// Its response head, once there is one.
+    /// The response head, once there is one.
     pub response: Option<&'r ResponseHead>,
     /// `http` or `https`.
     pub scheme: &'r str,
-    /// The SNI name of its connection.
+    /// The SNI name of the client's connection.
     pub server_name: Option<&'r str>,
     /// The connection's peer, which need not be the client.
     pub peer: SocketAddr,
@@ -42,27 +42,38 @@ impl InFlightRequest<'_> {
         format::expand(format, &Values::InFlight(self), budget, absent)
     }
 
+    /// A request header or pseudo-header, or its fallback.
     pub(crate) fn request_header(&self, field: &Field) -> Option<Cow<'_, [u8]>> {
         let value = |name: &str| request_header(self.request, self.scheme, name);
         value(&field.name).or_else(|| value(field.otherwise.as_ref()?))
     }
 
+    /// A response header, or its fallback. `None` before there is a response.
     pub(crate) fn response_header(&self, field: &Field) -> Option<&[u8]> {
         let value = |name: &str| self.response?.fields.get(name.as_bytes());
         value(&field.name).or_else(|| value(field.otherwise.as_ref()?))
     }
 }
 
-/// The name in Basic credentials, verified or not, like nginx's `$remote_user`.
+/// The user name in Basic credentials, verified or not, like nginx's `$remote_user`.
+///
+/// `None` without such credentials, or if the name has control characters.
 #[cold]
 fn basic_user(head: &RequestHead) -> Option<Vec<u8>> {
-    let (scheme, encoded) = head.fields.get(b"authorization")?.split_at_checked(6)?;
-    let mut name = BASE64_STANDARD
-        .decode(encoded.trim_ascii())
-        .ok()
-        .filter(|_| scheme.eq_ignore_ascii_case(b"basic "))?;
-    name.truncate(name.iter().position(|byte| *byte == b':')?);
-    (!name.iter().any(u8::is_ascii_control)).then_some(name)
+    const SCHEME: &[u8] = b"basic ";
+    let (scheme, encoded) = head.fields.get(b"authorization")?.split_at_checked(SCHEME.len())?;
+    if !scheme.eq_ignore_ascii_case(SCHEME) {
+        return None;
+    }
+
+    // The credentials are `NAME:PASSWORD`.
+    let mut name = BASE64_STANDARD.decode(encoded.trim_ascii()).ok()?;
+    let colon = name.iter().position(|byte| *byte == b':')?;
+    name.truncate(colon);
+    if name.iter().any(u8::is_ascii_control) {
+        return None;
+    }
+    Some(name)
 }
 
 /// A request header or pseudo-header.

@@ -16,13 +16,13 @@ pub struct MeshReport {
 /// A client of the mesh.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ReportedPod {
-    /// Its namespace.
+    /// The pod's namespace.
     pub namespace: Arc<str>,
-    /// Its name.
+    /// The pod's name.
     pub name: Arc<str>,
-    /// Whether its calls are intercepted.
+    /// Whether the pod's calls are intercepted.
     pub state: PodState,
-    /// Why it has failed.
+    /// Why interception has failed, if it has.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub reason: Option<String>,
 }
@@ -31,18 +31,18 @@ pub struct ReportedPod {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum PodState {
-    /// They are.
+    /// The pod's calls are intercepted.
     Enrolled,
-    /// Not yet: the pod has not started, or the agent is not connected.
+    /// The pod's calls are not intercepted yet: it has not started, or the agent is not connected.
     Pending,
-    /// They cannot be.
+    /// The pod's calls cannot be intercepted.
     Failed,
-    /// They are, by the proxy that replaces this one.
+    /// The pod's calls are intercepted by the proxy that replaces this one.
     HandedOver,
 }
 
 impl PodState {
-    /// Each, with its name in JSON and metrics.
+    /// Every state, with its name in JSON and metrics.
     pub const ALL: [(PodState, &str); 4] = [
         (PodState::Enrolled, "enrolled"),
         (PodState::Pending, "pending"),

@@ -1,4 +1,6 @@
-//! Facts about a request's connections and trace, which the log format of ingress-nginx has and which no header carries.
+//! Facts about a request's connections and trace that the log format of ingress-nginx has, but that no header carries.
+//!
+//! They are captured like request headers, under names that start with a colon.
 
 use std::time::Instant;
 
@@ -14,7 +16,7 @@ const SPAN_ID: &str = ":span-id";
 pub(super) const NAMES: [&str; 6] = [TLS_VERSION, TLS_CIPHER, CONNECT_TIME, HEADER_TIME, TRACE_ID, SPAN_ID];
 
 impl<C> RequestCapture<C> {
-    /// Records the client's TLS version and cipher suite. `names` gives them as OpenSSL writes them.
+    /// Records the client's TLS version and cipher suite. `names` returns both, in this order, as OpenSSL writes them.
     pub fn on_tls(&mut self, names: impl FnOnce() -> [Option<&'static str>; 2]) {
         if self.plan.has_pseudo_headers {
             for (name, value) in [TLS_VERSION, TLS_CIPHER].into_iter().zip(names()) {
@@ -48,7 +50,7 @@ impl<C> RequestCapture<C> {
         self.store_elapsed(HEADER_TIME);
     }
 
-    /// In seconds with three decimals, as nginx writes times.
+    /// Stores the time since the attempt began, in seconds with three decimals, as nginx writes times.
     fn store_elapsed(&mut self, name: &str) {
         if let Some(started) = self.attempt_started {
             self.store_named(name, Some(format!("{:.3}", started.elapsed().as_secs_f64()).as_bytes()));

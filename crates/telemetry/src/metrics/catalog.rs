@@ -63,27 +63,34 @@ impl MetricSources<'_> {
     /// The current value of every metric.
     #[must_use]
     pub fn collect(&self) -> Vec<MetricFamily> {
-        let mut all = Catalog { families: Vec::new(), sources: self };
+        let mut catalog = Catalog { families: Vec::new(), sources: self };
         for (name, help, read) in UNLABELLED_COUNTERS {
-            all.count(name, help, all.sum(read));
+            catalog.add_counter(name, help, catalog.sum(read));
         }
-        all.connections();
-        all.requests();
-        all.endpoints();
-        all.certificates();
-        all.io_failures();
+
+        catalog.add_connections();
+        catalog.add_requests();
+        catalog.add_endpoints();
+        catalog.add_certificates();
+        catalog.add_io_failures();
+
         for (name, help, count) in self.xds.counters() {
-            all.count(&format!("configuration_{name}"), help, count);
+            catalog.add_counter(&format!("configuration_{name}"), help, count);
         }
+
         if let Some(lost) = self.access_log_lost {
-            all.count("access_log_lost", "Access log lines lost to a full queue or a failed write.", lost);
+            catalog.add_counter(
+                "access_log_lost",
+                "Access log lines lost to a full queue or a failed write.",
+                lost,
+            );
         }
-        all.count(
+        catalog.add_counter(
             "log_lost",
             "Process log lines lost to a full queue or a failed write.",
             process_log_lost(),
         );
-        all.families
+        catalog.families
     }
 }
 
@@ -113,12 +120,14 @@ impl MetricFamily {
     }
 }
 
+/// Builds the list of metric families from `sources`.
 struct Catalog<'s> {
     families: Vec<MetricFamily>,
     sources: &'s MetricSources<'s>,
 }
 
 impl Catalog<'_> {
+    /// The sum of one counter over all workers.
     fn sum(&self, read: impl Fn(&WorkerMetrics) -> u64) -> u64 {
         self.sources.workers.iter().map(|metrics| read(metrics)).sum()
     }
@@ -127,54 +136,69 @@ impl Catalog<'_> {
         self.families.push(MetricFamily::new(name, help, value));
     }
 
-    fn count(&mut self, name: &str, help: &'static str, count: u64) {
+    /// Adds a counter without labels.
+    fn add_counter(&mut self, name: &str, help: &'static str, count: u64) {
         self.add(name, help, MetricValue::Counter(vec![series(&[], count)]));
     }
 
-    /// A series for each reason that has occurred.
+    /// A series for each reason that has occurred, with `labels` and a `reason` label. `read` gives a worker's count.
     fn by_reason(
         &self,
         labels: &[(&'static str, &str)],
         read: impl Fn(&WorkerMetrics, Reason) -> u64,
     ) -> Vec<Series> {
-        let counts =
-            Reason::ALL.iter().map(|reason| (reason.as_str(), self.sum(|metrics| read(metrics, *reason))));
-        let occurred = counts.filter(|(_, count)| *count > 0);
-        occurred.map(|(reason, count)| series(&[labels, &[("reason", reason)]].concat(), count)).collect()
+        let mut all_series = Vec::new();
+        for reason in Reason::ALL {
+            let count = self.sum(|metrics| read(metrics, *reason));
+            if count > 0 {
+                let labels = [labels, &[("reason", reason.as_str())]].concat();
+                all_series.push(series(&labels, count));
+            }
+        }
+        all_series
     }
 
-    fn connections(&mut self) {
+    fn add_connections(&mut self) {
         let open = MetricValue::Gauge(vec![series(&[], self.sum(WorkerMetrics::open_connections))]);
         self.add("connections_open", "Client connections that are open.", open);
+
         let growth = MetricValue::Gauge(vec![series(&[], self.sum(WorkerMetrics::window_growth))]);
         self.add("window_growth_bytes", "Memory reserved for flow-control windows that have grown.", growth);
+
         let refused = MetricValue::Counter(self.by_reason(&[], WorkerMetrics::refusals));
         self.add("refused", "Connections and streams refused before a request, by reason.", refused);
-        let ended = L4Protocol::ALL.map(|session| {
-            self.by_reason(&[("protocol", session.as_str())], |worker, reason| {
-                worker.sessions_ended(session, reason)
-            })
-        });
+
+        let mut ended = Vec::new();
+        for protocol in L4Protocol::ALL {
+            let labels = [("protocol", protocol.as_str())];
+            ended.extend(self.by_reason(&labels, |worker, reason| worker.sessions_ended(protocol, reason)));
+        }
         let help = "Connections and UDP flows of TLS, TCP and UDP listeners, by how they ended.";
-        self.add("sessions", help, MetricValue::Counter(ended.concat()));
+        self.add("sessions", help, MetricValue::Counter(ended));
     }
 
-    fn requests(&mut self) {
+    fn add_requests(&mut self) {
         use Version::{Http2, Http3, Http10, Http11};
         let ended = MetricValue::Counter(self.by_reason(&[], WorkerMetrics::requests_ended));
         self.add("requests", "Requests by the reason of their outcome.", ended);
-        let classes = STATUS_CLASSES.into_iter().enumerate();
-        let classes = classes
-            .map(|(class, label)| series(&[("class", label)], self.sum(|worker| worker.statuses(class))));
-        let classes = MetricValue::Counter(classes.collect());
-        self.add("responses", "Responses by status class; none for requests without a response.", classes);
-        let versions =
-            [(Http10, "1.0"), (Http11, "1.1"), (Http2, "2"), (Http3, "3")].map(|(version, label)| {
-                series(&[("version", label)], self.sum(|worker| worker.versions(version)))
-            });
-        self.add("requests_by_protocol", "Requests by HTTP version.", MetricValue::Counter(versions.into()));
-        let workers = self.sources.workers.iter().map(|worker| worker.durations.read());
-        let durations = workers.fold(Durations::default(), |sum, one| sum.combine(&one, u64::wrapping_add));
+
+        let mut by_class = Vec::new();
+        for (class, label) in STATUS_CLASSES.into_iter().enumerate() {
+            by_class.push(series(&[("class", label)], self.sum(|worker| worker.statuses(class))));
+        }
+        let help = "Responses by status class; none for requests without a response.";
+        self.add("responses", help, MetricValue::Counter(by_class));
+
+        let mut by_version = Vec::new();
+        for (version, label) in [(Http10, "1.0"), (Http11, "1.1"), (Http2, "2"), (Http3, "3")] {
+            by_version.push(series(&[("version", label)], self.sum(|worker| worker.versions(version))));
+        }
+        self.add("requests_by_protocol", "Requests by HTTP version.", MetricValue::Counter(by_version));
+
+        let mut durations = Durations::default();
+        for worker in self.sources.workers {
+            durations = durations.combine(&worker.durations.read(), u64::wrapping_add);
+        }
         self.add(
             "request_duration_seconds",
             "Time from receiving the request head to the end of the response.",
@@ -182,28 +206,19 @@ impl Catalog<'_> {
         );
     }
 
-    fn endpoints(&mut self) {
+    fn add_endpoints(&mut self) {
         let help = "Endpoint ejections after consecutive failures.";
-        self.count("upstream_ejections", help, self.sources.ejections);
+        self.add_counter("upstream_ejections", help, self.sources.ejections);
+
         let help = "Ejections skipped because too few of the backend's endpoints would have remained.";
-        self.count("upstream_ejections_spared", help, self.sources.ejections_spared);
-        let ejected = self.sources.ejected.iter().map(|(key, count)| {
-            let (origin, port) = (&key.origin, key.port.to_string());
-            series(
-                &[
-                    ("kind", &origin.kind),
-                    ("namespace", &origin.namespace),
-                    ("name", &origin.name),
-                    ("port", &port),
-                ],
-                *count,
-            )
-        });
+        self.add_counter("upstream_ejections_spared", help, self.sources.ejections_spared);
+
+        let ejected = self.sources.ejected.iter().map(|(backend, count)| backend_series(backend, *count));
         let help = "Currently ejected endpoints, for backends that have any.";
         self.add("upstream_ejected_endpoints", help, MetricValue::Gauge(ejected.collect()));
     }
 
-    fn io_failures(&mut self) {
+    fn add_io_failures(&mut self) {
         let failures = portcullis_io::failures();
         let counts = Operation::ALL.iter().map(|operation| {
             let count = failures.iter().filter(|failure| failure.operation == *operation).count();
@@ -213,15 +228,26 @@ impl Catalog<'_> {
         self.add("io_failures", help, MetricValue::Gauge(counts.collect()));
     }
 
-    fn certificates(&mut self) {
+    fn add_certificates(&mut self) {
         let help = "When the first certificate of a served chain expires, in Unix time.";
         self.add("certificate_expiry_timestamp_seconds", help, by_secret(&self.sources.certificate_expiries));
     }
 }
 
+/// A series whose labels name a backend.
+fn backend_series(backend: &EndpointsKey, value: u64) -> Series {
+    let origin = &backend.origin;
+    let port = backend.port.to_string();
+    series(
+        &[("kind", &origin.kind), ("namespace", &origin.namespace), ("name", &origin.name), ("port", &port)],
+        value,
+    )
+}
+
+/// A gauge of seconds with a series for each Secret. A negative value is reported as 0.
 fn by_secret(seconds: &BTreeMap<&Origin, i64>) -> MetricValue {
-    let all = seconds.iter().map(|(origin, &value)| {
+    let all_series = seconds.iter().map(|(origin, &value)| {
         series(&[("namespace", &origin.namespace), ("secret", &origin.name)], value.try_into().unwrap_or(0))
     });
-    MetricValue::Gauge(all.collect())
+    MetricValue::Gauge(all_series.collect())
 }

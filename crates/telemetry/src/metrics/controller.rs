@@ -10,7 +10,7 @@ use super::{MetricFamily, MetricValue, series};
 #[derive(Debug, Default)]
 pub struct ControllerMetrics {
     reconcile_durations: DurationHistogram,
-    /// How many objects have an error, by their kind and its diagnostic code.
+    /// How many objects have an error, by the object's kind and the error's diagnostic code.
     object_errors: BTreeMap<(&'static str, &'static str), u64>,
     /// Errors in reading the configuration: in files, or from the API server.
     pub read_errors: u64,
@@ -19,7 +19,7 @@ pub struct ControllerMetrics {
 /// The state of a controller's writes to its cluster.
 #[derive(Clone, Copy, Debug)]
 pub struct StatusWriteMetrics {
-    /// Whether it holds the Lease. Only the leader writes.
+    /// Whether this controller holds the Lease. Only the leader writes.
     pub is_leader: bool,
     /// Statuses that were written.
     pub written: u64,
@@ -37,7 +37,7 @@ impl ControllerMetrics {
         self.reconcile_durations.observe(elapsed);
     }
 
-    /// Replaces the codes of an object's errors. Neither list has duplicates.
+    /// Updates the counts for an object whose diagnostic codes have changed from `before` to `now`. Neither list has duplicates.
     pub fn replace_errors(&mut self, kind: &'static str, before: &[&'static str], now: &[&'static str]) {
         for code in before {
             self.object_errors.entry((kind, code)).and_modify(|count| *count = count.saturating_sub(1));
@@ -50,8 +50,11 @@ impl ControllerMetrics {
     /// The current value of each metric.
     #[must_use]
     pub fn collect(&self) -> Vec<MetricFamily> {
-        let errors = self.object_errors.iter().filter(|(_, count)| **count > 0);
-        let errors = errors.map(|((kind, code), count)| series(&[("kind", kind), ("code", code)], *count));
+        let errors = self
+            .object_errors
+            .iter()
+            .filter(|(_, count)| **count > 0)
+            .map(|((kind, code), count)| series(&[("kind", kind), ("code", code)], *count));
         vec![
             MetricFamily::new(
                 "reconcile_duration_seconds",

@@ -42,8 +42,11 @@ impl Default for ByReason {
 pub struct WorkerMetrics {
     connections_opened: Counter,
     connections_closed: Counter,
+    /// Connections and streams that were rejected before they carried a request.
     refused: ByReason,
+    /// Finished requests.
     ended: ByReason,
+    /// Finished L4 sessions, indexed by protocol.
     sessions: [ByReason; L4Protocol::ALL.len()],
     pub(crate) session_bytes_received: Counter,
     pub(crate) session_bytes_sent: Counter,
@@ -57,7 +60,9 @@ pub struct WorkerMetrics {
     pub window_bytes_reserved: Counter,
     /// Bytes of that growth that were returned to the budget.
     pub window_bytes_returned: Counter,
+    /// Requests by the first digit of their status. Index 0 counts those without a response.
     statuses: [Counter; 6],
+    /// Requests by HTTP version.
     versions: [Counter; 4],
     pub(super) durations: DurationHistogram,
     /// Request body bytes.
@@ -162,6 +167,7 @@ impl WorkerMetrics {
     }
 }
 
+/// Adds `by` to the counter at `index`, if there is one.
 #[inline]
 pub(super) fn count(counters: &[Counter], index: usize, by: u64) {
     if let Some(counter) = counters.get(index) {

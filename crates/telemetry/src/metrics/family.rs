@@ -8,14 +8,14 @@ use super::Durations;
 /// A metric with all its series.
 #[derive(Debug)]
 pub struct MetricFamily {
-    /// Without the `_total` suffix of counters.
+    /// The name, without the `_total` suffix of counters.
     pub(crate) name: String,
     pub(crate) help: &'static str,
     pub(crate) value: MetricValue,
 }
 
 impl MetricFamily {
-    /// `name` lacks the prefix `portcullis_`.
+    /// A family named `portcullis_` followed by `name`.
     pub(crate) fn new(name: &str, help: &'static str, value: MetricValue) -> MetricFamily {
         MetricFamily { name: format!("portcullis_{name}"), help, value }
     }
@@ -67,11 +67,16 @@ impl MetricValue {
     }
 }
 
-/// Subtracts from each series the previous one with the same labels.
+/// Subtracts from each series the previous one with the same labels. A series that is new keeps its value.
 fn deltas<T: Clone>(now: &[Series<T>], previous: &[Series<T>], subtract: fn(&T, &T) -> T) -> Vec<Series<T>> {
     let previous: HashMap<&Labels, &T> = previous.iter().map(|(labels, value)| (labels, value)).collect();
-    let delta = |(labels, value): &Series<T>| {
-        (labels.clone(), previous.get(labels).map_or_else(|| value.clone(), |before| subtract(value, before)))
-    };
-    now.iter().map(delta).collect()
+    let mut deltas = Vec::with_capacity(now.len());
+    for (labels, value) in now {
+        let delta = match previous.get(labels) {
+            Some(previous_value) => subtract(value, previous_value),
+            None => value.clone(),
+        };
+        deltas.push((labels.clone(), delta));
+    }
+    deltas
 }

@@ -10,13 +10,13 @@ use super::{MetricFamily, MetricValue, series};
 pub struct FleetProxyCounts {
     /// The fleet's name.
     pub fleet: Arc<str>,
-    /// Its running pods that are not being deleted. `None` while they are not known.
+    /// The fleet's running pods that are not being deleted. `None` while they are not known.
     pub pods: Option<usize>,
-    /// Its proxies that are connected to this controller.
+    /// The fleet's proxies that are connected to this controller.
     pub connected: usize,
-    /// Those of them that acknowledge what they are sent.
+    /// The connected proxies that acknowledge what they are sent.
     pub current: usize,
-    /// Whether the rollout of its pods has stalled.
+    /// Whether the rollout of the fleet's pods has stalled.
     pub is_rollout_stalled: bool,
 }
 
@@ -24,12 +24,17 @@ impl MetricFamily {
     /// A controller's gauges of its fleets' proxies.
     #[must_use]
     pub fn fleet_proxies(fleets: &[FleetProxyCounts]) -> Vec<MetricFamily> {
+        // A fleet for which `read` gives `None` has no series.
         let gauge = |name, help, read: fn(&FleetProxyCounts) -> Option<usize>| {
-            let counts = fleets
-                .iter()
-                .filter_map(|counts| Some(series(&[("fleet", &counts.fleet)], read(counts)? as u64)));
-            MetricFamily::new(name, help, MetricValue::Gauge(counts.collect()))
+            let mut by_fleet = Vec::new();
+            for counts in fleets {
+                if let Some(count) = read(counts) {
+                    by_fleet.push(series(&[("fleet", &counts.fleet)], count as u64));
+                }
+            }
+            MetricFamily::new(name, help, MetricValue::Gauge(by_fleet))
         };
+
         vec![
             gauge("fleet_pods", "Running pods of a fleet.", |counts| counts.pods),
             gauge("fleet_proxies_connected", "Proxies that are connected to this controller.", |counts| {

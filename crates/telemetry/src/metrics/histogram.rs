@@ -1,7 +1,6 @@
 //! Histograms of durations. All have the same buckets.
 //!
-//! They count in narrow buckets, for the dashboard's percentiles. Those are merged into few for export, where each is a
-//! time series.
+//! A histogram counts in many narrow buckets, for the dashboard's percentiles. For export they are merged into a few wide ones, because each exported bucket is a time series.
 
 use std::time::Duration;
 
@@ -12,13 +11,15 @@ const EXPORTED_BOUNDS: [u64; 12] = [
     1_000, 2_000, 5_000, 10_000, 25_000, 50_000, 100_000, 250_000, 500_000, 1_000_000, 5_000_000, 30_000_000,
 ];
 
-/// The first bounds, in microseconds. Each is at most a quarter above the one before.
+/// The first bounds, in microseconds. Each is at most a quarter above the one before. The later bounds are these times a power of ten.
 const FIRST_DECADE: [u64; 13] = [50, 60, 70, 85, 100, 120, 140, 170, 200, 250, 300, 350, 420];
 
 /// Upper bounds of the buckets, in microseconds: from 50 µs to 50 s. One more bucket holds the rest.
 #[expect(clippy::indexing_slicing, reason = "evaluated at compile time")]
 const BOUNDS: [u64; 6 * FIRST_DECADE.len() + 1] = {
-    let (mut bounds, mut index, steps) = ([0; _], 0, FIRST_DECADE.len());
+    let steps = FIRST_DECADE.len();
+    let mut bounds = [0; _];
+    let mut index = 0;
     while index < bounds.len() {
         bounds[index] = FIRST_DECADE[index % steps] * 10_u64.pow((index / steps) as u32);
         index += 1;
@@ -31,6 +32,7 @@ const BUCKETS: usize = BOUNDS.len() + 1;
 /// A histogram with one writer.
 #[derive(Debug)]
 pub(crate) struct DurationHistogram {
+    /// The sum of all observations.
     micros: Counter,
     buckets: [Counter; BUCKETS],
 }
@@ -61,6 +63,7 @@ impl DurationHistogram {
 pub struct Durations {
     /// The count of each bucket, not cumulative. The last bucket has no upper bound.
     buckets: [u64; BUCKETS],
+    /// The sum of all observations.
     micros: u64,
 }
 
@@ -81,15 +84,20 @@ impl Durations {
 
     /// The count of each exported bucket, not cumulative. The last has no upper bound.
     pub(crate) fn exported_buckets(&self) -> [u64; EXPORTED_BOUNDS.len() + 1] {
-        let mut counts = BOUNDS.into_iter().chain([u64::MAX]).zip(self.buckets).peekable();
-        std::array::from_fn(|index| {
-            let limit = EXPORTED_BOUNDS.get(index).copied().unwrap_or(u64::MAX);
-            std::iter::from_fn(|| counts.next_if(|(bound, _)| *bound <= limit)).map(|(_, count)| count).sum()
-        })
+        let mut exported = [0; EXPORTED_BOUNDS.len() + 1];
+        let upper_bounds = BOUNDS.into_iter().chain([u64::MAX]);
+        for (upper, count) in upper_bounds.zip(self.buckets) {
+            let index = EXPORTED_BOUNDS.partition_point(|bound| *bound < upper);
+            if let Some(bucket) = exported.get_mut(index) {
+                *bucket += count;
+            }
+        }
+        exported
     }
 
-    /// Builds a reading from buckets, each with its upper bound in microseconds, if any, and its count. They need not be
-    /// this histogram's: each goes to the bucket that includes its bound.
+    /// Builds a reading from buckets, each with its upper bound in microseconds, if any, and its count.
+    ///
+    /// The bounds need not be those of this histogram: each count goes to the bucket that includes its bound.
     #[must_use]
     pub fn from_buckets(
         buckets: impl IntoIterator<Item = (Option<u64>, u64)>,
@@ -111,7 +119,7 @@ impl Durations {
         bounds.zip(self.buckets).filter(|(_, count)| *count > 0)
     }
 
-    /// The sum of all observations.
+    /// The sum of all observations, in microseconds.
     pub(crate) fn total_micros(&self) -> u64 {
         self.micros
     }
@@ -122,7 +130,7 @@ impl Durations {
         self.buckets.iter().sum()
     }
 
-    /// The sum of all observations.
+    /// The sum of all observations, in seconds.
     pub(crate) fn seconds(&self) -> f64 {
         self.micros as f64 / 1e6
     }
@@ -137,15 +145,20 @@ impl Durations {
     /// it is within 25 % of the true one. `None` without observations.
     #[must_use]
     pub fn quantile(&self, quantile: f64) -> Option<Duration> {
+        // `rank` is the position of the wanted observation among those in this bucket and the later ones.
         let mut rank = quantile.clamp(0.0, 1.0) * self.count() as f64;
         let mut lower = 0.0;
-        for (upper, count) in BOUNDS.into_iter().zip(self.buckets) {
-            let (upper, count) = (upper as f64 / 1e6, count as f64);
+        for (upper_micros, count) in BOUNDS.into_iter().zip(self.buckets) {
+            let upper = upper_micros as f64 / 1e6;
+            let count = count as f64;
             if count > 0.0 && rank <= count {
                 return Duration::try_from_secs_f64(lower + (upper - lower) * rank / count).ok();
             }
-            (rank, lower) = (rank - count, upper);
+            rank -= count;
+            lower = upper;
         }
+
+        // The observation is in the last bucket, which has no upper bound.
         (self.count() > 0).then_some(Durations::MAX_QUANTILE)
     }
 
@@ -161,7 +174,9 @@ impl Durations {
 impl FromIterator<Duration> for Durations {
     fn from_iter<I: IntoIterator<Item = Duration>>(observations: I) -> Durations {
         let histogram = DurationHistogram::default();
-        observations.into_iter().for_each(|elapsed| histogram.observe(elapsed));
+        for elapsed in observations {
+            histogram.observe(elapsed);
+        }
         histogram.read()
     }
 }
@@ -172,7 +187,9 @@ pub(super) fn combine<const N: usize>(
     others: [u64; N],
     operation: fn(u64, u64) -> u64,
 ) -> [u64; N] {
-    counts.iter_mut().zip(others).for_each(|(count, other)| *count = operation(*count, other));
+    for (count, other) in counts.iter_mut().zip(others) {
+        *count = operation(*count, other);
+    }
     counts
 }
 
