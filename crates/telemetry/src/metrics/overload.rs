@@ -28,15 +28,15 @@ impl Resource {
 /// What a proxy does for lack of a resource.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum OverloadAction {
-    /// It closes a connection that has no request.
+    /// The proxy closes a connection that has no request.
     CloseIdleConnection,
-    /// It closes a new connection.
+    /// The proxy closes a new connection.
     RejectConnection,
-    /// It leaves new connections in the backlog for a moment.
+    /// The proxy leaves new connections in the backlog for a moment.
     PauseAccepting,
-    /// It responds to a new request with 503.
+    /// The proxy responds to a new request with 503.
     RejectRequest,
-    /// It ends a request in progress.
+    /// The proxy ends a request in progress.
     CancelRequest,
 }
 
@@ -66,9 +66,9 @@ impl OverloadAction {
 /// How near a proxy is to its limits, and what it has done about that.
 #[derive(Clone, Debug)]
 pub struct OverloadReport {
-    /// In bytes; `None` if the system does not report it.
+    /// The memory that counts against the limit, in bytes. `None` if the system does not report it.
     pub memory_used: Option<usize>,
-    /// In bytes; `None` if the system does not report it.
+    /// The memory limit, in bytes. `None` if the system does not report it.
     pub memory_limit: Option<usize>,
     /// The open file descriptors.
     pub descriptors_used: usize,
@@ -79,7 +79,7 @@ pub struct OverloadReport {
 }
 
 impl OverloadReport {
-    /// Its metrics. Every series of the counter exists from the start, so that an alert sees its first increase.
+    /// The report as metrics. Every series of the counter exists from the start, so that an alert sees its first increase.
     #[must_use]
     pub fn families(&self) -> Vec<MetricFamily> {
         let gauges = [
@@ -88,9 +88,13 @@ impl OverloadReport {
             ("descriptors_used", "Open file descriptors.", Some(self.descriptors_used)),
             ("descriptors_limit", "The limit of file descriptors.", Some(self.descriptors_limit)),
         ];
-        let gauge =
-            |(name, help, value): (_, _, Option<usize>)| Some(MetricFamily::gauge(name, help, value? as u64));
-        let mut families: Vec<_> = gauges.into_iter().filter_map(gauge).collect();
+        let mut families = Vec::new();
+        for (name, help, value) in gauges {
+            if let Some(value) = value {
+                families.push(MetricFamily::gauge(name, help, value as u64));
+            }
+        }
+
         let mut actions = Vec::new();
         for (resource, counts) in Resource::ALL.into_iter().zip(self.actions) {
             for (action, count) in OverloadAction::ALL.into_iter().zip(counts) {

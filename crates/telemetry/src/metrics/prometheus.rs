@@ -10,10 +10,13 @@ use super::{Durations, Labels, MetricFamily, MetricValue};
 #[must_use]
 pub fn encode_prometheus(families: &[MetricFamily]) -> String {
     let mut page = Page::default();
-    families.iter().for_each(|family| page.family(family));
+    for family in families {
+        page.family(family);
+    }
     page.text
 }
 
+/// A page of Prometheus text that is being written.
 #[derive(Default)]
 pub(super) struct Page {
     pub(super) text: String,
@@ -22,6 +25,7 @@ pub(super) struct Page {
 }
 
 impl Page {
+    /// Writes a metric: its header and all its series.
     fn family(&mut self, family: &MetricFamily) {
         let name = family.full_name();
         let kind = match family.value {
@@ -30,6 +34,7 @@ impl Page {
             MetricValue::Durations(_) => "histogram",
         };
         self.header(&name, kind, family.help);
+
         match &family.value {
             MetricValue::Counter(series) | MetricValue::Gauge(series) => {
                 for (labels, value) in series {
@@ -41,27 +46,32 @@ impl Page {
         }
     }
 
+    /// Writes the `HELP` and `TYPE` lines of a metric.
     pub(super) fn header(&mut self, name: &str, kind: &str, help: &str) {
         let help = help.replace('\\', r"\\").replace('\n', r"\n");
         self.text.extend(["# HELP ", name, " ", &help, "\n# TYPE ", name, " ", kind, "\n"]);
     }
 
+    /// Writes the buckets, the sum and the count of each series.
     fn histograms(&mut self, name: &str, series: &[(Labels, Durations)]) {
-        let [bucket, sum, count] = ["bucket", "sum", "count"].map(|suffix| format!("{name}_{suffix}"));
+        let [bucket_name, sum_name, count_name] =
+            ["bucket", "sum", "count"].map(|suffix| format!("{name}_{suffix}"));
         let bounds = Durations::bounds().map(|bound| bound.to_string()).chain(["+Inf".to_owned()]);
-        let bounds: Vec<String> = bounds.map(|bound| format!("le=\"{bound}\"")).collect();
+        let bound_labels: Vec<String> = bounds.map(|bound| format!("le=\"{bound}\"")).collect();
+
         for (labels, durations) in series {
             self.set_labels(labels);
             let mut cumulative = 0;
-            for (bound, observations) in bounds.iter().zip(durations.exported_buckets()) {
+            for (bound_label, observations) in bound_labels.iter().zip(durations.exported_buckets()) {
                 cumulative += observations;
-                self.sample(&bucket, bound, itoa::Buffer::new().format(cumulative));
+                self.sample(&bucket_name, bound_label, itoa::Buffer::new().format(cumulative));
             }
-            self.sample(&sum, "", &durations.seconds().to_string());
-            self.sample(&count, "", itoa::Buffer::new().format(cumulative));
+            self.sample(&sum_name, "", &durations.seconds().to_string());
+            self.sample(&count_name, "", itoa::Buffer::new().format(cumulative));
         }
     }
 
+    /// Starts a series: encodes its labels once, for all samples that follow.
     pub(super) fn set_labels(&mut self, labels: &Labels) {
         self.labels.clear();
         for (name, value) in labels {
@@ -72,21 +82,23 @@ impl Page {
         }
     }
 
-    /// A line of the current series. `extra_label` is encoded, or empty.
+    /// Writes a line of the current series. `extra_label` is an encoded label such as `le="1"`, or empty.
     pub(super) fn sample(&mut self, name: &str, extra_label: &str, value: &str) {
-        let (open, separator, close) = match (self.labels.is_empty(), extra_label.is_empty()) {
-            (true, true) => ("", "", " "),
-            (false, false) => ("{", ",", "} "),
-            _ => ("{", "", "} "),
-        };
+        let has_labels = !self.labels.is_empty();
+        let has_extra_label = !extra_label.is_empty();
+        let (open, close) = if has_labels || has_extra_label { ("{", "} ") } else { ("", " ") };
+        let separator = if has_labels && has_extra_label { "," } else { "" };
         self.text.extend([name, open, &self.labels, separator, extra_label, close, value, "\n"]);
     }
 }
 
+/// Appends a label value, with backslashes, quotes and line breaks escaped.
 fn push_escaped(text: &mut String, value: &str) {
     // Unlike `any`, a fold is vectorized.
-    if !value.bytes().fold(false, |found, byte| found | matches!(byte, b'\\' | b'"' | b'\n')) {
-        return text.push_str(value);
+    let needs_escaping = value.bytes().fold(false, |any, byte| any | matches!(byte, b'\\' | b'"' | b'\n'));
+    if !needs_escaping {
+        text.push_str(value);
+        return;
     }
     for character in value.chars() {
         match character {

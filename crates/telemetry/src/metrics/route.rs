@@ -28,14 +28,19 @@ impl MetricFamily {
     ) -> Option<MetricFamily> {
         let mut series = Vec::new();
         for (name, RouteCounters(counters)) in routes {
-            let counts =
-                STATUS_CLASSES.iter().zip(counters.iter().map(|counter| counter.load(Ordering::Relaxed)));
-            for (class, count) in counts.filter(|(_, count)| *count > 0) {
-                series.push((vec![("route", name.into()), ("class", (*class).into())], count));
+            for (class, counter) in STATUS_CLASSES.into_iter().zip(counters) {
+                let count = counter.load(Ordering::Relaxed);
+                if count > 0 {
+                    series.push((vec![("route", name.into()), ("class", class.into())], count));
+                }
             }
         }
+        if series.is_empty() {
+            return None;
+        }
+
         series.sort();
-        (!series.is_empty()).then(|| MetricFamily {
+        Some(MetricFamily {
             name: "portcullis_route_responses".to_owned(),
             help: "Responses of the rules that have a routeStatName, by that name and status class.",
             value: MetricValue::Counter(series),

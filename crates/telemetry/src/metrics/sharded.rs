@@ -9,17 +9,19 @@ use std::time::{Duration, Instant};
 const BUSY_WRITES: u32 = 1000;
 const BUSY_PERIOD: Duration = Duration::from_secs(1);
 
-/// Counters that allow one writer at a time.
+/// The counters of a series, for a type `T` that allows one writer at a time.
 #[derive(Debug)]
 pub(super) struct Sharded<T> {
     workers: usize,
+    /// A set for each worker, once the series is busy.
     per_worker: OnceLock<Box<[T]>>,
-    /// Boxed, so that its alignment does not pad the other fields.
+    /// The set that all workers write until the series is busy. Boxed, so that its alignment does not pad the other fields.
     shared: Box<T>,
-    /// Locked while `shared` is written.
+    /// How often `shared` is written. This lock is held during each such write.
     rate: Mutex<WriteRate>,
 }
 
+/// The number of writes since a point in time.
 #[derive(Debug)]
 struct WriteRate {
     writes: u32,
@@ -33,6 +35,7 @@ impl WriteRate {
         if self.writes < BUSY_WRITES {
             return false;
         }
+
         let now = now();
         let is_busy = now.duration_since(self.since) <= BUSY_PERIOD;
         *self = WriteRate { writes: 0, since: now };
@@ -57,13 +60,14 @@ impl<T: Shard> Sharded<T> {
     pub(super) fn write(&self, worker: usize, write: impl FnOnce(&T)) {
         if self.workers == 1 {
             write(&self.shared);
-        } else if let Some(own) = self.per_worker.get().and_then(|all| all.get(worker)) {
-            write(own);
+        } else if let Some(worker_counters) = self.per_worker.get().and_then(|sets| sets.get(worker)) {
+            write(worker_counters);
         } else {
             self.write_shared(write);
         }
     }
 
+    /// Writes the shared set under its lock, and gives each worker its own set if the series has become busy.
     #[inline(never)]
     fn write_shared(&self, write: impl FnOnce(&T)) {
         let mut rate = self.rate.lock().unwrap_or_else(PoisonError::into_inner);

@@ -1,8 +1,12 @@
 //! HTTP traffic by Gateway, route and backend.
 //!
-//! A *series* here is all counters of one such combination. `registry` creates, caps and frees them, `counters` is
-//! what a worker writes, with the `faults` among its requests, and `unmatched` has the requests of no series. A `reading`
-//! adds the requests in flight. `families` and `health_families` turn it into metrics.
+//! A *series* here is all counters of one such combination.
+//!
+//! - `registry` creates, caps and frees the series.
+//! - `counters` is what a worker writes, and `faults` counts the requests that went wrong.
+//! - `unmatched` counts the requests that belong to no series.
+//! - `reading` takes a snapshot, which includes the requests in flight.
+//! - `families` and `health_families` turn a snapshot into metrics.
 
 mod counters;
 mod families;
@@ -43,12 +47,12 @@ pub enum TrafficKey {
         /// The namespace of the client pods. Only in mesh mode.
         client_namespace: Option<Arc<str>>,
     },
-    /// Everything that the limit on series left without one of its own.
+    /// All requests for which the limit on series left no series of their own.
     Overflow,
 }
 
 impl TrafficKey {
-    /// The namespace whose share of the limit it counts against.
+    /// The namespace whose share of the limit the series counts against. `None` for the overflow series.
     fn namespace(&self) -> Option<&str> {
         match self {
             TrafficKey::Route { route, .. } => Some(&route.namespace),
@@ -60,9 +64,9 @@ impl TrafficKey {
 /// A reading of a series.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Traffic {
-    /// Which series it is.
+    /// What the series counts the requests of.
     pub key: TrafficKey,
-    /// Its counts since its first request.
+    /// The counts since the series' first request.
     pub totals: TrafficTotals,
 }
 

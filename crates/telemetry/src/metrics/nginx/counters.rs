@@ -24,24 +24,24 @@ pub(super) const SECONDS: Scale = Scale {
     divisor: 1e6,
 };
 
-/// The default of its `--length-buckets`, in bytes.
+/// The default of ingress-nginx's `--length-buckets`, in bytes.
 pub(super) const BYTES: Scale = Scale { bounds: &[10, 20, 30, 40, 50, 60, 70, 80, 90, 100], divisor: 1.0 };
 
-/// Enough for either scale.
+/// The number of buckets of a histogram, which is enough for either scale.
 const BUCKETS: usize = SECONDS.bounds.len() + 1;
 
 /// A finished request of an Ingress.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct NginxRequest {
-    /// Its method as received.
+    /// The method as received.
     pub method: Method,
-    /// 0 if there was no response.
+    /// The response status; 0 if there was no response.
     pub status: u16,
-    /// The time from its head to the end of the response.
+    /// The time from the request head to the end of the response.
     pub duration: Duration,
-    /// The part of that since a backend was selected. `None` if none was.
+    /// The part of `duration` since a backend was selected. `None` if none was selected.
     pub upstream_duration: Option<Duration>,
-    /// The bytes of its head and body.
+    /// The bytes of the request's head and body.
     pub request_bytes: u64,
     /// The bytes of the response's head and body.
     pub response_bytes: u64,
@@ -51,13 +51,14 @@ pub struct NginxRequest {
 #[derive(Debug, Default)]
 pub(super) struct Histogram {
     pub(super) sum: Counter,
-    /// Not cumulative.
+    /// The count of each bucket, not cumulative.
     pub(super) buckets: [Counter; BUCKETS],
 }
 
 impl Histogram {
     fn observe(&self, scale: &Scale, value: u64) {
-        count(&self.buckets, scale.bounds.partition_point(|bound| *bound < value), 1);
+        let bucket = scale.bounds.partition_point(|bound| *bound < value);
+        count(&self.buckets, bucket, 1);
         self.sum.add(value);
     }
 
@@ -84,7 +85,7 @@ impl Shard for Counters {
 }
 
 impl Counters {
-    /// Only their worker may call this.
+    /// Counts a request. Only one worker at a time may call this.
     pub(super) fn count(&self, request: &NginxRequest) {
         self.requests.add(1);
         self.request_duration.observe_duration(request.duration);

@@ -1,5 +1,6 @@
-//! The Prometheus text. These metrics are not `MetricFamily`s: they have other buckets, lack the suffix `_total`, and are
-//! not exported over OTLP.
+//! Writes the `nginx_ingress_controller_*` metrics as Prometheus text.
+//!
+//! They are not `MetricFamily`s: they have other buckets, lack the suffix `_total`, and are not exported over OTLP.
 
 use std::collections::BTreeMap;
 use std::hash::{BuildHasher, BuildHasherDefault, DefaultHasher};
@@ -19,7 +20,7 @@ use crate::metrics::{Counter, Labels, WorkerMetrics, series};
 pub struct NginxMetricSources<'s> {
     /// The paths of the Ingresses whose class asks for these metrics.
     pub paths: BTreeMap<&'s NginxPathKey, &'s NginxPathSeries>,
-    /// The cap on their series.
+    /// The cap on the series of these paths.
     pub limit: &'s NginxSeriesLimit,
     /// The counters of each worker.
     pub workers: &'s [Arc<WorkerMetrics>],
@@ -27,17 +28,19 @@ pub struct NginxMetricSources<'s> {
     pub configurations: u64,
     /// Whether one of those Ingresses responds 500 because of an error in the configuration.
     pub has_invalid_ingress: bool,
-    /// The certificate of each of their hosts that has one, and under `_` that of the listener.
+    /// The certificate of each host of those Ingresses that has one. The listener's own certificate is under `_`.
     pub certificates: BTreeMap<String, &'s Certificate>,
 }
 
 /// The labels of a series, and its counters.
 type Row<'s> = (Labels, &'s Sharded<Counters>);
 
+/// One of the histograms that every series has.
 struct HistogramMetric {
     name: &'static str,
     help: &'static str,
     scale: Scale,
+    /// Picks this histogram out of a series' counters.
     select: fn(&Counters) -> &Histogram,
 }
 
@@ -76,6 +79,7 @@ impl NginxMetricSources<'_> {
         let Some(class) = self.paths.keys().map(|key| &*key.controller_class).min() else {
             return String::new();
         };
+
         let mut writer = Writer {
             page: Page::default(),
             name: String::new(),
@@ -83,43 +87,52 @@ impl NginxMetricSources<'_> {
             pod: process::pod(),
             class,
         };
-        self.requests(&mut writer);
-        self.configuration(&mut writer);
-        self.process(&mut writer);
+
+        self.write_requests(&mut writer);
+        self.write_configuration(&mut writer);
+        self.write_process(&mut writer);
         writer.page.text
     }
 
-    fn requests(&self, writer: &mut Writer<'_>) {
+    /// Writes the request counter and the histograms of every series, including the overflow series that are in use.
+    fn write_requests(&self, writer: &mut Writer<'_>) {
+        // The rows borrow from these snapshots.
         let paths: Vec<_> = self.paths.iter().map(|(key, series)| (*key, series.all())).collect();
         let mut rows: Vec<Row<'_>> = Vec::new();
-        for (key, all) in &paths {
-            rows.extend(all.iter().map(|(request, one)| (writer.labels_of(key, *request), &one.workers)));
-        }
-        for (class, workers) in (1..=5).zip(&self.limit.overflow) {
-            if requests(workers) > 0 {
-                rows.push((writer.overflow_labels(class), workers));
+        for (key, path_series) in &paths {
+            for (request_labels, series) in path_series.iter() {
+                rows.push((writer.series_labels(key, *request_labels), &series.workers));
             }
         }
+        for (status_class, workers) in (1..=5).zip(&self.limit.overflow) {
+            if request_count(workers) > 0 {
+                rows.push((writer.overflow_labels(status_class), workers));
+            }
+        }
+
         writer.start("requests", "counter", "Requests of Ingresses.");
         for (labels, workers) in &rows {
-            writer.sample(labels, &requests(workers));
+            writer.sample(labels, &request_count(workers));
         }
         for metric in &HISTOGRAMS {
             writer.histograms(metric, &rows);
         }
     }
 
-    fn configuration(&self, writer: &mut Writer<'_>) {
+    fn write_configuration(&self, writer: &mut Writer<'_>) {
         let keys: Vec<_> = self.paths.keys().collect();
-        // It has no random seed, so replicas agree.
+        // This hasher has no random seed, so replicas report the same hash.
         let hash = BuildHasherDefault::<DefaultHasher>::default().hash_one(keys);
         writer.start("config_hash", "gauge", "A hash of the hosts, paths and Services of the Ingresses.");
         writer.process_sample(&[], &hash);
+
         let help = "0 while an Ingress responds 500 because of an error in the configuration.";
         writer.start("config_last_reload_successful", "gauge", help);
         writer.process_sample(&[], &u8::from(!self.has_invalid_ingress));
+
         writer.start("success", "counter", "Configurations applied.");
         writer.process_sample(&[], &self.configurations);
+
         writer.start(
             "ssl_expire_time_seconds",
             "gauge",
@@ -137,18 +150,22 @@ impl NginxMetricSources<'_> {
         }
     }
 
-    fn process(&self, writer: &mut Writer<'_>) {
+    fn write_process(&self, writer: &mut Writer<'_>) {
         let sum =
             |read: fn(&WorkerMetrics) -> u64| self.workers.iter().map(|worker| read(worker)).sum::<u64>();
+
         writer.start("nginx_process_connections", "gauge", "Client connections that are open.");
         writer.process_sample(&[("state", "active")], &sum(WorkerMetrics::open_connections));
+
         writer.start("nginx_process_connections_total", "counter", "Client connections accepted.");
         let connections = sum(WorkerMetrics::connections);
         for state in ["accepted", "handled"] {
             writer.process_sample(&[("state", state)], &connections);
         }
+
         writer.start("nginx_process_requests_total", "counter", "All requests, also those of routes.");
         writer.process_sample(&[], &sum(all_requests));
+
         if let Some(bytes) = process::resident_bytes() {
             writer.start("nginx_process_resident_memory_bytes", "gauge", "Resident memory of the process.");
             writer.process_sample(&[], &bytes);
@@ -160,30 +177,37 @@ impl NginxMetricSources<'_> {
     }
 }
 
-fn requests(workers: &Sharded<Counters>) -> u64 {
+/// The requests of a series, summed over the workers.
+fn request_count(workers: &Sharded<Counters>) -> u64 {
     workers.iter().map(|counters| counters.requests.get()).sum()
 }
 
+/// All requests that a worker has finished, whether or not they were for an Ingress.
 fn all_requests(worker: &WorkerMetrics) -> u64 {
     let versions = [Version::Http10, Version::Http11, Version::Http2, Version::Http3];
     versions.into_iter().map(|version| worker.versions(version)).sum()
 }
 
 fn labels(pairs: &[(&'static str, &str)]) -> Labels {
-    series(pairs, ()).0
+    let (labels, ()) = series(pairs, ());
+    labels
 }
 
+/// Writes metrics one after the other, with the prefix and the `controller_*` labels of ingress-nginx.
 struct Writer<'s> {
     page: Page,
     /// The full name of the current metric.
     name: String,
+    /// The value of the label `controller_namespace`.
     namespace: String,
+    /// The value of the label `controller_pod`.
     pod: String,
-    /// The `controller_class` of what belongs to no path.
+    /// The `controller_class` of the metrics that belong to no path.
     class: &'s str,
 }
 
 impl Writer<'_> {
+    /// Writes the header of a metric. The samples that follow belong to it.
     fn start(&mut self, name: &str, kind: &str, help: &str) {
         self.name = format!("nginx_ingress_controller_{name}");
         self.page.header(&self.name, kind, help);
@@ -194,44 +218,52 @@ impl Writer<'_> {
         self.page.sample(&self.name, "", &value.to_string());
     }
 
-    fn process_sample(&mut self, own: &[(&'static str, &str)], value: &impl ToString) {
-        let labels = self.with_controller(self.class, own);
+    /// Writes a sample that belongs to the whole process rather than to a path.
+    fn process_sample(&mut self, extra_labels: &[(&'static str, &str)], value: &impl ToString) {
+        let labels = self.with_controller(self.class, extra_labels);
         self.sample(&labels, value);
     }
 
+    /// Writes a histogram metric, with the buckets, the sum and the count of each row.
     fn histograms(&mut self, metric: &HistogramMetric, rows: &[Row<'_>]) {
         self.start(metric.name, "histogram", metric.help);
         let Scale { bounds, divisor } = metric.scale;
-        let [bucket, sum, count] = ["bucket", "sum", "count"].map(|suffix| format!("{}_{suffix}", self.name));
-        let bounds = bounds.iter().map(|bound| format!("le=\"{}\"", *bound as f64 / divisor));
-        let bounds: Vec<String> = bounds.chain(["le=\"+Inf\"".to_owned()]).collect();
+        let [bucket_name, sum_name, count_name] =
+            ["bucket", "sum", "count"].map(|suffix| format!("{}_{suffix}", self.name));
+        let mut bound_labels: Vec<String> =
+            bounds.iter().map(|bound| format!("le=\"{}\"", *bound as f64 / divisor)).collect();
+        bound_labels.push("le=\"+Inf\"".to_owned());
+
         for (labels, workers) in rows {
             let histograms = || workers.iter().map(metric.select);
             self.page.set_labels(labels);
+
             let mut cumulative = 0;
-            for (index, bound) in bounds.iter().enumerate() {
+            for (index, bound_label) in bound_labels.iter().enumerate() {
                 let counters = histograms().filter_map(|histogram| histogram.buckets.get(index));
                 cumulative += counters.map(Counter::get).sum::<u64>();
-                self.page.sample(&bucket, bound, itoa::Buffer::new().format(cumulative));
+                self.page.sample(&bucket_name, bound_label, itoa::Buffer::new().format(cumulative));
             }
+
             let total: u64 = histograms().map(|histogram| histogram.sum.get()).sum();
-            self.page.sample(&sum, "", &(total as f64 / divisor).to_string());
-            self.page.sample(&count, "", itoa::Buffer::new().format(cumulative));
+            self.page.sample(&sum_name, "", &(total as f64 / divisor).to_string());
+            self.page.sample(&count_name, "", itoa::Buffer::new().format(cumulative));
         }
     }
 
-    fn with_controller(&self, class: &str, own: &[(&'static str, &str)]) -> Labels {
+    /// The three `controller_*` labels, followed by `extra_labels`.
+    fn with_controller(&self, class: &str, extra_labels: &[(&'static str, &str)]) -> Labels {
         let controller = [
             ("controller_class", class),
             ("controller_namespace", &*self.namespace),
             ("controller_pod", &*self.pod),
         ];
-        labels(&[&controller[..], own].concat())
+        labels(&[&controller[..], extra_labels].concat())
     }
 
-    fn labels_of(&self, key: &NginxPathKey, request: RequestLabels) -> Labels {
+    fn series_labels(&self, key: &NginxPathKey, request: RequestLabels) -> Labels {
         let status = request.status.to_string();
-        let own = [
+        let extra_labels = [
             ("namespace", &*key.ingress.namespace),
             ("ingress", &*key.ingress.name),
             ("host", &*key.host),
@@ -241,13 +273,14 @@ impl Writer<'_> {
             ("method", request.method),
             ("status", &*status),
         ];
-        self.with_controller(&key.controller_class, &own)
+        self.with_controller(&key.controller_class, &extra_labels)
     }
 
+    /// The labels of the series that counts the requests for which the cap left no series.
     fn overflow_labels(&self, status_class: u8) -> Labels {
         let status = format!("{status_class}xx");
-        let lost =
+        let placeholders =
             ["namespace", "ingress", "host", "path", "service", "method"].map(|name| (name, "overflow"));
-        self.with_controller(self.class, &[&lost[..], &[("status", &*status)]].concat())
+        self.with_controller(self.class, &[&placeholders[..], &[("status", &*status)]].concat())
     }
 }

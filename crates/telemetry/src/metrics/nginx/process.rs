@@ -26,6 +26,8 @@ pub(super) fn cpu_seconds() -> Option<f64> {
     parse_cpu_seconds(&fs::read_to_string("/proc/self/stat").ok()?)
 }
 
+/// The user and system CPU time in the text of `/proc/PID/stat`.
+///
 /// Source: `proc_pid_stat(5)`. The times are fields 14 and 15. Field 2 is a name in parentheses, which may have spaces.
 fn parse_cpu_seconds(stat: &str) -> Option<f64> {
     let (_, from_field_3) = stat.rsplit_once(')')?;

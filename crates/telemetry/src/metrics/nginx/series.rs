@@ -22,12 +22,12 @@ pub struct NginxPathKey {
     pub(super) host: Arc<str>,
     pub(super) path: Arc<str>,
     pub(super) service: Arc<str>,
-    /// Empty for the requests that do not go to a canary.
+    /// The value of the label `canary`. Empty for the requests that do not go to a canary.
     pub(super) canary: Arc<str>,
 }
 
 impl NginxPathKey {
-    /// The key of a rule's requests to a backend, or of those that reach none.
+    /// The key of a rule's requests to `backend`. Without a backend, it is the key of the requests that reach none.
     #[must_use]
     pub fn new(ingress: &Origin, labels: &NginxMetricLabels, backend: Option<&Origin>) -> NginxPathKey {
         let canary = labels.canaries.iter().find(|canary| Some(&canary.service) == backend);
@@ -50,7 +50,7 @@ pub(super) struct RequestLabels {
 }
 
 impl RequestLabels {
-    fn of(request: &NginxRequest) -> RequestLabels {
+    fn for_request(request: &NginxRequest) -> RequestLabels {
         let method = match request.method {
             Method::Get => "GET",
             Method::Head => "HEAD",
@@ -75,19 +75,22 @@ pub struct NginxPathSeries(ArcSwap<BTreeMap<RequestLabels, Arc<Series>>>);
 
 impl NginxPathSeries {
     /// Counts a request on a worker. A busy series takes no lock.
+    ///
+    /// The first request with its method and status creates a series. If `limit` has no room for one, the request is counted as overflow.
     pub fn count(&self, key: &NginxPathKey, limit: &NginxSeriesLimit, worker: usize, request: &NginxRequest) {
-        let labels = RequestLabels::of(request);
-        let count = |workers: &Sharded<Counters>| workers.write(worker, |counters| counters.count(request));
+        let labels = RequestLabels::for_request(request);
+        let count_in =
+            |workers: &Sharded<Counters>| workers.write(worker, |counters| counters.count(request));
         if let Some(series) = self.0.load().get(&labels) {
-            count(&series.workers);
+            count_in(&series.workers);
         } else if let Some(series) = self.insert(labels, &key.ingress.namespace, limit) {
-            count(&series.workers);
+            count_in(&series.workers);
         } else if let Some(overflow) = limit.overflow_of(labels.status) {
-            count(overflow);
+            count_in(overflow);
         }
     }
 
-    /// `None` if the namespace has no room.
+    /// Creates the series with these labels, unless another worker has just done so. `None` if the namespace has no room for it.
     #[cold]
     fn insert(
         &self,
@@ -97,27 +100,30 @@ impl NginxPathSeries {
     ) -> Option<Arc<Series>> {
         // The lock also keeps two workers from inserting at once.
         let mut usage = lock(&limit.usage);
-        let all = self.0.load_full();
-        if let Some(series) = all.get(&labels) {
+        let current = self.0.load_full();
+        if let Some(series) = current.get(&labels) {
             return Some(Arc::clone(series));
         }
-        let own = usage.by_namespace.get(namespace).copied().unwrap_or(0);
-        if !has_share(own, usage.total, limit.limit) {
+
+        let in_namespace = usage.by_namespace.get(namespace).copied().unwrap_or(0);
+        if !has_share(in_namespace, usage.total, limit.limit) {
             return None;
         }
-        usage.by_namespace.insert(Arc::clone(namespace), own + 1);
+        usage.by_namespace.insert(Arc::clone(namespace), in_namespace + 1);
         usage.total += 1;
+
         let series = Arc::new(Series {
             workers: new_counters(limit.workers),
             namespace: Arc::clone(namespace),
             usage: Arc::clone(&limit.usage),
         });
-        let mut all = BTreeMap::clone(&all);
-        all.insert(labels, Arc::clone(&series));
-        self.0.store(Arc::new(all));
+        let mut updated = BTreeMap::clone(&current);
+        updated.insert(labels, Arc::clone(&series));
+        self.0.store(Arc::new(updated));
         Some(series)
     }
 
+    /// A snapshot of the path's series.
     pub(super) fn all(&self) -> Arc<BTreeMap<RequestLabels, Arc<Series>>> {
         self.0.load_full()
     }
@@ -135,8 +141,11 @@ impl Drop for Series {
     fn drop(&mut self) {
         let mut usage = lock(&self.usage);
         usage.total -= 1;
-        if let Some(own @ 2..) = usage.by_namespace.remove(&self.namespace) {
-            usage.by_namespace.insert(Arc::clone(&self.namespace), own - 1);
+
+        // A namespace without series has no entry.
+        let in_namespace = usage.by_namespace.remove(&self.namespace).unwrap_or(0);
+        if in_namespace > 1 {
+            usage.by_namespace.insert(Arc::clone(&self.namespace), in_namespace - 1);
         }
     }
 }
@@ -154,12 +163,12 @@ pub struct NginxSeriesLimit {
     workers: usize,
     limit: usize,
     usage: Arc<Mutex<Usage>>,
-    /// For each status class from 1xx to 5xx, so that the overall error rate stays right.
+    /// The counters of the requests without a series. There is a set for each status class from 1xx to 5xx, so that the overall error rate stays right.
     pub(super) overflow: [Sharded<Counters>; 5],
 }
 
 impl NginxSeriesLimit {
-    /// Each namespace may have `limit` series, less half of those that the others have.
+    /// A cap under which each namespace may have `limit` series, less half of those that the other namespaces have.
     #[must_use]
     pub fn new(workers: usize, limit: usize) -> NginxSeriesLimit {
         let overflow = std::array::from_fn(|_| new_counters(workers));

@@ -12,6 +12,7 @@ use proptest::prelude::*;
 use super::encode_prometheus;
 use crate::metrics::{Durations, Labels, MetricFamily, MetricValue};
 
+/// The page that `prometheus-client` writes for these families.
 fn library_page(families: Vec<MetricFamily>) -> String {
     let mut registry = Registry::default();
     registry.register_collector(Box::new(Snapshot(families)));
@@ -69,7 +70,7 @@ fn any_value() -> impl Strategy<Value = MetricValue> {
     ]
 }
 
-/// A sum may be spelled `1` or `1.0`.
+/// The lines of a page, with each sum in one spelling: an encoder may write `1` or `1.0`.
 fn normalized(page: &str) -> Vec<String> {
     let line = |line: &str| match line.rsplit_once(' ') {
         Some((series, sum)) if line.starts_with("portcullis_m_sum") => {

@@ -38,11 +38,12 @@ impl Decision {
     }
 
     /// The decision of a filter that ended a request for this reason. `None` if it made none.
-    fn of_ending(reason: Reason) -> Option<Decision> {
-        match Outcome::from(reason).class() {
-            _ if matches!(reason, Reason::OidcLogin | Reason::OidcLogout | Reason::ClientClosed) => None,
-            _ if matches!(reason, Reason::BasicAuthOverflow | Reason::CpuLimit) => Some(Decision::Error),
-            OutcomeClass::Failed => Some(Decision::Error),
+    fn for_ending(reason: Reason) -> Option<Decision> {
+        let class = Outcome::from(reason).class();
+        match reason {
+            Reason::OidcLogin | Reason::OidcLogout | Reason::ClientClosed => None,
+            Reason::BasicAuthOverflow | Reason::CpuLimit => Some(Decision::Error),
+            _ if class == OutcomeClass::Failed => Some(Decision::Error),
             _ => Some(Decision::Denied),
         }
     }
@@ -61,20 +62,26 @@ impl Decisions {
     /// Records the result of a filter's request hooks. `ending` is the reason with which it ended the request, if it did.
     #[inline]
     pub fn record(&mut self, filter: FilterKind, ending: Option<Reason>) {
-        if let Some(decision) = self.of(filter) {
-            *decision = ending.map_or(Some(Decision::Allowed), Decision::of_ending);
+        if let Some(decision) = self.category_mut(filter) {
+            *decision = match ending {
+                Some(reason) => Decision::for_ending(reason),
+                None => Some(Decision::Allowed),
+            };
         }
     }
 
-    /// Records that a filter has failed open. Nothing has then allowed the request.
+    /// Records that a filter has failed open. This withdraws an `Allowed`, since nothing has really allowed the request.
     pub fn record_skipped(&mut self, filter: FilterKind) {
-        if let Some(decision) = self.of(filter) {
-            decision.take_if(|decision| *decision == Decision::Allowed);
+        if let Some(decision) = self.category_mut(filter)
+            && *decision == Some(Decision::Allowed)
+        {
+            *decision = None;
         }
     }
 
+    /// The field that holds the decisions of `filter`. `None` if the filter is neither for auth nor a rate limit.
     #[inline]
-    fn of(&mut self, filter: FilterKind) -> Option<&mut Option<Decision>> {
+    fn category_mut(&mut self, filter: FilterKind) -> Option<&mut Option<Decision>> {
         match filter.protection()? {
             ProtectionKind::Auth => Some(&mut self.auth),
             ProtectionKind::RateLimit => Some(&mut self.rate_limit),
@@ -86,7 +93,7 @@ impl Decisions {
 /// What a series counts of a finished request.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct RequestOutcome {
-    /// 0 if there was no response.
+    /// The response status; 0 if there was no response.
     pub status: u16,
     /// The time from the request's head to the end of the response.
     pub elapsed: Duration,
@@ -96,7 +103,7 @@ pub struct RequestOutcome {
     pub sent: u64,
     /// Attempts that followed a failed one.
     pub retries: u32,
-    /// What its rule's filters decided.
+    /// What the filters of the request's rule decided.
     pub decisions: Decisions,
 }
 
@@ -127,7 +134,7 @@ impl TrafficCounters {
         TrafficCounters { series, ..TrafficCounters::default() }
     }
 
-    /// The series that they belong to.
+    /// The series that these counters belong to.
     #[inline]
     #[must_use]
     pub fn series(&self) -> SeriesId {
@@ -139,7 +146,7 @@ impl TrafficCounters {
         self.faults.count(fault);
     }
 
-    /// Counts a request. Only their worker may call this.
+    /// Counts a request. Only one worker at a time may call this.
     #[inline]
     pub fn count(&self, request: &RequestOutcome) {
         // RFC 9110 §15: a status above 599 is to be treated as a server error.

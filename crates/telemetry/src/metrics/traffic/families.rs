@@ -16,44 +16,44 @@ impl MetricFamily {
     /// The metrics by Gateway, route and backend, and how many of the `limit` series are in use.
     #[must_use]
     pub fn of_traffic(traffic: &[Traffic], limit: usize) -> Vec<MetricFamily> {
-        let all = Readings(traffic.iter().map(|one| (labels(&one.key), &one.totals)).collect());
+        let readings = Readings(traffic.iter().map(|series| (labels(&series.key), &series.totals)).collect());
         let decisions = ("decision", Decision::ALL.map(Decision::as_str));
-        let in_use = traffic.iter().filter(|one| one.key != TrafficKey::Overflow).count();
+        let in_use = traffic.iter().filter(|series| series.key != TrafficKey::Overflow).count();
         vec![
             MetricFamily::new(
                 "http_requests",
                 "Requests by Gateway, route, backend and status class.",
-                all.counter_by(("class", STATUS_CLASSES), |totals| totals.responses),
+                readings.counter_by(("class", STATUS_CLASSES), |totals| totals.responses),
             ),
             MetricFamily::new(
                 "http_request_duration_seconds",
                 "Time from the request head to the end of the response, by Gateway, route and backend.",
-                all.durations(),
+                readings.durations(),
             ),
             MetricFamily::new(
                 "http_request_body_bytes",
                 "Bytes of request bodies by Gateway, route and backend.",
-                all.counter(|totals| totals.received_bytes),
+                readings.counter(|totals| totals.received_bytes),
             ),
             MetricFamily::new(
                 "http_response_body_bytes",
                 "Bytes of response bodies by Gateway, route and backend.",
-                all.counter(|totals| totals.sent_bytes),
+                readings.counter(|totals| totals.sent_bytes),
             ),
             MetricFamily::new(
                 "http_retries",
                 "Attempts that followed a failed one, by Gateway, route and backend.",
-                all.counter(|totals| totals.retries),
+                readings.counter(|totals| totals.retries),
             ),
             MetricFamily::new(
                 "http_auth_decisions",
                 "Requests by what authentication and authorization decided.",
-                all.counter_by(decisions, |totals| totals.auth),
+                readings.counter_by(decisions, |totals| totals.auth),
             ),
             MetricFamily::new(
                 "http_rate_limit_decisions",
                 "Requests by what rate limits decided.",
-                all.counter_by(decisions, |totals| totals.rate_limit),
+                readings.counter_by(decisions, |totals| totals.rate_limit),
             ),
             MetricFamily::gauge(
                 "http_series",
@@ -73,17 +73,22 @@ impl Readings<'_> {
         MetricValue::Counter(self.0.iter().map(|(labels, totals)| (labels.clone(), read(totals))).collect())
     }
 
-    /// A counter with one more label, for those of its values that have occurred.
+    /// A counter that splits each series by one more label. `read` gives the count for each of the label's `values`. Values that have not occurred are left out.
     fn counter_by<const N: usize>(
         &self,
         (label, values): (&'static str, [&str; N]),
         read: fn(&TrafficTotals) -> [u64; N],
     ) -> MetricValue {
-        let series = self.0.iter().flat_map(|(labels, totals)| {
-            let occurred = values.into_iter().zip(read(totals)).filter(|(_, count)| *count > 0);
-            occurred.map(move |(value, count)| ([labels, &[(label, value.into())][..]].concat(), count))
-        });
-        MetricValue::Counter(series.collect())
+        let mut series = Vec::new();
+        for (labels, totals) in &self.0 {
+            for (value, count) in values.into_iter().zip(read(totals)) {
+                if count > 0 {
+                    let extra_label = [(label, value.into())];
+                    series.push(([labels.as_slice(), &extra_label].concat(), count));
+                }
+            }
+        }
+        MetricValue::Counter(series)
     }
 
     fn durations(&self) -> MetricValue {
@@ -93,6 +98,8 @@ impl Readings<'_> {
     }
 }
 
+/// The labels of a series, including the client's namespace in mesh mode.
+///
 /// Objects are written as in the logs. Each has a slash, so none can be mistaken for `none` or `overflow`.
 pub(super) fn labels(key: &TrafficKey) -> Labels {
     let TrafficKey::Route { client_namespace, .. } = key else {
@@ -105,6 +112,7 @@ pub(super) fn labels(key: &TrafficKey) -> Labels {
     labels
 }
 
+/// The labels `gateway`, `route` and `backend`, with `none` for what the key lacks.
 pub(super) fn labels_of(key: &SeriesKey) -> Labels {
     let route = key.route.as_ref().map_or_else(|| NONE.to_owned(), Origin::to_string);
     let backend = match &key.backend {

@@ -11,27 +11,27 @@ use crate::{Outcome, OutcomeClass};
 pub struct Fault {
     pub(super) class: OutcomeClass,
     pub(super) outcome: Outcome,
+    /// Whether the request's status was 500 or above.
     pub(super) has_5xx: bool,
 }
 
 impl Fault {
     /// The fault of a finished request, if it had one.
     ///
-    /// `is_server_error`: it ended with an error that calls for a 5xx status. Its `status` is another one if the response
-    /// had already started, or was to a gRPC call.
+    /// `is_server_error` says that the request ended with an error that calls for a 5xx status. Its `status` may still be another one, if the response had already started or was to a gRPC call.
     #[must_use]
     pub fn of(reason: Reason, status: u16, is_server_error: bool) -> Option<Fault> {
         Fault::of_outcome(reason.into(), status, is_server_error)
     }
 
-    /// The same for any outcome.
+    /// Like `Fault::of`, for an outcome that need not be a `Reason`.
     #[must_use]
     pub fn of_outcome(outcome: Outcome, status: u16, is_server_error: bool) -> Option<Fault> {
         use OutcomeClass::{Abandoned, Failed, Refused, Rejected, Served, Unchecked, Unmatched};
 
         let has_5xx = status >= 500;
         let class = match (outcome, outcome.class()) {
-            // Their status, if there is one, is the backend's.
+            // The status of these requests, if they have one, is the backend's.
             (Outcome::Reason(Reason::Ok | Reason::ClientClosed | Reason::ClientTimeout), _) => return None,
             (Outcome::Reason(Reason::PickerResponse), _) if status == 429 => Refused,
             (_, class @ (Refused | Failed | Unchecked)) => class,

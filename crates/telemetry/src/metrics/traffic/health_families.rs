@@ -19,7 +19,7 @@ impl TrafficReading {
     /// The metrics by Gateway, route and backend, and how many of the `limit` series are in use.
     #[must_use]
     pub fn families(&self, limit: usize) -> Vec<MetricFamily> {
-        let traffic: Vec<_> = self.series.iter().map(|one| one.traffic.clone()).collect();
+        let traffic: Vec<_> = self.series.iter().map(|series| series.traffic.clone()).collect();
         let mut families = MetricFamily::of_traffic(&traffic, limit);
         families.extend(self.open_families());
         families.push(self.grpc_calls());
@@ -36,12 +36,14 @@ impl TrafficReading {
         families
     }
 
+    /// The gauges of the requests that have not ended.
     fn open_families(&self) -> [MetricFamily; 4] {
         let mut open: BTreeMap<Labels, OpenRequests> =
-            self.series.iter().map(|one| (labels(&one.traffic.key), one.open)).collect();
+            self.series.iter().map(|series| (labels(&series.traffic.key), series.open)).collect();
         for (key, requests) in &self.filtering {
             open.entry(labels_of(key)).or_default().add(requests);
         }
+
         let gauge = |name, help, read: fn(&OpenRequests) -> u64| {
             let values = open.iter().map(|(labels, requests)| (labels.clone(), read(requests)));
             MetricFamily::new(name, help, MetricValue::Gauge(values.collect()))
@@ -60,38 +62,41 @@ impl TrafficReading {
 
     fn grpc_calls(&self) -> MetricFamily {
         let mut calls: BTreeMap<Labels, u64> = BTreeMap::new();
-        for one in &self.series {
-            for (status, count) in &one.grpc_statuses {
+        for series in &self.series {
+            for (status, count) in &series.grpc_statuses {
                 let name = GRPC_STATUSES.get(usize::from(*status)).copied().unwrap_or("UNKNOWN");
-                let mut labels = labels(&one.traffic.key);
+                let mut labels = labels(&series.traffic.key);
                 labels.push(("grpc_status", name.into()));
                 *calls.entry(labels).or_default() += count;
             }
         }
+
         let help = "gRPC calls by Gateway, route, backend and gRPC status.";
         MetricFamily::new("grpc_calls", help, MetricValue::Counter(calls.into_iter().collect()))
     }
 
+    /// A counter of the requests with a fault of `class`, by series and reason.
     fn faults(&self, class: OutcomeClass) -> MetricValue {
-        let mut all = Vec::new();
-        for one in &self.series {
-            for (reason, count) in one.by_reason(class) {
-                let mut labels = labels(&one.traffic.key);
+        let mut counts = Vec::new();
+        for series in &self.series {
+            for (reason, count) in series.by_reason(class) {
+                let mut labels = labels(&series.traffic.key);
                 labels.push(("reason", reason.into()));
-                all.push((labels, count));
+                counts.push((labels, count));
             }
         }
-        MetricValue::Counter(all)
+        MetricValue::Counter(counts)
     }
 }
 
 impl UnmatchedCounts {
-    /// The metric by Gateway. It has no host, because clients choose those.
+    /// The counter of unmatched requests by Gateway. It has no label for the host, because clients choose the hosts.
     #[must_use]
     pub fn family(&self) -> MetricFamily {
-        let totals = self.by_gateway().into_iter();
-        let totals =
-            totals.map(|one| series(&[("gateway", &gateway_label(one.gateway.as_ref()))], one.requests));
+        let totals = self.by_gateway().into_iter().map(|unmatched| {
+            let gateway = gateway_label(unmatched.gateway.as_ref());
+            series(&[("gateway", &gateway)], unmatched.requests)
+        });
         MetricFamily::new(
             "http_unmatched_requests",
             "Requests that matched no rule, by Gateway.",
@@ -101,14 +106,20 @@ impl UnmatchedCounts {
 }
 
 impl OutcomeReport {
-    /// The metrics of all but its `traffic`.
+    /// The metrics of everything in the report except its `traffic`.
     #[must_use]
     pub fn families(&self) -> Vec<MetricFamily> {
         let counts = self.counts.iter().flat_map(|(key, counts)| outcome_series(key, counts));
         let stalled = self.stalled.iter().map(|(key, count)| (labels_of(key), *count));
-        let slow = self.endpoints.iter().filter(|(_, fault)| matches!(fault, EndpointFault::Slow { .. }));
-        let slow = slow
-            .map(|(key, _)| (labels_of(key).into_iter().filter(|(name, _)| *name == "backend").collect(), 1));
+
+        let mut slow = Vec::new();
+        for (key, fault) in &self.endpoints {
+            if matches!(fault, EndpointFault::Slow { .. }) {
+                let mut labels = labels_of(key);
+                labels.retain(|(name, _)| *name == "backend");
+                slow.push((labels, 1));
+            }
+        }
         vec![
             MetricFamily::new(
                 "outcomes",
@@ -123,15 +134,16 @@ impl OutcomeReport {
             MetricFamily::new(
                 "upstream_slow_endpoint",
                 "1 for each backend with an endpoint that is far slower than the others.",
-                MetricValue::Gauge(slow.collect()),
+                MetricValue::Gauge(slow),
             ),
         ]
     }
 }
 
+/// The series of the `outcomes` metric for one key. `counts` is by outcome code; unknown codes are skipped.
 fn outcome_series(key: &OutcomeKey, counts: &BTreeMap<String, u64>) -> Vec<(Labels, u64)> {
     let counts = counts.iter().filter_map(|(code, count)| Some((Outcome::from_code(code)?, *count)));
-    // Every host would have a series otherwise.
+    // Handshakes are reported only where one has failed. Otherwise every host would have a series.
     if key.stage == Stage::Handshake
         && counts.clone().all(|(outcome, _)| outcome.class() != OutcomeClass::Failed)
     {
@@ -141,11 +153,17 @@ fn outcome_series(key: &OutcomeKey, counts: &BTreeMap<String, u64>) -> Vec<(Labe
     let mut common = labels_of(&key.series);
     common.retain(|(name, _)| *name != "backend");
     common.push(("stage", key.stage.as_str().into()));
-    common.extend(key.port.map(|port| ("port", port.to_string().into())));
-    common.extend(key.host.as_deref().map(|host| ("host", host.into())));
+    if let Some(port) = key.port {
+        common.push(("port", port.to_string().into()));
+    }
+    if let Some(host) = key.host.as_deref() {
+        common.push(("host", host.into()));
+    }
+
     let series = counts.map(|(outcome, count)| {
-        let own = [("class", outcome.class().as_str().into()), ("reason", outcome.as_str().into())];
-        ([&common[..], &own].concat(), count)
+        let outcome_labels =
+            [("class", outcome.class().as_str().into()), ("reason", outcome.as_str().into())];
+        ([&common[..], &outcome_labels].concat(), count)
     });
     series.collect()
 }
