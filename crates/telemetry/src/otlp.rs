@@ -53,9 +53,11 @@ pub(crate) type OpenChannel<'o, C> = &'o dyn Fn(&ExportTarget<'_>) -> Option<C>;
 /// An OTLP collector for one signal.
 #[derive(Debug)]
 pub struct Collector<C> {
-    /// The proxy's channel to it.
+    /// The proxy's channel to the collector.
     pub channel: C,
+    /// The attributes that describe this proxy in every export.
     resource: Resource,
+    /// The collector's backend, for log lines.
     origin: Origin,
     /// Whether the last export failed. Only the first of consecutive failures is logged.
     failing: AtomicBool,
@@ -64,7 +66,7 @@ pub struct Collector<C> {
 }
 
 impl<C> Collector<C> {
-    /// `resource` has the attributes that describe this proxy.
+    /// Opens the channel to `target`. `resource` has the attributes that describe this proxy. `None` if the target is unusable.
     pub(crate) fn new(
         target: &ExportTarget<'_>,
         mut resource: BTreeMap<Arc<str>, Arc<str>>,
@@ -74,6 +76,7 @@ impl<C> Collector<C> {
         for (name, value) in [("service.name", "portcullis"), ("service.instance.id", &HOSTNAME)] {
             resource.entry(name.into()).or_insert_with(|| value.into());
         }
+
         let attributes = resource.iter().map(|(name, value)| attribute(name, &**value)).collect();
         Some(Arc::new(Collector {
             channel: open(target)?,
@@ -87,7 +90,9 @@ impl<C> Collector<C> {
     /// Records the outcome of an export: the cause of its failure, if it failed.
     pub fn report(&self, failure: Option<&str>) {
         let was_failing = self.failing.swap(failure.is_some(), Ordering::Relaxed);
-        if let Some(cause) = failure.filter(|_| !was_failing) {
+        if let Some(cause) = failure
+            && !was_failing
+        {
             tracing::warn!(collector = %self.origin, cause, "telemetry export failed");
         }
     }
@@ -98,6 +103,7 @@ impl<C> Collector<C> {
     /// Source: OTLP, "Partial Success". A message without rejected items is a warning.
     pub fn report_response(&self, response: &[u8]) -> u64 {
         self.report(None);
+
         // The responses of the three signals have the same fields.
         let response = ExportLogsServiceResponse::decode(response).unwrap_or_default();
         let partial = response.partial_success.unwrap_or_default();
@@ -105,8 +111,9 @@ impl<C> Collector<C> {
         if rejected == 0 && partial.error_message.is_empty() {
             return 0;
         }
+
         let mut logged = self.partial_success_logged.lock().unwrap_or_else(PoisonError::into_inner);
-        if logged.is_none_or(|at| at.elapsed() >= PARTIAL_SUCCESS_LOG_INTERVAL) {
+        if logged.is_none_or(|logged_at| logged_at.elapsed() >= PARTIAL_SUCCESS_LOG_INTERVAL) {
             *logged = Some(Instant::now());
             let cause = format!("{:.200}", partial.error_message);
             tracing::warn!(collector = %self.origin, rejected, cause, "telemetry export partially succeeded");
@@ -129,7 +136,10 @@ impl<C> Exporter<'_, C> {
     /// Queues the log record of a request, connection or flow.
     pub(crate) fn log(&self, service: &LogService, values: &Values<'_>) {
         let LogServiceKind::OpenTelemetry { body, attributes, .. } = &service.kind else { return };
-        let Some(collector) = self.sinks.log_collector(service) else { return self.lost.add(1) };
+        let Some(collector) = self.sinks.log_collector(service) else {
+            self.lost.add(1);
+            return;
+        };
         let (started, span) = match values {
             Values::Request(entry, captured) => (entry.started, captured.span),
             Values::InFlight(request) => (request.entry.started, None),

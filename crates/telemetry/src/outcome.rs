@@ -9,19 +9,19 @@ use portcullis_model::{FilterKind, Reason};
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum OutcomeClass {
-    /// It was served as configured.
+    /// The connection, request or call was served as configured.
     Served,
     /// The client left, or had nothing more to send.
     Abandoned,
     /// The client was denied, or sent something invalid. Scanners cause this all day.
     Rejected,
-    /// Nothing is configured for it.
+    /// Nothing is configured for what the client asked for.
     Unmatched,
-    /// A limit of the proxy refused it.
+    /// A limit of the proxy refused the connection or request.
     Refused,
-    /// The proxy, its configuration, a backend or a service failed it.
+    /// The proxy, its configuration, a backend or a service caused a failure.
     Failed,
-    /// It passed a filter whose service had failed.
+    /// The request passed a filter whose service had failed.
     Unchecked,
 }
 
@@ -43,11 +43,13 @@ impl OutcomeClass {
 
 macro_rules! outcomes {
     ($($(#[doc = $doc:literal])* $variant:ident = $code:literal,)*) => {
-        /// How something ended. All but the first are only counted: logs and the tap have a broader reason for them.
+        /// How a connection, a request or a call ended.
+        ///
+        /// The variants other than `Reason` are only counted: logs and the tap show a broader reason for them.
         #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
         #[non_exhaustive]
         pub enum Outcome {
-            /// As its reason code says.
+            /// The outcome is what the reason code says.
             Reason(Reason),
             $($(#[doc = $doc])* $variant,)*
         }
@@ -58,7 +60,7 @@ macro_rules! outcomes {
                 Reason::ALL.iter().copied().map(Outcome::Reason).chain([$(Outcome::$variant,)*])
             }
 
-            /// Its code, which is stable.
+            /// The outcome's code, which is stable across releases.
             #[must_use]
             pub const fn as_str(self) -> &'static str {
                 match self {
@@ -99,17 +101,17 @@ outcomes! {
     RateLimitSkipped = "rate_limit_skipped",
     /// The backend ended a gRPC call with UNKNOWN.
     GrpcUnknown = "grpc_unknown",
-    /// The same with DEADLINE_EXCEEDED.
+    /// The backend ended a gRPC call with DEADLINE_EXCEEDED.
     GrpcDeadlineExceeded = "grpc_deadline_exceeded",
-    /// The same with UNIMPLEMENTED.
+    /// The backend ended a gRPC call with UNIMPLEMENTED.
     GrpcUnimplemented = "grpc_unimplemented",
-    /// The same with INTERNAL.
+    /// The backend ended a gRPC call with INTERNAL.
     GrpcInternal = "grpc_internal",
-    /// The same with UNAVAILABLE.
+    /// The backend ended a gRPC call with UNAVAILABLE.
     GrpcUnavailable = "grpc_unavailable",
-    /// The same with DATA_LOSS.
+    /// The backend ended a gRPC call with DATA_LOSS.
     GrpcDataLoss = "grpc_data_loss",
-    /// The same with UNAUTHENTICATED or PERMISSION_DENIED.
+    /// The backend ended a gRPC call with UNAUTHENTICATED or PERMISSION_DENIED.
     GrpcDenied = "grpc_denied",
     /// Envoy responded with a 5xx status, and its flags do not say why.
     LocalReply = "local_reply",
@@ -124,13 +126,13 @@ impl From<Reason> for Outcome {
 }
 
 impl Outcome {
-    /// The outcome with this code. `None` for one of a later release.
+    /// The outcome with this code. `None` for an unknown code, such as one of a later release.
     #[must_use]
     pub fn from_code(code: &str) -> Option<Outcome> {
         Outcome::all().find(|outcome| outcome.as_str() == code)
     }
 
-    /// That of a gRPC call. `None` for the statuses that are an application's ordinary results, such as NOT_FOUND.
+    /// The outcome of a gRPC call with this status. `None` for the statuses that are an application's ordinary results, such as NOT_FOUND.
     ///
     /// Source: OpenTelemetry's semantic conventions for gRPC list the statuses that are errors of a server.
     #[must_use]
@@ -169,7 +171,7 @@ impl Outcome {
         }
     }
 
-    /// That of a call by a filter that has failed open. `None` for the kinds that never do so in the native proxy.
+    /// The outcome of the call of a filter that has failed open. `None` for the kinds of filter that never fail open in the native proxy.
     #[must_use]
     pub fn of_skipped(filter: FilterKind) -> Option<Outcome> {
         use FilterKind::*;
@@ -214,14 +216,15 @@ impl Outcome {
         }
     }
 
-    /// What it says about health.
+    /// What the outcome says about the health of a route or a port.
     #[must_use]
     pub const fn class(self) -> OutcomeClass {
         table::row(self).class
     }
 
-    /// Whether a route or listener is out of service if its clients get only this outcome. That is not so for a challenge to
-    /// log in, a denial by an allow list or a limit for each client, nor for what scanners cause.
+    /// Whether a route or listener is out of service if its clients get only this outcome.
+    ///
+    /// That is not so for a challenge to log in, a denial by an allow list, a limit for each client, or what scanners cause.
     #[doc(hidden)]
     #[must_use]
     pub const fn can_be_outage(self) -> bool {
@@ -236,7 +239,7 @@ impl Outcome {
         }
     }
 
-    /// What to check if it is frequent, as the hint of a diagnostic.
+    /// What to check if the outcome is frequent, worded as the hint of a diagnostic.
     #[must_use]
     pub const fn advice(self) -> &'static str {
         table::row(self).advice

@@ -51,29 +51,40 @@ impl MetricReader {
         if sinks.metrics.is_empty() {
             return;
         }
-        let (families, now) = (collect(), unix_nanos(Instant::now()));
+
+        let families = collect();
+        let now = unix_nanos(Instant::now());
         for (sink, collector) in &sinks.metrics {
             for metric in families.iter().filter_map(|family| self.metric(family, sink, now)) {
                 queue.push(collector, metric);
             }
         }
-        (self.last, self.last_read) = (families, now);
+
+        self.last = families;
+        self.last_read = now;
     }
 
-    /// `None` if the family has no series.
+    /// The increase of a family since the last reading. A family that is new keeps its whole value.
+    fn delta(&self, family: &MetricFamily) -> MetricValue {
+        match self.last.iter().find(|previous| previous.name == family.name) {
+            Some(previous) => family.value.since(&previous.value),
+            None => family.value.clone(),
+        }
+    }
+
+    /// Converts a family for `sink`, as a delta if the sink asks for that. `None` if the family has no series.
     fn metric(&self, family: &MetricFamily, sink: &MetricSink, now: u64) -> Option<Metric> {
         let is_delta = match family.value {
             MetricValue::Counter(_) => sink.counter_deltas,
             MetricValue::Gauge(_) => false,
             MetricValue::Durations(_) => sink.histogram_deltas,
         };
-        let (start, aggregation_temporality) = match is_delta {
-            true => (self.last_read, AggregationTemporality::Delta.into()),
-            false => (self.started, AggregationTemporality::Cumulative.into()),
+        let (start, aggregation_temporality) = if is_delta {
+            (self.last_read, AggregationTemporality::Delta.into())
+        } else {
+            (self.started, AggregationTemporality::Cumulative.into())
         };
-        let previous = self.last.iter().find(|previous| is_delta && previous.name == family.name);
-        let value =
-            previous.map_or_else(|| family.value.clone(), |previous| family.value.since(&previous.value));
+        let value = if is_delta { self.delta(family) } else { family.value.clone() };
         let data = match value {
             MetricValue::Counter(series) => {
                 let data_points = number_points(series, start, now)?;
@@ -84,10 +95,12 @@ impl MetricReader {
             }
             MetricValue::Durations(series) if series.is_empty() => return None,
             MetricValue::Durations(series) => {
-                let data_points = series.into_iter().map(|one| histogram_point(one, start, now)).collect();
+                let data_points =
+                    series.into_iter().map(|series| histogram_point(series, start, now)).collect();
                 Data::Histogram(Histogram { data_points, aggregation_temporality })
             }
         };
+
         let description = family.help.to_owned();
         let name = match &sink.prefix {
             Some(prefix) => format!("{prefix}.{}", family.full_name()),
@@ -97,15 +110,20 @@ impl MetricReader {
     }
 }
 
+/// A data point for each series of a counter or gauge. `None` if there is no series.
 fn number_points(series: Vec<Series>, start: u64, now: u64) -> Option<Vec<NumberDataPoint>> {
-    let point = |(labels, value): Series| NumberDataPoint {
+    if series.is_empty() {
+        return None;
+    }
+
+    let points = series.into_iter().map(|(labels, value)| NumberDataPoint {
         start_time_unix_nano: start,
         time_unix_nano: now,
         value: Some(Value::AsInt(i64::try_from(value).unwrap_or(i64::MAX))),
         attributes: labels.into_iter().map(|(name, value)| attribute(name, &*value)).collect(),
         ..NumberDataPoint::default()
-    };
-    (!series.is_empty()).then(|| series.into_iter().map(point).collect())
+    });
+    Some(points.collect())
 }
 
 fn histogram_point((labels, durations): Series<Durations>, start: u64, now: u64) -> HistogramDataPoint {

@@ -27,13 +27,14 @@ pub struct ExportQueue<C> {
 
 /// The items of one export call.
 pub struct Batch<C> {
-    /// Where they go.
+    /// The collector that the items go to.
     pub collector: Arc<Collector<C>>,
     items: Items,
+    /// The encoded size of the items.
     bytes: usize,
 }
 
-/// A collector serves one signal, so only one of these lists is in use.
+/// The items of a batch. A collector serves one signal, so only one of these lists is in use.
 #[derive(Default)]
 pub(crate) struct Items {
     log_records: Vec<LogRecord>,
@@ -78,11 +79,13 @@ impl<C> ExportQueue<C> {
         match batches.iter_mut().rfind(|batch| Arc::ptr_eq(&batch.collector, collector)) {
             Some(batch) if batch.bytes < BATCH_BYTES => {
                 batch.bytes += bytes;
-                return item.add_to(&mut batch.items);
+                item.add_to(&mut batch.items);
+                return;
             }
-            Some(_) => self.ready.notify_one(),
+            Some(_full_batch) => self.ready.notify_one(),
             None => {}
         }
+
         let mut items = Items::default();
         item.add_to(&mut items);
         batches.push(Batch { collector: Arc::clone(collector), items, bytes });
@@ -127,6 +130,7 @@ impl<C> Batch<C> {
             version: env!("CARGO_PKG_VERSION").to_owned(),
             ..InstrumentationScope::default()
         });
+
         if !log_records.is_empty() {
             let scope_logs = vec![ScopeLogs { scope, log_records, ..Default::default() }];
             let resource_logs = vec![ResourceLogs { resource, scope_logs, ..Default::default() }];

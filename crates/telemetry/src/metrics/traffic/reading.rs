@@ -9,9 +9,9 @@ use crate::{OpenRequests, OutcomeClass, OutcomeKey, OutcomeReport, SeriesKey, Se
 /// Where a request in flight is counted.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub enum OpenKey {
-    /// In the series of its backend.
+    /// The request has a backend, and is counted in that backend's series.
     Series(SeriesId),
-    /// It is still in its filters. That creates no series, which would count against the limit.
+    /// The request is still in its filters. No series is created for it, since that would count against the limit.
     Filtering(Box<SeriesKey>),
 }
 
@@ -23,19 +23,20 @@ pub struct TrafficReading {
     pub(super) filtering: BTreeMap<SeriesKey, OpenRequests>,
 }
 
+/// The counts of one series.
 #[derive(Debug)]
 pub(super) struct SeriesReading {
     pub(super) id: SeriesId,
     pub(super) traffic: Traffic,
-    /// One worker's after another's.
+    /// The counts by fault of one worker after another, so a fault may appear several times.
     pub(super) faults: Vec<(Fault, u64)>,
+    /// The counts by gRPC status, in the same form as `faults`.
     pub(super) grpc_statuses: Vec<(u8, u64)>,
     pub(super) open: OpenRequests,
 }
 
 impl TrafficReading {
-    /// Reads the registry, and adds the workers' counts of open requests. Those of a series that has been freed go to the
-    /// overflow series.
+    /// Reads the registry, and adds the workers' counts of open requests. The open requests of a series that has been freed go to the overflow series.
     pub fn new(registry: &TrafficRegistry, open: impl IntoIterator<Item = (OpenKey, OpenRequests)>) -> Self {
         let mut by_series: HashMap<SeriesId, OpenRequests> = HashMap::new();
         let mut filtering: BTreeMap<SeriesKey, OpenRequests> = BTreeMap::new();
@@ -45,14 +46,21 @@ impl TrafficReading {
                 OpenKey::Filtering(key) => filtering.entry(*key).or_default().add(&requests),
             }
         }
+
         let mut series = registry.read_all();
-        for one in &mut series {
-            one.open = by_series.remove(&one.id).unwrap_or_default();
+        for reading in &mut series {
+            reading.open = by_series.remove(&reading.id).unwrap_or_default();
         }
-        if let Some(overflow) = series.iter_mut().rfind(|one| one.traffic.key == TrafficKey::Overflow) {
-            by_series.values().for_each(|requests| overflow.open.add(requests));
+
+        // What is left in `by_series` belongs to series that have been freed.
+        if let Some(overflow) = series.iter_mut().rfind(|reading| reading.traffic.key == TrafficKey::Overflow)
+        {
+            for requests in by_series.values() {
+                overflow.open.add(requests);
+            }
         }
-        series.retain(|one| one.traffic.totals.requests() > 0 || one.open.in_flight > 0);
+
+        series.retain(|reading| reading.traffic.totals.requests() > 0 || reading.open.in_flight > 0);
         TrafficReading { series, filtering }
     }
 
@@ -74,9 +82,13 @@ impl TrafficReading {
     /// The series of a [`TrafficReport`](crate::TrafficReport).
     #[must_use]
     pub fn into_reports(self) -> Vec<SeriesReport> {
-        let filtering = self.filtering.into_iter();
-        let filtering = filtering.map(|(key, open)| SeriesReport { key, open, ..SeriesReport::default() });
-        SeriesReport::merge(self.series.into_iter().map(SeriesReading::into_report).chain(filtering))
+        let with_backend = self.series.into_iter().map(SeriesReading::into_report);
+        let filtering = self.filtering.into_iter().map(|(key, open)| SeriesReport {
+            key,
+            open,
+            ..SeriesReport::default()
+        });
+        SeriesReport::merge(with_backend.chain(filtering))
     }
 }
 
@@ -90,15 +102,17 @@ impl SeriesReading {
         sums
     }
 
+    /// The number of requests with a fault for which `is_counted` holds.
     fn count(&self, is_counted: impl Fn(&Fault) -> bool) -> u64 {
         self.faults.iter().filter(|(fault, _)| is_counted(fault)).map(|(_, count)| count).sum()
     }
 
     fn into_report(self) -> SeriesReport {
         let mut totals = self.traffic.totals.clone();
-        // A report has unmatched requests in no series.
+        // A report lists unmatched requests apart from the series, so their 404s are taken out of the 4xx count.
         let unmatched = self.count(|fault| fault.class == OutcomeClass::Unmatched);
         totals.responses[4] = totals.responses[4].saturating_sub(unmatched);
+
         SeriesReport {
             totals,
             failures: self.by_reason(OutcomeClass::Failed),

@@ -22,14 +22,14 @@ pub struct TrafficSeries {
 }
 
 impl TrafficSeries {
-    /// Unique within its registry.
+    /// The ID of the series, which is unique within its registry.
     #[inline]
     #[must_use]
     pub fn id(&self) -> SeriesId {
         self.id
     }
 
-    /// Counts a request, and what went wrong with it. Only the worker with this index may call this with it.
+    /// Counts a request, and what went wrong with it. `worker` must be the index of the calling worker.
     #[inline]
     pub fn count(&self, worker: usize, request: &RequestOutcome, fault: Option<Fault>) {
         self.counters.write(worker, |counters| {
@@ -57,18 +57,18 @@ pub struct TrafficRegistry {
     entries: Mutex<BTreeMap<TrafficKey, Entry>>,
     workers: usize,
     limit: usize,
+    /// The series of all requests for which the limit leaves no series of their own.
     overflow: Series,
     /// Starts at 1, and increases whenever series are removed, so that slots that overflowed try again.
     epoch: AtomicU64,
-    /// The ID of the next series. That of the overflow series is 0.
+    /// The ID of the next series. The overflow series has the ID 0.
     next_id: AtomicU64,
 }
 
 #[derive(Debug)]
 struct Entry {
     series: Series,
-    /// The generation of the configuration for which [`TrafficRegistry::prune`] last examined it. `None` once
-    /// another slot has taken it.
+    /// The generation of the configuration for which [`TrafficRegistry::prune`] last examined the series. It is reset to `None` whenever a slot takes the series.
     examined_at: Option<u64>,
 }
 
@@ -81,7 +81,7 @@ pub struct SeriesSlot {
 }
 
 impl TrafficRegistry {
-    /// A registry in which each namespace may have `limit` series, less half of those that the others have.
+    /// A registry in which each namespace may have `limit` series, less half of those that the other namespaces have.
     #[must_use]
     pub fn new(workers: usize, limit: usize) -> TrafficRegistry {
         TrafficRegistry {
@@ -109,6 +109,7 @@ impl TrafficRegistry {
     pub fn series<'s>(&'s self, slot: &'s SeriesSlot, key: impl FnOnce() -> TrafficKey) -> &'s TrafficSeries {
         match slot.series.get() {
             Some(series) => series,
+            // There was no room for this slot, and no series has been freed since.
             None if slot.overflowed_at.load(Ordering::Relaxed) == self.epoch.load(Ordering::Relaxed) => {
                 &self.overflow
             }
@@ -116,6 +117,7 @@ impl TrafficRegistry {
         }
     }
 
+    /// Gives an empty slot the series of `key`, which is created if need be. Returns the overflow series if there is no room.
     #[cold]
     fn fill<'s>(&'s self, slot: &'s SeriesSlot, key: TrafficKey) -> &'s TrafficSeries {
         let mut entries = self.entries();
@@ -123,6 +125,7 @@ impl TrafficRegistry {
             slot.overflowed_at.store(self.epoch.load(Ordering::Relaxed), Ordering::Relaxed);
             return &self.overflow;
         }
+
         let entry = entries.entry(key).or_insert_with(|| {
             let id = SeriesId(self.next_id.fetch_add(1, Ordering::Relaxed));
             Entry { series: new_series(self.workers, id), examined_at: None }
@@ -131,12 +134,13 @@ impl TrafficRegistry {
         slot.series.get_or_init(|| Arc::clone(&entry.series))
     }
 
+    /// Whether `namespace` may have one more series.
     fn has_room(&self, entries: &BTreeMap<TrafficKey, Entry>, namespace: Option<&str>) -> bool {
         if entries.len() < self.limit {
             return true;
         }
-        let own = entries.keys().filter(|key| key.namespace() == namespace).count();
-        has_share(own, entries.len(), self.limit)
+        let in_namespace = entries.keys().filter(|key| key.namespace() == namespace).count();
+        has_share(in_namespace, entries.len(), self.limit)
     }
 
     /// Whether there are as many series as the limit, so that a namespace may get no more.
@@ -154,8 +158,10 @@ impl TrafficRegistry {
         let mut candidates = Vec::new();
         let mut entries = self.entries();
         let is_full = entries.len() >= self.limit;
-        for (key, entry) in entries.iter_mut().filter(|(_, entry)| is_full || entry.is_unused()) {
-            if entry.examined_at.replace(generation) != Some(generation) {
+        for (key, entry) in &mut *entries {
+            let is_examined = entry.examined_at == Some(generation);
+            if (is_full || entry.is_unused()) && !is_examined {
+                entry.examined_at = Some(generation);
                 candidates.push(key.clone());
             }
         }
@@ -163,9 +169,11 @@ impl TrafficRegistry {
         if candidates.is_empty() {
             return;
         }
+
         let gone = find_gone(candidates);
         let mut entries = self.entries();
         for key in gone {
+            // A slot may have taken the series while the lock was released. Then it stays.
             if entries.get(&key).is_some_and(|entry| entry.examined_at == Some(generation)) {
                 entries.remove(&key);
                 self.epoch.fetch_add(1, Ordering::Relaxed);
@@ -176,8 +184,8 @@ impl TrafficRegistry {
     /// Reads every series that has had a request, in the order of their keys.
     #[must_use]
     pub fn read(&self) -> Vec<Traffic> {
-        let all = self.read_all().into_iter().map(|reading| reading.traffic);
-        all.filter(|traffic| traffic.totals.requests() > 0).collect()
+        let traffic = self.read_all().into_iter().map(|reading| reading.traffic);
+        traffic.filter(|traffic| traffic.totals.requests() > 0).collect()
     }
 
     /// What each series counts, except for the overflow series.
@@ -188,25 +196,11 @@ impl TrafficRegistry {
 
     /// Reads all series, without their requests in flight.
     pub(super) fn read_all(&self) -> Vec<SeriesReading> {
-        let mut all: Vec<(TrafficKey, Series)> =
+        // The counters are read after the lock is released.
+        let mut all_series: Vec<(TrafficKey, Series)> =
             self.entries().iter().map(|(key, entry)| (key.clone(), Arc::clone(&entry.series))).collect();
-        all.push((TrafficKey::Overflow, Arc::clone(&self.overflow)));
-        let readings = all.into_iter().map(|(key, series)| {
-            let mut totals = TrafficTotals::default();
-            series.counters.iter().for_each(|counters| totals.add(&counters.read()));
-            SeriesReading {
-                id: series.id,
-                traffic: Traffic { key, totals },
-                faults: series.counters.iter().flat_map(|counters| counters.faults.read()).collect(),
-                grpc_statuses: series
-                    .counters
-                    .iter()
-                    .flat_map(|counters| counters.grpc_statuses.read())
-                    .collect(),
-                open: OpenRequests::default(),
-            }
-        });
-        readings.collect()
+        all_series.push((TrafficKey::Overflow, Arc::clone(&self.overflow)));
+        all_series.into_iter().map(|(key, series)| read_series(key, &series)).collect()
     }
 
     fn entries(&self) -> MutexGuard<'_, BTreeMap<TrafficKey, Entry>> {
@@ -215,14 +209,34 @@ impl TrafficRegistry {
 }
 
 impl Entry {
+    /// Whether no slot holds the series, so that only the registry does.
     fn is_unused(&self) -> bool {
         Arc::strong_count(&self.series) == 1
     }
 }
 
-/// Whether a namespace that has `own` of all series may have one more: it gets the limit, less half of what the others have.
-pub(in crate::metrics) fn has_share(own: usize, total: usize, limit: usize) -> bool {
-    own + (total - own) / 2 < limit
+/// Sums the workers' counters of a series.
+fn read_series(key: TrafficKey, series: &TrafficSeries) -> SeriesReading {
+    let mut totals = TrafficTotals::default();
+    for counters in series.counters.iter() {
+        totals.add(&counters.read());
+    }
+
+    let faults = series.counters.iter().flat_map(|counters| counters.faults.read()).collect();
+    let grpc_statuses = series.counters.iter().flat_map(|counters| counters.grpc_statuses.read()).collect();
+    SeriesReading {
+        id: series.id,
+        traffic: Traffic { key, totals },
+        faults,
+        grpc_statuses,
+        open: OpenRequests::default(),
+    }
+}
+
+/// Whether a namespace that has `in_namespace` of the `total` series may have one more. Its share is the limit, less half of what the other namespaces have.
+pub(in crate::metrics) fn has_share(in_namespace: usize, total: usize, limit: usize) -> bool {
+    let in_other_namespaces = total - in_namespace;
+    in_namespace + in_other_namespaces / 2 < limit
 }
 
 fn new_series(workers: usize, id: SeriesId) -> Series {

@@ -1,8 +1,10 @@
 //! The requests that matched no rule, by Gateway and host.
 //!
-//! Clients choose the hosts, so only some get a count of their own. Those that the configuration names have their own
-//! limit. Of the room for the others, the second half is only for hosts that are requested repeatedly, and idle hosts
-//! give theirs up.
+//! Clients choose the hosts, so only some hosts get a count of their own:
+//!
+//! - *Named* hosts, which a listener or a route has as its hostname, have a limit of their own.
+//! - All other hosts share a smaller limit. Once half of it is in use, a host must be requested repeatedly to get a count.
+//! - While more than half of a limit is in use, idle hosts lose their counts.
 
 use std::collections::{BTreeMap, HashMap};
 use std::hash::{BuildHasher, RandomState};
@@ -13,15 +15,15 @@ use portcullis_model::Origin;
 
 use crate::UnmatchedRequests;
 
-/// The most hosts with a count that a listener or a route names.
+/// The most named hosts that may have a count.
 const NAMED_HOSTS: usize = 1_024;
-/// The most other hosts with a count.
+/// The most other hosts that may have a count.
 const OTHER_HOSTS: usize = 128;
 /// A host without a request for this long gives up its count, if more than half of its limit is in use.
 const IDLE_TIME: Duration = Duration::from_secs(60);
 /// How many of the hosts that got no count are remembered, to recognize their next request.
 const CANDIDATES: usize = 16_384;
-/// RFC 1035 §2.3.4.
+/// The longest host name. Source: RFC 1035 §2.3.4.
 const MAX_HOST_BYTES: usize = 253;
 
 /// The unmatched requests of a proxy.
@@ -31,7 +33,7 @@ pub struct UnmatchedCounts(Mutex<State>);
 #[derive(Debug, Default)]
 struct State {
     gateways: BTreeMap<Origin, GatewayCounts>,
-    /// Those that matched no listener of a port that Gateways share.
+    /// The requests that matched no listener of a port that several Gateways share.
     without_gateway: GatewayCounts,
     room: Room,
 }
@@ -48,15 +50,18 @@ struct GatewayCounts {
 struct HostCount {
     requests: u64,
     last_request: Instant,
+    /// Whether a listener or a route has exactly this hostname.
     is_named: bool,
 }
 
 /// Decides which hosts get a count.
 #[derive(Debug, Default)]
 struct Room {
+    /// How many named hosts have a count.
     named_hosts: usize,
+    /// How many other hosts have a count.
     other_hosts: usize,
-    /// Fingerprints of recent hosts, indexed by their hash. Empty until it is needed.
+    /// Fingerprints of the hosts that recently got no count, indexed by their hash. Empty until it is needed.
     candidates: Vec<u32>,
     hasher: RandomState,
 }
@@ -67,6 +72,8 @@ impl UnmatchedCounts {
     pub fn count(&self, gateway: Option<&Origin>, host: &str, now: Instant, is_named: impl FnOnce() -> bool) {
         let State { gateways, without_gateway, room } = &mut *self.lock();
         let Some(gateway) = gateway else { return without_gateway.count(host, now, room, is_named) };
+
+        // The key is cloned only for a Gateway's first request.
         match gateways.get_mut(gateway) {
             Some(counts) => counts.count(host, now, room, is_named),
             None => gateways.entry(gateway.clone()).or_default().count(host, now, room, is_named),
@@ -75,32 +82,39 @@ impl UnmatchedCounts {
 
     /// Frees the counts of the Gateways that are gone, and those of idle hosts if room is short.
     pub fn prune(&self, now: Instant, is_configured: impl Fn(&Origin) -> bool) {
-        // Not under the lock, for which workers would wait.
+        // `is_configured` is not called under the lock, for which workers would wait.
         let mut gone: Vec<Origin> = self.lock().gateways.keys().cloned().collect();
         gone.retain(|gateway| !is_configured(gateway));
+
         let State { gateways, without_gateway, room } = &mut *self.lock();
-        for counts in gone.iter().filter_map(|gateway| gateways.remove(gateway)) {
-            counts.hosts.values().for_each(|host| room.release(host));
+        for gateway in &gone {
+            let Some(counts) = gateways.remove(gateway) else { continue };
+            for host in counts.hosts.values() {
+                room.release(host);
+            }
         }
+
         for counts in gateways.values_mut().chain([without_gateway]) {
             counts.hosts.retain(|_, host| !room.reclaim(host, now));
         }
     }
 
-    /// The counts by Gateway and host. That of a host is lost when it is freed.
+    /// The counts by Gateway and host. The count of a host is lost when the host is freed.
     #[must_use]
     pub fn by_host(&self) -> Vec<UnmatchedRequests> {
-        let mut all = Vec::new();
+        let mut unmatched = Vec::new();
         for (gateway, counts) in self.lock().iter() {
             let hosts = counts.hosts.iter().map(|(host, count)| (Some(host.to_string()), count.requests));
             for (host, requests) in hosts.chain([(None, counts.without_host)]) {
                 if requests > 0 {
-                    all.push(UnmatchedRequests { gateway: gateway.cloned(), host, requests });
+                    unmatched.push(UnmatchedRequests { gateway: gateway.cloned(), host, requests });
                 }
             }
         }
-        all.sort_unstable_by(|one, other| (&one.gateway, &one.host).cmp(&(&other.gateway, &other.host)));
-        all
+
+        unmatched
+            .sort_unstable_by(|one, other| (&one.gateway, &one.host).cmp(&(&other.gateway, &other.host)));
+        unmatched
     }
 
     /// The counts by Gateway, which include those of freed hosts.
@@ -134,11 +148,13 @@ impl GatewayCounts {
             self.without_host += 1;
             return;
         }
-        if let Some(known) = self.hosts.get_mut(host) {
-            known.requests += 1;
-            known.last_request = now;
+
+        if let Some(host_count) = self.hosts.get_mut(host) {
+            host_count.requests += 1;
+            host_count.last_request = now;
             return;
         }
+
         let is_named = is_named();
         if room.admit(host, is_named) {
             self.hosts.insert(host.into(), HostCount { requests: 1, last_request: now, is_named });
@@ -154,25 +170,30 @@ impl Room {
         if is_named { (&mut self.named_hosts, NAMED_HOSTS) } else { (&mut self.other_hosts, OTHER_HOSTS) }
     }
 
-    /// Takes room for a host, if it may have some.
+    /// Takes room for a host's count. Returns false if the host gets none.
     fn admit(&mut self, host: &str, is_named: bool) -> bool {
         let is_eligible = is_named || self.other_hosts < OTHER_HOSTS / 2 || self.is_repeated(host);
         let (used, limit) = self.usage(is_named);
         let is_admitted = is_eligible && *used < limit;
-        *used += usize::from(is_admitted);
+        if is_admitted {
+            *used += 1;
+        }
         is_admitted
     }
 
-    /// Whether the host was a candidate recently. It is one from now on.
+    /// Whether the host was among the candidates already. It is remembered as one from now on.
     fn is_repeated(&mut self, host: &str) -> bool {
         self.candidates.resize(CANDIDATES, 0);
+
+        // The low bits of the hash choose the place, and the high bits are stored there.
         let hash = self.hasher.hash_one(host);
         let fingerprint = (hash >> 32) as u32;
-        let candidate = self.candidates.get_mut(hash as usize % CANDIDATES);
-        candidate.is_some_and(|candidate| std::mem::replace(candidate, fingerprint) == fingerprint)
+        let Some(candidate) = self.candidates.get_mut(hash as usize % CANDIDATES) else { return false };
+        let previous = std::mem::replace(candidate, fingerprint);
+        previous == fingerprint
     }
 
-    /// Takes back the room of an idle host, if room is short.
+    /// Takes back the room of an idle host, if more than half of its limit is in use. Returns whether it has done so.
     fn reclaim(&mut self, host: &HostCount, now: Instant) -> bool {
         let (used, limit) = self.usage(host.is_named);
         let is_due = *used > limit / 2 && now.saturating_duration_since(host.last_request) >= IDLE_TIME;
