@@ -16,31 +16,30 @@ pub struct OutcomeReport {
     pub traffic: TrafficReport,
     /// Counts since the start, by the code of their [`Outcome`].
     pub counts: BTreeMap<OutcomeKey, BTreeMap<String, u64>>,
-    /// The responses whose backend has sent nothing for [`OVERDUE_AFTER`](crate::OpenRequests::OVERDUE_AFTER), and that are no
-    /// streams.
+    /// The number of responses whose backend has sent nothing for [`OVERDUE_AFTER`](crate::OpenRequests::OVERDUE_AFTER). Streams are not counted.
     pub stalled: BTreeMap<SeriesKey, u64>,
-    /// What is wrong with endpoints now, by their backend. Each has at most one of a kind.
+    /// What is wrong with endpoints now, by their backend. A backend has at most one fault of each kind.
     pub endpoints: Vec<(SeriesKey, EndpointFault)>,
     /// What at least one of the proxies cannot show.
     pub unobserved: BTreeSet<Unobserved>,
 }
 
-/// What is counted.
+/// The stage of traffic at which an outcome is counted.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Deserialize, Serialize)]
 #[serde(rename_all = "camelCase")]
 #[non_exhaustive]
 pub enum Stage {
     /// The connections of a port, until they can carry traffic.
     Connection,
-    /// Among them, the TLS handshakes for one host.
+    /// The TLS handshakes for one host. Their connections are also counted under `Connection`.
     Handshake,
     /// The connections and flows of a TCP, TLS or UDP route.
     Session,
-    /// The requests of a route that were rejected. Without a route, those that went wrong before they had one.
+    /// The requests of a route that were rejected. In a key without a route, the requests that went wrong before they had one.
     Request,
     /// The calls of a route's filters that failed open.
     Call,
-    /// One of a later release.
+    /// A stage that only a later release knows.
     #[serde(other)]
     Unknown,
 }
@@ -60,11 +59,11 @@ impl Stage {
     }
 }
 
-/// What outcomes are counted for. A part is absent if the stage has none, or the engine does not tell it.
+/// What outcomes are counted for. A part is absent if the stage has none, or if the engine does not report it.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 #[non_exhaustive]
 pub struct OutcomeKey {
-    /// What is counted.
+    /// The stage of traffic that is counted.
     pub stage: Stage,
     /// The Gateway, route and backend.
     pub series: SeriesKey,
@@ -87,29 +86,29 @@ impl OutcomeKey {
 #[serde(tag = "kind", rename_all = "camelCase", rename_all_fields = "camelCase")]
 #[non_exhaustive]
 pub enum EndpointFault {
-    /// The last attempt to connect to it, or to get a response from it, has failed.
+    /// The last attempt to connect to the endpoint, or to get a response from it, has failed.
     Unreachable {
         /// The reason code of the last attempt.
         reason: String,
         /// The error of the system, the resolver or TLS.
         cause: Option<String>,
     },
-    /// It fails its active health check, although it can be connected to.
+    /// The endpoint fails its active health check, although it accepts connections.
     #[doc(hidden)]
     FailedCheck {
         /// What the last check has found, in words.
         cause: String,
     },
-    /// It is far slower than the backend's other endpoints.
+    /// The endpoint is far slower than the backend's other endpoints.
     Slow {
-        /// Its address.
+        /// The endpoint's address.
         address: String,
-        /// What nearly all of its recent requests took at least.
+        /// The time that nearly all of the endpoint's recent requests took at least.
         own_millis: u64,
-        /// What most of the others' took at most.
+        /// The time that most requests to the other endpoints took at most.
         others_millis: u64,
     },
-    /// One of a later release.
+    /// A fault that only a later release knows.
     #[serde(other)]
     Unknown,
 }
@@ -118,7 +117,7 @@ pub enum EndpointFault {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 #[non_exhaustive]
 pub enum Unobserved {
-    /// All but those in [`OutcomeReport::traffic`], since it is of an earlier release.
+    /// All faults except those in [`OutcomeReport::traffic`], because the proxy is of an earlier release.
     Outcomes,
     /// The hosts and the causes of failed TLS handshakes, with clients and with backends.
     HandshakeCauses,
@@ -139,7 +138,7 @@ pub enum Unobserved {
 }
 
 impl Unobserved {
-    /// In words, for a list of what is not available.
+    /// A description for users, for a list of what is not available.
     #[must_use]
     pub const fn words(self) -> &'static str {
         match self {
@@ -167,7 +166,7 @@ impl From<TrafficReport> for OutcomeReport {
 }
 
 impl OutcomeReport {
-    /// Adds to a count.
+    /// Adds `count` to the count of `outcome` under `key`.
     pub fn count(&mut self, key: OutcomeKey, outcome: Outcome, count: u64) {
         let sum = self.counts.entry(key).or_default().entry(outcome.as_str().to_owned()).or_default();
         *sum = sum.saturating_add(count);

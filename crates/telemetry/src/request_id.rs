@@ -14,6 +14,8 @@ impl RequestId {
         // Six bits are fixed: version 4 and the variant `10`.
         let high = (high & !0xf000) | 0x4000;
         let low = (low & !(3 << 62)) | (2 << 62);
+
+        // The 32 digits are written in groups of 8, 4, 4, 4 and 12.
         let [a, b, c, d] = [high >> 32, high, low >> 32, low].map(|bits| hex_digits(bits as u32));
         let mut text = [b'-'; 36];
         text[..8].copy_from_slice(&a);
@@ -35,13 +37,19 @@ impl RequestId {
 
 /// Eight lower-case hexadecimal digits, computed together in one word.
 fn hex_digits(bits: u32) -> [u8; 8] {
+    /// A 1 in each byte. Multiplying by it repeats a value in all eight bytes.
     const ONES: u64 = 0x0101_0101_0101_0101;
+
+    // Spread the bits apart in three halving steps, until each nibble has a byte of its own.
     let mut nibbles = u64::from(bits);
     for (shift, mask) in [(16, 0x0000_ffff_0000_ffff), (8, 0x00ff_00ff_00ff_00ff), (4, 0x0f * ONES)] {
         nibbles = (nibbles | nibbles << shift) & mask;
     }
-    let is_letter = (nibbles + 6 * ONES) >> 4 & ONES;
-    (nibbles + u64::from(b'0') * ONES + is_letter * u64::from(b'a' - b'0' - 10)).to_be_bytes()
+
+    // Adding 6 carries into bit 4 exactly for the nibbles from 10 to 15, which leaves a 1 in the byte of each letter.
+    let is_letter = ((nibbles + 6 * ONES) >> 4) & ONES;
+    let letter_offset = u64::from(b'a' - b'0' - 10);
+    (nibbles + u64::from(b'0') * ONES + is_letter * letter_offset).to_be_bytes()
 }
 
 impl fmt::Display for RequestId {

@@ -9,7 +9,7 @@ use crate::otlp::{Collector, EXPORT_LOGS, EXPORT_METRICS, ExportTarget, OpenChan
 
 /// Where logs and metrics go, apart from files. `C` is the type of the channel to an OTLP collector.
 pub struct Sinks<C> {
-    /// `None` for a service that is not OpenTelemetry, or whose collector is unusable.
+    /// The collector of each log service. `None` for a service that is not OpenTelemetry, or whose collector is unusable.
     logs: BTreeMap<LogService, Option<Arc<Collector<C>>>>,
     pub(crate) metrics: Vec<(MetricSink, Arc<Collector<C>>)>,
     /// How the Prometheus endpoint is configured.
@@ -38,12 +38,16 @@ impl<C> Sinks<C> {
         sinks
     }
 
-    /// The collector of a log. Requests that began before the log was changed use the current log of the same name.
+    /// The collector of a log. `None` if it has no usable one.
+    ///
+    /// Requests that began before the log was changed use the current log with the same cluster and name.
     pub(crate) fn log_collector(&self, service: &LogService) -> Option<&Arc<Collector<C>>> {
-        let replacement = || {
-            self.logs.iter().find(|(log, _)| (&log.cluster, &log.name) == (&service.cluster, &service.name))
-        };
-        self.logs.get_key_value(service).or_else(replacement)?.1.as_ref()
+        if let Some(collector) = self.logs.get(service) {
+            return collector.as_ref();
+        }
+        let (_, collector) =
+            self.logs.iter().find(|(log, _)| log.cluster == service.cluster && log.name == service.name)?;
+        collector.as_ref()
     }
 
     /// Whether metrics are exported to any collector.
@@ -52,20 +56,25 @@ impl<C> Sinks<C> {
         !self.metrics.is_empty()
     }
 
+    /// The metric settings of `listener`, without any logs. Sinks whose collector is unusable are left out.
     fn for_metrics(listener: &Listener, open: OpenChannel<'_, C>) -> Sinks<C> {
-        let metrics = listener.tuning.metric_sinks.iter().filter_map(|sink| {
+        let mut metrics = Vec::new();
+        for sink in &*listener.tuning.metric_sinks {
             let target = ExportTarget {
                 path: EXPORT_METRICS,
                 cluster: &sink.cluster,
                 headers: &sink.headers,
                 listener,
             };
-            Some((sink.clone(), Collector::new(&target, sink.attributes.clone(), open)?))
-        });
-        Sinks { logs: BTreeMap::new(), metrics: metrics.collect(), exposition: listener.tuning.exposition }
+            if let Some(collector) = Collector::new(&target, sink.attributes.clone(), open) {
+                metrics.push((sink.clone(), collector));
+            }
+        }
+        Sinks { logs: BTreeMap::new(), metrics, exposition: listener.tuning.exposition }
     }
 }
 
+/// Opens the collector of a log service. `None` if the service is not OpenTelemetry, or its collector is unusable.
 fn new_log_collector<C>(
     service: &LogService,
     listener: &Listener,
@@ -74,9 +83,6 @@ fn new_log_collector<C>(
     let LogServiceKind::OpenTelemetry { headers, resource, .. } = &service.kind else { return None };
     let mut resource = resource.clone();
     resource.entry("log_name".into()).or_insert_with(|| Arc::clone(&service.name));
-    Collector::new(
-        &ExportTarget { path: EXPORT_LOGS, cluster: &service.cluster, headers, listener },
-        resource,
-        open,
-    )
+    let target = ExportTarget { path: EXPORT_LOGS, cluster: &service.cluster, headers, listener };
+    Collector::new(&target, resource, open)
 }

@@ -19,10 +19,11 @@ pub struct TapFilter {
     reasons: Vec<Reason>,
 }
 
+/// A value of the parameter `backend`.
 #[derive(Clone, Debug, PartialEq, Eq)]
 struct BackendName {
     name: String,
-    /// `None` for any.
+    /// `None` matches any port.
     port: Option<u16>,
 }
 
@@ -64,7 +65,7 @@ impl TapFilter {
     /// Like [`parse`](Self::parse), for the requests that are waiting.
     ///
     /// # Errors
-    /// Also if there is a status or a reason, which those do not have yet.
+    /// As for `parse`, and also if the query has a status or a reason, which a waiting request does not have yet.
     pub fn parse_waiting(query: &str) -> Result<TapFilter, TapFilterError> {
         let filter = TapFilter::parse(query)?;
         let mut parameters = form_urlencoded::parse(query.as_bytes());
@@ -78,28 +79,36 @@ impl TapFilter {
         }
     }
 
+    /// Adds one value of the parameter `name`.
     fn add(&mut self, name: &str, value: &str) -> Result<(), TapFilterError> {
         let invalid =
             |expected| TapFilterError::InvalidValue { parameter: name.into(), value: value.into(), expected };
         match name {
             "host" | "route" | "backend" | "path" | "status" | "reason" if value.is_empty() => {}
-            "host" => self
-                .hosts
-                .push(host(value).ok_or_else(|| invalid("a name such as app.example.com or *.example.com"))?),
+            "host" => {
+                let host = parse_host(value)
+                    .ok_or_else(|| invalid("a name such as app.example.com or *.example.com"))?;
+                self.hosts.push(host);
+            }
             "route" if is_object_name(value) => self.routes.push(value.into()),
             "route" => return Err(invalid("NAME, NAMESPACE/NAME or KIND/NAMESPACE/NAME")),
-            "backend" => self
-                .backends
-                .push(BackendName::parse(value).ok_or_else(|| invalid("[[KIND/]NAMESPACE/]NAME[:PORT]"))?),
+            "backend" => {
+                let backend =
+                    BackendName::parse(value).ok_or_else(|| invalid("[[KIND/]NAMESPACE/]NAME[:PORT]"))?;
+                self.backends.push(backend);
+            }
             "reason" => {
-                self.reasons.push(reason(value).ok_or_else(|| invalid("a code such as connect_refused"))?);
+                let reason = parse_reason(value).ok_or_else(|| invalid("a code such as connect_refused"))?;
+                self.reasons.push(reason);
             }
             // The query is never matched: it may hold credentials.
             "path" if value.starts_with('/') && !value.contains('?') => self.path_prefixes.push(value.into()),
             "path" => return Err(invalid("a prefix that starts with / and has no query")),
-            "status" => self.statuses.push(
-                statuses(value).ok_or_else(|| invalid("a code such as 404, a class such as 5xx, or 0"))?,
-            ),
+            "status" => {
+                let statuses = parse_statuses(value)
+                    .ok_or_else(|| invalid("a code such as 404, a class such as 5xx, or 0"))?;
+                self.statuses.push(statuses);
+            }
             _ => return Err(TapFilterError::UnknownParameter(name.into())),
         }
         Ok(())
@@ -116,9 +125,8 @@ impl TapFilter {
     #[must_use]
     pub fn matches_backend(&self, backend: Option<(&Origin, Option<u16>)>) -> bool {
         is_empty_or_any(&self.backends, |wanted| {
-            backend.is_some_and(|(object, port)| {
-                is_named(object, &wanted.name) && (wanted.port.is_none() || wanted.port == port)
-            })
+            let Some((object, port)) = backend else { return false };
+            is_named(object, &wanted.name) && (wanted.port.is_none() || wanted.port == port)
         })
     }
 
@@ -129,15 +137,14 @@ impl TapFilter {
             && self.matches_request(Some(summary), key.route.as_ref())
     }
 
+    /// Whether the filter selects a request by its path, route and host.
     fn matches_request(&self, summary: Option<&RequestSummary>, route: Option<&Origin>) -> bool {
-        let has_host = |pattern: &HostPattern| {
-            let authority = summary.and_then(|summary| Authority::parse(summary.authority()).ok());
-            authority.is_some_and(|authority| pattern.matches(&authority.host))
-        };
-        let has_prefix = |prefix: &String| summary.is_some_and(|summary| summary.path().starts_with(prefix));
-        is_empty_or_any(&self.path_prefixes, has_prefix)
-            && is_empty_or_any(&self.routes, |name| route.is_some_and(|route| is_named(route, name)))
-            && is_empty_or_any(&self.hosts, has_host)
+        is_empty_or_any(&self.path_prefixes, |prefix| {
+            summary.is_some_and(|summary| summary.path().starts_with(prefix))
+        }) && is_empty_or_any(&self.routes, |name| route.is_some_and(|route| is_named(route, name)))
+            && is_empty_or_any(&self.hosts, |pattern| {
+                summary.is_some_and(|summary| has_host(summary, pattern))
+            })
     }
 }
 
@@ -151,12 +158,17 @@ impl BackendName {
     }
 }
 
-/// Whether it has the form `NAME`, `NAMESPACE/NAME` or `KIND/NAMESPACE/NAME`.
+/// Whether `text` has the form `NAME`, `NAMESPACE/NAME` or `KIND/NAMESPACE/NAME`.
 fn is_object_name(text: &str) -> bool {
     text.split('/').count() <= 3 && !text.split('/').any(str::is_empty)
 }
 
-fn reason(code: &str) -> Option<Reason> {
+/// Whether the request's host matches `pattern`. False if its authority is invalid.
+fn has_host(summary: &RequestSummary, pattern: &HostPattern) -> bool {
+    Authority::parse(summary.authority()).is_ok_and(|authority| pattern.matches(&authority.host))
+}
+
+fn parse_reason(code: &str) -> Option<Reason> {
     Reason::ALL.iter().copied().find(|reason| reason.as_str() == code)
 }
 
@@ -164,21 +176,29 @@ fn is_empty_or_any<T>(values: &[T], matches: impl FnMut(&T) -> bool) -> bool {
     values.is_empty() || values.iter().any(matches)
 }
 
-/// Read as a request's authority is, so that case, a port and a trailing dot make no difference.
-fn host(text: &str) -> Option<HostPattern> {
-    let (wildcard, name) = text.strip_prefix("*.").map_or(("", text), |name| ("*.", name));
-    let authority = Authority::parse(name).ok().filter(|_| !name.contains('*'))?;
-    Some(HostPattern::parse(&format!("{wildcard}{}", authority.host)))
-        .filter(|host| *host != HostPattern::Any)
+/// Parses a hostname, which may start with `*.`. It is read like a request's authority, so that case, a port and a trailing dot make no difference.
+fn parse_host(text: &str) -> Option<HostPattern> {
+    let (wildcard, name) = match text.strip_prefix("*.") {
+        Some(name) => ("*.", name),
+        None => ("", text),
+    };
+    if name.contains('*') {
+        return None;
+    }
+
+    let authority = Authority::parse(name).ok()?;
+    let pattern = HostPattern::parse(&format!("{wildcard}{}", authority.host));
+    (pattern != HostPattern::Any).then_some(pattern)
 }
 
-/// 0 is the status of a request that got no response.
-fn statuses(text: &str) -> Option<RangeInclusive<u16>> {
+/// Parses a class such as `5xx`, or a single status. 0 is the status of a request that got no response.
+fn parse_statuses(text: &str) -> Option<RangeInclusive<u16>> {
     if let [class @ b'1'..=b'5', b'x' | b'X', b'x' | b'X'] = text.as_bytes() {
         let first = u16::from(class - b'0') * 100;
         return Some(first..=first + 99);
     }
-    text.parse().ok().filter(|status| matches!(status, 0 | 100..=999)).map(|status| status..=status)
+    let status: u16 = text.parse().ok()?;
+    matches!(status, 0 | 100..=999).then_some(status..=status)
 }
 
 /// Whether `name` is the object's `NAME`, `NAMESPACE/NAME` or `KIND/NAMESPACE/NAME`.

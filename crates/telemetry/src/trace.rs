@@ -29,11 +29,13 @@ pub struct Trace {
     pub(crate) rule: Option<Box<RuleTrace>>,
 }
 
+/// The span of one upstream attempt.
 struct Attempt {
     span: u64,
     endpoint: String,
     started: Instant,
     ended: Option<Instant>,
+    /// Why the attempt failed, if it did.
     failure: Option<&'static str>,
 }
 
@@ -59,8 +61,11 @@ impl Trace {
 
     /// Ends the current attempt's span, if there is one.
     pub fn attempt_ends(&mut self, failure: Option<&'static str>) {
-        if let Some(attempt) = self.attempts.last_mut().filter(|attempt| attempt.ended.is_none()) {
-            (attempt.ended, attempt.failure) = (Some(Instant::now()), failure);
+        if let Some(attempt) = self.attempts.last_mut()
+            && attempt.ended.is_none()
+        {
+            attempt.ended = Some(Instant::now());
+            attempt.failure = failure;
         }
     }
 }

@@ -15,7 +15,7 @@ use crate::{OutcomeReport, TrafficKey, TrafficTotals};
 /// Counts since the start, which never decrease while their series exists, and the requests in flight now.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct TrafficReport {
-    /// Those that have had a request, finished or not. No two have the same key.
+    /// The series that have had a request, finished or not. No two have the same key.
     pub series: Vec<SeriesReport>,
     /// The requests that matched no rule. They are in no series.
     pub unmatched: Vec<UnmatchedRequests>,
@@ -49,24 +49,21 @@ impl From<TrafficKey> for SeriesKey {
 /// The figures of one series.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct SeriesReport {
-    /// Which series it is.
+    /// What the series counts the requests of.
     pub key: SeriesKey,
-    /// Its finished requests.
+    /// The counts of the finished requests.
     pub totals: TrafficTotals,
-    /// Those that the proxy responded to with a 5xx status, could not authorize or cut short, by reason code.
-    /// Its other 5xx are the backend's.
+    /// The requests that the proxy responded to with a 5xx status, could not authorize or cut short, by reason code. 5xx responses of the backend are not among them.
     pub failures: BTreeMap<String, u64>,
     /// How many of the `failures` had no 5xx status: responses that were cut short, and gRPC errors.
     pub failures_without_5xx: u64,
-    /// Those that a limit of the proxy refused, such as a rate limit or a circuit breaker, by reason code. They are not
-    /// among the `failures`, whatever their status.
+    /// The requests that a limit of the proxy refused, such as a rate limit or a circuit breaker, by reason code. They are not among the `failures`, whatever their status.
     pub refusals: BTreeMap<String, u64>,
     /// How many of the `refusals` had a 5xx status.
     pub refusals_with_5xx: u64,
-    /// The responses that have begun, finished or not. Only an engine that lacks [`MissingFigure::Waits`] counts them, so
-    /// that a view can tell streams from requests that wait.
+    /// The responses that have begun, finished or not. Only an engine that reports [`MissingFigure::Waits`] as missing counts them, so that a view can still tell streams from requests that wait.
     pub response_heads: u64,
-    /// Its unfinished requests.
+    /// The unfinished requests.
     pub open: OpenRequests,
 }
 
@@ -82,14 +79,16 @@ impl SeriesReport {
         self.open.add(&other.open);
     }
 
-    /// Its `failures`, and the backend's own 5xx responses. Those have the reason `ok`, as in the access log.
+    /// The `failures` except idle streams, and the backend's own 5xx responses. The latter have the reason `ok`, as in the access log.
     #[must_use]
     pub fn errors_by_reason(&self) -> BTreeMap<String, u64> {
         let mut errors = self.failures.clone();
+
+        // The backend's 5xx responses are those that the proxy did not send itself.
         let failures = errors.values().copied().fold(0, u64::saturating_add);
-        let of_proxy =
-            failures.saturating_sub(self.failures_without_5xx).saturating_add(self.refusals_with_5xx);
-        errors.insert(Reason::Ok.as_str().to_owned(), self.totals.errors().saturating_sub(of_proxy));
+        let failures_with_5xx = failures.saturating_sub(self.failures_without_5xx);
+        let proxy_5xx = failures_with_5xx.saturating_add(self.refusals_with_5xx);
+        errors.insert(Reason::Ok.as_str().to_owned(), self.totals.errors().saturating_sub(proxy_5xx));
         if let Some(idle) = errors.get_mut(Reason::Idle.as_str()) {
             *idle -= self.idle_streams();
         }
@@ -103,7 +102,7 @@ impl SeriesReport {
         self.totals.errors().saturating_add(self.failures_without_5xx - self.idle_streams())
     }
 
-    /// The idle timeout is how a forgotten stream ends.
+    /// The number of responses that the idle timeout has cut short. They do not count as errors, because that is how a forgotten stream ends.
     fn idle_streams(&self) -> u64 {
         self.failures.get(Reason::Idle.as_str()).map_or(0, |idle| self.failures_without_5xx.min(*idle))
     }
@@ -113,9 +112,9 @@ impl SeriesReport {
         let mut merged: BTreeMap<SeriesKey, SeriesReport> = BTreeMap::new();
         for series in all {
             match merged.entry(series.key.clone()) {
-                Entry::Occupied(mut known) => known.get_mut().add(&series),
-                Entry::Vacant(new) => {
-                    new.insert(series);
+                Entry::Occupied(mut sum) => sum.get_mut().add(&series),
+                Entry::Vacant(vacant) => {
+                    vacant.insert(series);
                 }
             }
         }
@@ -134,11 +133,11 @@ pub fn add_by_reason(sums: &mut BTreeMap<String, u64>, counts: &BTreeMap<String,
 /// The requests that are in flight at the moment of a reading.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct OpenRequests {
-    /// All of them, including streamed responses and upgraded connections.
+    /// All unfinished requests, including streamed responses and upgraded connections.
     pub in_flight: u64,
-    /// Those that have been received whole and have no response head yet.
+    /// The requests that have been received whole and have no response head yet.
     pub waiting: u64,
-    /// Those that have been waiting for at least [`Self::OVERDUE_AFTER`].
+    /// The requests that have been waiting for at least [`Self::OVERDUE_AFTER`].
     pub overdue: u64,
     /// The longest wait. Zero if none is waiting.
     pub longest_wait: Duration,
@@ -148,7 +147,7 @@ impl OpenRequests {
     /// The wait from which a request counts as overdue.
     pub const OVERDUE_AFTER: Duration = Duration::from_secs(5);
 
-    /// Adds those of another series, worker or proxy.
+    /// Adds the open requests of another series, worker or proxy.
     pub fn add(&mut self, other: &OpenRequests) {
         self.in_flight = self.in_flight.saturating_add(other.in_flight);
         self.waiting = self.waiting.saturating_add(other.waiting);
@@ -160,21 +159,20 @@ impl OpenRequests {
 /// The requests for one host of a Gateway that matched no rule, and so got 404.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct UnmatchedRequests {
-    /// Absent if the engine does not count by it.
+    /// The Gateway. Absent if the engine does not count by Gateway.
     pub gateway: Option<Origin>,
-    /// In lower case, without a port. Clients choose it. Absent for the hosts beyond the limit, and if the engine does not
-    /// count by it.
+    /// The host that clients asked for, in lower case and without a port. Absent for the hosts beyond the limit, and if the engine does not count by host.
     pub host: Option<String>,
-    /// How many there have been. A host that has been idle for a minute may be dropped, and then starts again at zero.
+    /// The number of requests. A host that has been idle for a minute may be dropped, and then starts again at zero.
     pub requests: u64,
 }
 
 /// The proxies and the kinds of figures that a report includes.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct TrafficCoverage {
-    /// The proxies whose current figures it has.
+    /// The number of proxies whose current figures the report has.
     pub proxies: usize,
-    /// The other proxies.
+    /// The proxies whose figures could not be read.
     pub unread: Vec<UnreadProxy>,
     /// What the engine of at least one proxy does not count.
     pub missing: BTreeSet<MissingFigure>,
@@ -183,11 +181,11 @@ pub struct TrafficCoverage {
 /// A proxy whose figures could not be read.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct UnreadProxy {
-    /// The Gateway that it serves, if it serves only one.
+    /// The Gateway that the proxy serves, if it serves only one.
     pub gateway: Option<Origin>,
-    /// Its pod's name, or `Envoy` for a local one.
+    /// The name of the proxy's pod, or `Envoy` for a local Envoy.
     pub name: String,
-    /// Why, in words.
+    /// Why the figures could not be read, in words.
     pub reason: String,
 }
 
@@ -216,12 +214,12 @@ impl TrafficReportReader {
         Self::of_outcomes(move || read().into())
     }
 
-    /// The same for a source that has all outcomes.
+    /// A reader that calls `read` for a report with all outcomes. `read` must not keep a proxy alive.
     pub fn of_outcomes(read: impl Fn() -> OutcomeReport + Send + Sync + 'static) -> Self {
         Self(Arc::new(read))
     }
 
-    /// It may block for about a second, so it must not be called on an async runtime's own threads.
+    /// Reads the report. This may block for about a second, so it must not be called on an async runtime's own threads.
     #[must_use]
     pub fn read(&self) -> TrafficReport {
         self.read_outcomes().traffic

@@ -1,7 +1,6 @@
-//! What has happened between two reports. Every view and every sum over proxies takes it from here.
+//! What has happened between two reports. Every view and every sum over proxies computes differences with this module.
 //!
-//! A count that has decreased has started again from zero. What is not a count, such as the requests in flight, is that of the
-//! later report.
+//! A count that has decreased is taken to have started again from zero. A figure that is not a count, such as the requests in flight, is taken from the later report.
 
 use std::collections::{BTreeMap, HashMap};
 
@@ -12,14 +11,19 @@ impl OutcomeReport {
     /// What has been counted since an earlier report.
     #[must_use]
     pub fn since(&self, earlier: &OutcomeReport) -> OutcomeReport {
-        let none = BTreeMap::new();
-        let counts = self.counts.iter().filter_map(|(key, now)| {
-            let added = by_code(now, earlier.counts.get(key).unwrap_or(&none), increase);
-            (!added.is_empty()).then(|| (key.clone(), added))
-        });
+        let no_counts = BTreeMap::new();
+        let mut counts = BTreeMap::new();
+        for (key, now) in &self.counts {
+            let before = earlier.counts.get(key).unwrap_or(&no_counts);
+            let added = subtract_by_code(now, before, increase);
+            if !added.is_empty() {
+                counts.insert(key.clone(), added);
+            }
+        }
+
         OutcomeReport {
             traffic: self.traffic.since(&earlier.traffic),
-            counts: counts.collect(),
+            counts,
             stalled: self.stalled.clone(),
             endpoints: self.endpoints.clone(),
             unobserved: self.unobserved.clone(),
@@ -38,53 +42,63 @@ impl TrafficReport {
             _ => now.clone(),
         });
 
-        let earlier_hosts: HashMap<_, _> =
-            earlier.unmatched.iter().map(|one| ((&one.gateway, &one.host), one.requests)).collect();
-        let unmatched = self.unmatched.iter().filter_map(|now| {
+        let earlier_hosts: HashMap<_, _> = earlier
+            .unmatched
+            .iter()
+            .map(|before| ((&before.gateway, &before.host), before.requests))
+            .collect();
+        let mut unmatched = Vec::new();
+        for now in &self.unmatched {
             let before = earlier_hosts.get(&(&now.gateway, &now.host)).copied().unwrap_or_default();
             let requests = increase(now.requests, before);
-            (requests > 0).then(|| UnmatchedRequests { requests, ..now.clone() })
-        });
-
-        TrafficReport {
-            series: series.collect(),
-            unmatched: unmatched.collect(),
-            coverage: self.coverage.clone(),
+            if requests > 0 {
+                unmatched.push(UnmatchedRequests { requests, ..now.clone() });
+            }
         }
+
+        TrafficReport { series: series.collect(), unmatched, coverage: self.coverage.clone() }
     }
 }
 
-/// A reading is not atomic, so a series can lose a request that turns out to be unmatched. Its durations lose none.
+/// Whether the counts of a series have started again from zero.
+///
+/// Fewer requests alone do not prove that: a reading is not atomic, so a series can lose a request that turns out to be unmatched. Its durations lose none, so they must have decreased too, or be empty.
 fn has_restarted(now: &SeriesReport, before: &SeriesReport) -> bool {
-    let timed = now.totals.durations.count();
-    now.totals.requests() < before.totals.requests()
-        && (timed == 0 || timed < before.totals.durations.count())
+    let has_fewer_requests = now.totals.requests() < before.totals.requests();
+    let duration_count = now.totals.durations.count();
+    has_fewer_requests && (duration_count == 0 || duration_count < before.totals.durations.count())
 }
 
 fn series_since(now: &SeriesReport, before: &SeriesReport) -> SeriesReport {
     SeriesReport {
         key: now.key.clone(),
         totals: now.totals.since(&before.totals),
-        failures: by_code(&now.failures, &before.failures, u64::saturating_sub),
+        failures: subtract_by_code(&now.failures, &before.failures, u64::saturating_sub),
         failures_without_5xx: now.failures_without_5xx.saturating_sub(before.failures_without_5xx),
-        refusals: by_code(&now.refusals, &before.refusals, u64::saturating_sub),
+        refusals: subtract_by_code(&now.refusals, &before.refusals, u64::saturating_sub),
         refusals_with_5xx: now.refusals_with_5xx.saturating_sub(before.refusals_with_5xx),
         response_heads: now.response_heads.saturating_sub(before.response_heads),
         open: now.open,
     }
 }
 
-fn by_code(
+/// Subtracts from each count the earlier one with the same code. Codes without an increase are left out.
+fn subtract_by_code(
     now: &BTreeMap<String, u64>,
     before: &BTreeMap<String, u64>,
     subtract: fn(u64, u64) -> u64,
 ) -> BTreeMap<String, u64> {
-    let added = now
-        .iter()
-        .map(|(code, count)| (code, subtract(*count, before.get(code).copied().unwrap_or_default())));
-    added.filter(|(_, count)| *count > 0).map(|(code, count)| (code.clone(), count)).collect()
+    let mut differences = BTreeMap::new();
+    for (code, count) in now {
+        let difference = subtract(*count, before.get(code).copied().unwrap_or_default());
+        if difference > 0 {
+            differences.insert(code.clone(), difference);
+        }
+    }
+    differences
 }
 
+/// The increase of a count. One that has decreased has started again from zero, so all of it is new.
 fn increase(now: u64, before: u64) -> u64 {
     now.checked_sub(before).unwrap_or(now)
 }

@@ -16,18 +16,31 @@ pub(crate) struct SpanContext {
 }
 
 impl SpanContext {
-    /// `None` if the header is invalid. Fields that later versions append are ignored.
+    /// Parses a `traceparent` header. `None` if it is invalid. Fields that later versions append are ignored.
     pub(super) fn read(header: &[u8]) -> Option<SpanContext> {
-        let mut parts = std::str::from_utf8(header).ok()?.split('-');
-        let mut number = |digits: usize| {
-            let is_digit = |byte| matches!(byte, b'0'..=b'9' | b'a'..=b'f');
-            let part = parts.next().filter(|part| part.len() == digits && part.bytes().all(is_digit))?;
-            u128::from_str_radix(part, 16).ok()
-        };
-        let (version, trace, span, flags) = (number(2)?, number(32)?, number(16)?, number(2)?);
-        let is_valid = version != 0xff && trace != 0 && span != 0 && (version > 0 || parts.next().is_none());
-        is_valid.then_some(SpanContext { trace, span: span.try_into().ok()?, sampled: flags & 1 == 1 })
+        let mut fields = std::str::from_utf8(header).ok()?.split('-');
+        let version = parse_hex(fields.next()?, 2)?;
+        let trace = parse_hex(fields.next()?, 32)?;
+        let span = parse_hex(fields.next()?, 16)?;
+        let flags = parse_hex(fields.next()?, 2)?;
+
+        if version == 0xff || trace == 0 || span == 0 {
+            return None;
+        }
+        // Only later versions may have further fields.
+        if version == 0 && fields.next().is_some() {
+            return None;
+        }
+        Some(SpanContext { trace, span: span.try_into().ok()?, sampled: flags & 1 == 1 })
     }
+}
+
+/// Parses a field of exactly `digits` lower-case hexadecimal digits.
+fn parse_hex(field: &str, digits: usize) -> Option<u128> {
+    if field.len() != digits || !field.bytes().all(|byte| matches!(byte, b'0'..=b'9' | b'a'..=b'f')) {
+        return None;
+    }
+    u128::from_str_radix(field, 16).ok()
 }
 
 impl fmt::Display for SpanContext {

@@ -8,27 +8,28 @@ pub(super) const CLIENT_TRACE_ID: &[u8] = b"x-client-trace-id";
 
 /// The position of a UUID's version digit (RFC 9562 §4.2).
 const MARK: usize = 14;
-/// The marks: sampled at random, forced by a service, and forced by the client.
+/// The mark of a request that was sampled at random.
 const SAMPLED: u8 = b'9';
+/// The mark of a request whose trace a service has forced.
 const FORCED: u8 = b'a';
+/// The mark of a request whose trace the client has forced.
 const CLIENT_FORCED: u8 = b'b';
 
 /// A request ID that has the form of a UUID.
 #[derive(Clone, Copy)]
 pub(super) struct TraceableId {
     text: [u8; 36],
-    /// The random numbers for the random and the overall sampling fraction, from its first and last eight digits.
+    /// The random numbers for the random and for the overall sampling fraction, taken from the ID's first and last eight digits.
     pub(super) draws: [u64; 2],
 }
 
 impl TraceableId {
-    pub(super) fn of(head: &RequestHead) -> Option<TraceableId> {
+    /// The request's `x-request-id`. `None` if it has none, or one that does not have the form of a UUID.
+    pub(super) fn from_head(head: &RequestHead) -> Option<TraceableId> {
         let text: [u8; 36] = head.fields.known_value(Known::XRequestId)?.try_into().ok()?;
-        let draw = |digits: &[u8; 8]| {
-            let number = u32::from_str_radix(std::str::from_utf8(digits).ok()?, 16).ok()?;
-            Some(u64::from(number) << 32)
-        };
-        Some(TraceableId { text, draws: [draw(text.first_chunk()?)?, draw(text.last_chunk()?)?] })
+        let random_draw = parse_draw(text.first_chunk::<8>()?)?;
+        let overall_draw = parse_draw(text.last_chunk::<8>()?)?;
+        Some(TraceableId { text, draws: [random_draw, overall_draw] })
     }
 
     /// Whether an earlier proxy has marked the request as traced.
@@ -44,4 +45,10 @@ impl TraceableId {
         }
         head.fields.set(Known::XRequestId.name().as_bytes(), &self.text);
     }
+}
+
+/// Reads eight hexadecimal digits as the high half of a random number.
+fn parse_draw(digits: &[u8]) -> Option<u64> {
+    let number = u32::from_str_radix(std::str::from_utf8(digits).ok()?, 16).ok()?;
+    Some(u64::from(number) << 32)
 }

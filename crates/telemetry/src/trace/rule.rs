@@ -12,8 +12,7 @@ use crate::capture::{CapturePlan, RequestCapture};
 pub struct RuleTracer {
     pub(super) config: RuleTracing,
     pub(super) attributes: Vec<Attribute>,
-    /// The headers that its tags and span names refer to. The port's plan does not depend on rules, so that editing one
-    /// costs nothing there.
+    /// Captures the headers that the rule's tags and span names refer to. They are not in the port's plan, so that editing a rule does not rebuild that plan.
     pub(crate) plan: Arc<CapturePlan<()>>,
 }
 
@@ -28,10 +27,14 @@ impl RuleTracer {
     #[must_use]
     pub fn new(config: &RuleTracing) -> RuleTracer {
         let attributes: Vec<_> = config.tags.clone().into_iter().map(Attribute::from_tag).collect();
-        let names = config.span_names.iter().flat_map(|names| [&names.request, &names.attempt]);
-        let formats = attributes.iter().flat_map(|attribute| &attribute.format).chain(names);
-        let plan =
-            Arc::new(CapturePlan::for_parts(&formats.flat_map(FormatString::parts).collect::<Vec<_>>()));
+
+        let mut formats: Vec<_> =
+            attributes.iter().filter_map(|attribute| attribute.format.as_ref()).collect();
+        if let Some(names) = &config.span_names {
+            formats.extend([&names.request, &names.attempt]);
+        }
+        let parts: Vec<_> = formats.into_iter().flat_map(FormatString::parts).collect();
+        let plan = Arc::new(CapturePlan::for_parts(&parts));
         RuleTracer { config: config.clone(), attributes, plan }
     }
 }

@@ -57,7 +57,7 @@ pub(super) struct Attribute {
 }
 
 impl<C> Tracer<C> {
-    /// `None` if tracing is off or its collector is unusable.
+    /// The tracer of a listener. `None` if tracing is off, is not OpenTelemetry, or has an unusable collector.
     pub(crate) fn new(listener: &Listener, open: OpenChannel<'_, C>) -> Option<Tracer<C>> {
         let config = listener.tuning.tracing.clone()?;
         let portcullis_model::Tracer::OpenTelemetry { headers, mut attributes, sampler } =
@@ -65,10 +65,12 @@ impl<C> Tracer<C> {
         else {
             return None;
         };
+
         attributes.entry("service.name".into()).or_insert_with(|| Arc::clone(&config.service_name));
         let target =
             ExportTarget { path: EXPORT_TRACES, cluster: &config.collector, headers: &headers, listener };
         let collector = Collector::new(&target, attributes, open)?;
+
         let format = |text| FormatString::new(text).ok();
         let default_names =
             SpanNames { request: format("ingress")?, attempt: format("router %UPSTREAM_CLUSTER% egress")? };
@@ -77,6 +79,7 @@ impl<C> Tracer<C> {
             tags.entry(name.into()).or_insert(Tag::Formatted(format(text)?));
         }
         let attributes = tags.into_iter().map(Attribute::from_tag).collect();
+
         Some(Tracer {
             collector,
             names: config.span_names.clone().unwrap_or(default_names),
@@ -96,15 +99,19 @@ impl<C> Tracer<C> {
     /// Continues the request's trace, or starts a new one. It may mark the request's ID as traced.
     pub(crate) fn begin(&self, head: &mut RequestHead, random: impl Fn() -> u64) -> Trace {
         let parent = head.fields.get(TRACEPARENT).and_then(SpanContext::read);
-        let trace = parent
-            .map_or_else(|| u128::from(random()) << 64 | u128::from(random().max(1)), |parent| parent.trace);
-        let request_id = TraceableId::of(head);
+        let trace = match parent {
+            Some(parent) => parent.trace,
+            None => u128::from(random()) << 64 | u128::from(random().max(1)), // an ID must not be zero
+        };
+        let request_id = TraceableId::from_head(head);
+
         // A configured sampler decides first, then the client's `traceparent`, and otherwise the sampling fractions.
         let sampled = match (&self.sampler, parent) {
             (Some(sampler), _) => samples(sampler, trace, parent),
             (None, Some(parent)) => parent.sampled,
             (None, None) => self.samples_by_share(None, request_id, head, &random),
         };
+
         let server_span = SpanContext { trace, span: random().max(1), sampled };
         let parent = parent.map(|parent| parent.span);
         let trace = Trace { server_span, parent, request_id, attempts: Vec::new(), rule: None };
@@ -112,8 +119,11 @@ impl<C> Tracer<C> {
         trace
     }
 
+    /// Writes the sampling decision into `x-request-id`, if the listener asks for that.
     fn mark_request_id(&self, trace: &Trace, head: &mut RequestHead) {
-        if let Some(id) = trace.request_id.filter(|_| self.request_id.packs) {
+        if self.request_id.packs
+            && let Some(id) = trace.request_id
+        {
             id.write(trace.server_span.sampled, head);
         }
     }
@@ -146,11 +156,17 @@ impl<C> Tracer<C> {
         let client_share = rule.and_then(|rule| rule.client_share).unwrap_or(self.config.client_share);
         let random_share = rule.and_then(|rule| rule.random_share).unwrap_or(self.config.random_share);
         let overall_share = rule.and_then(|rule| rule.overall_share).unwrap_or(self.config.overall_share);
+
         let is_forced = head.fields.get(CLIENT_TRACE_ID).is_some() && client_share.samples(random());
-        let id = id.filter(|_| self.request_id.samples);
-        let [first, second] = id.map_or_else(|| [random(), random()], |id| id.draws);
+        let id = if self.request_id.samples { id } else { None };
+        let [random_draw, overall_draw] = match id {
+            Some(id) => id.draws,
+            None => [random(), random()],
+        };
         let is_marked = id.is_some_and(|id| id.is_marked());
-        (is_forced || is_marked || random_share.samples(first)) && overall_share.samples(second)
+
+        let is_picked = is_forced || is_marked || random_share.samples(random_draw);
+        is_picked && overall_share.samples(overall_draw)
     }
 
     /// Queues the spans of a finished request.
@@ -162,20 +178,20 @@ impl<C> Tracer<C> {
         queue: &ExportQueue<C>,
     ) {
         let now = Instant::now();
-        let rule =
-            trace.rule.as_ref().map(|rule| (&*rule.tracer, Values::Request(entry, rule.capture.values())));
-        let rule = rule.as_ref().map(|(tracer, values)| (*tracer, values));
-        let rule_names = rule.and_then(|(tracer, values)| Some((tracer.config.span_names.as_ref()?, values)));
-        let (names, name_values) = rule_names.unwrap_or((&self.names, values));
-        let base = |span_id: u64, parent: Option<u64>, failure: Option<&str>| Span {
-            trace_id: trace.server_span.trace.to_be_bytes().into(),
-            span_id: span_id.to_be_bytes().into(),
-            parent_span_id: parent.map(|parent| parent.to_be_bytes().into()).unwrap_or_default(),
-            status: failure
-                .map(|reason| Status { message: reason.to_owned(), code: StatusCode::Error.into() }),
-            ..Span::default()
-        };
         let budget = &ExpansionBudget::default();
+
+        // The formats of a rule read what was captured for that rule.
+        let rule = trace.rule.as_ref().map(|rule| RuleOverrides {
+            tracer: &rule.tracer,
+            values: Values::Request(entry, rule.capture.values()),
+        });
+        let (names, name_values) = if let Some(rule) = &rule
+            && let Some(names) = &rule.tracer.config.span_names
+        {
+            (names, &rule.values)
+        } else {
+            (&self.names, values)
+        };
         for attempt in &trace.attempts {
             let span = Span {
                 name: render(&names.attempt, name_values, budget),
@@ -183,18 +199,21 @@ impl<C> Tracer<C> {
                 start_time_unix_nano: unix_nanos(attempt.started),
                 end_time_unix_nano: unix_nanos(attempt.ended.unwrap_or(now)),
                 attributes: vec![attribute("upstream_address", &attempt.endpoint)],
-                ..base(attempt.span, Some(trace.server_span.span), attempt.failure)
+                ..base_span(trace, attempt.span, Some(trace.server_span.span), attempt.failure)
             };
             queue.push(&self.collector, span);
         }
+
+        // The server span is an error if there was no response or a 5xx status.
         let reason = if entry.reason == Reason::Ok { "" } else { entry.reason.as_str() };
+        let failure = matches!(entry.status, 0 | 500..).then_some(reason);
         let span = Span {
             name: render(&names.request, name_values, budget),
             kind: SpanKind::Server.into(),
             start_time_unix_nano: unix_nanos(entry.started),
             end_time_unix_nano: unix_nanos(now),
-            attributes: self.evaluate_attributes(values, rule, budget),
-            ..base(trace.server_span.span, trace.parent, matches!(entry.status, 0 | 500..).then_some(reason))
+            attributes: self.evaluate_attributes(values, rule.as_ref(), budget),
+            ..base_span(trace, trace.server_span.span, trace.parent, failure)
         };
         queue.push(&self.collector, span);
     }
@@ -203,21 +222,43 @@ impl<C> Tracer<C> {
     fn evaluate_attributes(
         &self,
         values: &Values<'_>,
-        rule: Option<(&RuleTracer, &Values<'_>)>,
+        rule: Option<&RuleOverrides<'_>>,
         budget: &ExpansionBudget,
     ) -> Vec<KeyValue> {
-        let is_kept = |attribute: &&Attribute| {
-            rule.is_none_or(|(rule, _)| !rule.config.tags.contains_key(&attribute.name))
-        };
-        let mut all: Vec<_> =
-            self.attributes.iter().filter(is_kept).filter_map(|it| it.evaluate(values, budget)).collect();
-        if let Some((rule, values)) = rule {
-            all.extend(rule.attributes.iter().filter_map(|attribute| attribute.evaluate(values, budget)));
+        let mut evaluated = Vec::new();
+        for attribute in &self.attributes {
+            let is_replaced = rule.is_some_and(|rule| rule.tracer.config.tags.contains_key(&attribute.name));
+            if !is_replaced && let Some(value) = attribute.evaluate(values, budget) {
+                evaluated.push(value);
+            }
         }
-        all
+
+        if let Some(RuleOverrides { tracer, values }) = rule {
+            evaluated
+                .extend(tracer.attributes.iter().filter_map(|attribute| attribute.evaluate(values, budget)));
+        }
+        evaluated
     }
 }
 
+/// The tracing overrides of a request's rule, with the values that their formats read.
+struct RuleOverrides<'r> {
+    tracer: &'r RuleTracer,
+    values: Values<'r>,
+}
+
+/// A span of `trace` that has only its IDs and, if it has failed, an error status with `failure` as the message.
+fn base_span(trace: &Trace, span_id: u64, parent: Option<u64>, failure: Option<&str>) -> Span {
+    Span {
+        trace_id: trace.server_span.trace.to_be_bytes().into(),
+        span_id: span_id.to_be_bytes().into(),
+        parent_span_id: parent.map(|parent| parent.to_be_bytes().into()).unwrap_or_default(),
+        status: failure.map(|reason| Status { message: reason.to_owned(), code: StatusCode::Error.into() }),
+        ..Span::default()
+    }
+}
+
+/// Whether a configured sampler samples the trace with this ID.
 fn samples(sampler: &Sampler, trace: u128, parent: Option<SpanContext>) -> bool {
     match sampler {
         Sampler::AlwaysOn => true,
@@ -244,11 +285,17 @@ impl Attribute {
         Attribute { name, format, fallback }
     }
 
-    /// `None` if the value is empty.
+    /// The attribute with its value for one request. The fallback replaces a missing value. `None` if the value is empty.
     fn evaluate(&self, values: &Values<'_>, budget: &ExpansionBudget) -> Option<KeyValue> {
-        let found = self.format.as_ref().map(|format| render(format, values, budget));
-        let found = found.filter(|text| text != ABSENT || self.fallback.is_none());
-        let text = found.or_else(|| self.fallback.as_deref().map(str::to_owned))?;
-        (!text.is_empty()).then(|| attribute(&self.name, text))
+        let rendered = self.format.as_ref().map(|format| render(format, values, budget));
+        let text = match (rendered, self.fallback.as_deref()) {
+            (Some(text), Some(fallback)) if text == ABSENT => fallback.to_owned(),
+            (Some(text), _) => text,
+            (None, fallback) => fallback?.to_owned(),
+        };
+        if text.is_empty() {
+            return None;
+        }
+        Some(attribute(&self.name, text))
     }
 }

@@ -22,6 +22,7 @@ use outcomes::OutcomesJson;
 
 const VERSION: u32 = 1;
 
+/// The name of each missing figure in JSON.
 const MISSING_FIGURES: [(MissingFigure, &str); 5] = [
     (MissingFigure::Routes, "routes"),
     (MissingFigure::Latency, "latency"),
@@ -55,13 +56,14 @@ impl<'de> Deserialize<'de> for OutcomeReport {
             let version = json.version;
             return Err(D::Error::custom(format!("the report has version {version}, expected {VERSION}")));
         }
-        Ok(match json.outcomes.take() {
-            Some(outcomes) => outcomes.into_report(json.into()),
-            None => OutcomeReport {
-                unobserved: [Unobserved::Outcomes].into(),
-                ..TrafficReport::from(json).into()
-            },
-        })
+
+        let Some(outcomes) = json.outcomes.take() else {
+            // The proxy is of an earlier release, which reports no outcomes.
+            let mut report = OutcomeReport::from(TrafficReport::from(json));
+            report.unobserved.insert(Unobserved::Outcomes);
+            return Ok(report);
+        };
+        Ok(outcomes.into_report(json.into()))
     }
 }
 
@@ -180,6 +182,7 @@ impl From<&TrafficReport> for ReportJson {
             host: unmatched.host.clone(),
             requests: unmatched.requests,
         });
+
         ReportJson {
             version: VERSION,
             outcomes: None,
@@ -199,10 +202,12 @@ impl From<ReportJson> for TrafficReport {
             name,
             reason,
         });
-        let missing = MISSING_FIGURES.iter().filter(|(_, name)| json.missing.iter().any(|one| one == name));
+        let missing =
+            MISSING_FIGURES.iter().filter(|(_, name)| json.missing.iter().any(|listed| listed == name));
         let unmatched = json.unmatched.into_iter().map(|UnmatchedJson { gateway, host, requests }| {
             UnmatchedRequests { gateway: gateway.map(Into::into), host, requests }
         });
+
         TrafficReport {
             // A later release may tell series apart by a field that this one ignores.
             series: SeriesReport::merge(json.series.into_iter().map(Into::into)),
