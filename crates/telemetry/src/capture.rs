@@ -73,6 +73,11 @@ impl<C> CapturePlan<C> {
         self.logs.iter().any(|log| log.subject == LogSubject::Connections)
     }
 
+    /// The position of a request header in the plan. `None` if it is not captured.
+    fn request_index(&self, name: &str) -> Option<usize> {
+        self.request.binary_search_by(|planned| (**planned).cmp(name)).ok()
+    }
+
     /// A plan without logs or a tracer, which captures the headers that these operators refer to.
     fn for_operators(operators: &[&Operator]) -> CapturePlan<C> {
         let request_fields = operators.iter().filter_map(|operator| match operator {
@@ -219,7 +224,7 @@ impl<C> RequestCapture<C> {
 
     /// Shortens a captured request header to the length that `new_length` computes from its value.
     fn truncate(&mut self, header: &str, new_length: impl FnOnce(&[u8]) -> usize) {
-        let Ok(index) = self.plan.request.binary_search_by(|name| (**name).cmp(header)) else { return };
+        let Some(index) = self.plan.request_index(header) else { return };
         let Some(Some(range)) = self.ranges.get_mut(index) else { return };
         let value = self.text.get(range.clone()).unwrap_or_default();
         range.end = range.start + new_length(value);
@@ -245,7 +250,7 @@ impl<C> RequestCapture<C> {
 
     /// Stores a request header, if the plan has it.
     fn store_named(&mut self, name: &str, value: Option<&[u8]>) {
-        if let Ok(index) = self.plan.request.binary_search_by(|planned| (**planned).cmp(name)) {
+        if let Some(index) = self.plan.request_index(name) {
             self.store(index, value);
         }
     }

@@ -25,13 +25,17 @@ impl<C> RequestCapture<C> {
         }
     }
 
-    /// Records the IDs of the request's trace and span, if it has those.
+    /// Records the IDs of the request's trace and span, if it has those. Only the IDs that are logged are formatted.
     pub(super) fn store_trace_ids(&mut self) {
         if self.plan.has_pseudo_headers
             && let Some(context) = self.trace.as_ref().map(|trace| trace.server_span)
         {
-            self.store_named(TRACE_ID, Some(format!("{:032x}", context.trace).as_bytes()));
-            self.store_named(SPAN_ID, Some(format!("{:016x}", context.span).as_bytes()));
+            if let Some(index) = self.plan.request_index(TRACE_ID) {
+                self.store(index, Some(format!("{:032x}", context.trace).as_bytes()));
+            }
+            if let Some(index) = self.plan.request_index(SPAN_ID) {
+                self.store(index, Some(format!("{:016x}", context.span).as_bytes()));
+            }
         }
     }
 
