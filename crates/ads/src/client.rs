@@ -71,7 +71,8 @@ pub trait UpdateHandler {
         FilterKinds::ALL
     }
 
-    /// Called with `true` when a controller accepts a stream, and with `false` when the stream ends or cannot be opened.
+    /// Called with `true` when a controller accepts a stream, and with `false` when the stream ends or cannot be
+    /// opened.
     fn set_connected(&mut self, _is_connected: bool) {}
 }
 

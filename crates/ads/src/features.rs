@@ -103,8 +103,8 @@ impl ProxySupport {
         ProxySupport { filters, features: bits, keeps_auth_path_prefix: false, enforces_rule_extras: false }
     }
 
-    /// The support of a proxy of this release that enforces `filters`. It has every feature, except those that go with a
-    /// filter that it lacks.
+    /// The support of a proxy of this release that enforces `filters`. It has every feature, except those that go with
+    /// a filter that it lacks.
     #[must_use]
     pub fn with_filters(filters: FilterKinds) -> ProxySupport {
         let lacks_filter_for = |feature| {
@@ -168,8 +168,8 @@ impl ProxySupport {
         self.keeps_auth_path_prefix
     }
 
-    /// Whether the proxy reads the keys of rate limits, and a rule's header for the client's address. Proxies up to 0.4.0
-    /// ignore both.
+    /// Whether the proxy reads the keys of rate limits, and a rule's header for the client's address. Proxies up to
+    /// 0.4.0 ignore both.
     #[doc(hidden)]
     #[must_use]
     pub const fn enforces_rule_extras(self) -> bool {

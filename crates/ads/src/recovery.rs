@@ -27,8 +27,8 @@ pub trait ListenerRecovery: Any + Send + Sync {
     /// The listener without the access logs that may have caused this NACK. `None` if it has no logs left to remove.
     fn without_logs(&self, nack_message: &str) -> Option<Arc<Resource>>;
 
-    /// Chooses what replaces the version that Envoy still has, after it rejected this listener. `accepted` is that version,
-    /// or `None` if Envoy received it on an earlier stream.
+    /// Chooses what replaces the version that Envoy still has, after it rejected this listener. `accepted` is that
+    /// version, or `None` if Envoy received it on an earlier stream.
     fn fallback(&self, accepted: Option<&Resource>) -> Fallback;
 }
 

@@ -187,8 +187,8 @@ impl Resource {
         Resource { listener: Some(recovery), ..self }
     }
 
-    /// Lets the server adapt this resource to each native proxy. `downgrade` returns the replacement for a proxy, or `None`
-    /// if that proxy needs none.
+    /// Lets the server adapt this resource to each native proxy. `downgrade` returns the replacement for a proxy, or
+    /// `None` if that proxy needs none.
     #[must_use]
     pub fn downgraded_by(
         self,

@@ -135,7 +135,8 @@ pub struct RequestCapture<C> {
     plan: Arc<CapturePlan<C>>,
     /// All header values, concatenated.
     text: Vec<u8>,
-    /// The position in `text` of each header of the plan: request headers first, then response headers. `None` for an absent header.
+    /// The position in `text` of each header of the plan: request headers first, then response headers. `None` for an
+    /// absent header.
     ranges: Vec<Option<Range<usize>>>,
     server_name: Option<Arc<str>>,
     /// When the last attempt began, if its times are logged.

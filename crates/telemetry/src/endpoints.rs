@@ -53,7 +53,8 @@ pub struct ReportedEndpoint {
     /// Whether the endpoint fails an active health check, or waits for its first.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub unhealthy: bool,
-    /// The connections or requests that have failed since the endpoint's last response, if any. Absent while it is ejected.
+    /// The connections or requests that have failed since the endpoint's last response, if any. Absent while it is
+    /// ejected.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub consecutive_failures: Option<u64>,
     /// How long ago the last of the `consecutive_failures` was, in seconds. Absent without them.

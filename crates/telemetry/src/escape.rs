@@ -29,7 +29,8 @@ pub fn json(serialized: &str) -> Cow<'_, str> {
     })
 }
 
-/// Copies `text`, with each character for which `is_escaped` holds written by `escape`. Borrows `text` if there is none.
+/// Copies `text`, with each character for which `is_escaped` holds written by `escape`. Borrows `text` if there is
+/// none.
 fn replace(
     text: &str,
     is_escaped: impl Fn(char) -> bool,

@@ -66,7 +66,8 @@ pub struct Collector<C> {
 }
 
 impl<C> Collector<C> {
-    /// Opens the channel to `target`. `resource` has the attributes that describe this proxy. `None` if the target is unusable.
+    /// Opens the channel to `target`. `resource` has the attributes that describe this proxy. `None` if the target is
+    /// unusable.
     pub(crate) fn new(
         target: &ExportTarget<'_>,
         mut resource: BTreeMap<Arc<str>, Arc<str>>,

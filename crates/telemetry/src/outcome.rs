@@ -1,5 +1,5 @@
-//! Every way in which a connection, a request or a call to a service can end, and its class. Metrics, the dashboard's problems
-//! and the alerts go by the class, so a new [`Reason`] does not compile until `table` has a row for it.
+//! Every way in which a connection, a request or a call to a service can end, and its class. Metrics, the dashboard's
+//! problems and the alerts go by the class, so a new [`Reason`] does not compile until `table` has a row for it.
 
 mod table;
 
@@ -132,7 +132,8 @@ impl Outcome {
         Outcome::all().find(|outcome| outcome.as_str() == code)
     }
 
-    /// The outcome of a gRPC call with this status. `None` for the statuses that are an application's ordinary results, such as NOT_FOUND.
+    /// The outcome of a gRPC call with this status. `None` for the statuses that are an application's ordinary results,
+    /// such as NOT_FOUND.
     ///
     /// Source: OpenTelemetry's semantic conventions for gRPC list the statuses that are errors of a server.
     #[must_use]
@@ -171,7 +172,8 @@ impl Outcome {
         }
     }
 
-    /// The outcome of the call of a filter that has failed open. `None` for the kinds of filter that never fail open in the native proxy.
+    /// The outcome of the call of a filter that has failed open. `None` for the kinds of filter that never fail open in
+    /// the native proxy.
     #[must_use]
     pub fn of_skipped(filter: FilterKind) -> Option<Outcome> {
         use FilterKind::*;
@@ -224,7 +226,8 @@ impl Outcome {
 
     /// Whether a route or listener is out of service if its clients get only this outcome.
     ///
-    /// That is not so for a challenge to log in, a denial by an allow list, a limit for each client, or what scanners cause.
+    /// That is not so for a challenge to log in, a denial by an allow list, a limit for each client, or what scanners
+    /// cause.
     #[doc(hidden)]
     #[must_use]
     pub const fn can_be_outage(self) -> bool {

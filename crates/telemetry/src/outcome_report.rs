@@ -16,7 +16,8 @@ pub struct OutcomeReport {
     pub traffic: TrafficReport,
     /// Counts since the start, by the code of their [`Outcome`].
     pub counts: BTreeMap<OutcomeKey, BTreeMap<String, u64>>,
-    /// The number of responses whose backend has sent nothing for [`OVERDUE_AFTER`](crate::OpenRequests::OVERDUE_AFTER). Streams are not counted.
+    /// The number of responses whose backend has sent nothing for
+    /// [`OVERDUE_AFTER`](crate::OpenRequests::OVERDUE_AFTER). Streams are not counted.
     pub stalled: BTreeMap<SeriesKey, u64>,
     /// What is wrong with endpoints now, by their backend. A backend has at most one fault of each kind.
     pub endpoints: Vec<(SeriesKey, EndpointFault)>,
@@ -35,7 +36,8 @@ pub enum Stage {
     Handshake,
     /// The connections and flows of a TCP, TLS or UDP route.
     Session,
-    /// The requests of a route that were rejected. In a key without a route, the requests that went wrong before they had one.
+    /// The requests of a route that were rejected. In a key without a route, the requests that went wrong before they
+    /// had one.
     Request,
     /// The calls of a route's filters that failed open.
     Call,

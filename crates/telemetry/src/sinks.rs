@@ -9,7 +9,8 @@ use crate::otlp::{Collector, EXPORT_LOGS, EXPORT_METRICS, ExportTarget, OpenChan
 
 /// Where logs and metrics go, apart from files. `C` is the type of the channel to an OTLP collector.
 pub struct Sinks<C> {
-    /// The collector of each log service. `None` for a service that is not OpenTelemetry, or whose collector is unusable.
+    /// The collector of each log service. `None` for a service that is not OpenTelemetry, or whose collector is
+    /// unusable.
     logs: BTreeMap<LogService, Option<Arc<Collector<C>>>>,
     pub(crate) metrics: Vec<(MetricSink, Arc<Collector<C>>)>,
     /// How the Prometheus endpoint is configured.

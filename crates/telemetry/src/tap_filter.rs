@@ -7,8 +7,8 @@ use portcullis_routing::Authority;
 
 use crate::{RequestEntry, RequestSummary, SeriesKey};
 
-/// Selects requests by host, route, backend, path, status and reason code. A request must match one value of each parameter
-/// that has any.
+/// Selects requests by host, route, backend, path, status and reason code. A request must match one value of each
+/// parameter that has any.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct TapFilter {
     hosts: Vec<HostPattern>,
@@ -176,7 +176,8 @@ fn is_empty_or_any<T>(values: &[T], matches: impl FnMut(&T) -> bool) -> bool {
     values.is_empty() || values.iter().any(matches)
 }
 
-/// Parses a hostname, which may start with `*.`. It is read like a request's authority, so that case, a port and a trailing dot make no difference.
+/// Parses a hostname, which may start with `*.`. It is read like a request's authority, so that case, a port and a
+/// trailing dot make no difference.
 fn parse_host(text: &str) -> Option<HostPattern> {
     let (wildcard, name) = match text.strip_prefix("*.") {
         Some(name) => ("*.", name),

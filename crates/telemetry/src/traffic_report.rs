@@ -23,8 +23,8 @@ pub struct TrafficReport {
     pub coverage: TrafficCoverage,
 }
 
-/// What a series counts the requests of. A part is absent if the engine does not count by it, and all are absent for the
-/// requests beyond the limit on series.
+/// What a series counts the requests of. A part is absent if the engine does not count by it, and all are absent for
+/// the requests beyond the limit on series.
 #[derive(Clone, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct SeriesKey {
     /// The Gateway. In mesh mode, the parent Service.
@@ -53,15 +53,18 @@ pub struct SeriesReport {
     pub key: SeriesKey,
     /// The counts of the finished requests.
     pub totals: TrafficTotals,
-    /// The requests that the proxy responded to with a 5xx status, could not authorize or cut short, by reason code. 5xx responses of the backend are not among them.
+    /// The requests that the proxy responded to with a 5xx status, could not authorize or cut short, by reason code.
+    /// 5xx responses of the backend are not among them.
     pub failures: BTreeMap<String, u64>,
     /// How many of the `failures` had no 5xx status: responses that were cut short, and gRPC errors.
     pub failures_without_5xx: u64,
-    /// The requests that a limit of the proxy refused, such as a rate limit or a circuit breaker, by reason code. They are not among the `failures`, whatever their status.
+    /// The requests that a limit of the proxy refused, such as a rate limit or a circuit breaker, by reason code. They
+    /// are not among the `failures`, whatever their status.
     pub refusals: BTreeMap<String, u64>,
     /// How many of the `refusals` had a 5xx status.
     pub refusals_with_5xx: u64,
-    /// The responses that have begun, finished or not. Only an engine that reports [`MissingFigure::Waits`] as missing counts them, so that a view can still tell streams from requests that wait.
+    /// The responses that have begun, finished or not. Only an engine that reports [`MissingFigure::Waits`] as missing
+    /// counts them, so that a view can still tell streams from requests that wait.
     pub response_heads: u64,
     /// The unfinished requests.
     pub open: OpenRequests,
@@ -79,7 +82,8 @@ impl SeriesReport {
         self.open.add(&other.open);
     }
 
-    /// The `failures` except idle streams, and the backend's own 5xx responses. The latter have the reason `ok`, as in the access log.
+    /// The `failures` except idle streams, and the backend's own 5xx responses. The latter have the reason `ok`, as in
+    /// the access log.
     #[must_use]
     pub fn errors_by_reason(&self) -> BTreeMap<String, u64> {
         let mut errors = self.failures.clone();
@@ -102,7 +106,8 @@ impl SeriesReport {
         self.totals.errors().saturating_add(self.failures_without_5xx - self.idle_streams())
     }
 
-    /// The number of responses that the idle timeout has cut short. They do not count as errors, because that is how a forgotten stream ends.
+    /// The number of responses that the idle timeout has cut short. They do not count as errors, because that is how a
+    /// forgotten stream ends.
     fn idle_streams(&self) -> u64 {
         self.failures.get(Reason::Idle.as_str()).map_or(0, |idle| self.failures_without_5xx.min(*idle))
     }
@@ -161,7 +166,8 @@ impl OpenRequests {
 pub struct UnmatchedRequests {
     /// The Gateway. Absent if the engine does not count by Gateway.
     pub gateway: Option<Origin>,
-    /// The host that clients asked for, in lower case and without a port. Absent for the hosts beyond the limit, and if the engine does not count by host.
+    /// The host that clients asked for, in lower case and without a port. Absent for the hosts beyond the limit, and if
+    /// the engine does not count by host.
     pub host: Option<String>,
     /// The number of requests. A host that has been idle for a minute may be dropped, and then starts again at zero.
     pub requests: u64,

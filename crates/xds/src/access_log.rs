@@ -59,8 +59,8 @@ impl LogPoint {
     }
 }
 
-/// The logs of listeners that share a connection manager or proxy. A log that only some of the listeners have is limited
-/// to their virtual hosts and to requests that match no virtual host.
+/// The logs of listeners that share a connection manager or proxy. A log that only some of the listeners have is
+/// limited to their virtual hosts and to requests that match no virtual host.
 pub(crate) fn for_listeners(
     listeners: &[&Arc<Listener>],
     point: LogPoint,
@@ -118,8 +118,8 @@ struct LoggerContext<'m> {
     upstreams: &'m UpstreamRecorder<'m>,
 }
 
-/// One Envoy logger for each file and each service of `log`. Each writes the entries that pass `filter` and the log's own
-/// conditions.
+/// One Envoy logger for each file and each service of `log`. Each writes the entries that pass `filter` and the log's
+/// own conditions.
 fn loggers(log: &AccessLog, filter: Option<FilterSpecifier>, context: &LoggerContext<'_>) -> Vec<EnvoyLog> {
     let filter = with_conditions(filter, &log.conditions);
     let logger = |name: &str, config: Any| EnvoyLog {

@@ -8,8 +8,8 @@
 //! route has a protection that the request's route lacks, or if the authorization rules of the request's route are
 //! stricter for the variant.
 //!
-//! A Lua filter can match routes again only once, so there is one filter for each variant. They share one name, and with
-//! it the one script (and Lua VM) of the route table.
+//! A Lua filter can match routes again only once, so there is one filter for each variant. They share one name, and
+//! with it the one script (and Lua VM) of the route table.
 //!
 //! The first filter also does the work of `ListenerTable::normalized_path`. It cannot move a request to another route,
 //! whose filters Envoy has not created, so it redirects to the normalized path with 307.
@@ -22,8 +22,8 @@
 //!   listener and takes effect on open connections.
 //! - Where a Gateway listener has ExternalAuth, they are in the filter chain of each virtual host with a protected
 //!   rule ([`in_chain`]), where Envoy supports no gate.
-//! - Where a rule has Envoy match routes again after its filters, the chain has them too, because the gate sees only the
-//!   first match.
+//! - Where a rule has Envoy match routes again after its filters, the chain has them too, because the gate sees only
+//!   the first match.
 
 mod path_condition;
 mod proto;
@@ -171,8 +171,8 @@ pub(crate) fn rule_metadata(rule: &Rule, listener: &Listener) -> Option<Metadata
     Some(Metadata::default().with(filter_name(listener), fields))
 }
 
-/// The metadata field for a protection. Its name is equal for equal protections. Its value is the condition for the paths
-/// that the protection covers, or `true` for all paths.
+/// The metadata field for a protection. Its name is equal for equal protections. Its value is the condition for the
+/// paths that the protection covers, or `true` for all paths.
 fn protection_field(conditional: ConditionalProtection<'_>) -> (String, Kind) {
     let (name, paths) = match conditional.protection {
         Protection::Closed => flag("closed"),
@@ -191,8 +191,8 @@ fn protection_field(conditional: ConditionalProtection<'_>) -> (String, Kind) {
     }
 }
 
-/// The metadata of a virtual host, which lists the hostnames whose rules are not all protected alike. Only on those is a
-/// path rejected for having more variants than can be checked. `None` if there are no such hostnames.
+/// The metadata of a virtual host, which lists the hostnames whose rules are not all protected alike. Only on those is
+/// a path rejected for having more variants than can be checked. `None` if there are no such hostnames.
 pub(crate) fn host_metadata(uneven_domains: &[String], listener: &Listener) -> Option<Metadata> {
     if uneven_domains.is_empty() {
         return None;
@@ -244,8 +244,8 @@ impl CheckedListeners {
         CheckedListeners { gated: filters.contains(&Some(GATE_FILTER)), filters, has_protected_rules }
     }
 
-    /// The route table's per-filter configuration: the script, under each filter name that is in use. Configuring the gate's
-    /// name also enables the gate.
+    /// The route table's per-filter configuration: the script, under each filter name that is in use. Configuring the
+    /// gate's name also enables the gate.
     pub(crate) fn scripts(&self) -> BTreeMap<String, Any> {
         let mut configs = BTreeMap::new();
         for name in [GATE_FILTER, IN_CHAIN_FILTER] {
@@ -265,8 +265,8 @@ impl CheckedListeners {
         LuaPerRoute { r#override: Some(Override::SourceCode(source)), ..Default::default() }
     }
 
-    /// Disables the gate in an `encoded` virtual host, unless the host's listener needs the gate or the table does not enable
-    /// it anyway.
+    /// Disables the gate in an `encoded` virtual host, unless the host's listener needs the gate or the table does not
+    /// enable it anyway.
     pub(crate) fn disable_gate_if_unused(&self, listener_index: usize, encoded: Bytes) -> Bytes {
         if !self.gated || self.filters.get(listener_index) == Some(&Some(GATE_FILTER)) {
             return encoded;

@@ -1,8 +1,8 @@
 //! The pages that browsers get for Envoy's own errors.
 //!
-//! A route has its pages in its metadata, where the local reply mappers of every listener look for them. So turning them
-//! on changes no listener, and a request that succeeds pays nothing. Envoy compiles the mappers' expressions for each
-//! filter chain, so keep those short.
+//! A route has its pages in its metadata, where the local reply mappers of every listener look for them. So turning
+//! them on changes no listener, and a request that succeeds pays nothing. Envoy compiles the mappers' expressions for
+//! each filter chain, so keep those short.
 
 use envoy_types::pb::envoy::config::core::v3::SubstitutionFormatString;
 use envoy_types::pb::envoy::config::core::v3::substitution_format_string::Format;
@@ -29,10 +29,11 @@ pub(crate) fn route_has_pages() -> String {
     format!("'{NAMESPACE}' in xds.route_metadata.filter_metadata")
 }
 
-/// The body of a local reply: the route's page for the reply's status, followed by the request ID if that is safe to show.
+/// The body of a local reply: the route's page for the reply's status, followed by the request ID if that is safe to
+/// show.
 pub(crate) fn body() -> SubstitutionFormatString {
-    // Envoy's CEL can neither convert a number to a string nor concatenate strings. So a map literal such as `{502: '502'}`
-    // turns the status into the metadata key.
+    // Envoy's CEL can neither convert a number to a string nor concatenate strings. So a map literal such as
+    // `{502: '502'}` turns the status into the metadata key.
     let keys = BrowserPage::ALL.map(|page| format!("{0}: '{0}'", page.status)).join(", ");
     let page = format!("xds.route_metadata.filter_metadata['{NAMESPACE}'][{{{keys}}}[response.code]]");
 

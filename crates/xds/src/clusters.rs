@@ -71,8 +71,8 @@ pub(crate) fn resource(
         cluster.alt_stat_name = stat_name.to_string();
     }
 
-    // An extension's cluster may select among member clusters. Envoy then runs the upstream filters of this cluster, not
-    // those of the member.
+    // An extension's cluster may select among member clusters. Envoy then runs the upstream filters of this cluster,
+    // not those of the member.
     let members = used.extension.as_ref().and_then(|extension| extension.members.as_ref());
     let resolves_names = dns_names.is_some() || backend.is_dynamic_resolver || members.is_some();
     let address_filter = if resolves_names { blocked_address_filter(settings, limits) } else { None };
@@ -111,8 +111,8 @@ pub(crate) fn resource(
     Arc::new(encode(Arc::clone(name), &cluster, origins(used)))
 }
 
-/// The name of the backend's plain cluster, under which logs and metrics report all its variants. `None` if `used` is the
-/// plain cluster itself.
+/// The name of the backend's plain cluster, under which logs and metrics report all its variants. `None` if `used` is
+/// the plain cluster itself.
 fn shared_stat_name(used: &UsedCluster) -> Option<Arc<str>> {
     let is_plain = used.variant == ClusterVariant::Plain
         && used.tls_defaults.is_none()
@@ -131,8 +131,8 @@ fn shared_stat_name(used: &UsedCluster) -> Option<Arc<str>> {
     ))
 }
 
-/// The upstream filter that denies requests to a DNS name that has resolved to a blocked address. `None` if no address is
-/// blocked.
+/// The upstream filter that denies requests to a DNS name that has resolved to a blocked address. `None` if no address
+/// is blocked.
 fn blocked_address_filter(settings: &Settings, limits: ClusterLimits) -> Option<HttpFilter> {
     if limits.has_admin_port {
         // No name may lead to Envoy's admin port, so local addresses stay blocked even if the settings allow them.

@@ -15,8 +15,8 @@ use crate::values::{boolean, duration, extension, number, percent, positive_dura
 /// The time allowed for the reply to a PING, unless a policy or the base settings have one.
 pub(crate) const PING_TIMEOUT: Duration = Duration::from_secs(20);
 
-/// The window of an HTTP/2 connection, in bytes: the largest there is. What a stalled stream has received counts against
-/// it, so a smaller one would let a few streams block all others. The streams' own windows bound the memory.
+/// The window of an HTTP/2 connection, in bytes: the largest there is. What a stalled stream has received counts
+/// against it, so a smaller one would let a few streams block all others. The streams' own windows bound the memory.
 const CONNECTION_WINDOW_BYTES: u32 = (1 << 31) - 1;
 
 /// The HTTP/1 settings of a listener that apply towards its backends too.

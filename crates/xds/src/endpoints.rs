@@ -26,8 +26,8 @@ pub(crate) fn has_dns_names(endpoints: &Endpoints) -> bool {
     endpoints.endpoints.iter().any(|endpoint| endpoint.address.dns_name().is_some())
 }
 
-/// The parts of a traffic policy that Envoy reads from the endpoints instead of the cluster. Clusters with the default layout
-/// share their backend's EDS resource.
+/// The parts of a traffic policy that Envoy reads from the endpoints instead of the cluster. Clusters with the default
+/// layout share their backend's EDS resource.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(crate) struct EndpointLayout<'p> {
     zones: Option<&'p ZoneAwareness>,

@@ -1,6 +1,7 @@
 //! The model's HTTP filters as Envoy configuration, one module per filter.
 //!
-//! To add a filter, implement [`Translate`] for it in a new module and register it in [`translator`]. A filter becomes any of:
+//! To add a filter, implement [`Translate`] for it in a new module and register it in [`translator`]. A filter becomes
+//! any of:
 //!
 //! - Envoy HTTP filters, which [`chain`] puts in the model's order;
 //! - settings of the router ([`RouterSettings`]);

@@ -1,7 +1,7 @@
 //! Limits on the size of route tables.
 //!
-//! A request that no route of its own hostname matches falls through to the routes of broader hostnames. Envoy does not do
-//! that, so a virtual host *inherits* copies of their matches.
+//! A request that no route of its own hostname matches falls through to the routes of broader hostnames. Envoy does not
+//! do that, so a virtual host *inherits* copies of their matches.
 
 /// Up to this many routes in a virtual host, Envoy's linear search is as fast as a match tree.
 pub(crate) const MAX_LIST_ROUTES: usize = 32;
@@ -15,18 +15,18 @@ pub(crate) const INHERITED_PER_LISTENER: usize = 256;
 /// How many matches one listener may copy into virtual hosts that cannot be match trees: about 20 MB of configuration.
 pub const LIST_COPIES: usize = 100_000;
 
-/// The most pairs of a catch-all match and a later match of the same namespace, on a hostname that another namespace uses
-/// too. Each pair may need a route. The namespace's further matches respond 500.
+/// The most pairs of a catch-all match and a later match of the same namespace, on a hostname that another namespace
+/// uses too. Each pair may need a route. The namespace's further matches respond 500.
 pub(crate) const CATCH_ALL_COPIES: usize = 4096;
 
 /// The number of route tables that the TLS listeners of a port share. More tables make each update smaller but the
 /// total configuration larger.
 pub(crate) const TLS_TABLES: u8 = 16;
 
-/// The most buckets of one local rate limit with a `Distinct` selector, as in Envoy Gateway. Beyond that, the least recently
-/// used is dropped.
+/// The most buckets of one local rate limit with a `Distinct` selector, as in Envoy Gateway. Beyond that, the least
+/// recently used is dropped.
 pub(crate) const DISTINCT_BUCKETS: u32 = 10_000;
 
-/// The most attempts of a request whose retries alternate between primary and fallback backends. Its cluster lists a member
-/// for each attempt.
+/// The most attempts of a request whose retries alternate between primary and fallback backends. Its cluster lists a
+/// member for each attempt.
 pub(crate) const MAX_FAILOVER_ATTEMPTS: usize = 256;

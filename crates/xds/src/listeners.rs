@@ -80,7 +80,8 @@ pub(crate) fn resource(
     Some(Arc::new(encode(name, &listener, origins).with_listener_recovery(Arc::new(source))))
 }
 
-/// The Envoy listener of a TCP port. `address` is the port as the model names it, and `socket_address` is what Envoy binds.
+/// The Envoy listener of a TCP port. `address` is the port as the model names it, and `socket_address` is what Envoy
+/// binds.
 fn tcp_listener(
     name: &str,
     address: &BindAddress,

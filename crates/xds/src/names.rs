@@ -69,7 +69,8 @@ pub(crate) fn host_prefix(id: &ListenerId) -> String {
     format!("{}/", listener_id(id))
 }
 
-/// The name of a cluster variant, for listeners with this client certificate, these TLS defaults and this HTTP/1 format.
+/// The name of a cluster variant, for listeners with this client certificate, these TLS defaults and this HTTP/1
+/// format.
 pub(crate) fn cluster(
     cluster: &Cluster,
     client_certificate: Option<&Certificate>,

@@ -116,8 +116,8 @@ fn standard_json_path(expression: &str) -> String {
     format!("{root}{}", rewritten.as_deref().unwrap_or(expression))
 }
 
-/// Creates the field to be replaced, if its message lacks it. Envoy Gateway sets fields that we leave at their default, and
-/// protobuf JSON omits those. A misspelt name is still an error when the message is encoded.
+/// Creates the field to be replaced, if its message lacks it. Envoy Gateway sets fields that we leave at their default,
+/// and protobuf JSON omits those. A misspelt name is still an error when the message is encoded.
 fn add_field(document: &mut Value, pointer: &str) {
     if let Some((parent, name)) = pointer.rsplit_once('/')
         && let Some(Value::Object(fields)) = document.pointer_mut(parent)
@@ -144,8 +144,8 @@ fn add_parents(document: &mut Value, pointer: &str) {
     }
 }
 
-/// The member of `parent` that a pointer's token names. It is created as `empty` if an object lacks it, or if it would be the
-/// next item of a list. `None` if there can be no such member.
+/// The member of `parent` that a pointer's token names. It is created as `empty` if an object lacks it, or if it would
+/// be the next item of a list. `None` if there can be no such member.
 fn child_or_insert<'v>(parent: &'v mut Value, token: &str, empty: Value) -> Option<&'v mut Value> {
     match parent {
         Value::Object(fields) => Some(fields.entry(unescape(token)).or_insert(empty)),

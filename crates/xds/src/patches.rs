@@ -1,8 +1,8 @@
 //! EnvoyPatchPolicy: JSON patches to the finished resources.
 //!
-//! Patches are written for Envoy Gateway's resources. [`targets`] finds our resources by Envoy Gateway's names, [`layout`]
-//! presents them in its shape, and [`rule_clusters`] gives a rule a cluster of its own, as it has there. A policy's patches
-//! are made on a [`Draft`], which is taken over whole or not at all.
+//! Patches are written for Envoy Gateway's resources. [`targets`] finds our resources by Envoy Gateway's names,
+//! [`layout`] presents them in its shape, and [`rule_clusters`] gives a rule a cluster of its own, as it has there. A
+//! policy's patches are made on a [`Draft`], which is taken over whole or not at all.
 //!
 //! A policy is also left out if its result is a version that Envoy has rejected. Versions are digests, so it is tried
 //! again when it changes, or the resource that it patches does.
@@ -98,8 +98,8 @@ impl Patcher {
         self.last.as_ref().map_or(&[], |last| &last.failures)
     }
 
-    /// Records that Envoy rejected a resource. Returns whether it was patched, in which case the next update leaves out the policy
-    /// that produced it.
+    /// Records that Envoy rejected a resource. Returns whether it was patched, in which case the next update leaves out
+    /// the policy that produced it.
     pub(crate) fn reject(&mut self, kind: ResourceType, resource: &Resource, message: &str) -> bool {
         if !resource.is_patched {
             return false;
@@ -158,8 +158,8 @@ impl PatchRun {
     }
 }
 
-/// Whether a change of the resources of this type may change the result of the patches. Endpoints and Secrets change often,
-/// and matter only to the few patches of their types.
+/// Whether a change of the resources of this type may change the result of the patches. Endpoints and Secrets change
+/// often, and matter only to the few patches of their types.
 fn may_affect_patches(kind: ResourceType, sets: &[Arc<XdsPatchSet>]) -> bool {
     if !matches!(kind, ResourceType::Endpoints | ResourceType::Secret) {
         return true;

@@ -13,7 +13,8 @@ pub fn rate_limit_config(model: &Model) -> RateLimitConfig {
     let ports = model.ports.values().chain(model.fleets.values().flat_map(|ports| ports.values()));
     let listeners = ports.flat_map(|port| port.listeners.iter());
 
-    // The map removes duplicates. The service rejects a descriptor that is listed twice, as that of a shared counter would be.
+    // The map removes duplicates. The service rejects a descriptor that is listed twice, as that of a shared counter
+    // would be.
     let rules: BTreeMap<String, &RateLimitRule> =
         listeners.flat_map(|listener| named_rules(listener)).collect();
 
@@ -39,8 +40,8 @@ fn named_rules(listener: &Listener) -> Vec<(String, &RateLimitRule)> {
     named
 }
 
-/// The service's descriptor for a rule. Each entry is nested in the one before it, and the innermost has the limit. `None` if
-/// the rule has no entries.
+/// The service's descriptor for a rule. Each entry is nested in the one before it, and the innermost has the limit.
+/// `None` if the rule has no entries.
 fn descriptor(name: &str, rule: &RateLimitRule) -> Option<RateLimitDescriptor> {
     let mut from_innermost =
         rule.selector.descriptor(name).into_iter().rev().map(|entry| RateLimitDescriptor {

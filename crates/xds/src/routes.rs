@@ -110,8 +110,8 @@ pub(crate) type UsedClusters = Vec<(Arc<str>, UsedCluster)>;
 /// The Secrets of the credentials that a resource's filters use, by name.
 pub(crate) type UsedCredentials = BTreeMap<Arc<str>, Arc<Resource>>;
 
-/// Updates the clusters to those of a newer model. Returns `false` if the resource that uses them must be rebuilt, because a
-/// cluster was removed, or changed in a way that the resource depends on.
+/// Updates the clusters to those of a newer model. Returns `false` if the resource that uses them must be rebuilt,
+/// because a cluster was removed, or changed in a way that the resource depends on.
 pub(crate) fn refresh_clusters(used: &mut UsedClusters, backends: &Backends<'_>) -> bool {
     for (_, used) in used {
         let Some(current) = backends.cluster(&used.cluster) else { return false };
@@ -123,8 +123,8 @@ pub(crate) fn refresh_clusters(used: &mut UsedClusters, backends: &Backends<'_>)
     true
 }
 
-/// Whether two versions of a cluster agree in all that listeners and route tables repeat of it: the client certificate, which is
-/// part of its name; hashing the client's address; hiding load reports; and resolving server names.
+/// Whether two versions of a cluster agree in all that listeners and route tables repeat of it: the client certificate,
+/// which is part of its name; hashing the client's address; hiding load reports; and resolving server names.
 fn is_interchangeable(previous: &Cluster, current: &Cluster) -> bool {
     has_same_client_certificate(previous, current)
         && hashes_source_address(&previous.policy.load_balancer)
@@ -281,8 +281,8 @@ impl<'m> UpstreamRecorder<'m> {
         self.active_clusters(backends).any(|cluster| hashes_source_address(&cluster.policy.load_balancer))
     }
 
-    /// The DNS options of the first of these backends that is a dynamic resolver, which connects to the host or server name that each
-    /// client names. `None` if there is no such backend.
+    /// The DNS options of the first of these backends that is a dynamic resolver, which connects to the host or server
+    /// name that each client names. `None` if there is no such backend.
     pub(crate) fn dynamic_resolution(&self, backends: &[WeightedBackend]) -> Option<DnsOptions> {
         self.active_clusters(backends).find_map(dynamic_resolution)
     }
@@ -292,8 +292,8 @@ impl<'m> UpstreamRecorder<'m> {
         self.use_extended_cluster(key, listener, variant, ClusterExtension::default())
     }
 
-    /// Records a variant of a cluster with a rule's additions as used, and returns its name. If the cluster does not exist, that is
-    /// the name of the missing cluster.
+    /// Records a variant of a cluster with a rule's additions as used, and returns its name. If the cluster does not
+    /// exist, that is the name of the missing cluster.
     fn use_extended_cluster(
         &self,
         key: &ClusterKey,
@@ -327,7 +327,8 @@ impl<'m> UpstreamRecorder<'m> {
     ) -> Option<(Arc<str>, UsedCluster)> {
         let cluster = self.backends.model.clusters.get(key)?;
 
-        // TLS settings matter only to a cluster that uses TLS. Its own client certificate takes precedence over the listener's.
+        // TLS settings matter only to a cluster that uses TLS. Its own client certificate takes precedence over the
+        // listener's.
         let mut client_certificate = None;
         let mut tls_defaults = None;
         if let Some(tls) = &cluster.tls {
@@ -352,8 +353,8 @@ impl<'m> UpstreamRecorder<'m> {
         Some((name, used))
     }
 
-    /// Records the Secret for a client validation as used, and returns its name. `make` builds the Secret, and is called only once for
-    /// equal validations.
+    /// Records the Secret for a client validation as used, and returns its name. `make` builds the Secret, and is
+    /// called only once for equal validations.
     pub(crate) fn validation_secret(
         &self,
         clients: &Arc<ClientValidation>,

@@ -1,4 +1,5 @@
-//! Secrets: certificates with their keys, credentials of filters, and the CAs of clients, which all listeners of a port refer to.
+//! Secrets: certificates with their keys, credentials of filters, and the CAs of clients, which all listeners of a port
+//! refer to.
 
 use std::sync::Arc;
 

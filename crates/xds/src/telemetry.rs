@@ -8,7 +8,8 @@ use portcullis_model::{ClusterKey, HeaderName, Listener};
 
 use crate::routes::UpstreamRecorder;
 
-/// Records a collector's cluster as used by a listener. Returns the cluster's name, and the authority for requests to it.
+/// Records a collector's cluster as used by a listener. Returns the cluster's name, and the authority for requests to
+/// it.
 pub(crate) fn collector(
     key: &ClusterKey,
     listener: &Listener,

@@ -92,8 +92,8 @@ fn client_validation(clients: &ClientValidation) -> CertificateValidationContext
     CertificateValidationContext { trust_chain_verification: verification.into(), ..context }
 }
 
-/// A validation that no certificate passes. Without a CA, Envoy would neither require nor verify a certificate. So it gets one that
-/// has signed nothing and is not named to clients, and a hash that no certificate has.
+/// A validation that no certificate passes. Without a CA, Envoy would neither require nor verify a certificate. So it
+/// gets one that has signed nothing and is not named to clients, and a hash that no certificate has.
 fn trusting_nobody() -> CertificateValidationContext {
     CertificateValidationContext {
         trusted_ca: Some(text(include_str!("tls/placeholder_ca.pem").to_owned())),

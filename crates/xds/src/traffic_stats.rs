@@ -1,7 +1,8 @@
 //! The statistics from which a controller reads an Envoy's traffic by route, and their names.
 //!
-//! They come from Envoy's stats access logger. Its statistics of routes and clusters cannot tell why a request failed, and
-//! lack the requests that a filter refuses. The logger adds nothing to route tables, and creates a statistic on first use.
+//! They come from Envoy's stats access logger. Its statistics of routes and clusters cannot tell why a request failed,
+//! and lack the requests that a filter refuses. The logger adds nothing to route tables, and creates a statistic on
+//! first use.
 
 use std::sync::Arc;
 
@@ -42,8 +43,8 @@ pub const MAX_COUNTERS: u32 = 10_000;
 /// The most histograms. Each is 22 time series, and Envoy's main thread merges them all every five seconds.
 pub const MAX_HISTOGRAMS: u32 = 1_000;
 
-/// The loggers for the connection manager of these listeners, unless their metrics are disabled. `is_for_bare_address` selects
-/// the [`BARE_ADDRESS_REQUESTS`].
+/// The loggers for the connection manager of these listeners, unless their metrics are disabled. `is_for_bare_address`
+/// selects the [`BARE_ADDRESS_REQUESTS`].
 pub(crate) fn loggers(listeners: &[&Arc<Listener>], is_for_bare_address: AccessLogFilter) -> Vec<AccessLog> {
     if listeners.iter().all(|listener| listener.tuning.exposition == Some(Exposition::Hidden)) {
         return Vec::new();
@@ -71,8 +72,8 @@ fn logger(counter: Counter, histograms: Vec<Histogram>) -> AccessLog {
     }
 }
 
-/// The scope of the statistics. All listeners share it, so that the limits hold for the process, and counts outlive a listener's
-/// update.
+/// The scope of the statistics. All listeners share it, so that the limits hold for the process, and counts outlive a
+/// listener's update.
 fn scope() -> Scope {
     Scope {
         prefix: PREFIX.to_owned(),
@@ -83,8 +84,8 @@ fn scope() -> Scope {
     }
 }
 
-/// The counter of finished requests. It is tagged with the response's flags: its details would be more exact, but clients can vary
-/// them without bound.
+/// The counter of finished requests. It is tagged with the response's flags: its details would be more exact, but
+/// clients can vary them without bound.
 fn requests() -> Counter {
     let mut tags = route_tags();
     tags.extend([

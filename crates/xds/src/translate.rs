@@ -253,8 +253,8 @@ impl UsedCluster {
     }
 }
 
-/// The Envoy listener of a port: `previous` if that can be reused, or else a new one. `None` if the port offset overflows the port
-/// range.
+/// The Envoy listener of a port: `previous` if that can be reused, or else a new one. `None` if the port offset
+/// overflows the port range.
 fn listener(
     address: &BindAddress,
     port: &Port,

@@ -89,8 +89,8 @@ impl<'r> EncodedMessage<'r> {
         }
     }
 
-    /// The value of `field`, with its messages left encoded. `None` if the field is to be decoded together with the rest
-    /// of this message.
+    /// The value of `field`, with its messages left encoded. `None` if the field is to be decoded together with the
+    /// rest of this message.
     fn field_as_part(&self, field: &FieldDescriptor, records: &[Record<'r>]) -> Option<JsonPart<'r>> {
         let kind = field.kind();
         let descriptor = kind.as_message()?;
@@ -116,8 +116,8 @@ impl<'r> EncodedMessage<'r> {
         }
     }
 
-    /// Splits an entry of a map from strings to messages into its key and its encoded value. `None` if the entry does not
-    /// have that form.
+    /// Splits an entry of a map from strings to messages into its key and its encoded value. `None` if the entry does
+    /// not have that form.
     fn map_entry(&self, entry_type: &MessageDescriptor, bytes: &'r [u8]) -> Option<(String, JsonPart<'r>)> {
         let fields = records_by_field(bytes).ok()?;
         let payload_of = |field: &FieldDescriptor| match fields.get(&field.number()) {

@@ -8,8 +8,8 @@ use tokio::time::sleep;
 
 use crate::limits;
 
-/// Waits for a permit, and then for a connection. `None` once the receiver of `connections` is dropped, which means that
-/// the server has stopped.
+/// Waits for a permit, and then for a connection. `None` once the receiver of `connections` is dropped, which means
+/// that the server has stopped.
 pub(super) async fn next_connection<T>(
     listener: &TcpListener,
     permits: &Arc<Semaphore>,

@@ -21,8 +21,8 @@ pub enum SourceState {
     Current,
     /// The snapshots may be outdated, but lack no protection. A proxy is admitted if it finds no other controller.
     Partial,
-    /// The snapshots may lack a protection that a proxy has. A proxy is admitted only if it has no configuration and finds
-    /// no other controller.
+    /// The snapshots may lack a protection that a proxy has. A proxy is admitted only if it has no configuration and
+    /// finds no other controller.
     Outdated,
 }
 
@@ -34,7 +34,8 @@ pub trait Source: Send + Sync {
     /// The state of the source, as far as it is known without a check.
     fn state(&self) -> SourceState;
 
-    /// Whether the source has been unavailable for so long that the connected proxies should look for another controller.
+    /// Whether the source has been unavailable for so long that the connected proxies should look for another
+    /// controller.
     fn is_lost(&self) -> bool;
 }
 
@@ -61,8 +62,8 @@ impl Admission {
         Self { source, attempts: Mutex::default() }
     }
 
-    /// Checks the state of the source for a new stream. If it is current, waits for the changes that the check brought in
-    /// to be published.
+    /// Checks the state of the source for a new stream. If it is current, waits for the changes that the check brought
+    /// in to be published.
     pub(crate) async fn confirm(&self) -> SourceState {
         let confirmed = self.source.confirm().await;
         if confirmed != SourceState::Current {
@@ -90,8 +91,8 @@ impl Admission {
         attempts.first + LAST_RESORT_DELAY <= now
     }
 
-    /// Completes when a stream that begins now has to end, because the source is lost. A stream that was admitted as a last
-    /// resort first has time to get its configuration.
+    /// Completes when a stream that begins now has to end, because the source is lost. A stream that was admitted as a
+    /// last resort first has time to get its configuration.
     pub(crate) async fn eviction(&self, is_last_resort: bool) {
         if is_last_resort {
             sleep(LAST_RESORT_DELAY).await;

@@ -1,7 +1,8 @@
 //! Serves the code of Wasm and dynamic modules by HTTP, on the connection that carries ADS.
 //!
-//! A route table names a module by its digest, and Envoy fetches and caches it. So a module of many megabytes is not part
-//! of every update, and needs no port or certificate of its own. A proxy gets only the modules of its own snapshot.
+//! A route table names a module by its digest, and Envoy fetches and caches it. So a module of many megabytes is not
+//! part of every update, and needs no port or certificate of its own. A proxy gets only the modules of its own
+//! snapshot.
 
 use std::collections::HashMap;
 use std::convert::Infallible;

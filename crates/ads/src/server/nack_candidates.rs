@@ -48,8 +48,8 @@ impl NackCandidates {
         }
     }
 
-    /// Starts the next test, and returns the group to send in response `nonce`. `None` while another test is running, or if
-    /// no group is left.
+    /// Starts the next test, and returns the group to send in response `nonce`. `None` while another test is running,
+    /// or if no group is left.
     pub(crate) fn next_group(&mut self, nonce: Nonce) -> Option<Vec<Arc<str>>> {
         if self.testing.is_some() {
             return None;

@@ -21,8 +21,8 @@ pub(crate) struct NackHistory {
 type ProxyGroup = (Arc<str>, Arc<str>);
 
 impl NackHistory {
-    /// What a node rejected on its last stream. A new node starts without the rules that its group rejected, and tries them
-    /// once it is serving.
+    /// What a node rejected on its last stream. A new node starts without the rules that its group rejected, and tries
+    /// them once it is serving.
     pub(crate) fn restore(&self, node: &Node) -> RejectedState {
         if let Some(rejected) = lock(&self.nodes).remove(node) {
             return rejected;

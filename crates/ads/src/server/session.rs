@@ -122,8 +122,8 @@ impl Session {
         }
     }
 
-    /// Takes what Envoy rejected and is still published, for its next stream. Empty for a native proxy, which must be sent
-    /// a resource again: it waits for every referenced resource until it has accepted or rejected it.
+    /// Takes what Envoy rejected and is still published, for its next stream. Empty for a native proxy, which must be
+    /// sent a resource again: it waits for every referenced resource until it has accepted or rejected it.
     pub(crate) fn take_rejected(&mut self) -> RejectedState {
         if self.subscriptions.engine() == Engine::Native {
             return RejectedState::default();
@@ -207,7 +207,8 @@ impl Session {
             self.pending_events.push(SessionEvent::Applied(kind, applied));
         }
         for nack in nacks {
-            // A rejected resource no longer waits for its dependencies. A listener that only loses an access log still does.
+            // A rejected resource no longer waits for its dependencies. A listener that only loses an access log still
+            // does.
             if nack.reason != NackReason::AccessLog {
                 for reference in references(kind, &nack.resource) {
                     self.warming.remove(&reference);
@@ -299,7 +300,8 @@ impl Session {
         let batch = self.subscriptions.get_mut(kind).next_batch(change_kind, nonce, |name| {
             look_up(kind, name, &self.newest, &self.target, self.support)
         });
-        // There may be a report even without a batch: the proxy may turn out to have the right variant of a table already.
+        // There may be a report even without a batch: the proxy may turn out to have the right variant of a table
+        // already.
         self.report_dropped_rules(kind);
         let batch = batch?;
         self.nonce = nonce;

@@ -67,8 +67,8 @@ impl Stream {
         }
     }
 
-    /// Tells the proxy why it is turned away, and closes its connection. Otherwise Envoy would open its next stream on the
-    /// same connection, and so never reach another controller.
+    /// Tells the proxy why it is turned away, and closes its connection. Otherwise Envoy would open its next stream on
+    /// the same connection, and so never reach another controller.
     async fn turn_away(&self) {
         let status = Status::unavailable("this controller's view of the cluster is not current");
         let _ = timeout(CLOSE_DELAY, self.send_error(status)).await;
@@ -85,8 +85,8 @@ impl Stream {
         let _ = self.responses.send(Err(status)).await;
     }
 
-    /// Identifies the proxy, decides whether to admit it, and then serves it. What it rejected is restored from its last
-    /// stream, and saved for its next.
+    /// Identifies the proxy, decides whether to admit it, and then serves it. What it rejected is restored from its
+    /// last stream, and saved for its next.
     async fn admit_and_serve(&mut self, undecided: oneshot::Sender<()>) -> Result<(), StreamError> {
         let Some(FirstRequest { node, kind, request }) = self.read_first_request().await? else {
             return Ok(());
@@ -149,8 +149,8 @@ impl Stream {
         Ok(true)
     }
 
-    /// Whether the proxy already has a configuration. Reads its first requests into `requests`, until one names a resource
-    /// that it has, or no more arrive in time.
+    /// Whether the proxy already has a configuration. Reads its first requests into `requests`, until one names a
+    /// resource that it has, or no more arrive in time.
     async fn has_configuration(&mut self, requests: &mut Vec<DeltaDiscoveryRequest>) -> Result<bool, Status> {
         let deadline = tokio::time::Instant::now() + FIRST_REQUESTS_TIMEOUT;
         while requests.iter().all(|request| request.initial_resource_versions.is_empty()) {

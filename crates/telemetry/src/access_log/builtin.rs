@@ -105,7 +105,8 @@ impl BuiltinLog {
     }
 }
 
-/// Writes a request's line as text, with fields in a fixed order. Fields that the client controls are quoted and escaped.
+/// Writes a request's line as text, with fields in a fixed order. Fields that the client controls are quoted and
+/// escaped.
 fn text(entry: &RequestEntry<'_>, line: &mut String) {
     let [method, authority, target, user_agent] = entry.summary.map_or(["-"; 4], RequestSummary::parts);
     append!(line, SystemTime::now(), " ", entry.client, " ", QuotedText([method, " ", authority, target]));

@@ -5,7 +5,8 @@ use std::time::SystemTime;
 use super::line::{JsonMillis, JsonString, QuotedText, append, or_dash, string_or_null};
 use crate::entry::SessionEntry;
 
-/// Writes a session's line as text, with fields in a fixed order. The server name, which the client controls, is quoted and escaped.
+/// Writes a session's line as text, with fields in a fixed order. The server name, which the client controls, is quoted
+/// and escaped.
 pub(super) fn text(entry: &SessionEntry<'_>, line: &mut String) {
     let session = QuotedText([entry.protocol.as_str(), " ", entry.server_name.unwrap_or("-")]);
     append!(line, SystemTime::now(), " ", entry.client, " ", session, " - ", entry.reason.as_str());

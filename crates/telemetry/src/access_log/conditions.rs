@@ -78,7 +78,8 @@ fn operator_text(operator: &Operator, values: &Values<'_>) -> Option<String> {
     has_value.then_some(text)
 }
 
-/// The value of a CEL attribute, which is that of the format operator with the same meaning. `None` if the entry has no such value.
+/// The value of a CEL attribute, which is that of the format operator with the same meaning. `None` if the entry has no
+/// such value.
 fn attribute_value(attribute: &Attribute, values: &Values<'_>) -> Option<AttributeValue> {
     let text = |operator| operator_text(&operator, values).map(AttributeValue::Text);
     let number = |operator| operator_text(&operator, values)?.parse().ok().map(AttributeValue::Number);

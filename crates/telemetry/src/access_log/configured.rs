@@ -65,7 +65,8 @@ impl ConfiguredLogs {
         }
     }
 
-    /// Starts the writer of a configured file. A file that cannot be opened still gets a writer, which counts lost lines and retries.
+    /// Starts the writer of a configured file. A file that cannot be opened still gets a writer, which counts lost
+    /// lines and retries.
     fn start_writer(&self, path: &str) -> Arc<LogWriter> {
         let writer = LogWriter::retried_access_log(Path::new(path), self.queue_bytes, &self.lost);
         let _ = writer.reopen(); // it reports its own failure
@@ -168,7 +169,8 @@ impl ConfiguredLogs {
         );
     }
 
-    /// Sends an entry to the collectors and files of each log whose subject passes `has_line` and whose conditions accept the entry.
+    /// Sends an entry to the collectors and files of each log whose subject passes `has_line` and whose conditions
+    /// accept the entry.
     fn write_lines<C>(
         &self,
         logs: &[AccessLog],

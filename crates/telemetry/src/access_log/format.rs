@@ -119,7 +119,8 @@ pub(crate) fn expand(
     expanded
 }
 
-/// Appends a rendered format, with `absent` for a missing value. `escape` receives the line and the offset of the value just written.
+/// Appends a rendered format, with `absent` for a missing value. `escape` receives the line and the offset of the value
+/// just written.
 fn append_text(
     format: &FormatString,
     values: &Values<'_>,
@@ -156,7 +157,8 @@ fn leave_unescaped(_line: &mut String, _start: usize) {}
 
 /// Appends a rendered format as a JSON value. Only JSON escaping applies. `scratch` is a buffer that all values reuse.
 ///
-/// A format that is a single operator keeps the operator's type, so it may be a number or `null`. Any other format is a string.
+/// A format that is a single operator keeps the operator's type, so it may be a number or `null`. Any other format is a
+/// string.
 fn append_json_value(
     format: &FormatString,
     values: &Values<'_>,

@@ -185,7 +185,8 @@ impl LogValue for JsonMillis {
     }
 }
 
-/// Appends a value in quotes. If the value is not plain ASCII, it is replaced by the result of `escaped`, which adds its own quotes.
+/// Appends a value in quotes. If the value is not plain ASCII, it is replaced by the result of `escaped`, which adds
+/// its own quotes.
 fn quote(line: &mut String, value: &impl LogValue, escaped: fn(&str) -> String) {
     let start = line.len();
     append!(line, "\"", value);

@@ -1,6 +1,7 @@
 //! The values of format operators, such as `%RESPONSE_CODE%`.
 //!
-//! Every function here that returns `bool` appends an operator's value to `into`, and returns whether the operator has a value.
+//! Every function here that returns `bool` appends an operator's value to `into`, and returns whether the operator has
+//! a value.
 
 use std::fmt::Write;
 use std::net::SocketAddr;
@@ -76,7 +77,8 @@ fn captured_value(
     }
 }
 
-/// The value of the pseudo-header `name`, if it is one of those for the `$namespace` and `$ingress_name` of ingress-nginx.
+/// The value of the pseudo-header `name`, if it is one of those for the `$namespace` and `$ingress_name` of
+/// ingress-nginx.
 fn route_part<'e>(entry: &RequestEntry<'e>, name: &str) -> Option<&'e str> {
     match name {
         ":route-namespace" => Some(&entry.rule?.route.namespace),
@@ -179,7 +181,8 @@ fn lossy(into: &mut String, value: &[u8]) -> bool {
     text(into, &line::lossy(value))
 }
 
-/// Appends the start of a header's value: at least `limit` bytes, and the whole character at that position. The caller makes the exact cut.
+/// Appends the start of a header's value: at least `limit` bytes, and the whole character at that position. The caller
+/// makes the exact cut.
 fn header(into: &mut String, value: &[u8], limit: usize) -> bool {
     let end = limit.saturating_add(size_of::<char>());
     lossy(into, value.get(..end).unwrap_or(value))

@@ -1,6 +1,7 @@
 //! Histograms of durations. All have the same buckets.
 //!
-//! A histogram counts in many narrow buckets, for the dashboard's percentiles. For export they are merged into a few wide ones, because each exported bucket is a time series.
+//! A histogram counts in many narrow buckets, for the dashboard's percentiles. For export they are merged into a few
+//! wide ones, because each exported bucket is a time series.
 
 use std::time::Duration;
 
@@ -11,7 +12,8 @@ const EXPORTED_BOUNDS: [u64; 12] = [
     1_000, 2_000, 5_000, 10_000, 25_000, 50_000, 100_000, 250_000, 500_000, 1_000_000, 5_000_000, 30_000_000,
 ];
 
-/// The first bounds, in microseconds. Each is at most a quarter above the one before. The later bounds are these times a power of ten.
+/// The first bounds, in microseconds. Each is at most a quarter above the one before. The later bounds are these times
+/// a power of ten.
 const FIRST_DECADE: [u64; 13] = [50, 60, 70, 85, 100, 120, 140, 170, 200, 250, 300, 350, 420];
 
 /// Upper bounds of the buckets, in microseconds: from 50 µs to 50 s. One more bucket holds the rest.

@@ -79,7 +79,8 @@ pub struct OverloadReport {
 }
 
 impl OverloadReport {
-    /// The report as metrics. Every series of the counter exists from the start, so that an alert sees its first increase.
+    /// The report as metrics. Every series of the counter exists from the start, so that an alert sees its first
+    /// increase.
     #[must_use]
     pub fn families(&self) -> Vec<MetricFamily> {
         let gauges = [

@@ -15,7 +15,8 @@ pub(super) struct Sharded<T> {
     workers: usize,
     /// A set for each worker, once the series is busy.
     per_worker: OnceLock<Box<[T]>>,
-    /// The set that all workers write until the series is busy. Boxed, so that its alignment does not pad the other fields.
+    /// The set that all workers write until the series is busy. Boxed, so that its alignment does not pad the other
+    /// fields.
     shared: Box<T>,
     /// How often `shared` is written. This lock is held during each such write.
     rate: Mutex<WriteRate>,

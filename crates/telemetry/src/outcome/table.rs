@@ -7,7 +7,8 @@ pub(super) struct Row {
     pub(super) advice: &'static str,
 }
 
-/// Defines `row`, which looks up an outcome. Each entry is `OUTCOMES => CLASS, ADVICE;`, and `Logged` stands for `Outcome::Reason`.
+/// Defines `row`, which looks up an outcome. Each entry is `OUTCOMES => CLASS, ADVICE;`, and `Logged` stands for
+/// `Outcome::Reason`.
 macro_rules! table {
     ($($outcomes:pat => $class:ident, $advice:literal;)+) => {
         #[deny(unused_variables, unreachable_patterns)] // a misspelt name would match everything

@@ -1,6 +1,7 @@
 //! What has happened between two reports. Every view and every sum over proxies computes differences with this module.
 //!
-//! A count that has decreased is taken to have started again from zero. A figure that is not a count, such as the requests in flight, is taken from the later report.
+//! A count that has decreased is taken to have started again from zero. A figure that is not a count, such as the
+//! requests in flight, is taken from the later report.
 
 use std::collections::{BTreeMap, HashMap};
 
@@ -62,7 +63,8 @@ impl TrafficReport {
 
 /// Whether the counts of a series have started again from zero.
 ///
-/// Fewer requests alone do not prove that: a reading is not atomic, so a series can lose a request that turns out to be unmatched. Its durations lose none, so they must have decreased too, or be empty.
+/// Fewer requests alone do not prove that: a reading is not atomic, so a series can lose a request that turns out to be
+/// unmatched. Its durations lose none, so they must have decreased too, or be empty.
 fn has_restarted(now: &SeriesReport, before: &SeriesReport) -> bool {
     let has_fewer_requests = now.totals.requests() < before.totals.requests();
     let duration_count = now.totals.durations.count();

@@ -19,7 +19,8 @@ const CLIENT_FORCED: u8 = b'b';
 #[derive(Clone, Copy)]
 pub(super) struct TraceableId {
     text: [u8; 36],
-    /// The random numbers for the random and for the overall sampling fraction, taken from the ID's first and last eight digits.
+    /// The random numbers for the random and for the overall sampling fraction, taken from the ID's first and last
+    /// eight digits.
     pub(super) draws: [u64; 2],
 }
 

@@ -12,7 +12,8 @@ use crate::capture::{CapturePlan, RequestCapture};
 pub struct RuleTracer {
     pub(super) config: RuleTracing,
     pub(super) attributes: Vec<Attribute>,
-    /// Captures the headers that the rule's tags and span names refer to. They are not in the port's plan, so that editing a rule does not rebuild that plan.
+    /// Captures the headers that the rule's tags and span names refer to. They are not in the port's plan, so that
+    /// editing a rule does not rebuild that plan.
     pub(crate) plan: Arc<CapturePlan<()>>,
 }
 

@@ -285,7 +285,8 @@ impl Attribute {
         Attribute { name, format, fallback }
     }
 
-    /// The attribute with its value for one request. The fallback replaces a missing value. `None` if the value is empty.
+    /// The attribute with its value for one request. The fallback replaces a missing value. `None` if the value is
+    /// empty.
     fn evaluate(&self, values: &Values<'_>, budget: &ExpansionBudget) -> Option<KeyValue> {
         let rendered = self.format.as_ref().map(|format| render(format, values, budget));
         let text = match (rendered, self.fallback.as_deref()) {

@@ -1,7 +1,8 @@
 //! File access logs with a deterministic encoding.
 //!
 //! These are the messages `FileAccessLog`, `SubstitutionFormatString`, `Struct` and `Value`, with the fields that we
-//! set and their numbers. Their map is sorted, so that equal formats have equal bytes. The generated type has a hash map.
+//! set and their numbers. Their map is sorted, so that equal formats have equal bytes. The generated type has a hash
+//! map.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;

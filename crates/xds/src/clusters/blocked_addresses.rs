@@ -57,8 +57,8 @@ pub(super) fn filter(scope: &UpstreamScope) -> Option<HttpFilter> {
     Some(http_filter("envoy.filters.http.upstream_rbac", &RbacFilter { rules, ..RbacFilter::default() }))
 }
 
-/// Matches the blocked addresses, for a dynamic resolver to drop from DNS responses. Its hosts have several addresses, of
-/// which [`filter`] sees only the first. `None` if no address is blocked.
+/// Matches the blocked addresses, for a dynamic resolver to drop from DNS responses. Its hosts have several addresses,
+/// of which [`filter`] sees only the first. `None` if no address is blocked.
 pub(super) fn matcher(scope: &UpstreamScope) -> Option<AddressMatcher> {
     let UpstreamScope::Network { allowed, .. } = scope else { return None };
 

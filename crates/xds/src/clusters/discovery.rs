@@ -55,8 +55,8 @@ pub(crate) fn dns_cache(options: &DnsOptions, scope: &UpstreamScope) -> DnsCache
     let restricted = UpstreamScope::Network { allowed: [].into(), unix: false };
     let scope = if matches!(scope, UpstreamScope::Anywhere) { &restricted } else { scope };
 
-    // A cache always uses the TTL, but not below a minimum, which must be a second or more. So raising that minimum to the
-    // refresh rate is the closest that it comes to ignoring the TTL.
+    // A cache always uses the TTL, but not below a minimum, which must be a second or more. So raising that minimum to
+    // the refresh rate is the closest that it comes to ignoring the TTL.
     let fixed_rate = if options.ignore_ttl { options.refresh_rate } else { None };
 
     DnsCacheConfig {

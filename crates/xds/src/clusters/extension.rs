@@ -14,8 +14,8 @@ use serde::Serialize;
 use crate::filters::credential;
 use crate::values::{any, http_filter};
 
-/// What a rule adds to a backend's cluster. The cluster's name includes a digest of this struct, which does not depend on
-/// a credential's value.
+/// What a rule adds to a backend's cluster. The cluster's name includes a digest of this struct, which does not depend
+/// on a credential's value.
 #[derive(Clone, Debug, Default, PartialEq, Serialize)]
 pub(crate) struct ClusterExtension {
     /// The credentials that upstream filters inject, in this order.
@@ -46,9 +46,9 @@ impl ClusterExtension {
 }
 
 impl ClusterMembers {
-    /// The aggregate or composite cluster over these members. It takes from the `first` member the settings that Envoy's
-    /// router reads, such as the retry policy and hash key. Connections, load balancing and health checks are each member's
-    /// own.
+    /// The aggregate or composite cluster over these members. It takes from the `first` member the settings that
+    /// Envoy's router reads, such as the retry policy and hash key. Connections, load balancing and health checks are
+    /// each member's own.
     pub(super) fn cluster(&self, first: EnvoyCluster) -> EnvoyCluster {
         let (name, config) = match self {
             ClusterMembers::ByHealth(names) => {

@@ -100,8 +100,8 @@ fn http_check(probe: &HttpProbe, is_http2: bool) -> HttpHealthCheck {
     }
 }
 
-/// The checker for the gRPC health protocol. Envoy rejects its own gRPC checker on a cluster that is not HTTP/2, so there
-/// an HTTP/2 check makes the same call.
+/// The checker for the gRPC health protocol. Envoy rejects its own gRPC checker on a cluster that is not HTTP/2, so
+/// there an HTTP/2 check makes the same call.
 fn grpc_checker(service: &str, authority: Option<&str>, cluster: &Cluster) -> HealthChecker {
     /// A `HealthCheckResponse` with the status SERVING.
     const SERVING: &[u8] = &[0x08, 0x01];
@@ -142,8 +142,8 @@ fn grpc_frame(message: &[u8]) -> Vec<u8> {
     [&is_compressed[..], &length, message].concat()
 }
 
-/// The payload that a check sends or expects. `None` if there are no bytes. It is in hex, because Envoy's TCP check does
-/// not send a binary payload.
+/// The payload that a check sends or expects. `None` if there are no bytes. It is in hex, because Envoy's TCP check
+/// does not send a binary payload.
 fn payload_of(bytes: &[u8]) -> Option<Payload> {
     if bytes.is_empty() {
         return None;

@@ -36,8 +36,8 @@ const STREAM_WINDOW_BYTES: u32 = 1 << 20;
 /// endpoint's own limit, which RFC 9113 §6.5.2 recommends to be no lower.
 const MAX_STREAMS: u32 = 100;
 
-/// The HTTP options of a cluster with these TLS settings. `None` for a TCP, TLS or UDP backend. `address_filter` rejects
-/// blocked addresses, and is the first upstream filter.
+/// The HTTP options of a cluster with these TLS settings. `None` for a TCP, TLS or UDP backend. `address_filter`
+/// rejects blocked addresses, and is the first upstream filter.
 pub(super) fn options(
     used: &UsedCluster,
     tls: Option<&UpstreamTls>,
@@ -92,8 +92,8 @@ fn protocol_selection(used: &UsedCluster, tls: Option<&UpstreamTls>) -> Upstream
     }
 }
 
-/// The HTTP/2 options before a policy overrides them. Keepalive pings detect dead endpoints of gRPC calls, which have no
-/// idle timeout.
+/// The HTTP/2 options before a policy overrides them. Keepalive pings detect dead endpoints of gRPC calls, which have
+/// no idle timeout.
 fn default_http2(has_keepalive: bool) -> Http2ProtocolOptions {
     let keepalive = KeepaliveSettings {
         interval: Some(duration(PING_INTERVAL)),

@@ -33,8 +33,8 @@ use prost::{Message, Name};
 use super::picked;
 use crate::values::{boolean, duration, extension, file};
 
-/// The default balancer of a cluster of DNS names, whose addresses no readiness probe checks. Envoy's TCP proxy may retry
-/// the address that has just failed, unless round robin moves it on.
+/// The default balancer of a cluster of DNS names, whose addresses no readiness probe checks. Envoy's TCP proxy may
+/// retry the address that has just failed, unless round robin moves it on.
 pub(super) fn default_for_dns_names(cluster: &Cluster) -> LbPolicy {
     match cluster.key.protocol {
         UpstreamProtocol::Tcp | UpstreamProtocol::Tls => LbPolicy::RoundRobin,

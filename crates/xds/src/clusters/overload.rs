@@ -62,8 +62,8 @@ pub(super) fn circuit_breakers(policy: &TrafficPolicy) -> CircuitBreakers {
     }
 }
 
-/// Envoy's form of a retry budget. Envoy counts the requests of the interval, but only the active retries. So the minimum
-/// is a concurrency, not a rate.
+/// Envoy's form of a retry budget. Envoy counts the requests of the interval, but only the active retries. So the
+/// minimum is a concurrency, not a rate.
 fn retry_budget(budget: RetryBudget) -> thresholds::RetryBudget {
     thresholds::RetryBudget {
         budget_percent: Some(percent(budget.percent)),

@@ -1,6 +1,7 @@
 //! The clusters of an InferencePool: the pool's own, and that of its endpoint picker.
 //!
-//! The *picker* is an external processor. For each request it sets a header with a *list* of the pool's endpoints to try.
+//! The *picker* is an external processor. For each request it sets a header with a *list* of the pool's endpoints to
+//! try.
 
 use std::time::Duration;
 
@@ -77,8 +78,8 @@ pub(super) fn is_exclusive(used: &UsedCluster) -> bool {
     used.extension.as_ref().is_some_and(|extension| extension.is_exclusive)
 }
 
-/// The upstream filter that rejects requests that have lost their body. `None` unless the cluster is a pool that is also
-/// sent requests without a list.
+/// The upstream filter that rejects requests that have lost their body. `None` unless the cluster is a pool that is
+/// also sent requests without a list.
 pub(super) fn upstream_filter(used: &UsedCluster) -> Option<HttpFilter> {
     if !used.cluster.policy.is_picked || is_exclusive(used) {
         return None;

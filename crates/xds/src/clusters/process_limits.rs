@@ -16,8 +16,8 @@ use crate::routes::{ClusterVariant, UsedCluster, UsedClusters};
 const USUAL_DESCRIPTORS: u64 = 524_288;
 /// One cluster may hold one in this many descriptors. Client connections may hold half of all.
 const DESCRIPTORS_PER_CONNECTION: u64 = 3;
-/// All mirrors together may hold one in this many descriptors. Mirrored requests outlive the original ones, so the limit
-/// on clients does not bound them.
+/// All mirrors together may hold one in this many descriptors. Mirrored requests outlive the original ones, so the
+/// limit on clients does not bound them.
 const DESCRIPTORS_PER_MIRROR: u64 = 16;
 /// The most mirrored requests of one cluster, each of which holds its body.
 const MAX_MIRRORED: u64 = 1024;
@@ -28,7 +28,8 @@ const MAX_MIRRORED: u64 = 1024;
 pub struct ProcessLimits {
     /// How many file descriptors the process may open. `None` assumes 524,288.
     pub descriptors: Option<u64>,
-    /// The ports of Envoy's admin address. An HTTP backend's DNS name with such a port may not resolve to a local address.
+    /// The ports of Envoy's admin address. An HTTP backend's DNS name with such a port may not resolve to a local
+    /// address.
     pub admin_ports: Vec<u16>,
 }
 
@@ -37,8 +38,8 @@ pub struct ProcessLimits {
 pub(crate) struct ClusterLimits {
     /// The most connections that the cluster may have.
     connections: u32,
-    /// Whether the cluster receives mirrored requests, whose number is then limited to `connections` too. Other clusters'
-    /// requests wait for a connection.
+    /// Whether the cluster receives mirrored requests, whose number is then limited to `connections` too. Other
+    /// clusters' requests wait for a connection.
     is_mirror: bool,
     /// Whether an endpoint is a DNS name with one of Envoy's admin ports.
     pub(super) has_admin_port: bool,
@@ -80,8 +81,8 @@ impl<'p> DescriptorShares<'p> {
         }
     }
 
-    /// The connections that one mirror cluster may have. The mirrors' descriptors are divided equally among the namespaces,
-    /// and then among each namespace's mirrors.
+    /// The connections that one mirror cluster may have. The mirrors' descriptors are divided equally among the
+    /// namespaces, and then among each namespace's mirrors.
     fn mirror_connections(&self, mirror: &UsedCluster, descriptors: u64) -> u64 {
         let namespace = &mirror.cluster.key.endpoints.origin.namespace;
         let mirrors_in_namespace = self.mirrors_by_namespace.get(namespace).copied().unwrap_or(1);

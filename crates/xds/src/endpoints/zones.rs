@@ -1,7 +1,7 @@
 //! Zone-aware routing as locality weights.
 //!
-//! Envoy's own zone-aware routing needs a cluster of the proxies themselves. The controller knows each proxy's zone instead, and
-//! assumes that the proxies are spread evenly over the zones that have endpoints.
+//! Envoy's own zone-aware routing needs a cluster of the proxies themselves. The controller knows each proxy's zone
+//! instead, and assumes that the proxies are spread evenly over the zones that have endpoints.
 
 use std::collections::BTreeMap;
 
@@ -63,8 +63,8 @@ pub(super) fn weighted<'e>(
     weighted_zones
 }
 
-/// The weights of zones with these numbers of endpoints, if `fraction` of the requests prefer the zone at `local_index`.
-/// Without a local zone, each zone's weight follows its size.
+/// The weights of zones with these numbers of endpoints, if `fraction` of the requests prefer the zone at
+/// `local_index`. Without a local zone, each zone's weight follows its size.
 ///
 /// Of those requests, the local zone gets as many as keeps the load of all endpoints even, or all of them if it has at
 /// least `force_from` endpoints. The rest goes to the zones with spare capacity.

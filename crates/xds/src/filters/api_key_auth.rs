@@ -18,8 +18,8 @@ const SANITIZE: &str = include_str!("api_key_auth/sanitize.lua");
 
 impl Translate for &ApiKeyAuthentication {
     fn http_filters(&self, _index: usize, _rule: &Rule, context: &RuleContext<'_>) -> Vec<EnvoyFilter> {
-        // When Envoy's own filters remove a query parameter, they forward the others percent-decoded. When they remove a cookie,
-        // the others lose their quotes. So a script removes keys that are not in a header.
+        // When Envoy's own filters remove a query parameter, they forward the others percent-decoded. When they remove
+        // a cookie, the others lose their quotes. So a script removes keys that are not in a header.
         let needs_script =
             self.sanitize && self.sources.iter().any(|source| !matches!(source, ApiKeySource::Header(_)));
 

@@ -1,8 +1,8 @@
 //! What authentication filters share: the header mutation filters around Envoy's own.
 //!
-//! `basic_auth` and `api_key_auth` cannot be switched off by a route. Where the route may change after the filters are created, they run for
-//! every request of the virtual host. Each request is then given a *placeholder* credential in a private header. The filter's own
-//! configuration accepts it, and the settings of a protected route do not.
+//! `basic_auth` and `api_key_auth` cannot be switched off by a route. Where the route may change after the filters are
+//! created, they run for every request of the virtual host. Each request is then given a *placeholder* credential in a
+//! private header. The filter's own configuration accepts it, and the settings of a protected route do not.
 
 use envoy_types::pb::envoy::config::common::mutation_rules::v3::HeaderMutation as Mutation;
 use envoy_types::pb::envoy::config::common::mutation_rules::v3::header_mutation::{Action, RemoveOnMatch};
@@ -76,7 +76,8 @@ impl Authentication<'_> {
             ));
         }
 
-        // If the route may change, every request gets the placeholder. The rule's routes replace it by the real credential.
+        // If the route may change, every request gets the placeholder. The rule's routes replace it by the real
+        // credential.
         if !is_route_final(context) {
             let add_placeholder = Action::Append(header_with_operators(CREDENTIAL_HEADER, self.placeholder));
             let mut replace_placeholder = vec![remove(CREDENTIAL_HEADER)];
@@ -96,8 +97,8 @@ impl Authentication<'_> {
     }
 }
 
-/// Removes a header that the backend trusts to come from the proxy, and those whose names differ from it in `_` and `-`. CGI and
-/// similar interfaces (RFC 3875 §4.1.18) map both to the same variable.
+/// Removes a header that the backend trusts to come from the proxy, and those whose names differ from it in `_` and
+/// `-`. CGI and similar interfaces (RFC 3875 §4.1.18) map both to the same variable.
 pub(super) fn remove_trusted_header(name: &str) -> Action {
     let spellings = regex_escape(name).replace('_', "-").replace('-', "[-_]");
     Action::RemoveOnMatch(RemoveOnMatch {

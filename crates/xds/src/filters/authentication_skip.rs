@@ -1,9 +1,10 @@
 //! Lets some clients skip the authentication of a rule. Its Envoy filters then give way to the [`removals`].
 //!
-//! Envoy cannot skip a filter of a route's chain by a condition. So if only some requests skip it, each route of the rule is
-//! preceded by a *skipping route*, which enables the removals in place of the authentication:
+//! Envoy cannot skip a filter of a route's chain by a condition. So if only some requests skip it, each route of the
+//! rule is preceded by a *skipping route*, which enables the removals in place of the authentication:
 //!
-//! 1. Every request first matches the ordinary route, since the skipping route requires an entry in the dynamic metadata.
+//! 1. Every request first matches the ordinary route, since the skipping route requires an entry in the dynamic
+//!    metadata.
 //! 2. An RBAC filter in shadow mode tests the client's address as authorization rules do, and writes that entry.
 //! 3. A script has the routes matched again.
 //!
@@ -45,7 +46,8 @@ pub(crate) struct SkipCondition {
 }
 
 impl SkippableFilters {
-    /// Whether the ordinary routes of a rule skip authentication. They do only if the rule has a skip, but no skipping routes.
+    /// Whether the ordinary routes of a rule skip authentication. They do only if the rule has a skip, but no skipping
+    /// routes.
     pub(super) fn on_ordinary_routes(rule: &Rule, context: &RuleContext<'_>) -> SkippableFilters {
         let extras = context.extras.get(rule);
         if extras.authentication_skip.is_some() && SkipCondition::new(rule, &extras).is_none() {
@@ -57,8 +59,8 @@ impl SkippableFilters {
 }
 
 impl SkipCondition {
-    /// The condition for a rule's skipping routes. `None` if the rule needs none, because all of its requests are treated
-    /// alike.
+    /// The condition for a rule's skipping routes. `None` if the rule needs none, because all of its requests are
+    /// treated alike.
     pub(crate) fn new(rule: &Rule, extras: &RuleExtras) -> Option<SkipCondition> {
         let clients = extras.authentication_skip.as_ref()?.clients().clone();
         let paths = rule.unskippable_paths();
@@ -72,7 +74,8 @@ impl SkipCondition {
         Some(SkipCondition { clients, unskippable_paths })
     }
 
-    /// The filters that move a request to the skipping route. Their names sort in running order, after those of [`recompute`].
+    /// The filters that move a request to the skipping route. Their names sort in running order, after those of
+    /// [`recompute`].
     pub(super) fn routing_filters(&self, context: &RuleContext<'_>) -> [EnvoyFilter; 2] {
         [
             shadow::filter("routing/skip/0-test", CONDITION, self.predicate(context), &self.digest()),
@@ -116,8 +119,8 @@ fn may_match(rule: &Rule, path: &str) -> bool {
     })
 }
 
-/// The filters that take the place of a skipped filter. They remove what a backend trusts to come from that filter. Their
-/// names sort after those of a route's own filters of the same kind.
+/// The filters that take the place of a skipped filter. They remove what a backend trusts to come from that filter.
+/// Their names sort after those of a route's own filters of the same kind.
 pub(super) fn removals(filter: &Filter, context: &RuleContext<'_>) -> Vec<EnvoyFilter> {
     let mut removals = Vec::new();
     let headers = filter.headers_removed_by_skip();

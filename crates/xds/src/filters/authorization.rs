@@ -1,4 +1,5 @@
-//! Authorization rules, as Envoy's `rbac` filter. Each rule is one entry of a matcher, in which the first match decides.
+//! Authorization rules, as Envoy's `rbac` filter. Each rule is one entry of a matcher, in which the first match
+//! decides.
 
 mod cel;
 mod geo_ip;
@@ -34,7 +35,8 @@ use crate::values::any;
 const NAME: &str = "rule/authorization/2/rbac";
 const PATH: &str = ":path";
 
-/// Whether this is one of the filters that `filterOrder` moves as `geoip`: the lookup, and the removal of forged results.
+/// Whether this is one of the filters that `filterOrder` moves as `geoip`: the lookup, and the removal of forged
+/// results.
 pub(super) fn is_geo_ip_lookup(filter: &EnvoyFilter) -> bool {
     filter.name.contains("/geoip")
 }
@@ -56,8 +58,8 @@ impl Translate for AddressFilter<'_> {
     }
 }
 
-/// A protection that only the native proxy has. A rule that needs it is normally failed before translation. Should one get
-/// here, this denies all its requests.
+/// A protection that only the native proxy has. A rule that needs it is normally failed before translation. Should one
+/// get here, this denies all its requests.
 pub(super) struct NativeOnly;
 
 impl Translate for NativeOnly {
@@ -87,8 +89,8 @@ pub(super) fn is_known_client_in(networks: &ClientNetworks, context: &RuleContex
 
 /// A matcher in which the first matching rule decides, and otherwise the default action.
 ///
-/// `is_client_unknown` is true for a client whose address cannot be read, if there can be one. `action_config` builds the
-/// configuration of an action from the name of its rule.
+/// `is_client_unknown` is true for a client whose address cannot be read, if there can be one. `action_config` builds
+/// the configuration of an action from the name of its rule.
 pub(crate) fn matcher(
     config: &AuthorizationRules,
     is_client_unknown: Option<&Predicate>,
@@ -151,8 +153,8 @@ fn rule_predicate(rule: &AuthorizationRule, is_client_unknown: Option<&Predicate
     all(conditions).unwrap_or_else(predicate::always)
 }
 
-/// Makes a `condition` on the client's address fail closed: if the address cannot be read, the condition holds in a Deny
-/// rule and fails in an Allow rule.
+/// Makes a `condition` on the client's address fail closed: if the address cannot be read, the condition holds in a
+/// Deny rule and fails in an Allow rule.
 fn client_condition(
     condition: Predicate,
     action: AuthorizationAction,
@@ -165,8 +167,8 @@ fn client_condition(
     }
 }
 
-/// True if a header has one of the principal's values, as in `HeaderPrincipal::matches`. An Allow rule compares the whole
-/// header. For a Deny rule it is enough that one item of a comma-separated list matches.
+/// True if a header has one of the principal's values, as in `HeaderPrincipal::matches`. An Allow rule compares the
+/// whole header. For a Deny rule it is enough that one item of a comma-separated list matches.
 fn has_header(principal: &HeaderPrincipal, action: AuthorizationAction) -> Option<Predicate> {
     let name = header_name(&principal.name);
     if action == AuthorizationAction::Allow {

@@ -13,7 +13,8 @@ use crate::values::{any, encoded_as, text};
 
 /// An htpasswd file without users. Envoy rejects an empty one.
 const NO_USERS: &str = "#\n";
-/// The placeholder credential, `none:password`. Requests of unprotected routes are given it, so that they pass the filter.
+/// The placeholder credential, `none:password`. Requests of unprotected routes are given it, so that they pass the
+/// filter.
 const PLACEHOLDER: &str = "Basic bm9uZTpwYXNzd29yZA==";
 /// The htpasswd entry that accepts the placeholder.
 const PLACEHOLDER_USER: &str = "none:{SHA}W6ph5Mm5Pz8GgiULbPgzG37mj9g=";
@@ -48,8 +49,8 @@ impl Translate for &BasicAuthentication {
     }
 }
 
-/// The filter's configuration for routes that do not use it. Only `users` and `realm` can be set per route, so this also
-/// names the headers for the routes that do.
+/// The filter's configuration for routes that do not use it. Only `users` and `realm` can be set per route, so this
+/// also names the headers for the routes that do.
 fn idle(config: &BasicAuthentication, context: &RuleContext<'_>) -> BasicAuth {
     // If the route may change, the filter runs for every request, and must let the placeholder pass.
     if !is_route_final(context) {

@@ -23,7 +23,8 @@ const BODY_LIMIT_FILTER: &str = "rule/body_limit";
 
 impl Translate for &RequestBuffer {
     /// The buffer filter alone misses a body that arrives at once, and stalls on a large one that was held back during
-    /// ExternalAuth. So `body_size_limit` precedes it. That has no per-route configuration, so both belong to the route.
+    /// ExternalAuth. So `body_size_limit` precedes it. That has no per-route configuration, so both belong to the
+    /// route.
     fn http_filters(&self, _index: usize, _rule: &Rule, _context: &RuleContext<'_>) -> Vec<EnvoyFilter> {
         let limit = self.limit.max(1); // Envoy rejects zero
         let size_limit = BodySizeLimit { max_request_bytes: Some(UInt64Value { value: limit.into() }) };
@@ -48,8 +49,8 @@ impl Translate for &BodyLimit {
 
 /// Copies of a rule's routes that match upgrade requests, and have no body limit. Empty if the rule has no body limit.
 ///
-/// Envoy would count a tunnel's data as the body. It holds that data back until the backend has switched protocols, so no
-/// upload gets past the limit this way.
+/// Envoy would count a tunnel's data as the body. It holds that data back until the backend has switched protocols, so
+/// no upload gets past the limit this way.
 pub(crate) fn upgrade_routes(rule: &Rule, routes: &[Route]) -> Vec<Route> {
     if !rule.filter_kinds().contains(FilterKind::BodyLimit) {
         return Vec::new();

@@ -9,7 +9,8 @@
 //! change which rule matches, after Envoy has created the request's filters. So a virtual host has the filters of all
 //! its rules, disabled, and each route enables its own. Where there is no listener filter, filters that protect
 //! nothing are created only by their own routes ([`EnvoyFilter::with_settings`]). A rule that has routes recomputed
-//! ([`recompute`]), or has skipping routes ([`authentication_skip`]), has the same effect on its virtual host as a listener filter.
+//! ([`recompute`]), or has skipping routes ([`authentication_skip`]), has the same effect on its virtual host as a
+//! listener filter.
 
 use std::collections::BTreeMap;
 
@@ -72,18 +73,20 @@ pub(super) struct SwitchedConfig {
 /// For which requests Envoy creates a filter.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(super) enum Scope {
-    /// All requests of the virtual host. A protection needs this, because the route may change after the filters are created.
+    /// All requests of the virtual host. A protection needs this, because the route may change after the filters are
+    /// created.
     VirtualHost,
     /// Requests that first match the rule. Other requests pay nothing for it.
     Route,
 }
 
 impl EnvoyFilter {
-    /// A filter that does nothing with the configuration `idle`, and takes its `settings` from a per-route configuration.
+    /// A filter that does nothing with the configuration `idle`, and takes its `settings` from a per-route
+    /// configuration.
     ///
-    /// The settings are on the virtual host, under `key`. All routes with that key share them, and with them any state, such
-    /// as token buckets. But where a listener filter may change the route, the virtual host has one filter of this `kind`, and
-    /// each route has the settings.
+    /// The settings are on the virtual host, under `key`. All routes with that key share them, and with them any state,
+    /// such as token buckets. But where a listener filter may change the route, the virtual host has one filter of this
+    /// `kind`, and each route has the settings.
     pub(super) fn with_settings(
         kind: &str,
         key: &str,
@@ -231,8 +234,8 @@ fn for_rule_with(rule: &Rule, skippable: SkippableFilters, context: &RuleContext
     configs
 }
 
-/// The configuration of the routes that respond to CORS preflights for a rule. They run only those of the rule's filters
-/// that precede CORS.
+/// The configuration of the routes that respond to CORS preflights for a rule. They run only those of the rule's
+/// filters that precede CORS.
 pub(crate) fn for_preflights(rule: &Rule, context: &RuleContext<'_>) -> PerFilterConfig {
     // A preflight has the query of the request that it announces, and so also its secret parameters.
     let mut configs: PerFilterConfig = secret_parameters::route_config(rule).into_iter().collect();
@@ -254,9 +257,9 @@ fn for_route(mut filters: Vec<EnvoyFilter>, context: &RuleContext<'_>) -> PerFil
     // The sort is stable, and only moves the guards to the end.
     filters.sort_by_key(route_guard::is_guard);
 
-    // A route's chain runs after the virtual host's, and a filter that is in both runs only in the route's. So to keep the
-    // order, the route's chain repeats the virtual host's filters that follow its first own one. It does not if a listener
-    // filter may still change the route, because that could reorder another rule's filters.
+    // A route's chain runs after the virtual host's, and a filter that is in both runs only in the route's. So to keep
+    // the order, the route's chain repeats the virtual host's filters that follow its first own one. It does not if a
+    // listener filter may still change the route, because that could reorder another rule's filters.
     let repeats_host_filters = is_route_final(context);
     let chain = filters
         .iter()
@@ -292,7 +295,8 @@ fn disable(name: &str) -> (String, Any) {
     (name.to_owned(), any(&FilterConfig { disabled: true, ..FilterConfig::default() }))
 }
 
-/// The Envoy filters of a rule, keyed by their position in the model's chain and their name. A rule that fails has none.
+/// The Envoy filters of a rule, keyed by their position in the model's chain and their name. A rule that fails has
+/// none.
 fn filters_in_order(rule: &Rule, skippable: SkippableFilters, context: &RuleContext<'_>) -> OrderedFilters {
     let mut ordered = OrderedFilters::new();
     let moves = &context.listener.tuning.filter_order;
@@ -362,7 +366,8 @@ fn add_rule_filters(
     }
 }
 
-/// The position of `part`, which is one of the Envoy filters that implement `filter`. Most parts go where their filter goes.
+/// The position of `part`, which is one of the Envoy filters that implement `filter`. Most parts go where their filter
+/// goes.
 fn position_of_part(part: &EnvoyFilter, filter: &Filter, order: &FilterOrder) -> usize {
     match filter {
         Filter::Authorization(_) if is_geo_ip_lookup(part) => order.implied_position(ImpliedFilter::GeoIp),
@@ -377,8 +382,8 @@ fn insert_at(ordered: &mut OrderedFilters, position: usize, filter: EnvoyFilter)
     ordered.insert((position, filter.name.clone()), filter);
 }
 
-/// The *routing filters* of a rule: those that precede the recomputation of its route, and last those that move a request
-/// to its skipping routes. Their keys are like those of [`filters_in_order`].
+/// The *routing filters* of a rule: those that precede the recomputation of its route, and last those that move a
+/// request to its skipping routes. Their keys are like those of [`filters_in_order`].
 fn routing_filters(
     rule: &Rule,
     context: &RuleContext<'_>,
@@ -397,7 +402,8 @@ fn implied_in_order(listener: &Listener) -> impl Iterator<Item = (OrderKey, Envo
     })
 }
 
-/// Adds to `configs` the entry that makes the connection manager's placeholder run these filters, unless there are none.
+/// Adds to `configs` the entry that makes the connection manager's placeholder run these filters, unless there are
+/// none.
 pub(crate) fn with_chain(
     mut configs: PerFilterConfig,
     filters: Vec<TypedExtensionConfig>,

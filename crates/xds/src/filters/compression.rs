@@ -39,7 +39,8 @@ impl Translate for &Compression {
         for (rank, offer) in self.compressors.iter().enumerate() {
             filters.push(EnvoyFilter {
                 name: format!("rule/compressor/{digest}/{rank}"),
-                // Envoy negotiates among all compressors of a request, so a disabled one of another rule could be chosen.
+                // Envoy negotiates among all compressors of a request, so a disabled one of another rule could be
+                // chosen.
                 scope: Scope::Route,
                 config: SwitchedConfig {
                     config: any(&compressor(self, *offer, rank, removing_rank)),
@@ -52,8 +53,8 @@ impl Translate for &Compression {
     }
 }
 
-/// The filter at position `rank`, from 0, of a rule's compressors. The filter at `removing_rank` removes `Accept-Encoding`
-/// from the request.
+/// The filter at position `rank`, from 0, of a rule's compressors. The filter at `removing_rank` removes
+/// `Accept-Encoding` from the request.
 fn compressor(
     compression: &Compression,
     offer: portcullis_model::Compressor,

@@ -214,8 +214,8 @@ fn add_vary(cors: &Cors, mut route: Route) -> Route {
     route
 }
 
-/// Whether responses can have `Access-Control-Allow-Origin: *`, and so be the same for every origin. Browsers do not accept
-/// that for requests with credentials.
+/// Whether responses can have `Access-Control-Allow-Origin: *`, and so be the same for every origin. Browsers do not
+/// accept that for requests with credentials.
 fn allows_wildcard_origin(cors: &Cors) -> bool {
     cors.origins == Origins::Any && !cors.credentials
 }

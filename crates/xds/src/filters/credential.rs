@@ -23,7 +23,8 @@ use crate::{names, secrets};
 
 impl Translate for &CredentialInjection {
     fn http_filters(&self, index: usize, rule: &Rule, context: &RuleContext<'_>) -> Vec<EnvoyFilter> {
-        // If the route may change, the cluster injects the credential instead. Only a forwarded request needs it at all.
+        // If the route may change, the cluster injects the credential instead. Only a forwarded request needs it at
+        // all.
         if !is_route_final(context) || !matches!(rule.action, Action::Forward(_)) {
             return Vec::new();
         }
@@ -37,8 +38,8 @@ impl Translate for &CredentialInjection {
     }
 }
 
-/// The credentials that the cluster of a rule's backend injects, in order: the rule's if its route may change, and then the
-/// backend's own.
+/// The credentials that the cluster of a rule's backend injects, in order: the rule's if its route may change, and then
+/// the backend's own.
 pub(crate) fn for_cluster(
     rule: &Rule,
     backend: &WeightedBackend,

@@ -39,8 +39,8 @@ fn is_replaced(option: &HeaderValueOption, route: &Route) -> bool {
     route.response_headers_to_remove.contains(name) || route.response_headers_to_add.iter().any(overwrites)
 }
 
-/// The body of a response. `None` if it is empty. Even a binary body is sent as a format string, because Envoy limits other
-/// bodies of direct responses to 4 KiB.
+/// The body of a response. `None` if it is empty. Even a binary body is sent as a format string, because Envoy limits
+/// other bodies of direct responses to 4 KiB.
 pub(super) fn body(response: &CustomResponse) -> Option<SubstitutionFormatString> {
     let source = match response.body.as_ref()? {
         ResponseBody::Text(format) if !format.as_str().is_empty() => text(redacting(format)),
@@ -50,8 +50,8 @@ pub(super) fn body(response: &CustomResponse) -> Option<SubstitutionFormatString
     Some(SubstitutionFormatString { format: Some(Format::TextFormatSource(source)), ..Default::default() })
 }
 
-/// The headers of a response. It starts without any, so the outcome of its mutations is known in advance, and those that
-/// would have no effect are left out.
+/// The headers of a response. It starts without any, so the outcome of its mutations is known in advance, and those
+/// that would have no effect are left out.
 pub(super) fn headers(response: &CustomResponse) -> Vec<HeaderValueOption> {
     // Only a listener has ordered mutations.
     let HeaderMutations { ordered: _, add, set, add_if_absent, remove, remove_matching } = &response.headers;

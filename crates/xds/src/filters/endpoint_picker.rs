@@ -1,8 +1,9 @@
 //! The endpoint picker of an InferencePool, as Envoy's `ext_proc` filter.
 //!
-//! The *picker* is an external processor that lists the endpoints to try for each request. Its filter is not in the rule's
-//! chain, where it would be sent the responses to requests that an earlier filter has denied. Instead, the backend's route
-//! makes the composite filter of `listeners/upgrades.rs` create it, which happens only when a request gets that far.
+//! The *picker* is an external processor that lists the endpoints to try for each request. Its filter is not in the
+//! rule's chain, where it would be sent the responses to requests that an earlier filter has denied. Instead, the
+//! backend's route makes the composite filter of `listeners/upgrades.rs` create it, which happens only when a request
+//! gets that far.
 //!
 //! An upgrade passes without the picker: Envoy would send the tunnel as a body, for whose end a picker waits.
 //!

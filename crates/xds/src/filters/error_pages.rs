@@ -7,14 +7,14 @@ use super::chain::EnvoyFilter;
 use super::{Translate, scripted};
 use crate::routes::RuleContext;
 
-/// The CORS headers that a page keeps. Envoy has added them before the script sees the response. The native proxy adds them
-/// afterwards.
+/// The CORS headers that a page keeps. Envoy has added them before the script sees the response. The native proxy adds
+/// them afterwards.
 const CORS_HEADERS: [&str; 3] =
     ["access-control-allow-credentials", "access-control-allow-origin", "access-control-expose-headers"];
 
 impl Translate for &ErrorPages {
-    /// A script can neither run nginx directives nor tell Envoy's responses from a backend's. So resolution asks only for the
-    /// pages of one service, or for empty pages. Any other pages get no filter.
+    /// A script can neither run nginx directives nor tell Envoy's responses from a backend's. So resolution asks only
+    /// for the pages of one service, or for empty pages. Any other pages get no filter.
     fn http_filters(&self, _: usize, rule: &Rule, context: &RuleContext<'_>) -> Vec<EnvoyFilter> {
         if !self.intercepts {
             return Vec::new();

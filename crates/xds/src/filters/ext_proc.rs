@@ -60,9 +60,9 @@ fn processor_filter(processor: &ExternalProcessor, index: usize, context: &RuleC
     EnvoyFilter { name, scope: Scope::VirtualHost, config }
 }
 
-/// One of the two scripts around a processor that keep Content-Length true. The script that a message passes first records
-/// the length, and the other corrects it. Envoy checks the length only in a reply that changes a buffered body, and yet
-/// frames the message by it.
+/// One of the two scripts around a processor that keep Content-Length true. The script that a message passes first
+/// records the length, and the other corrects it. Envoy checks the length only in a reply that changes a buffered body,
+/// and yet frames the message by it.
 ///
 /// `hooks` names the script's functions for the request and for the response.
 fn length_filter(index: usize, step: &str, hooks: &str, context: &RuleContext<'_>) -> EnvoyFilter {
@@ -181,8 +181,8 @@ fn untyped_namespaces(names: &[impl ToString]) -> MetadataNamespaces {
     MetadataNamespaces { untyped: names.iter().map(ToString::to_string).collect(), typed: Vec::new() }
 }
 
-/// Whether a processor may set Content-Length. It may only if it can change a buffered body, where Envoy demands that it
-/// corrects the length. The result holds for requests and responses alike, since they have the same mutation rules.
+/// Whether a processor may set Content-Length. It may only if it can change a buffered body, where Envoy demands that
+/// it corrects the length. The result holds for requests and responses alike, since they have the same mutation rules.
 fn may_set_length(processor: &ExternalProcessor) -> bool {
     let mut directions = [&processor.request, &processor.response].into_iter().flatten();
     processor.allow_mode_override || directions.any(|options| options.body == Some(BodySendMode::Buffered))

@@ -1,4 +1,5 @@
-//! External authorization, as Envoy's `ext_authz` filter and the filters that prepare and clean up after its check request.
+//! External authorization, as Envoy's `ext_authz` filter and the filters that prepare and clean up after its check
+//! request.
 
 mod check;
 mod claims;

@@ -30,8 +30,8 @@ impl Translate for &FaultInjection {
             ..FaultAbort::default()
         });
 
-        // The statistics by downstream cluster are off, because a client could create them without bound, by a header that names
-        // its cluster.
+        // The statistics by downstream cluster are off, because a client could create them without bound, by a header
+        // that names its cluster.
         let settings =
             HttpFault { delay, abort, disable_downstream_cluster_stats: true, ..HttpFault::default() };
         let idle = any(&HttpFault::default());

@@ -1,4 +1,5 @@
-//! Forward authentication, as a fixed Lua script. `ext_authz` accepts only 200, and can neither redirect nor expand variables.
+//! Forward authentication, as a fixed Lua script. `ext_authz` accepts only 200, and can neither redirect nor expand
+//! variables.
 
 use portcullis_model::{ForwardAuth, Rule};
 use serde_json::json;

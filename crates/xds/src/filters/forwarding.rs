@@ -1,7 +1,7 @@
 //! A rule's [`Forwarding`]: its own settings for the `X-Forwarded-*` headers and the request ID.
 //!
-//! The listener replaces those headers before routing, when the rule is not known yet. So it first copies what it received
-//! to private headers, from which the rule's filter restores what it needs.
+//! The listener replaces those headers before routing, when the rule is not known yet. So it first copies what it
+//! received to private headers, from which the rule's filter restores what it needs.
 
 use envoy_types::pb::envoy::config::common::mutation_rules::v3::header_mutation::{Action, RemoveOnMatch};
 use envoy_types::pb::envoy::config::route::v3::route_action::HostRewriteSpecifier;
@@ -65,7 +65,8 @@ pub(super) fn host_rewrite(rule: &Rule) -> Option<HostRewriteSpecifier> {
 
 /// The changes to a request's headers that implement `forwarding`, in order.
 fn actions(forwarding: Forwarding, is_tls: bool) -> Vec<Action> {
-    // Headers with underscores are removed. Even if they are kept, none may pass for an `X-Original-Forwarded-*` header.
+    // Headers with underscores are removed. Even if they are kept, none may pass for an `X-Original-Forwarded-*`
+    // header.
     let removed_names = if forwarding.keeps_underscores {
         matcher(MatchPattern::SafeRegex(regex("x[-_]original[-_]forwarded[-_](?:for|host)".to_owned())))
     } else {

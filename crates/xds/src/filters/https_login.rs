@@ -1,7 +1,7 @@
 //! Redirects a visitor to HTTPS in place of a login, if a trusted proxy says that the visitor came by `http://`.
 //!
-//! Only the response of a filter shows whether it asks for a login. So a script before the filter replaces that response,
-//! unless a marker after the filter has recorded that the request passed it.
+//! Only the response of a filter shows whether it asks for a login. So a script before the filter replaces that
+//! response, unless a marker after the filter has recorded that the request passed it.
 
 use envoy_types::pb::envoy::extensions::filters::http::header_to_metadata::v3::Config as HeaderToMetadata;
 use envoy_types::pb::envoy::extensions::filters::http::header_to_metadata::v3::config::{
@@ -27,8 +27,8 @@ const NAMESPACE: &str = "portcullis.https_login";
 /// The key in that namespace that says whether the request is still being checked, or has passed.
 const STEP: &str = "step";
 
-/// Surrounds `checks`, which implement one filter of this `kind`, with the filters that replace its login challenge by the
-/// redirect. Returns `checks` alone where no redirect can be needed.
+/// Surrounds `checks`, which implement one filter of this `kind`, with the filters that replace its login challenge by
+/// the redirect. Returns `checks` alone where no redirect can be needed.
 ///
 /// The names of the added filters begin with `owner`. By `-` and `~`, they sort before and after all others that do.
 pub(super) fn around(
@@ -59,7 +59,8 @@ pub(super) fn around(
 
 /// True if a trusted proxy says that the visitor came by `http://`. `None` if the listener trusts no proxy.
 fn came_by_http(context: &RuleContext<'_>) -> Option<Predicate> {
-    // Browsers send this header only to secure origins (Fetch Metadata §3). The proxy is then wrong, and a redirect would loop.
+    // Browsers send this header only to secure origins (Fetch Metadata §3). The proxy is then wrong, and a redirect
+    // would loop.
     let is_secure_origin = header_matches("sec-fetch-site", r"\C*".to_owned());
     let says_http = both(header_equals_ignoring_case("x-forwarded-proto", "http"), negated(is_secure_origin));
 
@@ -71,8 +72,8 @@ fn came_by_http(context: &RuleContext<'_>) -> Option<Predicate> {
         ClientIpSource::Peer | ClientIpSource::TrustedHops(0) | ClientIpSource::TrustedHeader { .. } => None,
         ClientIpSource::TrustedCidrs(networks) if networks.is_empty() => None,
         ClientIpSource::TrustedHops(_) | ClientIpSource::Header { .. } => Some(says_http),
-        // Envoy keeps the header whoever the peer is, so the peer must be tested too. If a trusted peer has named a client, the
-        // address has port 0. Otherwise the address is the peer's own.
+        // Envoy keeps the header whoever the peer is, so the peer must be tested too. If a trusted peer has named a
+        // client, the address has port 0. Otherwise the address is the peer's own.
         ClientIpSource::TrustedCidrs(networks) => {
             Some(both(says_http, either(client_port_is(0), client_in(networks))))
         }

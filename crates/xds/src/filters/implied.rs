@@ -24,8 +24,8 @@ pub(super) fn for_listener(listener: &Listener) -> impl Iterator<Item = (Implied
 
 /// The filter that resolves the host for a rule's dynamic resolver. The cluster then finds it in their common cache.
 ///
-/// `None` unless `filterOrder` names the filter and the rule has such a backend. Also `None` for a rule that may rewrite
-/// the host, because the filter would resolve the client's.
+/// `None` unless `filterOrder` names the filter and the rule has such a backend. Also `None` for a rule that may
+/// rewrite the host, because the filter would resolve the client's.
 pub(super) fn dynamic_forward_proxy(rule: &Rule, context: &RuleContext<'_>) -> Option<EnvoyFilter> {
     let filter = ImpliedFilter::DynamicForwardProxy;
     if !filter.is_named_in(&context.listener.tuning.filter_order) || may_rewrite_host(rule) {

@@ -1,5 +1,5 @@
-//! JWT authentication, as Envoy's `jwt_authn` filter, after one that removes the client's claim headers and normalizes the
-//! Bearer scheme.
+//! JWT authentication, as Envoy's `jwt_authn` filter, after one that removes the client's claim headers and normalizes
+//! the Bearer scheme.
 //!
 //! Each instance of `jwt_authn` fetches its own keys, so it is in the virtual host's chain, where rules share it.
 
@@ -50,8 +50,8 @@ impl Translate for &JwtAuthentication {
     }
 }
 
-/// The filters that verify a token only so that its claim headers can choose the route. They store no claims, because the
-/// new rule's authorization would take them for those of its own provider of the same name.
+/// The filters that verify a token only so that its claim headers can choose the route. They store no claims, because
+/// the new rule's authorization would take them for those of its own provider of the same name.
 pub(super) fn routing_filters(jwt: &JwtAuthentication, context: &RuleContext<'_>) -> Vec<EnvoyFilter> {
     let mut config = config(jwt, context);
     for provider in config.providers.values_mut() {
@@ -128,8 +128,8 @@ fn config(jwt: &JwtAuthentication, context: &RuleContext<'_>) -> JwtAuthn {
     }
 }
 
-/// A requirement that any one of the alternatives meets. Envoy rejects a list of fewer than two, so a single alternative
-/// stands alone.
+/// A requirement that any one of the alternatives meets. Envoy rejects a list of fewer than two, so a single
+/// alternative stands alone.
 fn any_of(alternatives: impl Iterator<Item = RequiresType>) -> envoy::JwtRequirement {
     let requirement = |kind| envoy::JwtRequirement { requires_type: Some(kind) };
     let mut requirements: Vec<_> = alternatives.map(requirement).collect();
@@ -173,8 +173,8 @@ fn provider(source: &JwtProvider, context: &RuleContext<'_>) -> envoy::JwtProvid
 
 /// A copy of a provider that picks up rotated keys, because Envoy does not fetch again for an unknown key ID.
 ///
-/// The copy gets the tokens that the original rejects, and fetches on demand if its own keys are not recent. `None` if the
-/// original has local keys, or refreshes them at least as often.
+/// The copy gets the tokens that the original rejects, and fetches on demand if its own keys are not recent. `None` if
+/// the original has local keys, or refreshes them at least as often.
 fn provider_for_new_keys(source: &JwtProvider, context: &RuleContext<'_>) -> Option<envoy::JwtProvider> {
     let JwksSource::Remote(remote) = &source.jwks else { return None };
     if remote.cache_duration <= RemoteJwks::UNKNOWN_KEY_INTERVAL {

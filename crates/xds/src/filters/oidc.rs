@@ -48,7 +48,8 @@ impl Translate for &OidcAuthentication {
             filters.push(step_filter("oauth2/0-prepare", any(&HeaderMutation::default()), any(&preparation)));
         }
 
-        // The `oauth2` filter rewrites the Cookie header, so scripts save it before and restore the other cookies after.
+        // The `oauth2` filter rewrites the Cookie header, so scripts save it before and restore the other cookies
+        // after.
         let settings = chunking::per_route(&config(self, needs_id_token, context));
         filters.push(cookie_filter("oauth2/0-save", "save"));
         filters.push(step_filter("oauth2/1-check", any(&OAuth2::default()), settings));
@@ -104,8 +105,8 @@ pub(crate) fn upstream_filter() -> HttpFilter {
     http_filter("envoy.filters.http.lua", &lua)
 }
 
-/// The token endpoint's URL. Its fragment passes this policy's settings to [`TOKEN_REQUESTS`], the script that all requests
-/// of the endpoint's cluster share.
+/// The token endpoint's URL. Its fragment passes this policy's settings to [`TOKEN_REQUESTS`], the script that all
+/// requests of the endpoint's cluster share.
 fn token_uri(oidc: &OidcAuthentication, needs_id_token: bool) -> String {
     let scope: String = form_urlencoded::byte_serialize(oidc.scopes.join(" ").as_bytes()).collect();
     format!("{}#{}&{needs_id_token}&{scope}", oidc.provider.token_endpoint, oidc.policy)
@@ -114,8 +115,8 @@ fn token_uri(oidc: &OidcAuthentication, needs_id_token: bool) -> String {
 /// The settings of the `oauth2` filter for a policy.
 fn config(oidc: &OidcAuthentication, needs_id_token: bool, context: &RuleContext<'_>) -> OAuth2Config {
     let provider = &oidc.provider;
-    // Over HTTP/2, Envoy's token requests have `:scheme: http`, even with TLS. Keycloak takes its issuer from that, and then
-    // refuses its own refresh tokens.
+    // Over HTTP/2, Envoy's token requests have `:scheme: http`, even with TLS. Keycloak takes its issuer from that, and
+    // then refuses its own refresh tokens.
     let cluster = context.token_cluster(&provider.cluster);
     let token_endpoint = HttpUri {
         uri: token_uri(oidc, needs_id_token),
@@ -158,8 +159,8 @@ fn config(oidc: &OidcAuthentication, needs_id_token: bool, context: &RuleContext
     }
 }
 
-/// The provider's logout URL as Envoy gets it. Envoy always appends `?id_token_hint=`, which would become part of the last
-/// parameter of a query, so a query is ended with `&`.
+/// The provider's logout URL as Envoy gets it. Envoy always appends `?id_token_hint=`, which would become part of the
+/// last parameter of a query, so a query is ended with `&`.
 fn end_session_endpoint(url: &str) -> String {
     if url.contains('?') { format!("{url}&") } else { url.to_owned() }
 }
@@ -221,8 +222,8 @@ fn cookie_configs(oidc: &OidcAuthentication) -> CookieConfigs {
 
 /// The hosts that a login may return to. `None` if any host is possible, or the hosts cannot be known.
 ///
-/// Envoy does not sign the URL in `state`, and checks it against this list instead. It checks the host of the redirect URL
-/// too.
+/// Envoy does not sign the URL in `state`, and checks it against this list instead. It checks the host of the redirect
+/// URL too.
 fn redirect_domains(oidc: &OidcAuthentication, hostname: &HostPattern) -> Option<Vec<String>> {
     if *hostname == HostPattern::Any {
         return None;

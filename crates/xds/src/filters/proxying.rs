@@ -1,5 +1,5 @@
-//! The filters for a rule's [`IngressProxying`]: the ways in which nginx proxies an Ingress's requests, and Envoy by default
-//! does not. Its timeouts need no filter, because they are settings of the route.
+//! The filters for a rule's [`IngressProxying`]: the ways in which nginx proxies an Ingress's requests, and Envoy by
+//! default does not. Its timeouts need no filter, because they are settings of the route.
 
 use envoy_types::pb::envoy::config::route::v3::HeaderMatcher;
 use envoy_types::pb::envoy::extensions::filters::http::buffer::v3::buffer_per_route::Override;
@@ -53,8 +53,8 @@ fn accel_redirect(context: &RuleContext<'_>) -> EnvoyFilter {
 /// The filter that buffers a body, which gives it a Content-Length. It is disabled except on the routes of
 /// [`with_buffering`].
 ///
-/// The filter cannot go on to stream a body that exceeds its limit, so resolution asks for it only where the rule's body
-/// limit is no higher.
+/// The filter cannot go on to stream a body that exceeds its limit, so resolution asks for it only where the rule's
+/// body limit is no higher.
 fn disabled_buffer() -> EnvoyFilter {
     let buffer = Buffer { max_request_bytes: Some(number(IngressProxying::MAX_BUFFER_BYTES)) };
     let disabled = BufferPerRoute { r#override: Some(Override::Disabled(true)) };

@@ -1,7 +1,7 @@
 //! `recomputeRoute`: routes are matched again after a filter has set headers.
 //!
-//! Envoy runs a chain once. If such a filter itself cleared the route cache, the new route's earlier filters would never
-//! run, its protections among them. So a virtual host's chain has two parts:
+//! Envoy runs a chain once. If such a filter itself cleared the route cache, the new route's earlier filters would
+//! never run, its protections among them. So a virtual host's chain has two parts:
 //!
 //! 1. The *routing filters* of the rule that matches first, after which routes are matched again.
 //! 2. All filters of the rule that matches then, except its [`routing_oidc`]. Those that recompute routes run a second
@@ -25,8 +25,8 @@ pub(crate) fn is_requested(rule: &Rule) -> bool {
     rule.filters.iter().any(Filter::recomputes_route) && !matches!(rule.action, Action::Fail(_))
 }
 
-/// A rule's OIDC filter, if it is a routing filter. That is so if it precedes a JWT filter that recomputes routes, because
-/// it decrypts the cookies that the JWT filter may read. For the same reason it cannot run a second time.
+/// A rule's OIDC filter, if it is a routing filter. That is so if it precedes a JWT filter that recomputes routes,
+/// because it decrypts the cookies that the JWT filter may read. For the same reason it cannot run a second time.
 pub(super) fn routing_oidc<'r>(rule: &'r Rule, order: &FilterOrder) -> Option<&'r Filter> {
     let find = |kind| rule.filters.iter().find(|filter| filter.kind() == kind);
     let oidc = find(FilterKind::Oidc)?;
@@ -38,7 +38,8 @@ pub(super) fn routing_oidc<'r>(rule: &'r Rule, order: &FilterOrder) -> Option<&'
     }
 }
 
-/// The routing filters of a rule, each with its position in the first part of the chain. The last one matches routes again.
+/// The routing filters of a rule, each with its position in the first part of the chain. The last one matches routes
+/// again.
 pub(super) fn routing_filters(rule: &Rule, context: &RuleContext<'_>) -> Vec<(usize, EnvoyFilter)> {
     if !is_requested(rule) {
         return Vec::new();

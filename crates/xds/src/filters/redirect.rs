@@ -15,8 +15,8 @@ use crate::routes::proto::{Action, Route};
 use crate::routes::{RuleContext, header_with_operators};
 use crate::values::{matcher, regex};
 
-/// The redirect routes for a match, in order. They are built from `base`, which has the match but no action yet. `None` if
-/// the port offset, by which the bound port differs from the listener's, overflows the port range.
+/// The redirect routes for a match, in order. They are built from `base`, which has the match but no action yet. `None`
+/// if the port offset, by which the bound port differs from the listener's, overflows the port range.
 pub(crate) fn routes(
     redirect: &Redirect,
     rule: &Rule,
@@ -28,7 +28,8 @@ pub(crate) fn routes(
 
     let mut routes = Vec::new();
     if redirect.path == Some(PathRewrite::WithoutFinalSlash) {
-        // A path that a query follows keeps its slash. Envoy's rewrite does not see the query, so that takes separate routes.
+        // A path that a query follows keeps its slash. Envoy's rewrite does not see the query, so that takes separate
+        // routes.
         let has_query = header(":path", matcher(MatchPattern::Contains("?".to_owned())));
         let unchanged = Redirect { path: None, ..redirect.clone() };
         routes =
@@ -88,8 +89,8 @@ enum Host {
     FromRequestWithPort,
 }
 
-/// Where the Location's host comes from, given the redirect's own `hostname` and `port`, and the hostnames that the virtual
-/// host matches.
+/// Where the Location's host comes from, given the redirect's own `hostname` and `port`, and the hostnames that the
+/// virtual host matches.
 fn location_host(hostname: Option<&Hostname>, virtual_host: &HostPattern, port: Option<u16>) -> Host {
     if let Some(name) = hostname {
         return Host::Literal(name.as_str().to_owned());

@@ -52,14 +52,14 @@ fn script_filters(directives: &Directives, context: &RuleContext<'_>) -> Option<
     Some(filters)
 }
 
-/// Whether a filter edits the session cookie. It must then precede the session's filter, so that responses pass it after
-/// Envoy has set the cookie.
+/// Whether a filter edits the session cookie. It must then precede the session's filter, so that responses pass it
+/// after Envoy has set the cookie.
 pub(super) fn edits_session_cookie(filter: &EnvoyFilter) -> bool {
     filter.name.contains(SESSION_COOKIE_FILTER)
 }
 
-/// A directive as the script reads it: the name of an edit, and its two arguments as templates. `None` if the script cannot
-/// run the directive.
+/// A directive as the script reads it: the name of an edit, and its two arguments as templates. `None` if the script
+/// cannot run the directive.
 fn script_edit(directive: &Directive) -> Option<Value> {
     if !directive.is_basic_edit() {
         return None;

@@ -73,8 +73,8 @@ impl Translate for &ResponseOverride {
     }
 }
 
-/// The filters that all routes of a table need if a rule of these listeners has a redirect, and otherwise none. Envoy sets
-/// the status and the headers only if the redirect's target has a `custom_response` filter too.
+/// The filters that all routes of a table need if a rule of these listeners has a redirect, and otherwise none. Envoy
+/// sets the status and the headers only if the redirect's target has a `custom_response` filter too.
 pub(crate) fn for_redirect_targets(listeners: &[Arc<Listener>]) -> Vec<core::TypedExtensionConfig> {
     let routes = listeners.iter().flat_map(|listener| listener.routes.iter());
     let mut filters = routes.flat_map(|route| &route.rules).flat_map(|rule| &rule.filters);
@@ -126,8 +126,8 @@ fn predicate(rule: &OverrideRule) -> Predicate {
     Predicate { match_type: Some(MatchType::AndMatcher(PredicateList { predicate: conditions })) }
 }
 
-/// A regular expression for the statuses in these ranges, or for any status if there are none. Statuses that differ only
-/// in their last digit share an alternative, as in `40[134]|50[23]`.
+/// A regular expression for the statuses in these ranges, or for any status if there are none. Statuses that differ
+/// only in their last digit share an alternative, as in `40[134]|50[23]`.
 fn status_regex(ranges: &[RangeInclusive<u16>]) -> String {
     if ranges.is_empty() {
         return ".*".to_owned();
@@ -212,8 +212,8 @@ fn redirect_policy(
     }
 }
 
-/// Empties a request header, to withhold it from the target of a redirect. The policy can overwrite headers, but not remove
-/// them.
+/// Empties a request header, to withhold it from the target of a redirect. The policy can overwrite headers, but not
+/// remove them.
 fn emptied(name: &str) -> HeaderValueOption {
     HeaderValueOption {
         append_action: HeaderAppendAction::OverwriteIfExists.into(),

@@ -1,15 +1,15 @@
 //! Keeps a request that passes a Wasm or dynamic module on the rule for which its filters were created.
 //!
-//! These filters have no per-route configuration, so Envoy creates them for the route that a request matches first. If the
-//! route then changes to a rule with other filters, RBAC denies the request:
+//! These filters have no per-route configuration, so Envoy creates them for the route that a request matches first. If
+//! the route then changes to a rule with other filters, RBAC denies the request:
 //!
 //! - A module may change headers, after which Envoy matches again. It could thus send requests to any backend of the
-//!   listener, past that rule's authentication. So the chain ends with a [`guard`]. Right after the module would not do:
-//!   it can still change headers while a later filter holds the request.
-//! - Where the route is not final, an earlier filter could move a request to a rule whose modules were never created. There
-//!   the chain starts with a [`marker`] of the first rule, for a later [`marker_check`].
-//! - Such a filter could also move a request away from a rule, whose modules would still run but whose authentication would
-//!   not. A module may respond itself, so where the route is not final it is also preceded by a [`guard`].
+//!   listener, past that rule's authentication. So the chain ends with a [`guard`]. Right after the module would not
+//!   do: it can still change headers while a later filter holds the request.
+//! - Where the route is not final, an earlier filter could move a request to a rule whose modules were never created.
+//!   There the chain starts with a [`marker`] of the first rule, for a later [`marker_check`].
+//! - Such a filter could also move a request away from a rule, whose modules would still run but whose authentication
+//!   would not. A module may respond itself, so where the route is not final it is also preceded by a [`guard`].
 
 use envoy_types::pb::envoy::config::rbac::v3::{
     Permission, Policy, Principal, Rbac as RbacRules, SourcedMetadata, permission, principal,
@@ -39,8 +39,8 @@ const MARKER_KEY: &str = "filters";
 
 /// A module's filter with this configuration, and the filters that guard it.
 pub(super) fn guarded(name: &str, config: Any, rule: &Rule, context: &RuleContext<'_>) -> Vec<EnvoyFilter> {
-    // The digest covers only the filters that run in the chain. The router applies the others, for whichever rule matches
-    // last.
+    // The digest covers only the filters that run in the chain. The router applies the others, for whichever rule
+    // matches last.
     let in_chain: Vec<&Filter> =
         rule.filters.iter().filter(|filter| filter.kind().envoy_name().is_some()).collect();
     let digest = names::digest(&(&context.listener.id, in_chain));
@@ -61,8 +61,8 @@ pub(super) fn is_guard(filter: &EnvoyFilter) -> bool {
     filter.name.starts_with(GUARD_PREFIX)
 }
 
-/// A filter that denies every request, except on the routes that turn it off. Its name has the digest of the rule's filters,
-/// so only the routes of rules with the same filters turn it off.
+/// A filter that denies every request, except on the routes that turn it off. Its name has the digest of the rule's
+/// filters, so only the routes of rules with the same filters turn it off.
 fn guard(prefix: &str, digest: &str) -> EnvoyFilter {
     // An allow list without policies allows nothing.
     let deny_all = rbac(RbacRules::default());

@@ -1,7 +1,8 @@
 //! Keeps credentials in a query out of access logs and spans.
 //!
 //! Log formats belong to listeners, which must not depend on routes. So a filter stores the start of a path that has a
-//! credential in dynamic metadata, and formats that read the path prefer that ([`redacting_log`](super::credential::redacting_log)).
+//! credential in dynamic metadata, and formats that read the path prefer that
+//! ([`redacting_log`](super::credential::redacting_log)).
 
 use envoy_types::pb::envoy::config::core::v3::TypedExtensionConfig;
 use envoy_types::pb::envoy::extensions::filters::http::header_to_metadata::v3::Config;
@@ -24,8 +25,8 @@ pub(super) const NAME: &str = "portcullis.secret_parameters";
 /// The metadata key of the path to log.
 pub(super) const PATH_KEY: &str = "path";
 
-/// The filter for a virtual host's chain. It must precede all filters that may deny a request. `None` if none of these rules
-/// needs it.
+/// The filter for a virtual host's chain. It must precede all filters that may deny a request. `None` if none of these
+/// rules needs it.
 pub(super) fn filter<'r>(mut rules: impl Iterator<Item = &'r Rule>) -> Option<TypedExtensionConfig> {
     let is_needed = rules.any(|rule| secrets(rule).is_some());
     is_needed.then(|| extension(NAME, &Config::default()))
@@ -40,8 +41,8 @@ pub(super) fn filter_for_all() -> TypedExtensionConfig {
 pub(super) fn route_config(rule: &Rule) -> Option<(String, Any)> {
     let mut request_rules = vec![path_rule(&secrets(rule)?)];
 
-    // An OIDC token in `Authorization` stays in a request that moves to another route. That route's metadata may lack the
-    // placeholder that logs show for the header, so the placeholder is stored in the dynamic metadata too.
+    // An OIDC token in `Authorization` stays in a request that moves to another route. That route's metadata may lack
+    // the placeholder that logs show for the header, so the placeholder is stored in the dynamic metadata too.
     let forwards_token = |filter: &Filter| matches!(filter, Filter::Oidc(oidc) if oidc.sets_authorization());
     if recompute::is_requested(rule) && rule.filters.iter().any(forwards_token) {
         let placeholder = KeyValuePair { value: PLACEHOLDER.to_owned(), ..KeyValuePair::default() };
@@ -62,8 +63,8 @@ pub(crate) fn url_tag() -> CustomTag {
     CustomTag { tag: "http.url".to_owned(), r#type: Some(custom_tag::Type::Metadata(source)) }
 }
 
-/// The query parameters to hide for a rule, if any. If it recomputes routes, these are all of them: the filter runs before
-/// that, when the parameters of the final rule are not known.
+/// The query parameters to hide for a rule, if any. If it recomputes routes, these are all of them: the filter runs
+/// before that, when the parameters of the final rule are not known.
 fn secrets(rule: &Rule) -> Option<SecretParameters> {
     if recompute::is_requested(rule) { Some(SecretParameters::All) } else { SecretParameters::of(rule) }
 }

@@ -1,8 +1,8 @@
 //! Wasm modules, as Envoy's `wasm` filter.
 //!
 //! Envoy keeps its previous route table until it has fetched the modules of a new one. It acknowledges the table first,
-//! so a module that then fails to load causes no NACK: its routes respond 503, unless it fails open. But from then on the
-//! module is in Envoy's cache, and Envoy rejects every table that has it ([`is_rejected`]).
+//! so a module that then fails to load causes no NACK: its routes respond 503, unless it fails open. But from then on
+//! the module is in Envoy's cache, and Envoy rejects every table that has it ([`is_rejected`]).
 
 mod capabilities;
 mod proto;
@@ -39,7 +39,8 @@ impl Translate for &WasmModule {
             capability_restriction_config: self.is_isolated.then(capabilities::isolated),
         };
 
-        // `FailReload` fails closed, and also replaces a VM that has crashed, so that one request cannot disable it for good.
+        // `FailReload` fails closed, and also replaces a VM that has crashed, so that one request cannot disable it for
+        // good.
         let failure_policy =
             if self.fail_open { FailurePolicy::Unspecified } else { FailurePolicy::FailReload };
         let plugin = PluginConfig {
@@ -56,8 +57,8 @@ impl Translate for &WasmModule {
     }
 }
 
-/// The ID of a module's VM. Routes with the same ID share a VM on each worker, with its memory and its shared data. The ID
-/// covers the code, because Envoy looks for a VM before it has fetched the code.
+/// The ID of a module's VM. Routes with the same ID share a VM on each worker, with its memory and its shared data. The
+/// ID covers the code, because Envoy looks for a VM before it has fetched the code.
 fn vm_id(module: &WasmModule) -> String {
     if !module.shares_vm {
         return names::digest(module);

@@ -1,8 +1,8 @@
 //! Which listeners advertise HTTP/3, and with what `Alt-Svc` value (RFC 7838 §3).
 //!
-//! A browser sends a host's requests over any QUIC connection whose certificate is valid for that host. If that is another
-//! listener's, Envoy responds with 421, and Chromium does the same again for every request. So of listeners whose
-//! certificates cover each other's hosts, only the first advertises HTTP/3.
+//! A browser sends a host's requests over any QUIC connection whose certificate is valid for that host. If that is
+//! another listener's, Envoy responds with 421, and Chromium does the same again for every request. So of listeners
+//! whose certificates cover each other's hosts, only the first advertises HTTP/3.
 
 use std::collections::{BTreeSet, HashSet};
 
@@ -22,11 +22,11 @@ pub(super) struct AltSvc<'p> {
 
 impl<'p> AltSvc<'p> {
     pub(super) fn new(port: &'p Port, settings: &Settings) -> AltSvc<'p> {
-        // Both sets describe the listeners so far that advertise HTTP/3: the names in their certificates, and the names that
-        // would make a certificate valid for their hosts.
+        // Both sets describe the listeners so far that advertise HTTP/3: the names in their certificates, and the names
+        // that would make a certificate valid for their hosts.
         //
-        // Each name is paired with its namespace. Any tenant can have a self-signed certificate for a neighbour's host, and must
-        // not switch off the neighbour's HTTP/3 that way.
+        // Each name is paired with its namespace. Any tenant can have a self-signed certificate for a neighbour's host,
+        // and must not switch off the neighbour's HTTP/3 that way.
         let mut earlier_certified = HashSet::new();
         let mut earlier_served = HashSet::new();
 

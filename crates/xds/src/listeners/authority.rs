@@ -1,7 +1,8 @@
-//! Rejects a request whose `Host` or `:authority` is not `uri-host [ ":" port ]` (RFC 9110 §7.2), as the native engine does.
+//! Rejects a request whose `Host` or `:authority` is not `uri-host [ ":" port ]` (RFC 9110 §7.2), as the native engine
+//! does.
 //!
-//! Envoy ignores all that follows the last colon when it routes, and repeats it in redirects: `a.example:1@evil.test` would be
-//! served as `a.example` and lead to `evil.test`.
+//! Envoy ignores all that follows the last colon when it routes, and repeats it in redirects: `a.example:1@evil.test`
+//! would be served as `a.example` and lead to `evil.test`.
 
 use envoy_types::pb::envoy::config::rbac::v3::{
     Permission, Policy, Principal, Rbac, permission, principal, rbac,
@@ -18,8 +19,8 @@ use envoy_types::pb::envoy::r#type::matcher::v3::string_matcher::MatchPattern;
 use crate::values::{any, matcher, regex};
 
 const FILTER: &str = "envoy.filters.http.rbac";
-/// The name of the RBAC policy, which access logs show in `%RESPONSE_CODE_DETAILS%`. A local reply mapper gives policies that
-/// begin with `invalid-` the status 400.
+/// The name of the RBAC policy, which access logs show in `%RESPONSE_CODE_DETAILS%`. A local reply mapper gives
+/// policies that begin with `invalid-` the status 400.
 const POLICY: &str = "invalid-authority";
 
 /// A registered name or something in brackets, and a port up to 65535.
@@ -28,11 +29,11 @@ const HOST_AND_PORT: &str = concat!(
     r"(?::0*(?:[0-5]?\d{0,4}|6(?:[0-4]\d{3}|5(?:[0-4]\d\d|5(?:[0-2]\d|3[0-5])))))?"
 );
 
-// The grammar of IPv6 addresses (RFC 3986 §3.2.2) in pieces, each within Envoy's default limit for regular expressions. They
-// rely on `HOST_AND_PORT` for the alphabet.
+// The grammar of IPv6 addresses (RFC 3986 §3.2.2) in pieces, each within Envoy's default limit for regular expressions.
+// They rely on `HOST_AND_PORT` for the alphabet.
 //
-// In order: an address with all its groups; one with `::`; one with so many groups that `::` would stand for none; one with a
-// group of more than four digits; and one whose IPv4 part, if it has one, has only octets up to 255.
+// In order: an address with all its groups; one with `::`; one with so many groups that `::` would stand for none; one
+// with a group of more than four digits; and one whose IPv4 part, if it has one, has only octets up to 255.
 const UNCOMPRESSED: &str = r"(?i)\[(?:[0-9a-f]+:){6}(?:[0-9a-f]+:[0-9a-f]+|(?:\d+\.){3}\d+)\][0-:]*";
 const COMPRESSED: &str =
     r"(?i)\[(?:(?:[0-9a-f]+:)+|:):(?:(?:[0-9a-f]+:)*(?:[0-9a-f]+|(?:\d+\.){3}\d+))?\][0-:]*";

@@ -1,7 +1,7 @@
 //! The right certificate for a server name in mixed case.
 //!
-//! Envoy ignores the case when it selects a filter chain, but not when it selects among that chain's certificates, and then
-//! presents the first. So the names of certificates get chains of their own, in which the right one is first.
+//! Envoy ignores the case when it selects a filter chain, but not when it selects among that chain's certificates, and
+//! then presents the first. So the names of certificates get chains of their own, in which the right one is first.
 
 use std::cmp::Reverse;
 use std::sync::Arc;
@@ -26,7 +26,8 @@ pub(super) fn hosts(server: &TlsServer) -> Vec<&HostPattern> {
     let covered: Vec<_> = first.names().iter().filter(covered_by_wildcard).collect();
     hosts.extend(covered);
 
-    // A host with TLS settings of its own, from an Ingress, has a chain that may validate clients. No chain may bypass that.
+    // A host with TLS settings of its own, from an Ingress, has a chain that may validate clients. No chain may bypass
+    // that.
     hosts.retain(|name| !name.covering().any(|pattern| server.by_host.contains_key(&pattern)));
     hosts.truncate(MAX_HOSTS);
     hosts

@@ -119,8 +119,8 @@ impl PortContext<'_> {
         }
     }
 
-    /// The chains of an HTTPS listener: one for its hostname, one for each host with its own certificate or settings, and one for
-    /// a pending ACME challenge.
+    /// The chains of an HTTPS listener: one for its hostname, one for each host with its own certificate or settings,
+    /// and one for a pending ACME challenge.
     fn https_chains(&self, listener: &Arc<Listener>, server: Option<&TlsServer>) -> Vec<FilterChain> {
         let ordered = server.map(|server| certificate_order::for_host(server, &listener.hostname));
         let mut chains = vec![self.https(listener, &listener.hostname, ordered.as_ref())];
@@ -131,7 +131,8 @@ impl PortContext<'_> {
         chains
     }
 
-    /// The chain for HTTPS to a host. Without a certificate it closes connections, so that no broader listener gets them.
+    /// The chain for HTTPS to a host. Without a certificate it closes connections, so that no broader listener gets
+    /// them.
     fn https(&self, listener: &Arc<Listener>, host: &HostPattern, server: Option<&TlsServer>) -> FilterChain {
         let mut chain = sni_chain(names::listener_id(&listener.id), &listener.hostname);
         let Some(server) = server else { return chain };
@@ -214,8 +215,9 @@ impl PortContext<'_> {
     }
 }
 
-/// A copy of a listener's chain for each host that has a certificate or TLS settings of its own. In one chain, Envoy would
-/// present a certificate for all of its names. `listener_chain` builds the listener's chain with a host's settings.
+/// A copy of a listener's chain for each host that has a certificate or TLS settings of its own. In one chain, Envoy
+/// would present a certificate for all of its names. `listener_chain` builds the listener's chain with a host's
+/// settings.
 pub(super) fn host_chains(
     listener: &Listener,
     server_names: &Hostnames<'_>,

@@ -1,5 +1,5 @@
-//! `x-forwarded-client-cert`: backends get a verified client certificate, and never an unverified one. A client's own header is
-//! forwarded only if the listener says so.
+//! `x-forwarded-client-cert`: backends get a verified client certificate, and never an unverified one. A client's own
+//! header is forwarded only if the listener says so.
 
 use envoy_types::pb::envoy::config::common::mutation_rules::v3::header_mutation::Action;
 use envoy_types::pb::envoy::extensions::filters::network::http_connection_manager::v3::HttpConnectionManager;
@@ -38,8 +38,8 @@ impl<'o> CertificateForwarding<'o> {
         }
     }
 
-    /// The header that tells the connection manager's matcher whether the certificate is valid. `None` if that does not matter:
-    /// every accepted certificate is valid, or the mode treats all connections alike.
+    /// The header that tells the connection manager's matcher whether the certificate is valid. `None` if that does not
+    /// matter: every accepted certificate is valid, or the mode treats all connections alike.
     fn verdict_header(&self) -> Option<&'static str> {
         if !self.accepts_untrusted {
             return None;

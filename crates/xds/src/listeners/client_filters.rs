@@ -19,12 +19,12 @@ use super::header_mutations::{actions, list, remove};
 use crate::routes::matching::header;
 use crate::values::{any, boolean, exact, http_filter};
 
-/// The name of the filter that applies the late response headers if `filterOrder` moves them. It serves requests without a
-/// virtual host: a virtual host has those headers in its chain, and disables this filter.
+/// The name of the filter that applies the late response headers if `filterOrder` moves them. It serves requests
+/// without a virtual host: a virtual host has those headers in its chain, and disables this filter.
 pub(crate) const LATE_HEADERS_FALLBACK: &str = "envoy.filters.http.header_mutation/unrouted";
 
-/// The filters that precede all others. The first is the last to see a response, so it applies the late response headers. It
-/// also removes `internal_header` from requests.
+/// The filters that precede all others. The first is the last to see a response, so it applies the late response
+/// headers. It also removes `internal_header` from requests.
 pub(super) fn before_chain(listener: &Listener, internal_header: Option<&str>) -> Vec<HttpFilter> {
     let options = &listener.client;
     let moves_late_headers = listener.moves(ImpliedFilter::HeaderMutation);
@@ -45,8 +45,8 @@ pub(super) fn before_chain(listener: &Listener, internal_header: Option<&str>) -
     filters
 }
 
-/// The filters that follow the chain. If the chain has a health check or gRPC-Web filter too, the one here has nothing left
-/// to do, and serves only requests without a virtual host.
+/// The filters that follow the chain. If the chain has a health check or gRPC-Web filter too, the one here has nothing
+/// left to do, and serves only requests without a virtual host.
 pub(super) fn after_chain(listener: &Listener) -> Vec<HttpFilter> {
     let mut filters = Vec::new();
     if listener.moves(ImpliedFilter::HealthCheck) {
@@ -72,8 +72,8 @@ fn implied_filter(filter: ImpliedFilter, listener: &Listener) -> Option<HttpFilt
     })
 }
 
-/// The configuration of a filter. `None` for the kinds that never follow from a listener's options, and for a health check
-/// without a path.
+/// The configuration of a filter. `None` for the kinds that never follow from a listener's options, and for a health
+/// check without a path.
 pub(crate) fn config(filter: ImpliedFilter, options: &ClientOptions) -> Option<Any> {
     Some(match filter {
         ImpliedFilter::HealthCheck => any(&health_check(options.health_check_path.as_deref()?)),

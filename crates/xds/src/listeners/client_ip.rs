@@ -38,7 +38,8 @@ const EDGE_HEADERS: [&str; 6] = [
 ///
 /// Internal addresses may set timeouts and retries with `x-envoy-*` headers, so none is internal.
 pub(super) fn configure(manager: &mut HttpConnectionManager, detection: &ClientIpDetection) {
-    // Envoy would append its own address for peers on the same host, so an early mutation appends the peer's where it can.
+    // Envoy would append its own address for peers on the same host, so an early mutation appends the peer's where it
+    // can.
     manager.skip_xff_append = true;
 
     match detection_extension(detection) {
@@ -142,8 +143,8 @@ fn forwarded_for_mutation(detection: &ClientIpDetection) -> Option<Action> {
     }
 }
 
-/// The setting that derives the scheme from the PROXY header's destination port, where Envoy sets `X-Forwarded-Proto` itself.
-/// `None` if the port says nothing about the scheme.
+/// The setting that derives the scheme from the PROXY header's destination port, where Envoy sets `X-Forwarded-Proto`
+/// itself. `None` if the port says nothing about the scheme.
 pub(super) fn scheme_by_port(options: &ClientOptions) -> Option<ForwardProtoConfig> {
     let to_u32 = |ports: &[u16]| ports.iter().copied().map(u32::from).collect();
     let (https, http): (&[u16], &[u16]) = match &options.scheme_ports {
@@ -164,9 +165,9 @@ pub(super) fn scheme_mutation(detection: SchemeDetection) -> Option<Action> {
     Some(set("x-forwarded-proto", &scheme))
 }
 
-/// The mutations that make Envoy read the client's address as the native proxy does. Envoy cannot read an address with a
-/// port, which some load balancers write. And of a repeated custom header it would take the first, which may be the client's
-/// own.
+/// The mutations that make Envoy read the client's address as the native proxy does. Envoy cannot read an address with
+/// a port, which some load balancers write. And of a repeated custom header it would take the first, which may be the
+/// client's own.
 ///
 /// An expression that is empty or fails leaves the header as it is.
 fn normalize_addresses(source: &ClientIpSource) -> Vec<Action> {

@@ -1,8 +1,8 @@
 //! Requests with NTLM or Negotiate credentials, which authenticate a backend connection (RFC 4559 §6), get a connection
 //! pool for their client connection alone.
 //!
-//! Envoy keys its pools by the hashable filter state that is shared with the upstream connection. Only these requests get
-//! such state, so all others share one pool, and no cluster is duplicated. Mirrored requests ignore that state, so
+//! Envoy keys its pools by the hashable filter state that is shared with the upstream connection. Only these requests
+//! get such state, so all others share one pool, and no cluster is duplicated. Mirrored requests ignore that state, so
 //! their credentials are redacted. Check requests ignore it too: see `filters::external_auth::single_use`.
 
 use envoy_types::pb::envoy::config::common::mutation_rules::v3::{HeaderMutation, header_mutation};
@@ -47,8 +47,8 @@ pub(crate) const CREDENTIAL_HEADERS: [&str; 2] = ["authorization", "proxy-author
 /// repeated headers with commas. `\C` is any byte, so a value need not be UTF-8.
 pub(crate) const AUTH_SCHEME_REGEX: &str = r"(?:\C*,)?[ \t]*((?i:ntlm|negotiate))";
 
-/// The filter that sets the filter state, only on requests with such credentials. It has to follow all filters that may set
-/// credentials.
+/// The filter that sets the filter state, only on requests with such credentials. It has to follow all filters that may
+/// set credentials.
 pub(super) fn filter() -> HttpFilter {
     let config = Config {
         on_request_headers: vec![pool_key(), filter_state_value(REDACTED, "envoy.string", "redacted")],
@@ -71,8 +71,8 @@ pub(super) fn filter() -> HttpFilter {
     }
 }
 
-/// The changes that redact such credentials in a mirrored request. For other requests the filter state is missing, so the
-/// new value is empty, and Envoy skips the change.
+/// The changes that redact such credentials in a mirrored request. For other requests the filter state is missing, so
+/// the new value is empty, and Envoy skips the change.
 pub(crate) fn redactions() -> Vec<HeaderMutation> {
     let redaction = |header| {
         let overwrite = HeaderValueOption {
@@ -84,7 +84,8 @@ pub(crate) fn redactions() -> Vec<HeaderMutation> {
     CREDENTIAL_HEADERS.map(redaction).into()
 }
 
-/// The filter state that gives a client connection its own pool: the connection's ID, shared with the upstream connection.
+/// The filter state that gives a client connection its own pool: the connection's ID, shared with the upstream
+/// connection.
 fn pool_key() -> FilterStateValue {
     FilterStateValue {
         shared_with_upstream: SharedWithUpstream::Once.into(),

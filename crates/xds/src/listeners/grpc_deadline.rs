@@ -1,7 +1,7 @@
 //! Recognizes that a backend has reset a gRPC call at its deadline, as grpc-go does.
 //!
-//! Envoy can compare a call's duration with a constant, but not with its `grpc-timeout`. So deadlines are grouped by their
-//! power of ten, and a reset counts if the call has lasted as long as the shortest deadline of its group.
+//! Envoy can compare a call's duration with a constant, but not with its `grpc-timeout`. So deadlines are grouped by
+//! their power of ten, and a reset counts if the call has lasted as long as the shortest deadline of its group.
 //!
 //! Envoy could enforce the deadline itself (`grpc_timeout_header_max`). But once a response has begun it does so with a
 //! reset, which often overtakes the client's own timer and turns its `DEADLINE_EXCEEDED` into `INTERNAL`.

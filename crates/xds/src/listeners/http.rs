@@ -55,8 +55,8 @@ impl<'s> Downstream<'s> {
         }
     }
 
-    /// The connection manager's codec. If ALPN has a single protocol, the codec is fixed to it, so that clients cannot use another
-    /// even without ALPN.
+    /// The connection manager's codec. If ALPN has a single protocol, the codec is fixed to it, so that clients cannot
+    /// use another even without ALPN.
     fn codec(&self) -> CodecType {
         if matches!(self, Downstream::Quic(..)) {
             return CodecType::Http3;
@@ -156,7 +156,8 @@ fn http3(settings: &Settings) -> Http3ProtocolOptions {
     }
 }
 
-/// Adds the settings that identify the client and its request to backends, and the filters of the listener's client options.
+/// Adds the settings that identify the client and its request to backends, and the filters of the listener's client
+/// options.
 fn with_client_identity(
     mut manager: HttpConnectionManager,
     listener: &Listener,
@@ -186,8 +187,8 @@ fn with_client_identity(
     manager
 }
 
-/// The changes to a request before routing. The policy's come first, so that they can no more forge our own headers than a
-/// client can.
+/// The changes to a request before routing. The policy's come first, so that they can no more forge our own headers
+/// than a client can.
 fn early_mutations(
     options: &ClientOptions,
     header_copies: Vec<Action>,

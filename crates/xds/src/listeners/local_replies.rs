@@ -28,8 +28,9 @@ const ADDRESS_DENIED: &str = "response.code_details.endsWith('{address_denied}')
 /// A CEL condition: an RBAC filter of ours found the host or the rewritten path invalid.
 const INVALID_REQUEST: &str = "response.code_details.contains('_policy[invalid-')";
 
-/// A CEL condition: the reply is Envoy's own error, and not what a service, a script or a response override has written. A
-/// response override's reply has no details. The only direct responses on routes with pages are those of rules that fail.
+/// A CEL condition: the reply is Envoy's own error, and not what a service, a script or a response override has
+/// written. A response override's reply has no details. The only direct responses on routes with pages are those of
+/// rules that fail.
 const OWN_ERROR: &str = "!(response.code_details in ['', 'ext_authz_denied']) && (response.flags != 0 \
                          || response.code_details.matches('^direct_response|^ext_proc_error|rate_limited$'))";
 

@@ -23,8 +23,8 @@ use crate::{access_log, names, tls};
 
 /// The ALPN protocol.
 const ALPN: &str = "h3";
-/// The interval of keepalive pings while a request is open. It is below the 30 s idle timeout of common clients. After six
-/// pings without other traffic, Envoy doubles it each time.
+/// The interval of keepalive pings while a request is open. It is below the 30 s idle timeout of common clients. After
+/// six pings without other traffic, Envoy doubles it each time.
 const PING_INTERVAL: Duration = Duration::from_secs(20);
 /// What a disabled timeout becomes. It is the longest idle timeout that Envoy negotiates.
 const MAX_TIMEOUT: Duration = Duration::from_secs(600);
@@ -47,8 +47,8 @@ pub(super) fn listener(
         let chain = if let Some(server) = server {
             http3_chain(address, listener, server, &alt_svc, settings, upstreams)
         } else {
-            // A QUIC chain cannot close connections, and without a chain a broader listener would get them. So a listener without an
-            // HTTP/3 certificate presents another listener's, and responds 421.
+            // A QUIC chain cannot close connections, and without a chain a broader listener would get them. So a
+            // listener without an HTTP/3 certificate presents another listener's, and responds 421.
             let misdirected = http::misdirected(listener, CodecType::Http3, settings, upstreams);
             quic_chain(listener, vec![misdirected], fallback_server, upstreams)
         };
@@ -88,8 +88,8 @@ pub(super) fn listener(
     })
 }
 
-/// The longest of the listeners' timeouts, because QUIC has one for all listeners of a port. `None` stands for `default`, and
-/// zero for a disabled timeout, which QUIC does not support.
+/// The longest of the listeners' timeouts, because QUIC has one for all listeners of a port. `None` stands for
+/// `default`, and zero for a disabled timeout, which QUIC does not support.
 fn longest(timeouts: impl Iterator<Item = Option<Duration>>, default: Duration) -> Duration {
     let effective = |timeout: Option<Duration>| match timeout {
         Some(Duration::ZERO) => MAX_TIMEOUT,
@@ -98,8 +98,8 @@ fn longest(timeouts: impl Iterator<Item = Option<Duration>>, default: Duration) 
     timeouts.map(effective).max().unwrap_or(default)
 }
 
-/// A listener that owns hostnames on the QUIC port. An HTTPS listener counts too, so that its hostnames do not fall to a
-/// broader listener.
+/// A listener that owns hostnames on the QUIC port. An HTTPS listener counts too, so that its hostnames do not fall to
+/// a broader listener.
 struct QuicListener<'p> {
     listener: &'p Arc<Listener>,
     /// The TLS settings. `None` if the listener does not serve HTTP/3, or has no certificate.

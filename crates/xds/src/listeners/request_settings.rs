@@ -30,8 +30,8 @@ const NO_HOST: &str = "0.0.0.0";
 const DRAIN_TIMEOUT: Duration = Duration::from_secs(1);
 /// The interval of keepalive pings to HTTP/2 clients, as in the native proxy.
 const PING_INTERVAL: Duration = Duration::from_secs(60);
-/// The window of a client's HTTP/2 stream, in bytes: about 300 Mbit/s at a round trip of 100 ms. Envoy also buffers this
-/// much of a response that the client does not read.
+/// The window of a client's HTTP/2 stream, in bytes: about 300 Mbit/s at a round trip of 100 ms. Envoy also buffers
+/// this much of a response that the client does not read.
 const STREAM_WINDOW_BYTES: u32 = 4 << 20;
 /// The largest limit on a request's head that Envoy accepts, in KiB.
 const MAX_HEAD_KIBIBYTES: u32 = 8192;
@@ -78,8 +78,8 @@ fn escaped_slashes(action: EscapedSlashes) -> PathWithEscapedSlashesAction {
     }
 }
 
-/// The local reply mappers, with one more if escaped slashes are unescaped by a redirect. Unless slashes are merged, Envoy
-/// would then redirect `/%2Fevil.test` to `//evil.test`, which is another host. Such a request gets 400.
+/// The local reply mappers, with one more if escaped slashes are unescaped by a redirect. Unless slashes are merged,
+/// Envoy would then redirect `/%2Fevil.test` to `//evil.test`, which is another host. Such a request gets 400.
 fn local_reply_config(path: PathOptions) -> LocalReplyConfig {
     const LEAVES_HOST: &str =
         "response.code_details == 'path_normalization_failed' && request.path.startsWith('//')";
@@ -128,8 +128,8 @@ fn http1(options: &Http1Options) -> Http1ProtocolOptions {
 
 /// The HTTP/2 options before a listener's own override them.
 fn default_http2(settings: &Settings) -> Http2ProtocolOptions {
-    // Detects dead clients, whose streams may have no idle timeout. A PING can queue behind a response, so its reply gets as
-    // much time as a slow reader.
+    // Detects dead clients, whose streams may have no idle timeout. A PING can queue behind a response, so its reply
+    // gets as much time as a slow reader.
     let keepalive = KeepaliveSettings {
         interval: Some(duration(PING_INTERVAL.min(settings.send_timeout))),
         timeout: Some(duration(settings.send_timeout)),

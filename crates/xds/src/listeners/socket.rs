@@ -11,8 +11,8 @@ use super::filter;
 use crate::connection_options::{socket_buffers, tcp_keepalive};
 use crate::values::{boolean, cidr_range, duration, number};
 
-/// How many connections a worker accepts at a time. Envoy's default is all that wait. It would then read a burst of thousands
-/// in one turn of its event loop, and run out of memory before the overload manager takes effect.
+/// How many connections a worker accepts at a time. Envoy's default is all that wait. It would then read a burst of
+/// thousands in one turn of its event loop, and run out of memory before the overload manager takes effect.
 const ACCEPTS_PER_EVENT: u32 = 16;
 
 /// An Envoy listener that has only the socket options.
@@ -36,8 +36,8 @@ pub(super) fn proxy_protocol(mode: ProxyProtocolMode) -> ListenerFilter {
     filter("envoy.filters.listener.proxy_protocol", &config)
 }
 
-/// Makes the chains match only connections from `peers`, so that all others are closed. This is needed because Envoy trusts
-/// every PROXY header that it reads.
+/// Makes the chains match only connections from `peers`, so that all others are closed. This is needed because Envoy
+/// trusts every PROXY header that it reads.
 pub(super) fn accept_only(peers: &ClientNetworks, chains: &mut [FilterChain]) {
     let mut ranges: Vec<_> = peers.as_slice().iter().map(cidr_range).collect();
     if ranges.is_empty() {
@@ -49,8 +49,8 @@ pub(super) fn accept_only(peers: &ClientNetworks, chains: &mut [FilterChain]) {
     }
 }
 
-/// The listener filter that reads the ClientHello. The Gateway listener is not known yet, so it computes the fingerprints that
-/// any listener of the port needs.
+/// The listener filter that reads the ClientHello. The Gateway listener is not known yet, so it computes the
+/// fingerprints that any listener of the port needs.
 pub(super) fn tls_inspector(port: &Port) -> ListenerFilter {
     let options = || port.listeners.iter().map(|listener| listener.client.tls);
     let config = TlsInspector {

@@ -21,8 +21,8 @@ pub(crate) struct ListenerSource {
 }
 
 impl ListenerSource {
-    /// Rebuilds the resource with some Gateway listeners replaced. `change` returns a listener's replacement, or `None` to keep it.
-    /// The result is `None` if it replaces no listener.
+    /// Rebuilds the resource with some Gateway listeners replaced. `change` returns a listener's replacement, or `None`
+    /// to keep it. The result is `None` if it replaces no listener.
     pub(crate) fn rebuild_with(
         &self,
         change: impl Fn(&Listener) -> Option<Listener>,

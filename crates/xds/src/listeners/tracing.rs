@@ -146,8 +146,8 @@ pub(crate) fn millionths(share: SamplingFraction) -> FractionalPercent {
     FractionalPercent { numerator, denominator: DenominatorType::Million.into() }
 }
 
-/// `envoy.extensions.tracers.opentelemetry.resource_detectors.v3.StaticConfigResourceDetectorConfig`. Its map is sorted, so
-/// that equal configurations have equal bytes. The generated type has a hash map.
+/// `envoy.extensions.tracers.opentelemetry.resource_detectors.v3.StaticConfigResourceDetectorConfig`. Its map is
+/// sorted, so that equal configurations have equal bytes. The generated type has a hash map.
 #[derive(Clone, PartialEq, prost::Message)]
 struct StaticAttributes {
     #[prost(btree_map = "string, string", tag = "1")]

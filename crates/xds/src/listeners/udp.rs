@@ -93,8 +93,8 @@ fn served_route(port: &Port) -> Option<(&Listener, Arc<L4Route>)> {
     None
 }
 
-/// The socket options that allow fragmentation again. Envoy forbids it before it binds a UDP socket, and so drops replies that
-/// exceed the path's MTU.
+/// The socket options that allow fragmentation again. Envoy forbids it before it binds a UDP socket, and so drops
+/// replies that exceed the path's MTU.
 fn allow_fragmentation(address: SocketAddr) -> Vec<SocketOption> {
     if !cfg!(target_os = "linux") {
         return Vec::new();
@@ -117,8 +117,8 @@ fn allow_fragmentation(address: SocketAddr) -> Vec<SocketOption> {
     options
 }
 
-/// The name of a route's cluster: that of its only backend, or a weighted one for several. Without a valid backend it is the
-/// missing cluster, which drops datagrams.
+/// The name of a route's cluster: that of its only backend, or a weighted one for several. Without a valid backend it
+/// is the missing cluster, which drops datagrams.
 fn cluster(listener: &Listener, route: &L4Route, upstreams: &UpstreamRecorder<'_>) -> String {
     let weighted_backends: Vec<_> = route.backends.iter().filter(|backend| backend.weight > 0).collect();
     match &*weighted_backends {
@@ -138,8 +138,8 @@ pub(super) fn socket_config() -> UdpSocketConfig {
     }
 }
 
-/// A matcher that sends datagrams to one cluster. Those of clients that `rules` deny go to the missing cluster, which drops
-/// them.
+/// A matcher that sends datagrams to one cluster. Those of clients that `rules` deny go to the missing cluster, which
+/// drops them.
 fn routing(cluster: String, rules: Option<&AuthorizationRules>) -> Matcher {
     if let Some(rules) = rules {
         return authorization::matcher(rules, None, |_, action| match action {

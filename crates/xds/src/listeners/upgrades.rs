@@ -1,7 +1,8 @@
 //! Protocol upgrades (RFC 9110 §7.8), to any protocol.
 //!
-//! Envoy responds 403 to an upgrade that it is not configured for, and has no wildcard. So every upgrade passes the connection
-//! manager, and all filters, as a WebSocket upgrade. [`ORIGINAL_UPGRADE_HEADER`] holds the client's value until [`filter`] restores it.
+//! Envoy responds 403 to an upgrade that it is not configured for, and has no wildcard. So every upgrade passes the
+//! connection manager, and all filters, as a WebSocket upgrade. [`ORIGINAL_UPGRADE_HEADER`] holds the client's value
+//! until [`filter`] restores it.
 
 use envoy_types::pb::envoy::config::common::mutation_rules::v3::header_mutation::Action;
 use envoy_types::pb::envoy::config::core::v3::header_value_option::HeaderAppendAction;
@@ -39,24 +40,25 @@ pub(crate) const ORIGINAL_UPGRADE_HEADER: &str = "x-portcullis-upgrade";
 /// The name of [`filter`]. The filters inside it read their per-route configuration under this name too.
 pub(crate) const NAME: &str = "portcullis.upgrade";
 pub(crate) const WEBSOCKET: &str = "websocket";
-/// The ALPN protocol that upgrades offer to a TLS backend. Only HTTP/1.1 has upgrades, and most HTTP/2 servers lack extended
-/// CONNECT.
+/// The ALPN protocol that upgrades offer to a TLS backend. Only HTTP/1.1 has upgrades, and most HTTP/2 servers lack
+/// extended CONNECT.
 const DEFAULT_ALPN: &str = "http/1.1";
 /// The key of the filter state with the client's HTTP version, which RBAC cannot match otherwise.
 const CLIENT_VERSION: &str = "portcullis.version";
 /// The name of the RBAC policy, which access logs show in `%RESPONSE_CODE_DETAILS%`.
 const POLICY: &str = "unsupported-upgrade";
 
-/// The `Sec-WebSocket-Key` for HTTP/2 and HTTP/3 clients, which send none (RFC 8441 §5). It is 16 bytes in base64, made from the
-/// first 21 digits of the UUID in [`NONCE_HEADER`]. The pattern is loose, because CEL allows only small regular expressions.
+/// The `Sec-WebSocket-Key` for HTTP/2 and HTTP/3 clients, which send none (RFC 8441 §5). It is 16 bytes in base64, made
+/// from the first 21 digits of the UUID in [`NONCE_HEADER`]. The pattern is loose, because CEL allows only small
+/// regular expressions.
 const WEBSOCKET_KEY: &str = concat!(
     "%CEL(request.protocol.startsWith('HTTP/1') ? '' : ",
     "re.extract(request.headers['x-portcullis-nonce'], ",
     r"'^([0-f]+)-([0-f]+)-([0-f]+)-([0-f]+)-([0-f])', '\\1\\2\\3\\4\\5A=='))%"
 );
 
-/// The temporary header that holds a random ID for [`WEBSOCKET_KEY`]. The request ID would not do: it may be missing, or the
-/// client's.
+/// The temporary header that holds a random ID for [`WEBSOCKET_KEY`]. The request ID would not do: it may be missing,
+/// or the client's.
 const NONCE_HEADER: &str = "x-portcullis-nonce";
 
 /// The one upgrade type of the connection manager.
@@ -64,8 +66,8 @@ pub(super) fn config() -> UpgradeConfig {
     UpgradeConfig { upgrade_type: WEBSOCKET.to_owned(), ..UpgradeConfig::default() }
 }
 
-/// The protocols that the HTTP/1 codec removes from `Upgrade`. The first three carry further HTTP requests, which would bypass
-/// every rule. For `connect-udp`, Envoy would replace the host with one from the path.
+/// The protocols that the HTTP/1 codec removes from `Upgrade`. The first three carry further HTTP requests, which would
+/// bypass every rule. For `connect-udp`, Envoy would replace the host with one from the path.
 pub(super) fn ignored_protocols() -> Vec<StringMatcher> {
     let prefix =
         |start: &str| StringMatcher { ignore_case: true, ..matcher(MatchPattern::Prefix(start.to_owned())) };
@@ -107,13 +109,13 @@ pub(crate) fn for_http2_backend() -> (String, Any) {
 pub(crate) struct BackendFilters {
     /// The filter that runs first, for every request.
     pub(crate) first: Any,
-    /// The filter that runs next, for requests that are no upgrade. It must be the last, because the composite filter skips
-    /// whatever follows a filter that waits.
+    /// The filter that runs next, for requests that are no upgrade. It must be the last, because the composite filter
+    /// skips whatever follows a filter that waits.
     pub(crate) unless_upgrade: Any,
 }
 
-/// The per-route configuration for a backend with filters. `is_http2_only` says that it is a TLS backend that speaks only
-/// HTTP/2, as in [`for_http2_backend`].
+/// The per-route configuration for a backend with filters. `is_http2_only` says that it is a TLS backend that speaks
+/// only HTTP/2, as in [`for_http2_backend`].
 pub(crate) fn with_backend_filters(filters: BackendFilters, is_http2_only: bool) -> (String, Any) {
     let upgrade = upgrade_filters(if is_http2_only { "h2" } else { DEFAULT_ALPN });
     let for_upgrades = run_filters([filters.first.clone()].into_iter().chain(upgrade));
@@ -126,8 +128,8 @@ pub(crate) fn with_backend_filters(filters: BackendFilters, is_http2_only: bool)
     (NAME.to_owned(), any(&CompositePerRoute { matcher: Some(matcher) }))
 }
 
-/// The filters that an upgrade passes: one sets the ALPN protocol to offer and records the client's HTTP version, one denies
-/// unsupported upgrades, and one restores the headers.
+/// The filters that an upgrade passes: one sets the ALPN protocol to offer and records the client's HTTP version, one
+/// denies unsupported upgrades, and one restores the headers.
 fn upgrade_filters(offered_protocol: &str) -> [Any; 3] {
     let states =
         vec![alpn(offered_protocol), filter_state_value(CLIENT_VERSION, "envoy.string", "%PROTOCOL%")];
@@ -157,7 +159,8 @@ fn backend_headers() -> HeaderMutation {
 /// Responds 403 to an upgrade other than WebSocket in two cases:
 ///
 /// - It has a body. Envoy holds that back until the backend's 101, while the backend waits for it.
-/// - It is an extended CONNECT, which [`ignored_protocols`] does not cover: `:protocol: h2c` would become `Upgrade: h2c`.
+/// - It is an extended CONNECT, which [`ignored_protocols`] does not cover: `:protocol: h2c` would become
+///   `Upgrade: h2c`.
 fn deny_unsupported() -> RbacFilter {
     let header_matches = |name, pattern| {
         let value = matcher(MatchPattern::SafeRegex(regex(pattern)));

@@ -1,5 +1,5 @@
-//! Envoy Gateway has one compressor filter for each coding in its listeners. Ours are in the route tables, so a patch that
-//! selects one by name is applied to those.
+//! Envoy Gateway has one compressor filter for each coding in its listeners. Ours are in the route tables, so a patch
+//! that selects one by name is applied to those.
 
 use portcullis_ads::ResourceType;
 use portcullis_model::Compression;
@@ -11,8 +11,8 @@ use crate::patch_operation::{OperationError, PatchOperation};
 
 const FILTER_PREFIX: &str = "envoy.filters.http.compressor.";
 
-/// Translates an operation on a listener into operations on a route table. `None` unless its JSONPath selects a compressor by
-/// name.
+/// Translates an operation on a listener into operations on a route table. `None` unless its JSONPath selects a
+/// compressor by name.
 pub(super) fn for_route_table(operation: &PatchOperation) -> Option<Vec<PatchOperation>> {
     // The JSONPath has the form `..[?@.name == 'PREFIX.CODING']INSIDE`, where INSIDE leads into the filter.
     let (_, after_prefix) = operation.json_path.as_ref()?.split_once(FILTER_PREFIX)?;
@@ -32,8 +32,8 @@ pub(super) fn for_route_table(operation: &PatchOperation) -> Option<Vec<PatchOpe
         return Some(vec![moved]);
     }
 
-    // Setting the fields one by one keeps ours. Without those, ranges would be compressed, and later compressors would not see
-    // `Accept-Encoding`.
+    // Setting the fields one by one keeps ours. Without those, ranges would be compressed, and later compressors would
+    // not see `Accept-Encoding`.
     let path = operation.path.as_deref().unwrap_or_default();
     let additions = settings(config).into_iter().map(|(field, value)| PatchOperation {
         op: "add".to_owned(),
@@ -44,8 +44,8 @@ pub(super) fn for_route_table(operation: &PatchOperation) -> Option<Vec<PatchOpe
     Some(additions.collect())
 }
 
-/// The fields of a compressor's configuration that a patch may set, each with its relative JSON Pointer. Those for responses are
-/// listed one by one.
+/// The fields of a compressor's configuration that a patch may set, each with its relative JSON Pointer. Those for
+/// responses are listed one by one.
 fn settings(config: &Map<String, Value>) -> Vec<(String, &Value)> {
     const RESPONSES: &str = "response_direction_config";
 
@@ -65,8 +65,8 @@ fn settings(config: &Map<String, Value>) -> Vec<(String, &Value)> {
     settings
 }
 
-/// Applies the result of `for_route_table` to the route tables of the listener with this name. `index` is that of the patch, for
-/// errors. A table without a compressor for the coding is no error, because a route may get one later.
+/// Applies the result of `for_route_table` to the route tables of the listener with this name. `index` is that of the
+/// patch, for errors. A table without a compressor for the coding is no error, because a route may get one later.
 pub(super) fn apply(
     draft: &mut Draft<'_>,
     scope: &PatchScope<'_>,
@@ -84,7 +84,8 @@ pub(super) fn apply(
     Ok(())
 }
 
-/// Removes the default media types from each compressor to which a patch has added `content_type`, since Envoy takes only one list.
+/// Removes the default media types from each compressor to which a patch has added `content_type`, since Envoy takes
+/// only one list.
 pub(super) fn prefer_patched_media_types(document: &mut Value) {
     const MATCHERS: &str = "content_type_matcher";
     match document {

@@ -30,7 +30,8 @@ pub(super) fn edit<T>(
     }
 }
 
-/// Makes WebSocket the first entry in the `upgrade_configs` of each connection manager, and its only entry of that type.
+/// Makes WebSocket the first entry in the `upgrade_configs` of each connection manager, and its only entry of that
+/// type.
 ///
 /// All upgrades pass our connection managers as WebSocket, so they need exactly one such entry. Envoy Gateway's have no
 /// `upgrade_configs`, so a patch may replace the list or add that type again. The patch's entry then wins.
@@ -66,8 +67,8 @@ fn rename_chains(listener: &mut Value, names: &[ChainName], direction: fn(&Chain
     }
 }
 
-/// Runs `patch` on a listener whose chain for plaintext HTTP is the default filter chain, as in Envoy Gateway. In ours, it is the
-/// first of the list.
+/// Runs `patch` on a listener whose chain for plaintext HTTP is the default filter chain, as in Envoy Gateway. In ours,
+/// it is the first of the list.
 fn edit_listener<T>(name: &str, listener: &mut Value, patch: impl FnOnce(&mut Value) -> T) -> T {
     let mut chains = take_list(listener, "filter_chains");
     let has_plaintext_chain = chains.first().is_some_and(|first| name_of(first) == format!("{name}/http"));
@@ -89,8 +90,8 @@ fn edit_listener<T>(name: &str, listener: &mut Value, patch: impl FnOnce(&mut Va
     result
 }
 
-/// Runs `patch` on a route table that has only the virtual hosts that Envoy Gateway's would have, under its names: those of
-/// these listeners that have rules. `is_scheme_v2` selects Envoy Gateway's second naming scheme.
+/// Runs `patch` on a route table that has only the virtual hosts that Envoy Gateway's would have, under its names:
+/// those of these listeners that have rules. `is_scheme_v2` selects Envoy Gateway's second naming scheme.
 fn edit_table<T>(
     listeners: &[&Listener],
     is_scheme_v2: bool,
@@ -158,8 +159,8 @@ struct OriginalHost {
 }
 
 impl OriginalHost {
-    /// Gives a virtual host Envoy Gateway's names and only the routes of its rules, and returns what it had before. `hostname` has
-    /// underscores for dots.
+    /// Gives a virtual host Envoy Gateway's names and only the routes of its rules, and returns what it had before.
+    /// `hostname` has underscores for dots.
     fn replace(host: &mut Value, name: &str, hostname: &str) -> OriginalHost {
         let mut routes = take_list(host, "routes");
         let rules_end = routes.iter().rposition(belongs_to_rule).map_or(0, |last| last + 1);
@@ -207,8 +208,8 @@ fn default_upgrades() -> Value {
     json!([{"upgrade_type": WEBSOCKET}])
 }
 
-/// Envoy Gateway's name for one of our routes: `HTTPRoute/shop/cart/0/1` becomes `httproute/shop/cart/rule/0/match/1/HOSTNAME`.
-/// `None` if our name has another form.
+/// Envoy Gateway's name for one of our routes: `HTTPRoute/shop/cart/0/1` becomes
+/// `httproute/shop/cart/rule/0/match/1/HOSTNAME`. `None` if our name has another form.
 fn route_name(ours: &str, hostname: &str) -> Option<String> {
     let [kind, namespace, name, rule, index] = *ours.split('/').collect::<Vec<_>>() else { return None };
     Some(format!("{}/{namespace}/{name}/rule/{rule}/match/{index}/{hostname}", kind.to_ascii_lowercase()))
@@ -225,8 +226,8 @@ pub(super) fn set(object: &mut Value, field: &str, value: Value) {
     }
 }
 
-/// Removes a list field and returns its items. Any other value counts as one item, so that it fails to encode rather than
-/// disappears.
+/// Removes a list field and returns its items. Any other value counts as one item, so that it fails to encode rather
+/// than disappears.
 fn take_list(object: &mut Value, field: &str) -> Vec<Value> {
     match object.as_object_mut().and_then(|fields| fields.remove(field)) {
         Some(Value::Array(items)) => items,

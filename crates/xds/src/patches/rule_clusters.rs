@@ -43,8 +43,8 @@ impl RuleLocation<'_> {
     }
 }
 
-/// The clusters that one of Envoy Gateway's names stands for. They are the rule's own copies, which this adds to the draft and
-/// points the rule's routes at, unless an earlier patch has done so.
+/// The clusters that one of Envoy Gateway's names stands for. They are the rule's own copies, which this adds to the
+/// draft and points the rule's routes at, unless an earlier patch has done so.
 pub(super) fn targets<'m>(
     draft: &mut Draft<'_>,
     scope: &PatchScope<'_>,
@@ -86,13 +86,14 @@ pub(super) fn targets<'m>(
     Ok(targets)
 }
 
-/// Whether a cluster belongs to the backend with this key. The names of its variants append to the key after a question mark.
+/// Whether a cluster belongs to the backend with this key. The names of its variants append to the key after a question
+/// mark.
 fn is_variant_of(cluster: &str, key: &str) -> bool {
     cluster.strip_prefix(key).is_some_and(|rest| rest.is_empty() || rest.starts_with('?'))
 }
 
-/// Finds the rule with Envoy Gateway's name `rule_name` on a listener. It may belong to an HTTPRoute, a GRPCRoute, or a TCPRoute,
-/// whose one rule has the index -1.
+/// Finds the rule with Envoy Gateway's name `rule_name` on a listener. It may belong to an HTTPRoute, a GRPCRoute, or a
+/// TCPRoute, whose one rule has the index -1.
 fn locate<'m>(rule_name: &str, address: &BindAddress, listener: &'m Listener) -> Option<RuleLocation<'m>> {
     let (wanted_route, index) = rule_name.rsplit_once("/rule/")?;
     let is_wanted = |origin: &Origin| wanted_route == route_name(origin);

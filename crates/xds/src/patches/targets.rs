@@ -17,8 +17,8 @@ pub(super) enum PatchTarget<'m> {
     Whole(Arc<str>),
     /// A listener, with its plaintext HTTP chain as the default filter chain, and these chains renamed.
     Listener { name: Arc<str>, chains: Vec<ChainName> },
-    /// A route table, with only the virtual hosts of these listeners. `is_scheme_v2` says that the patch uses Envoy Gateway's second
-    /// naming scheme.
+    /// A route table, with only the virtual hosts of these listeners. `is_scheme_v2` says that the patch uses Envoy
+    /// Gateway's second naming scheme.
     Routes { name: Arc<str>, listeners: Vec<&'m Listener>, is_scheme_v2: bool },
 }
 
@@ -75,7 +75,8 @@ impl<'m> PatchScope<'m> {
         tables
     }
 
-    /// The resources that one of Envoy Gateway's names stands for. A Gateway with several addresses has a resource for each.
+    /// The resources that one of Envoy Gateway's names stands for. A Gateway with several addresses has a resource for
+    /// each.
     pub(super) fn targets(&self, kind: ResourceType, name: &str) -> Vec<PatchTarget<'m>> {
         let ports = self.ports.iter();
         match kind {
@@ -101,8 +102,8 @@ impl<'m> PatchScope<'m> {
 }
 
 impl<'m> ScopedPort<'m> {
-    /// Whether Envoy Gateway could call this port's Envoy listener `name`: `tcp-80`, or the name of any of its Gateway listeners.
-    /// The name of a QUIC listener also ends in `-quic`.
+    /// Whether Envoy Gateway could call this port's Envoy listener `name`: `tcp-80`, or the name of any of its Gateway
+    /// listeners. The name of a QUIC listener also ends in `-quic`.
     fn has_listener_name(&self, name: &str) -> bool {
         let is_quic = self.address.transport == Transport::Udp
             && self.listeners.iter().any(|listener| listener.protocol.tls().is_some());
@@ -120,8 +121,9 @@ impl<'m> ScopedPort<'m> {
         }
     }
 
-    /// The route table of this port that Envoy Gateway calls `name`. There, the table of a TLS listener has that listener's name.
-    /// The table of the plaintext listeners is called `http-80` in the second scheme, and otherwise has the name of any of them.
+    /// The route table of this port that Envoy Gateway calls `name`. There, the table of a TLS listener has that
+    /// listener's name. The table of the plaintext listeners is called `http-80` in the second scheme, and otherwise
+    /// has the name of any of them.
     fn route_table_target(&self, name: &str) -> Option<PatchTarget<'m>> {
         let is_scheme_v2 = name == format!("http-{}", self.address.port);
         let mut candidates = self.listeners.iter().copied();
@@ -144,8 +146,8 @@ fn is_plaintext(listener: &Listener) -> bool {
     matches!(listener.protocol, ListenerProtocol::Http)
 }
 
-/// The two names of a listener's filter chain. In Envoy Gateway, the chain of an HTTPS listener has the listener's name, and that
-/// of a TCP listener its route's. `None` for other listeners, whose chains keep our names.
+/// The two names of a listener's filter chain. In Envoy Gateway, the chain of an HTTPS listener has the listener's
+/// name, and that of a TCP listener its route's. `None` for other listeners, whose chains keep our names.
 fn chain_name(listener: &Listener) -> Option<ChainName> {
     let envoy_gateways = match &listener.protocol {
         ListenerProtocol::Https(_) | ListenerProtocol::Http3(_) => listener_name(listener),
@@ -171,8 +173,8 @@ pub(super) fn table_name(address: &BindAddress, listener: &Listener) -> Option<A
     }
 }
 
-/// Envoy Gateway's name for a listener: `namespace/gateway/listener`. If it belongs to a ListenerSet, the set's namespace and name
-/// precede the listener's.
+/// Envoy Gateway's name for a listener: `namespace/gateway/listener`. If it belongs to a ListenerSet, the set's
+/// namespace and name precede the listener's.
 pub(super) fn listener_name(listener: &Listener) -> String {
     let id = &listener.id;
     if id.gateway == id.owner {

@@ -8,14 +8,16 @@
 /// The remaining candidates, in groups.
 #[derive(Clone, Debug)]
 pub(crate) struct Bisection<T> {
-    /// A stack: the last group is tested next. No group is a single item known to be faulty, because such an item is returned at once.
+    /// A stack: the last group is tested next. No group is a single item known to be faulty, because such an item is
+    /// returned at once.
     groups: Vec<Group<T>>,
 }
 
 #[derive(Clone, Debug)]
 struct Group<T> {
     candidates: Vec<T>,
-    /// Whether this group must hold a fault if its other half passes. That half is above it on the stack, and is tested first.
+    /// Whether this group must hold a fault if its other half passes. That half is above it on the stack, and is tested
+    /// first.
     faulty_if_sibling_passes: bool,
 }
 
@@ -25,7 +27,8 @@ impl<T> Bisection<T> {
         Bisection { groups: vec![Group { candidates, faulty_if_sibling_passes: false }] }
     }
 
-    /// Starts with candidates of which at least one is faulty. If there is only one, it is returned beside the finished search.
+    /// Starts with candidates of which at least one is faulty. If there is only one, it is returned beside the finished
+    /// search.
     ///
     /// `is_named` says whether the error message names a candidate. Those are likely at fault, so they are tested last.
     pub(crate) fn after_failure(

@@ -20,7 +20,8 @@ pub(crate) struct RejectedRule {
 
 /// The replacements for a rejected rule, in the order in which they are tried.
 ///
-/// Source: `docs/reference/semantics.md`, on failing closed: the requests of a dropped rule do not reach a broader route.
+/// Source: `docs/reference/semantics.md`, on failing closed: the requests of a dropped rule do not reach a broader
+/// route.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Replacement {
     /// The rule is served without its Wasm modules that fail open. Used only if Envoy could not load one of those.

@@ -20,8 +20,8 @@ use crate::names::tls_listener;
 use crate::routes::TableSource;
 
 impl ListenerRecovery for ListenerSource {
-    /// Removes the log file that Envoy cannot open. If the message names none, removes all access logs, because a format or a
-    /// condition may be at fault.
+    /// Removes the log file that Envoy cannot open. If the message names none, removes all access logs, because a
+    /// format or a condition may be at fault.
     fn without_logs(&self, nack_message: &str) -> Option<Arc<Resource>> {
         self.rebuild_with(|listener| without_named_log_files(listener, nack_message))
             .or_else(|| self.rebuild_with(without_any_logs))

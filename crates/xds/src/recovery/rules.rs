@@ -93,7 +93,8 @@ impl RuleSearch {
         self.being_replaced = None;
     }
 
-    /// The variant that was sent last, or else a new one for the current state of the search, which is recorded as sent.
+    /// The variant that was sent last, or else a new one for the current state of the search, which is recorded as
+    /// sent.
     fn current_variant(&mut self, complete: &Arc<Resource>, source: &Arc<TableSource>) -> Arc<Resource> {
         if let Some(sent) = &self.sent {
             return Arc::clone(&sent.resource);
@@ -118,8 +119,8 @@ impl RuleSearch {
         resource
     }
 
-    /// The replacements for dropped rules and for candidates that are not being tested yet, and which of them are widened. Those
-    /// candidates keep their old version, unless that lacks a protection of the new one.
+    /// The replacements for dropped rules and for candidates that are not being tested yet, and which of them are
+    /// widened. Those candidates keep their old version, unless that lacks a protection of the new one.
     fn replacements(&self, source: &TableSource) -> (Replacements, WidenedRules) {
         let mut replacements = Replacements::new();
         let mut widened = WidenedRules::new();
@@ -166,7 +167,8 @@ impl RuleSearch {
         self.accepted.as_ref().map(Variant::rules).unwrap_or_default()
     }
 
-    /// Moves on to a rule's next replacement. Returns `false` if none is left: the rule was then not the cause, and is restored.
+    /// Moves on to a rule's next replacement. Returns `false` if none is left: the rule was then not the cause, and is
+    /// restored.
     fn try_next_replacement(&mut self, id: &RuleId) -> bool {
         let Some(dropped) = self.dropped.get_mut(id) else { return false };
         let Some(next) = dropped.next_replacement() else {
@@ -179,7 +181,8 @@ impl RuleSearch {
 
     /// Drops the rules with a Wasm module that a NACK names. Returns whether that changed anything.
     ///
-    /// Bisection could not find them: Envoy accepts such a rule at first, and rejects it with the next change of any other.
+    /// Bisection could not find them: Envoy accepts such a rule at first, and rejects it with the next change of any
+    /// other.
     fn drop_unloadable_modules(&mut self, source: &TableSource, message: &str) -> bool {
         let mut has_changed = false;
         for (id, versions) in source.rules() {
@@ -189,7 +192,8 @@ impl RuleSearch {
                 continue;
             }
 
-            // A rule that only lost its optional modules is still served, and may have another module that fails to load.
+            // A rule that only lost its optional modules is still served, and may have another module that fails to
+            // load.
             let rejected = RejectedRule::new(versions, &message.into());
             let is_new_rejection = match self.dropped.get(id) {
                 None => true,
@@ -210,8 +214,8 @@ impl RuleSearch {
         has_changed
     }
 
-    /// Records that one of the rules under test is faulty, and starts a bisection if none is in progress. Returns `false` if no rule
-    /// can be the cause.
+    /// Records that one of the rules under test is faulty, and starts a bisection if none is in progress. Returns
+    /// `false` if no rule can be the cause.
     fn record_failure(&mut self, source: &TableSource, message: &str) -> bool {
         self.error_message = message.into();
 
@@ -248,8 +252,8 @@ impl RuleSearch {
         self.being_replaced = Some(id);
     }
 
-    /// The rules that may have caused a NACK: those that are not dropped, and that Envoy does not have yet at any position in their
-    /// route.
+    /// The rules that may have caused a NACK: those that are not dropped, and that Envoy does not have yet at any
+    /// position in their route.
     fn candidates(&self, source: &TableSource) -> Vec<RuleId> {
         let accepted_rules = self.accepted_rules();
         let mut accepted_by_route: HashMap<&Origin, Vec<&Arc<Rule>>> = HashMap::new();
@@ -271,8 +275,8 @@ impl RuleSearch {
         candidates
     }
 
-    /// Takes the dropped rules for a report, once the search is over and Envoy serves the result. `None` until then, or if they were
-    /// already reported.
+    /// Takes the dropped rules for a report, once the search is over and Envoy serves the result. `None` until then, or
+    /// if they were already reported.
     pub(crate) fn unreported(&mut self) -> Option<DroppedRules> {
         let is_searching = self.search.is_some() || self.being_replaced.is_some() || !self.untried.is_empty();
         let sent_version = self.sent.as_ref().map(|sent| &sent.resource.version);
@@ -300,7 +304,8 @@ impl RuleIsolation for RuleSearch {
             self.switch_table(complete, source);
         }
 
-        // A variant that Envoy already has need not be sent. It counts as acknowledged, which may lead to another variant.
+        // A variant that Envoy already has need not be sent. It counts as acknowledged, which may lead to another
+        // variant.
         loop {
             let variant = self.current_variant(complete, source);
             if accepted_version != Some(&variant.version) {

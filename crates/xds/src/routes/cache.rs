@@ -88,8 +88,8 @@ impl VirtualHostCache {
 }
 
 impl CacheUpdate<'_> {
-    /// The encoded virtual host of the group whose first hostname is `pattern`, from the cache or from `make`. Either way, what it uses
-    /// is recorded in `upstreams`.
+    /// The encoded virtual host of the group whose first hostname is `pattern`, from the cache or from `make`. Either
+    /// way, what it uses is recorded in `upstreams`.
     pub(super) fn host(
         &mut self,
         pattern: &HostPattern,
@@ -159,7 +159,8 @@ fn routes<'g>(group: &'g HostGroup<'_>) -> impl Iterator<Item = &'g Arc<Route>> 
 }
 
 impl CachedHost {
-    /// Whether this host was built from the same hostnames and the very same routes. An unchanged route keeps its allocation.
+    /// Whether this host was built from the same hostnames and the very same routes. An unchanged route keeps its
+    /// allocation.
     fn is_built_from(&self, group: &HostGroup<'_>) -> bool {
         self.is_list == group.is_list
             && self.hostnames.iter().eq(group.hostnames.iter().copied())

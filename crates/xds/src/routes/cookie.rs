@@ -6,8 +6,8 @@ use envoy_types::pb::envoy::r#type::matcher::v3::string_matcher::MatchPattern;
 use super::expression::for_cookie_value;
 use super::matching::regex_escape;
 
-/// A regular expression for a Cookie header whose first cookie with this name has the wanted value, with or without quotes.
-/// `None` if it cannot be expressed.
+/// A regular expression for a Cookie header whose first cookie with this name has the wanted value, with or without
+/// quotes. `None` if it cannot be expressed.
 pub(super) fn expression(cookie: &CookieMatcher) -> Option<String> {
     let value = match cookie.string_match.as_ref()?.match_pattern.as_ref()? {
         MatchPattern::Exact(text) => for_cookie_value(&regex_escape(text))?,
@@ -22,7 +22,8 @@ pub(super) fn expression(cookie: &CookieMatcher) -> Option<String> {
     Some(format!(r#"{earlier_cookies} *{name}=(?:{value}|"{value}")(?:;.*)?"#))
 }
 
-/// A regular expression for every cookie name but `name`: a shorter one, one that differs at some byte, or a longer one.
+/// A regular expression for every cookie name but `name`: a shorter one, one that differs at some byte, or a longer
+/// one.
 fn other_names(name: &str) -> String {
     // It is built from the last byte to the first. After the whole name, any further bytes make another name.
     let mut expression = "[^=;]+".to_owned();

@@ -1,11 +1,12 @@
 //! The weighted clusters that a rule's requests or connections go to.
 //!
-//! Without fallback backends, each backend is one destination. With them, each pair of a primary and a fallback backend of
-//! the first level is one: an aggregate cluster that moves to that fallback as the primary loses healthy endpoints, and then
-//! to the other fallbacks by priority.
+//! Without fallback backends, each backend is one destination. With them, each pair of a primary and a fallback backend
+//! of the first level is one: an aggregate cluster that moves to that fallback as the primary loses healthy endpoints,
+//! and then to the other fallbacks by priority.
 //!
-//! Envoy chooses a weighted cluster at random. One cluster with a locality for each backend would give exact shares, but it
-//! could not fail the share of a backend without endpoints, and would lose per-backend filters, protocols and zone-aware routing.
+//! Envoy chooses a weighted cluster at random. One cluster with a locality for each backend would give exact shares,
+//! but it could not fail the share of a backend without endpoints, and would lose per-backend filters, protocols and
+//! zone-aware routing.
 
 use portcullis_model::{ClusterKey, L4Route, Listener, Rule, Target, WeightedBackend};
 
@@ -49,7 +50,8 @@ pub(crate) fn for_connections<'r>(
     })
 }
 
-/// The destinations for a list of backends. `cluster_name` names the cluster for a primary backend and its fallbacks, in order.
+/// The destinations for a list of backends. `cluster_name` names the cluster for a primary backend and its fallbacks,
+/// in order.
 fn destinations<'r>(
     backends: &'r [WeightedBackend],
     cluster_name: impl Fn(&WeightedBackend, &[&WeightedBackend]) -> String,
@@ -128,8 +130,8 @@ fn cluster(
     context.backend_cluster(key, rule, extension)
 }
 
-/// The members of the cluster that combines a primary with its fallbacks. They are chosen by health, unless the rule's retries
-/// move from one level of priority to the next.
+/// The members of the cluster that combines a primary with its fallbacks. They are chosen by health, unless the rule's
+/// retries move from one level of priority to the next.
 fn members(
     rule: &Rule,
     primary: &ClusterKey,
@@ -146,8 +148,8 @@ fn members(
     level_sizes
         .extend(fallbacks.chunk_by(|previous, next| previous.priority() == next.priority()).map(<[_]>::len));
 
-    // An aggregate cluster ignores Envoy's retry priority plugin. So each attempt has an aggregate cluster of its own, which begins
-    // with that attempt's level.
+    // An aggregate cluster ignores Envoy's retry priority plugin. So each attempt has an aggregate cluster of its own,
+    // which begins with that attempt's level.
     let mut attempt_clusters = Vec::new();
     for attempt in (0..=retry.attempts).take(MAX_FAILOVER_ATTEMPTS) {
         let level = (attempt / retry.options.attempts_per_priority) as usize % level_sizes.len();

@@ -19,8 +19,8 @@ pub(super) fn for_path(pattern: &str) -> Option<String> {
 }
 
 /// Like [`for_path`], for an expression that starts where `:path` does. An end anchor in the middle can then be
-/// expressed too: it consumes the query, after which only the empty string matches. `None` if the expression has both such an
-/// anchor and word boundaries, which the query would affect.
+/// expressed too: it consumes the query, after which only the empty string matches. `None` if the expression has both
+/// such an anchor and word boundaries, which the query would affect.
 pub(super) fn for_whole_path(pattern: &str) -> Option<String> {
     if let Some(expression) = for_path(pattern) {
         return Some(expression);
@@ -35,7 +35,8 @@ pub(super) fn for_whole_path(pattern: &str) -> Option<String> {
     Some(out)
 }
 
-/// The printable ASCII text that every match of a pattern starts with. Empty if there is none, or the pattern does not parse.
+/// The printable ASCII text that every match of a pattern starts with. Empty if there is none, or the pattern does not
+/// parse.
 pub(super) fn literal_prefix(pattern: &str) -> String {
     let Some(hir) = parsed(pattern) else { return String::new() };
     let prefixes = Extractor::new().extract(&hir);
@@ -72,7 +73,8 @@ pub(super) fn for_cookie_value(pattern: &str) -> Option<String> {
     rewritten(pattern, &|bytes| class(bytes, |byte| byte != b';').unwrap_or_else(|| NEVER.to_owned()))
 }
 
-/// An expression for a literal whose bytes may be percent-encoded. The bytes in `special` match only if they are encoded.
+/// An expression for a literal whose bytes may be percent-encoded. The bytes in `special` match only if they are
+/// encoded.
 pub(super) fn for_literal(text: &[u8], special: &[u8]) -> String {
     (0..text.len()).filter_map(|at| for_literal_byte(text, at, special)).collect()
 }
@@ -88,8 +90,8 @@ pub(super) fn for_literal_byte(text: &[u8], at: usize, special: &[u8]) -> Option
     Some(raw_or_encoded(&single_byte(byte), special))
 }
 
-/// An expression for any byte except `byte`, raw or percent-encoded. The bytes in `special` match only if they are encoded, and a
-/// percent sign always starts an escape.
+/// An expression for any byte except `byte`, raw or percent-encoded. The bytes in `special` match only if they are
+/// encoded, and a percent sign always starts an escape.
 pub(super) fn other_than(byte: u8, special: &[u8]) -> String {
     let mut others = single_byte(byte);
     others.negate();
@@ -109,8 +111,8 @@ fn has_word_boundary(hir: &Hir) -> bool {
     hir.properties().look_set().contains_word()
 }
 
-/// Rewrites a pattern for one part of `:path`, with the text of `write_class` for each set of bytes in it. `None` if the pattern is
-/// invalid, or has an anchor other than at its start or end.
+/// Rewrites a pattern for one part of `:path`, with the text of `write_class` for each set of bytes in it. `None` if
+/// the pattern is invalid, or has an anchor other than at its start or end.
 fn rewritten(pattern: &str, write_class: &dyn Fn(&ClassBytes) -> String) -> Option<String> {
     let mut out = String::new();
     grouped(&parsed(pattern)?, write_class, Position::Part { first: true, last: true }, &mut out)?;
@@ -137,8 +139,8 @@ impl Position {
         }
     }
 
-    /// How to write an anchor at this position. At the start or end of a part it is redundant, and is left out. `None` if it cannot
-    /// be expressed.
+    /// How to write an anchor at this position. At the start or end of a part it is redundant, and is left out. `None`
+    /// if it cannot be expressed.
     fn anchor(self, look: Look) -> Option<&'static str> {
         match (self, look) {
             (Position::Part { first, .. }, Look::Start | Look::StartLF) => first.then_some(""),
@@ -150,8 +152,8 @@ impl Position {
     }
 }
 
-/// Writes an expression to `out`. `write_class` gives the text for each set of bytes in it. `None` if the expression has something
-/// that cannot be expressed.
+/// Writes an expression to `out`. `write_class` gives the text for each set of bytes in it. `None` if the expression
+/// has something that cannot be expressed.
 fn write(
     hir: &Hir,
     write_class: &dyn Fn(&ClassBytes) -> String,
@@ -215,7 +217,8 @@ fn quantifier(Repetition { min, max, .. }: &Repetition) -> String {
     }
 }
 
-/// An expression for these bytes, raw or percent-encoded (RFC 3986 §2.1). The bytes in `special` match only if they are encoded.
+/// An expression for these bytes, raw or percent-encoded (RFC 3986 §2.1). The bytes in `special` match only if they are
+/// encoded.
 fn raw_or_encoded(bytes: &ClassBytes, special: &[u8]) -> String {
     // One alternative for each first digit of an escape, with all the second digits that go with it.
     let mut escapes = Vec::new();

@@ -132,8 +132,8 @@ impl Host<'_> {
         self.routes.iter().any(|routes| routes.needs_list)
     }
 
-    /// An upper bound on the matches that this host's list copies: the inherited ones, and with CORS all matches once for
-    /// each match that may pass a preflight on to later ones ([`super::preflights`]).
+    /// An upper bound on the matches that this host's list copies: the inherited ones, and with CORS all matches once
+    /// for each match that may pass a preflight on to later ones ([`super::preflights`]).
     fn list_copies(&self) -> usize {
         let rules = || self.routes.iter().flat_map(|routes| routes.routes()).flat_map(|route| &route.rules);
         if rules().all(|rule| rule.cors().is_none()) {

@@ -80,7 +80,8 @@ pub(crate) fn is_grpc_call() -> HeaderMatcher {
     header("content-type", StringMatcher { ignore_case: true, ..kind })
 }
 
-/// A matcher that requires a non-empty service and method. `None` unless the rule's expressions would also match empty ones.
+/// A matcher that requires a non-empty service and method. `None` unless the rule's expressions would also match empty
+/// ones.
 fn non_empty_grpc_names(call: &CallMatch) -> Option<HeaderMatcher> {
     let matches_empty = call.service.iter().chain(&call.method).any(|name| name.matches(b""));
     matches_empty.then(|| header_regex(":path", with_query("/[^?]+/[^/?]+")))
@@ -142,8 +143,8 @@ pub(crate) fn path_regex_with_query(pattern: &str) -> Option<String> {
     Some(with_query(&path_regex(pattern)?))
 }
 
-/// A path pattern as a regular expression for `:path` up to the query, for the caller to append an expression for that. `None` if
-/// it cannot be expressed.
+/// A path pattern as a regular expression for `:path` up to the query, for the caller to append an expression for that.
+/// `None` if it cannot be expressed.
 pub(crate) fn path_regex(pattern: &str) -> Option<String> {
     expression::for_whole_path(pattern)
 }
@@ -179,8 +180,8 @@ fn grpc_path(spec: &CallMatch) -> PathSpecifier {
     }
 }
 
-/// The expression for a service or method name, as a part of one for the path. `any_name` stands in if the rule names none.
-/// `as_part` rewrites the rule's own expression, whose `^` and `$` would never match there.
+/// The expression for a service or method name, as a part of one for the path. `any_name` stands in if the rule names
+/// none. `as_part` rewrites the rule's own expression, whose `^` and `$` would never match there.
 fn grpc_name_expression(
     spec: &Option<ValueMatch>,
     any_name: &str,

@@ -10,8 +10,8 @@ use crate::filters::chain;
 use crate::names;
 use crate::values::exact;
 
-/// The header that names the listener whose filter chain accepted the connection, because TLS listeners share route tables. It
-/// overwrites any client value before routing, and is removed before the backend.
+/// The header that names the listener whose filter chain accepted the connection, because TLS listeners share route
+/// tables. It overwrites any client value before routing, and is removed before the backend.
 pub(crate) const LISTENER_HEADER: &str = "x-portcullis-listener";
 
 /// The first route of each virtual host of a TLS listener. It matches requests on other listeners' connections.

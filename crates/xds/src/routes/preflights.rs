@@ -47,8 +47,9 @@ pub(super) fn responses(ranked: &RankedMatch<'_>, context: &RuleContext<'_>) -> 
     responses.collect()
 }
 
-/// The indexes of the matches that affect preflights, in ascending order: those with CORS, and those without it whose paths
-/// overlap a later relevant match. `ranked` is in precedence order, and each entry's `matched` holds its conditions.
+/// The indexes of the matches that affect preflights, in ascending order: those with CORS, and those without it whose
+/// paths overlap a later relevant match. `ranked` is in precedence order, and each entry's `matched` holds its
+/// conditions.
 fn relevant_matches(ranked: &[RankedMatch<'_>]) -> Vec<usize> {
     let mut relevant: Vec<(usize, &Match)> = Vec::new();
     for (index, entry) in ranked.iter().enumerate().rev() {
@@ -68,8 +69,8 @@ pub(super) fn responding_cors(rule: &Rule) -> Option<&Cors> {
 
 /// The routes for preflights that announce a match without CORS, given the matches before and after it.
 ///
-/// Such a preflight is routed like an ordinary OPTIONS request. But the routes for that come after those of later matches with
-/// CORS, which would respond. So they are copied here, restricted to these preflights.
+/// Such a preflight is routed like an ordinary OPTIONS request. But the routes for that come after those of later
+/// matches with CORS, which would respond. So they are copied here, restricted to these preflights.
 fn routes_without_cors(
     earlier: &[RankedMatch<'_>],
     announced: &RankedMatch<'_>,
@@ -78,8 +79,8 @@ fn routes_without_cors(
 ) -> Vec<Route> {
     let announced_match = announced.matched;
 
-    // The matches that an OPTIONS request for these paths may reach. The earlier ones were already tried with the announced method,
-    // so only those for OPTIONS alone remain.
+    // The matches that an OPTIONS request for these paths may reach. The earlier ones were already tried with the
+    // announced method, so only those for OPTIONS alone remain.
     let earlier = earlier.iter().filter(|other| other.matched.method.as_deref() == Some(OPTIONS));
     let rest = std::iter::once(announced)
         .chain(later)
@@ -112,8 +113,9 @@ fn routes_without_cors(
     routes
 }
 
-/// Restricts a route to the preflights that announce `announced_match`, whose conditions are `preflight_match`. `source_match` is
-/// what the route was built from, if anything. `None` if no regular expression can express the announced path.
+/// Restricts a route to the preflights that announce `announced_match`, whose conditions are `preflight_match`.
+/// `source_match` is what the route was built from, if anything. `None` if no regular expression can express the
+/// announced path.
 fn restrict_to_preflight(
     mut route: Route,
     source_match: Option<&Match>,
@@ -124,7 +126,8 @@ fn restrict_to_preflight(
     matched.headers.extend(preflight_match.headers.iter().cloned());
     matched.query_parameters.extend(preflight_match.query_parameters.iter().cloned());
 
-    // A route has only one path match, so the announced path becomes a condition on `:path`, unless the route's own implies it.
+    // A route has only one path match, so the announced path becomes a condition on `:path`, unless the route's own
+    // implies it.
     let is_path_implied =
         source_match.is_some_and(|source_match| covers(&announced_match.path, &source_match.path));
     if !is_path_implied {

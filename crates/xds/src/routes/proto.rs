@@ -1,7 +1,7 @@
 //! Route tables with a deterministic encoding.
 //!
-//! These are the messages `RouteConfiguration`, `VirtualHost` and `Route` of Envoy's API, with the fields that we set and
-//! their numbers. The maps are sorted, so that equal tables have equal bytes; those of the generated types are not.
+//! These are the messages `RouteConfiguration`, `VirtualHost` and `Route` of Envoy's API, with the fields that we set
+//! and their numbers. The maps are sorted, so that equal tables have equal bytes; those of the generated types are not.
 
 mod matcher;
 

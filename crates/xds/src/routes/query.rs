@@ -10,7 +10,8 @@ const NAME_DELIMITERS: &[u8] = b"&=#";
 /// The bytes that end a value.
 const VALUE_DELIMITERS: &[u8] = b"&#";
 
-/// A regular expression for a `:path` whose first parameter with this name has the wanted value. `None` if it cannot be expressed.
+/// A regular expression for a `:path` whose first parameter with this name has the wanted value. `None` if it cannot be
+/// expressed.
 pub(super) fn expression(query_match: &QueryMatch) -> Option<String> {
     // An empty value may also be written without its `=`.
     let value = match &query_match.value {
@@ -28,8 +29,8 @@ pub(super) fn expression(query_match: &QueryMatch) -> Option<String> {
     Some(format!(r"[^?]*\?(?:(?:{other_name})(?:=[^&]*)?&)*{name}{value}(?:&.*)?"))
 }
 
-/// A regular expression for every parameter name but `name`: a shorter one, one that differs at some byte, or a longer one. RE2 has
-/// no lookahead, so they have to be spelled out.
+/// A regular expression for every parameter name but `name`: a shorter one, one that differs at some byte, or a longer
+/// one. RE2 has no lookahead, so they have to be spelled out.
 fn other_names(name: &[u8]) -> String {
     /// An alternative for the rest of a name that goes on with a literal percent sign: one that starts no escape.
     const LITERAL_PERCENT: &str = r"%(?:[0-9A-Fa-f]?|[^0-9A-Fa-f&=][^&=]*|[0-9A-Fa-f][^0-9A-Fa-f&=][^&=]*)|";

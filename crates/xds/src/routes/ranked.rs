@@ -1,8 +1,9 @@
 //! The matches of one hostname, as a list in which the first that matches a request gets it.
 //!
-//! A [catch-all](portcullis_model::CatchAll) has two precedences: a high one against the matches of its own namespace, and a low
-//! one against those of other namespaces. A list has only one. So the catch-all stands where it ranks against other namespaces.
-//! Each match of its own namespace that it would have preceded gets a copy of it in front, restricted to the requests of that match.
+//! A [catch-all](portcullis_model::CatchAll) has two precedences: a high one against the matches of its own namespace,
+//! and a low one against those of other namespaces. A list has only one. So the catch-all stands where it ranks against
+//! other namespaces. Each match of its own namespace that it would have preceded gets a copy of it in front, restricted
+//! to the requests of that match.
 
 use std::borrow::Cow;
 use std::collections::{BTreeMap, HashMap};
@@ -113,8 +114,8 @@ fn is_one_namespace(ordered: &[Ordered<'_>]) -> bool {
 }
 
 impl<'r> PendingCatchAlls<'r> {
-    /// Adds a catch-all, unless it repeats the conditions of an earlier one and so gets no request. That is common: each Ingress has
-    /// the locations of the ConfigMap.
+    /// Adds a catch-all, unless it repeats the conditions of an earlier one and so gets no request. That is common:
+    /// each Ingress has the locations of the ConfigMap.
     fn add(&mut self, position: usize, catch_all: &Ordered<'r>) {
         let mut earlier = self.catch_alls.values().take(CATCH_ALL_COPIES);
         if !earlier.any(|earlier| earlier.matched == catch_all.matched) {
@@ -122,8 +123,8 @@ impl<'r> PendingCatchAlls<'r> {
         }
     }
 
-    /// Adds to `items` a copy of each pending catch-all that precedes `next` within the namespace. `position` is that of `next` in
-    /// this order. Beyond the limit on copies, `next` fails instead.
+    /// Adds to `items` a copy of each pending catch-all that precedes `next` within the namespace. `position` is that
+    /// of `next` in this order. Beyond the limit on copies, `next` fails instead.
     fn copy_before(&mut self, position: usize, next: &Ordered<'r>, items: &mut Vec<Item<'r>>) {
         for (_, catch_all) in self.catch_alls.range(..position) {
             self.copies += 1;
@@ -146,7 +147,8 @@ impl<'r> Item<'r> {
         }
     }
 
-    /// An item that responds 500 to the requests of a match, since a catch-all that may protect them cannot go in front.
+    /// An item that responds 500 to the requests of a match, since a catch-all that may protect them cannot go in
+    /// front.
     fn failing(entry: &Ordered<'r>) -> Item<'r> {
         Item { rule: Cow::Owned(Arc::new(as_failing_rule(entry.rule, Arc::default()))), ..Item::new(entry) }
     }

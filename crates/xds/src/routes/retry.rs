@@ -23,7 +23,8 @@ use super::matching::{header, with_header_match};
 use super::proto::{Action, Route};
 use crate::values::{any, duration, matcher, number, regex};
 
-/// The conditions that are retried by default: connection failures, and streams that the backend refused without processing them.
+/// The conditions that are retried by default: connection failures, and streams that the backend refused without
+/// processing them.
 const UNPROCESSED: &str = "connect-failure,refused-stream";
 
 /// The idempotent methods (RFC 9110 §9.2.2).
@@ -36,8 +37,9 @@ const HOST_SELECTION_ATTEMPTS: i64 = 50;
 /// The retries of the default policy. Two endpoints often fail together, because they are on one node.
 const CONNECT_RETRIES: u32 = 2;
 
-/// The retries of the default policy if the backend may speak HTTP/2. Such a backend refuses streams beyond its limit and after its
-/// GOAWAY, and a retry can meet the same on its next connection. Envoy has one count for these and for connection failures.
+/// The retries of the default policy if the backend may speak HTTP/2. Such a backend refuses streams beyond its limit
+/// and after its GOAWAY, and a retry can meet the same on its next connection. Envoy has one count for these and for
+/// connection failures.
 const HTTP2_ATTEMPTS: u32 = 10;
 
 /// Envoy's defaults, which are left out of the configuration.
@@ -47,14 +49,14 @@ const DEFAULT_BACKOFF: Duration = Duration::from_millis(25);
 /// The maximum backoff as a multiple of the base, as in Envoy's default.
 const MAX_BACKOFF_FACTOR: u32 = 10;
 
-/// How much of a request body Envoy keeps for a retry, in bytes. Envoy goes on reading while it waits to connect again, and
-/// responds 507 beyond this. Every upload may take as much memory.
+/// How much of a request body Envoy keeps for a retry, in bytes. Envoy goes on reading while it waits to connect again,
+/// and responds 507 beyond this. Every upload may take as much memory.
 const RETRY_BUFFER_BYTES: u64 = 8 << 20;
 /// Envoy's default limit for buffered bodies, in bytes.
 const DEFAULT_BUFFER_BYTES: u64 = 1 << 20;
 
-/// The body buffer limit of a listener's virtual hosts. `None` if a policy or a patch sets the buffer limit of its connections,
-/// which then applies.
+/// The body buffer limit of a listener's virtual hosts. `None` if a policy or a patch sets the buffer limit of its
+/// connections, which then applies.
 pub(super) fn host_buffer_limit(listener: &Listener) -> Option<UInt64Value> {
     let mut patches = listener.tuning.patches.iter().flat_map(|set| &set.patches);
     let is_patched = patches.any(|patch| patch.operation.contains("buffer_limit_bytes"));
@@ -66,8 +68,8 @@ pub(super) fn host_buffer_limit(listener: &Listener) -> Option<UInt64Value> {
 
 /// The body buffer limit of a rule's routes. `None` if they inherit that of the virtual host or connection.
 pub(super) fn route_buffer_limit(rule: &Rule, listener: &Listener) -> Option<UInt64Value> {
-    // The same limit bounds the bodies that extensions get. So where the virtual host has raised it, a rule with extensions goes back
-    // to the default.
+    // The same limit bounds the bodies that extensions get. So where the virtual host has raised it, a rule with
+    // extensions goes back to the default.
     let host_limit = host_buffer_limit(listener);
     let has_extension =
         rule.filters.iter().any(|filter| matches!(filter, Filter::Lua(_) | Filter::ExtProc(_)));
@@ -141,8 +143,9 @@ pub(crate) fn service_retries(retry: &Retry) -> core::RetryPolicy {
     }
 }
 
-/// If a rule retries idempotent requests after more kinds of failure than other requests, adds copies of its routes that match those
-/// methods. The copies come first. They are needed because Envoy cannot limit one retry condition to some methods.
+/// If a rule retries idempotent requests after more kinds of failure than other requests, adds copies of its routes
+/// that match those methods. The copies come first. They are needed because Envoy cannot limit one retry condition to
+/// some methods.
 pub(super) fn with_idempotent_retries(rule: &Rule, routes: Vec<Route>) -> Vec<Route> {
     let Some(extra_conditions) = idempotent_conditions(rule) else { return routes };
     let is_idempotent = header(":method", matcher(MatchPattern::SafeRegex(regex(IDEMPOTENT))));
@@ -189,8 +192,8 @@ impl ResendConditions<'_> {
 
 /// The retry conditions that apply only to idempotent requests. `None` if there are none.
 ///
-/// They are those of the rule's resend policy. Without one, the `backendRequest` timeout is retried, unless the rule has its own
-/// list of triggers.
+/// They are those of the rule's resend policy. Without one, the `backendRequest` timeout is retried, unless the rule
+/// has its own list of triggers.
 fn idempotent_conditions(rule: &Rule) -> Option<ResendConditions<'_>> {
     let options = &rule.retry.as_ref()?.options;
     let conditions = match &options.resend {
@@ -204,8 +207,8 @@ fn idempotent_conditions(rule: &Rule) -> Option<ResendConditions<'_>> {
     (conditions.resets_and_timeouts || !conditions.codes.is_empty()).then_some(conditions)
 }
 
-/// Envoy's retry policy for a rule's settings, or for the default ones if `retry` is `None`. Each retry goes to another endpoint if
-/// possible. Values that equal Envoy's defaults are left out.
+/// Envoy's retry policy for a rule's settings, or for the default ones if `retry` is `None`. Each retry goes to another
+/// endpoint if possible. Values that equal Envoy's defaults are left out.
 fn policy(retry: Option<&Retry>, timeouts: &Timeouts) -> RetryPolicy {
     let attempts = retry.map_or(CONNECT_RETRIES, |retry| retry.attempts);
     let codes = retry.map_or(&[][..], |retry| &*retry.codes);

@@ -40,8 +40,8 @@ pub(super) fn routes(ranked: &RankedMatch<'_>, context: &RuleContext<'_>) -> Vec
     let extras = context.extras.get(ranked.rule);
     let Some(condition) = SkipCondition::new(ranked.rule, &extras) else { return ordinary };
 
-    // Some clients skip the rule's authentication, and take *skipping* routes. A match tree relies on each of those being right before
-    // its ordinary route.
+    // Some clients skip the rule's authentication, and take *skipping* routes. A match tree relies on each of those
+    // being right before its ordinary route.
     let skipping = routes_with(chain::for_skipping_routes(ranked.rule, context), ranked, context);
     let pairs = skipping.into_iter().zip(ordinary);
     pairs.flat_map(|(skipping, ordinary)| [condition.restrict(skipping), ordinary]).collect()
@@ -179,8 +179,8 @@ fn with_response_headers(mut route: Route, rule: &Rule) -> Route {
     route
 }
 
-/// The routes that send requests to a rule's backends: usually one, or one for each backend if a weighted cluster cannot express
-/// their differences. Without any backend, one route responds 503.
+/// The routes that send requests to a rule's backends: usually one, or one for each backend if a weighted cluster
+/// cannot express their differences. Without any backend, one route responds 503.
 fn backend_routes(
     base: Route,
     rule: &Rule,
@@ -206,8 +206,8 @@ fn backend_routes(
 
 /// Whether a backend cannot be one of a route's weighted clusters.
 ///
-/// Envoy can rewrite the path per route, but not per weighted cluster. And the filter configurations of a weighted cluster are a
-/// hash map, so several of them would not have a deterministic encoding.
+/// Envoy can rewrite the path per route, but not per weighted cluster. And the filter configurations of a weighted
+/// cluster are a hash map, so several of them would not have a deterministic encoding.
 fn needs_own_route(backend: &WeightedBackend, ranked: &RankedMatch<'_>, context: &RuleContext<'_>) -> bool {
     filters::needs_own_route(ranked.rule, &backend.filters)
         || backend_configs(backend, ranked, context).count() > 1

@@ -54,7 +54,8 @@ impl TableSource {
         self.build_table(name, &self.listeners, &WidenedRules::new(), upstreams, hosts)
     }
 
-    /// Builds the table with some rules replaced. The replacements may come from an `earlier` table, whose clusters they then need.
+    /// Builds the table with some rules replaced. The replacements may come from an `earlier` table, whose clusters
+    /// they then need.
     pub(crate) fn table_with(
         &self,
         name: &Arc<str>,
@@ -66,7 +67,8 @@ impl TableSource {
         let listeners: Vec<_> =
             self.listeners.iter().map(|listener| with_replacements(listener, replacements)).collect();
 
-        // Translation looks up clusters in a model, so this makes one that has only the saved clusters. This table's come last, and win.
+        // Translation looks up clusters in a model, so this makes one that has only the saved clusters. This table's
+        // come last, and win.
         let sources = earlier.into_iter().chain([self]);
         let clusters = sources
             .flat_map(|source| &source.clusters)
@@ -112,8 +114,8 @@ fn origins(listener: &Listener) -> impl Iterator<Item = Origin> {
     std::iter::once(listener.id.owner.clone()).chain(routes(listener).map(|route| route.origin.clone()))
 }
 
-/// A listener with some of its rules replaced. What has no replaced rule keeps its allocation, by which the cache of virtual hosts
-/// recognizes it.
+/// A listener with some of its rules replaced. What has no replaced rule keeps its allocation, by which the cache of
+/// virtual hosts recognizes it.
 fn with_replacements(listener: &Arc<Listener>, replacements: &Replacements) -> Arc<Listener> {
     if !routes(listener).any(|route| has_replaced_rule(route, replacements)) {
         return Arc::clone(listener);

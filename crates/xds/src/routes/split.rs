@@ -11,8 +11,8 @@ const MILLION: u64 = 1_000_000;
 
 /// A route for each backend, which `make_route` builds with the backend's threshold.
 ///
-/// Envoy draws one random number per request and compares it with each route's threshold, so thresholds are cumulative and the last
-/// route has none. Weights are exact to one millionth.
+/// Envoy draws one random number per request and compares it with each route's threshold, so thresholds are cumulative
+/// and the last route has none. Weights are exact to one millionth.
 pub(super) fn routes_by_weight(
     backends: &[Destination<'_>],
     mut make_route: impl FnMut(&Destination<'_>, Option<RuntimeFractionalPercent>) -> Route,

@@ -134,8 +134,8 @@ impl Table<'_> {
     }
 }
 
-/// Whether Envoy may match routes again in a group's virtual host, because a rule asks for that or lets some clients skip
-/// authentication.
+/// Whether Envoy may match routes again in a group's virtual host, because a rule asks for that or lets some clients
+/// skip authentication.
 fn recomputes_routes(group: &HostGroup<'_>, extras: &ExtrasCache) -> bool {
     let routes = group.routes.iter().flat_map(|host| host.routes());
     routes
@@ -143,7 +143,8 @@ fn recomputes_routes(group: &HostGroup<'_>, extras: &ExtrasCache) -> bool {
         .any(|rule| recompute::is_requested(rule) || SkipCondition::new(rule, &extras.get(rule)).is_some())
 }
 
-/// Divides a listener's hostnames among virtual hosts. Hostnames that cannot be a domain, such as IP addresses, are left out.
+/// Divides a listener's hostnames among virtual hosts. Hostnames that cannot be a domain, such as IP addresses, are
+/// left out.
 fn layout<'i>(listener: &'i Listener, index: &'i Index<'i>, port_hostnames: &Hostnames<'_>) -> Layout<'i> {
     let hostnames = routable_hostnames(listener, index.hostnames(), port_hostnames).into_iter();
     Layout::new(hostnames.filter(|hostname| domain(hostname).is_some()), index, needs_route_lists(listener))

@@ -27,8 +27,8 @@ pub(super) fn response(rule: &Rule) -> Duration {
 
 /// How long a stream may be silent. Zero means no timeout, and `None` that the connection manager's timeout applies.
 pub(super) fn idle(rule: &Rule, path: &PathMatch, listener: &Listener) -> Option<Duration> {
-    // The listener's setting is repeated on the route, because listeners may share a connection manager. A rule's `timeouts` never
-    // raise what a policy has set.
+    // The listener's setting is repeated on the route, because listeners may share a connection manager. A rule's
+    // `timeouts` never raise what a policy has set.
     let rule_setting = rule.options.as_ref().and_then(|options| options.stream_idle_timeout);
     if let Some(configured) = rule_setting.or(listener.client.timeouts.stream_idle) {
         return Some(configured.max(time_for_all_attempts(rule).unwrap_or_default()));
@@ -45,8 +45,8 @@ pub(super) fn idle(rule: &Rule, path: &PathMatch, listener: &Listener) -> Option
     (longest >= STREAM_IDLE_TIMEOUT).then(|| longest.saturating_add(IDLE_MARGIN))
 }
 
-/// Like [`idle`], for a backend with an endpoint picker. The [`response`] timeout starts only when the picker has replied, so the
-/// rule's request timeout also limits the idle time.
+/// Like [`idle`], for a backend with an endpoint picker. The [`response`] timeout starts only when the picker has
+/// replied, so the rule's request timeout also limits the idle time.
 pub(super) fn idle_with_picker(rule: &Rule, path: &PathMatch, listener: &Listener) -> Option<Duration> {
     let idle = idle(rule, path, listener);
     let shortest_limit =
@@ -54,8 +54,8 @@ pub(super) fn idle_with_picker(rule: &Rule, path: &PathMatch, listener: &Listene
     shortest_limit.or(idle)
 }
 
-/// How long all attempts of an Ingress's request may wait for a response. A retry does not restart the stream's idle timeout, so that
-/// must outlast them all. `None` if timeouts are not retried.
+/// How long all attempts of an Ingress's request may wait for a response. A retry does not restart the stream's idle
+/// timeout, so that must outlast them all. `None` if timeouts are not retried.
 fn time_for_all_attempts(rule: &Rule) -> Option<Duration> {
     let retry = rule.retry.as_ref()?;
     if !retry.options.resend.as_ref()?.after_timeout {

@@ -34,14 +34,15 @@ pub(super) struct HostMatches<'r> {
     pub(super) http: Vec<RankedMatch<'r>>,
 }
 
-/// Whether a tree can express a match. A tree sees path and query as one header, for which some regular expressions with assertions
-/// cannot be rewritten.
+/// Whether a tree can express a match. A tree sees path and query as one header, for which some regular expressions
+/// with assertions cannot be rewritten.
 pub(super) fn can_express(matched: &Match) -> bool {
     // The first test is cheap, and spares most matches the translation.
     !may_have_assertions(matched) || Conditions::new(&matching::route_match(matched)).is_some()
 }
 
-/// Whether a match has a regular expression whose text suggests an anchor or a word boundary that a tree cannot express.
+/// Whether a match has a regular expression whose text suggests an anchor or a word boundary that a tree cannot
+/// express.
 fn may_have_assertions(matched: &Match) -> bool {
     let may_have_assertion = |value: &ValueMatch| match value {
         ValueMatch::Regex(pattern) => pattern.as_str().contains(['^', '$', '\\']),
@@ -64,9 +65,9 @@ fn may_have_assertions(matched: &Match) -> bool {
 
 /// The tree of a virtual host whose matches it [`can_express`]. `None` if there are no routes at all.
 ///
-/// The tree tries the routes for `connect` requests, `first` (the 421 route of a TLS listener), CORS preflights, GRPCRoutes,
-/// HTTPRoutes and `last` (for what no rule matches). `hosts` are sorted most specific first. `is_shared` means that the virtual
-/// host has several hostnames.
+/// The tree tries the routes for `connect` requests, `first` (the 421 route of a TLS listener), CORS preflights,
+/// GRPCRoutes, HTTPRoutes and `last` (for what no rule matches). `hosts` are sorted most specific first. `is_shared`
+/// means that the virtual host has several hostnames.
 pub(super) fn build(
     connect: Vec<Route>,
     first: &[Route],
@@ -131,8 +132,8 @@ impl Step {
     }
 }
 
-/// Tries these steps until one finds a route. They form one flat list, because Envoy limits message nesting to 100. `None` if there
-/// are no steps.
+/// Tries these steps until one finds a route. They form one flat list, because Envoy limits message nesting to 100.
+/// `None` if there are no steps.
 fn first_of(steps: impl IntoIterator<Item = Step>) -> Option<OnMatch> {
     let mut steps: Vec<Step> = steps.into_iter().collect();
     // The steps after a final one are unreachable.
@@ -173,8 +174,8 @@ struct Entry {
 }
 
 impl Entry {
-    /// The entry for routes that have the same conditions. If a tree cannot express those, their requests must not reach a later
-    /// route, so every request gets 500.
+    /// The entry for routes that have the same conditions. If a tree cannot express those, their requests must not
+    /// reach a later route, so every request gets 500.
     fn new(routes: &[Route]) -> Entry {
         let route_match = routes.first().and_then(|route| route.r#match.as_ref());
         match route_match.and_then(Conditions::new) {
@@ -195,8 +196,8 @@ fn entries(routes: &[Route]) -> impl Iterator<Item = Entry> {
 
 /// Whether a route has a condition that a tree cannot test, and otherwise the same conditions as the next route.
 ///
-/// A weighted split is one entry: its routes with a threshold, and the next route, which has none. So are a route that skips
-/// authentication, which tests the dynamic metadata, and its ordinary route.
+/// A weighted split is one entry: its routes with a threshold, and the next route, which has none. So are a route that
+/// skips authentication, which tests the dynamic metadata, and its ordinary route.
 fn shares_entry_with_next(route: &Route) -> bool {
     route
         .r#match

@@ -26,8 +26,8 @@ fn allowed(rule: &Rule) -> Option<&[Upgrade]> {
     if buffers_requests { Some(&[]) } else { None }
 }
 
-/// The route that responds 403 to the upgrades that a rule does not allow. It has the match of `base`. `None` if the rule allows
-/// every protocol.
+/// The route that responds 403 to the upgrades that a rule does not allow. It has the match of `base`. `None` if the
+/// rule allows every protocol.
 pub(super) fn denied_upgrades(rule: &Rule, base: &Route) -> Option<Route> {
     let protocols = allowed(rule)?.iter().filter_map(|upgrade| match upgrade {
         Upgrade::Protocol(name) => Some(regex_escape(name)),
@@ -90,7 +90,8 @@ fn connect_config(rule: &Rule) -> Option<UpgradeConfig> {
         Upgrade::Protocol(_) => None,
         Upgrade::Connect { terminate } => Some(UpgradeConfig {
             upgrade_type: "CONNECT".to_owned(),
-            // With this, Envoy sends the backend only the tunnel's data. Without it, Envoy forwards the CONNECT request.
+            // With this, Envoy sends the backend only the tunnel's data. Without it, Envoy forwards the CONNECT
+            // request.
             connect_config: terminate.then(ConnectConfig::default),
             enabled: None,
         }),
@@ -107,7 +108,8 @@ fn matches_root(path: &PathMatch) -> bool {
     }
 }
 
-/// Makes a route match CONNECT requests in place of its path. They have no path to check, and their data is no body to limit.
+/// Makes a route match CONNECT requests in place of its path. They have no path to check, and their data is no body to
+/// limit.
 fn for_connect(mut route: Route, context: &RuleContext<'_>) -> Route {
     if let Some(matched) = &mut route.r#match {
         matched.path_specifier = Some(PathSpecifier::ConnectMatcher(ConnectMatcher {}));

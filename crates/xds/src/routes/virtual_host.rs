@@ -22,11 +22,13 @@ use crate::limits::MAX_LIST_ROUTES;
 use crate::values::{matcher, regex};
 use crate::{ambiguous_paths, names};
 
-/// The virtual host of a group of hostnames. `context` is that of the group's first hostname. The rules in `widened` respond 500.
+/// The virtual host of a group of hostnames. `context` is that of the group's first hostname. The rules in `widened`
+/// respond 500.
 pub(super) fn build(group: &HostGroup<'_>, context: &RuleContext<'_>, widened: &WidenedRules) -> VirtualHost {
     let listener = context.listener;
 
-    // If the group needs a list but may not have one, its tree gets matches that it cannot express. Those are widened, and respond 500.
+    // If the group needs a list but may not have one, its tree gets matches that it cannot express. Those are widened,
+    // and respond 500.
     let is_denied_list = !group.is_list && group.routes.iter().any(|host| host.needs_list);
     let rules = group.routes.iter().flat_map(|host| host.routes()).flat_map(|route| &route.rules);
     let widened_matches = WidenedMatches::new(listener, rules, |rule, matched| {
@@ -101,7 +103,8 @@ fn name(group: &HostGroup<'_>, prefix: &str) -> String {
     format!("{prefix}{first_domain}{more}")
 }
 
-/// The domains of a group whose rules are not all protected alike. A domain's rules are those of every hostname that covers it.
+/// The domains of a group whose rules are not all protected alike. A domain's rules are those of every hostname that
+/// covers it.
 fn unevenly_protected_domains(group: &HostGroup<'_>, hosts: &[HostMatches<'_>]) -> Vec<String> {
     let by_hostname: HashMap<_, _> = hosts.iter().map(|host| (host.hostname, host)).collect();
     // Many hostnames may share the rules of a wildcard, so each hostname's are compared only once.
@@ -114,7 +117,8 @@ fn unevenly_protected_domains(group: &HostGroup<'_>, hosts: &[HostMatches<'_>]) 
     for hostname in &group.hostnames {
         let covering: Vec<_> = hostname.covering().filter_map(|pattern| by_hostname.get(&pattern)).collect();
 
-        // The rules are all alike if each covering hostname's are alike, and one rule of each is like that of the others.
+        // The rules are all alike if each covering hostname's are alike, and one rule of each is like that of the
+        // others.
         let first_matches = covering.iter().filter_map(|host| host.grpc.first().or(host.http.first()));
         let is_uneven = !are_protected_alike(first_matches)
             || covering.iter().any(|host| is_even_by_hostname.get(host.hostname) == Some(&false));

@@ -2,9 +2,9 @@
 //! cannot express.
 //!
 //! Dropping such a match would let its requests fall through to a broader route, which may lack its protections. So
-//! it is *widened* to a simpler match that covers at least the same requests, and responds 500. A widened match that is no longer
-//! confined to the path that it named becomes a catch-all, which ranks last against other namespaces, and so closes none of their
-//! rules.
+//! it is *widened* to a simpler match that covers at least the same requests, and responds 500. A widened match that is
+//! no longer confined to the path that it named becomes a catch-all, which ranks last against other namespaces, and so
+//! closes none of their rules.
 
 use std::collections::HashMap;
 use std::sync::Arc;
@@ -58,8 +58,8 @@ fn widened_value(value: &ValueMatch) -> Option<ValueMatch> {
     }
 }
 
-/// A match for all paths that start with the literal text of an expression. If the expression ignores case, as an Ingress's does, so
-/// does the result.
+/// A match for all paths that start with the literal text of an expression. If the expression ignores case, as an
+/// Ingress's does, so does the result.
 fn widened_path(expression: &str) -> PathMatch {
     let (flags, rest) = match expression.strip_prefix("(?i)") {
         Some(rest) => ("(?i)", rest),
@@ -95,8 +95,8 @@ pub(crate) fn as_failing_rule(rule: &Rule, message: Arc<str>) -> Rule {
     Rule { filters: Vec::new(), action: Action::Fail(failure), options, ..rule.clone() }
 }
 
-/// The replacements for some matches of a virtual host, by rule. Matches are replaced after they are ordered, so each keeps its
-/// precedence.
+/// The replacements for some matches of a virtual host, by rule. Matches are replaced after they are ordered, so each
+/// keeps its precedence.
 pub(super) struct WidenedMatches<'r>(HashMap<&'r RuleId, WidenedRule>);
 
 /// What stands in for the widened matches of one rule.

@@ -31,8 +31,8 @@ impl Translator {
         endpoints::shared_resource(all, locality)
     }
 
-    /// The EDS resources of the last update that belong to one cluster and depend on the locality, built again for an Envoy in
-    /// `locality`.
+    /// The EDS resources of the last update that belong to one cluster and depend on the locality, built again for an
+    /// Envoy in `locality`.
     #[must_use]
     pub fn cluster_endpoints_in(&self, locality: &Locality) -> Vec<Arc<Resource>> {
         let mut resources = Vec::new();
@@ -45,8 +45,8 @@ impl Translator {
         resources
     }
 
-    /// The clusters of the last update that contain their endpoints, built again for an Envoy in this locality: those with DNS
-    /// names and hints or zones, and those of weighted UDP routes. `model` is that of the last update.
+    /// The clusters of the last update that contain their endpoints, built again for an Envoy in this locality: those
+    /// with DNS names and hints or zones, and those of weighted UDP routes. `model` is that of the last update.
     #[must_use]
     pub fn inline_clusters_in(&self, model: &Model, locality: &Locality) -> Vec<Arc<Resource>> {
         let settings = Settings { locality: locality.clone(), ..self.settings.clone() };
@@ -66,8 +66,8 @@ impl Translator {
             }
         }
 
-        // A weighted UDP cluster is generated while its listener is built, so that is built again. `Backends` indexes the whole model,
-        // and is therefore made only if there is such a listener.
+        // A weighted UDP cluster is generated while its listener is built, so that is built again. `Backends` indexes
+        // the whole model, and is therefore made only if there is such a listener.
         let mut backends = None;
         for (address, cached) in &self.previous.listeners {
             if cached.udp_clusters.is_empty() {

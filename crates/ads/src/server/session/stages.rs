@@ -39,7 +39,8 @@ const ENVOY: &[Stage] = &[
 const NATIVE_AWAITED_TYPES: [ResourceType; 6] =
     [NativeSecret, NativeCluster, NativeRule, NativeRoute, NativeListener, NativePort];
 
-/// The stages for a native proxy: additions, then removals. It resolves references itself, so no type waits for another.
+/// The stages for a native proxy: additions, then removals. It resolves references itself, so no type waits for
+/// another.
 const NATIVE: &[Stage] = &[
     Stage {
         changes: &[

@@ -28,8 +28,8 @@ pub(crate) struct Quarantine {
     pub(super) fallback: Fallback,
     /// When to retry, if the error may be temporary.
     retry: Option<Instant>,
-    /// The last delay before a retry, if the fallback lacks a log file that Envoy could not open. Such a version stays in
-    /// quarantine during a retry, so that the same failure is not reported again.
+    /// The last delay before a retry, if the fallback lacks a log file that Envoy could not open. Such a version stays
+    /// in quarantine during a retry, so that the same failure is not reported again.
     log_file_delay: Option<Duration>,
 }
 
@@ -72,8 +72,8 @@ impl Subscription {
         self.candidates.set_deadline(at);
     }
 
-    /// Handles an ACK. Returns the accepted resources, and a rejection for each listener among them that is served without
-    /// its access logs.
+    /// Handles an ACK. Returns the accepted resources, and a rejection for each listener among them that is served
+    /// without its access logs.
     pub(crate) fn handle_ack(&mut self, nonce: Nonce) -> (Vec<Arc<Resource>>, Vec<Nack>) {
         self.candidates.record_reply(nonce);
 
@@ -94,8 +94,8 @@ impl Subscription {
                 applied.push(resource);
                 continue;
             };
-            // What was accepted is a fallback. If it only lacks access logs, the original counts as applied and the logs
-            // as rejected. With any other fallback, the rejection stands.
+            // What was accepted is a fallback. If it only lacks access logs, the original counts as applied and the
+            // logs as rejected. With any other fallback, the rejection stands.
             if let Fallback::WithoutLogs(_, message) = &quarantine.fallback {
                 applied.push(Arc::clone(&quarantine.rejected));
                 access_log_nacks.push(Nack {
@@ -176,8 +176,8 @@ impl Subscription {
             self.pending.extend(removed);
         }
 
-        // If the NACK names nothing but the response held only one resource, that one is at fault. This does not hold if
-        // the response also had a version that was superseded since, which may be the cause.
+        // If the NACK names nothing but the response held only one resource, that one is at fault. This does not hold
+        // if the response also had a version that was superseded since, which may be the cause.
         let mut nacks = nack::parse_rejected(message, &resources);
         if nacks.is_empty()
             && !any_superseded
@@ -257,8 +257,8 @@ impl Subscription {
         Some(nack)
     }
 
-    /// Passes a NACK to the search for faulty rules, if the resource is a route table. Any other resource is rejected as a
-    /// whole.
+    /// Passes a NACK to the search for faulty rules, if the resource is a route table. Any other resource is rejected
+    /// as a whole.
     fn isolate_rules(&mut self, rejected: &Arc<Resource>, message: &str) -> NackOutcome {
         match self.tables.get_mut(&rejected.name) {
             Some(isolation) => isolation.nack(rejected, message),
@@ -337,8 +337,8 @@ impl Subscription {
         self.quarantined.insert(Arc::clone(name), quarantine);
     }
 
-    /// Acts on the timers that have expired: ends an overdue bisection test, and marks as pending the rules and quarantined
-    /// resources whose retry is due.
+    /// Acts on the timers that have expired: ends an overdue bisection test, and marks as pending the rules and
+    /// quarantined resources whose retry is due.
     pub(crate) fn retry(&mut self, now: Instant) {
         if self.candidates.deadline().is_some_and(|deadline| deadline <= now) {
             self.end_bisection_test();

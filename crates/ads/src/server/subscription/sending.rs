@@ -77,7 +77,8 @@ impl Subscription {
         Some(batch)
     }
 
-    /// Adds what is due for a name to the batch. If that has to wait for a later stage or round, the name stays pending.
+    /// Adds what is due for a name to the batch. If that has to wait for a later stage or round, the name stays
+    /// pending.
     fn add_or_keep_pending(
         &mut self,
         name: Arc<str>,
@@ -122,7 +123,8 @@ impl Subscription {
             }
         }
 
-        // A proxy that subscribed again may have discarded the resource, and this response may be rejected or not contain it.
+        // A proxy that subscribed again may have discarded the resource, and this response may be rejected or not
+        // contain it.
         let was_resend = self.resend.remove(&name);
         if was_resend
             && let Some(SentVersion { accepted_version: Some(accepted_version), .. }) =
@@ -132,8 +134,8 @@ impl Subscription {
         }
     }
 
-    /// The variant of a route table to send, which may lack some rules. A resource that is no route table, or a table that
-    /// was rejected as a whole, is returned as it is.
+    /// The variant of a route table to send, which may lack some rules. A resource that is no route table, or a table
+    /// that was rejected as a whole, is returned as it is.
     fn variant(&mut self, name: &Arc<str>, resource: Arc<Resource>) -> Arc<Resource> {
         let Some(recovery) = &resource.table else {
             self.tables.remove(name); // the search in an earlier version says nothing about this one

@@ -47,8 +47,8 @@ impl Subscription {
         if self.names.len() > limits::MAX_NAMES { Err(TooManyNames) } else { Ok(()) }
     }
 
-    /// Records the versions that the proxy reports having from an earlier stream. Their names become pending, since they
-    /// may have changed or been removed meanwhile.
+    /// Records the versions that the proxy reports having from an earlier stream. Their names become pending, since
+    /// they may have changed or been removed meanwhile.
     fn record_initial_versions(&mut self, request: &DeltaDiscoveryRequest) {
         for (name, version) in &request.initial_resource_versions {
             let sent =
@@ -69,8 +69,8 @@ impl Subscription {
         self.pending.extend(all.keys().cloned());
     }
 
-    /// Subscribes to one name. The resource is sent even if it is unchanged, unless this is the first request and the proxy
-    /// reported having it.
+    /// Subscribes to one name. The resource is sent even if it is unchanged, unless this is the first request and the
+    /// proxy reported having it.
     fn subscribe_to(&mut self, name: Arc<str>, is_first_request: bool) {
         self.pending.insert(Arc::clone(&name));
         let is_reported = is_first_request && self.sent_versions.contains_key(&name);
@@ -80,7 +80,8 @@ impl Subscription {
         self.names.insert(name);
     }
 
-    /// Unsubscribes from one name or from the wildcard, and forgets what was sent for the names that are no longer covered.
+    /// Unsubscribes from one name or from the wildcard, and forgets what was sent for the names that are no longer
+    /// covered.
     fn unsubscribe(&mut self, name: &str) {
         if name == WILDCARD {
             self.wildcard = false;

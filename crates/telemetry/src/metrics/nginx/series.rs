@@ -76,7 +76,8 @@ pub struct NginxPathSeries(ArcSwap<BTreeMap<RequestLabels, Arc<Series>>>);
 impl NginxPathSeries {
     /// Counts a request on a worker. A busy series takes no lock.
     ///
-    /// The first request with its method and status creates a series. If `limit` has no room for one, the request is counted as overflow.
+    /// The first request with its method and status creates a series. If `limit` has no room for one, the request is
+    /// counted as overflow.
     pub fn count(&self, key: &NginxPathKey, limit: &NginxSeriesLimit, worker: usize, request: &NginxRequest) {
         let labels = RequestLabels::for_request(request);
         let count_in =
@@ -90,7 +91,8 @@ impl NginxPathSeries {
         }
     }
 
-    /// Creates the series with these labels, unless another worker has just done so. `None` if the namespace has no room for it.
+    /// Creates the series with these labels, unless another worker has just done so. `None` if the namespace has no
+    /// room for it.
     #[cold]
     fn insert(
         &self,
@@ -163,7 +165,8 @@ pub struct NginxSeriesLimit {
     workers: usize,
     limit: usize,
     usage: Arc<Mutex<Usage>>,
-    /// The counters of the requests without a series. There is a set for each status class from 1xx to 5xx, so that the overall error rate stays right.
+    /// The counters of the requests without a series. There is a set for each status class from 1xx to 5xx, so that the
+    /// overall error rate stays right.
     pub(super) overflow: [Sharded<Counters>; 5],
 }
 

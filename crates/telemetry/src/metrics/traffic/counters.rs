@@ -59,7 +59,8 @@ pub struct Decisions {
 }
 
 impl Decisions {
-    /// Records the result of a filter's request hooks. `ending` is the reason with which it ended the request, if it did.
+    /// Records the result of a filter's request hooks. `ending` is the reason with which it ended the request, if it
+    /// did.
     #[inline]
     pub fn record(&mut self, filter: FilterKind, ending: Option<Reason>) {
         if let Some(decision) = self.category_mut(filter) {
@@ -70,7 +71,8 @@ impl Decisions {
         }
     }
 
-    /// Records that a filter has failed open. This withdraws an `Allowed`, since nothing has really allowed the request.
+    /// Records that a filter has failed open. This withdraws an `Allowed`, since nothing has really allowed the
+    /// request.
     pub fn record_skipped(&mut self, filter: FilterKind) {
         if let Some(decision) = self.category_mut(filter)
             && *decision == Some(Decision::Allowed)

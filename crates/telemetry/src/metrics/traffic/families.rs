@@ -73,7 +73,8 @@ impl Readings<'_> {
         MetricValue::Counter(self.0.iter().map(|(labels, totals)| (labels.clone(), read(totals))).collect())
     }
 
-    /// A counter that splits each series by one more label. `read` gives the count for each of the label's `values`. Values that have not occurred are left out.
+    /// A counter that splits each series by one more label. `read` gives the count for each of the label's `values`.
+    /// Values that have not occurred are left out.
     fn counter_by<const N: usize>(
         &self,
         (label, values): (&'static str, [&str; N]),

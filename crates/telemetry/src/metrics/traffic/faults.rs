@@ -18,7 +18,8 @@ pub struct Fault {
 impl Fault {
     /// The fault of a finished request, if it had one.
     ///
-    /// `is_server_error` says that the request ended with an error that calls for a 5xx status. Its `status` may still be another one, if the response had already started or was to a gRPC call.
+    /// `is_server_error` says that the request ended with an error that calls for a 5xx status. Its `status` may still
+    /// be another one, if the response had already started or was to a gRPC call.
     #[must_use]
     pub fn of(reason: Reason, status: u16, is_server_error: bool) -> Option<Fault> {
         Fault::of_outcome(reason.into(), status, is_server_error)

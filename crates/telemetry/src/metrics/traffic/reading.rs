@@ -1,4 +1,5 @@
-//! All of a proxy's figures by Gateway, route and backend at one moment, from which its report and its metrics are made.
+//! All of a proxy's figures by Gateway, route and backend at one moment, from which its report and its metrics are
+//! made.
 
 use std::collections::{BTreeMap, HashMap};
 
@@ -36,7 +37,8 @@ pub(super) struct SeriesReading {
 }
 
 impl TrafficReading {
-    /// Reads the registry, and adds the workers' counts of open requests. The open requests of a series that has been freed go to the overflow series.
+    /// Reads the registry, and adds the workers' counts of open requests. The open requests of a series that has been
+    /// freed go to the overflow series.
     pub fn new(registry: &TrafficRegistry, open: impl IntoIterator<Item = (OpenKey, OpenRequests)>) -> Self {
         let mut by_series: HashMap<SeriesId, OpenRequests> = HashMap::new();
         let mut filtering: BTreeMap<SeriesKey, OpenRequests> = BTreeMap::new();

@@ -68,7 +68,8 @@ pub struct TrafficRegistry {
 #[derive(Debug)]
 struct Entry {
     series: Series,
-    /// The generation of the configuration for which [`TrafficRegistry::prune`] last examined the series. It is reset to `None` whenever a slot takes the series.
+    /// The generation of the configuration for which [`TrafficRegistry::prune`] last examined the series. It is reset
+    /// to `None` whenever a slot takes the series.
     examined_at: Option<u64>,
 }
 
@@ -117,7 +118,8 @@ impl TrafficRegistry {
         }
     }
 
-    /// Gives an empty slot the series of `key`, which is created if need be. Returns the overflow series if there is no room.
+    /// Gives an empty slot the series of `key`, which is created if need be. Returns the overflow series if there is no
+    /// room.
     #[cold]
     fn fill<'s>(&'s self, slot: &'s SeriesSlot, key: TrafficKey) -> &'s TrafficSeries {
         let mut entries = self.entries();
@@ -233,7 +235,8 @@ fn read_series(key: TrafficKey, series: &TrafficSeries) -> SeriesReading {
     }
 }
 
-/// Whether a namespace that has `in_namespace` of the `total` series may have one more. Its share is the limit, less half of what the other namespaces have.
+/// Whether a namespace that has `in_namespace` of the `total` series may have one more. Its share is the limit, less
+/// half of what the other namespaces have.
 pub(in crate::metrics) fn has_share(in_namespace: usize, total: usize, limit: usize) -> bool {
     let in_other_namespaces = total - in_namespace;
     in_namespace + in_other_namespaces / 2 < limit

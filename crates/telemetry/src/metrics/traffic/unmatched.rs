@@ -3,7 +3,8 @@
 //! Clients choose the hosts, so only some hosts get a count of their own:
 //!
 //! - *Named* hosts, which a listener or a route has as its hostname, have a limit of their own.
-//! - All other hosts share a smaller limit. Once half of it is in use, a host must be requested repeatedly to get a count.
+//! - All other hosts share a smaller limit. Once half of it is in use, a host must be requested repeatedly to get a
+//!   count.
 //! - While more than half of a limit is in use, idle hosts lose their counts.
 
 use std::collections::{BTreeMap, HashMap};
@@ -67,8 +68,8 @@ struct Room {
 }
 
 impl UnmatchedCounts {
-    /// Counts a request. `host` is in lower case and has no port. `is_named` says whether a listener or a route has exactly
-    /// that hostname; it is called only for a host without a count.
+    /// Counts a request. `host` is in lower case and has no port. `is_named` says whether a listener or a route has
+    /// exactly that hostname; it is called only for a host without a count.
     pub fn count(&self, gateway: Option<&Origin>, host: &str, now: Instant, is_named: impl FnOnce() -> bool) {
         let State { gateways, without_gateway, room } = &mut *self.lock();
         let Some(gateway) = gateway else { return without_gateway.count(host, now, room, is_named) };

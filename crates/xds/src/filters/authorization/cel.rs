@@ -28,8 +28,8 @@ encoded_as!(AttributesInput, "xds.type.matcher.v3", "HttpAttributesCelMatchInput
 
 /// The predicate for the CEL expression of a rule with this action.
 ///
-/// To Envoy, an expression that fails to evaluate does not match. A Deny rule must match then, so it is written to match
-/// unless the negated expression is true.
+/// To Envoy, an expression that fails to evaluate does not match. A Deny rule must match then, so it is written to
+/// match unless the negated expression is true.
 pub(super) fn predicate(syntax: &SyntaxNode, action: AuthorizationAction) -> Predicate {
     let denies = action == AuthorizationAction::Deny;
     let mut last_id = 0;

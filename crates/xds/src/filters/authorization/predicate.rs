@@ -100,8 +100,8 @@ fn case_sensitive(pattern: MatchPattern) -> StringMatcher {
     StringMatcher { match_pattern: Some(pattern), ignore_case: false }
 }
 
-/// True if the client's address is in one of these networks. A trusted proxy may write an IPv4 address in its IPv6-mapped
-/// form, which Envoy does not convert. So IPv4 networks are listed in that form too.
+/// True if the client's address is in one of these networks. A trusted proxy may write an IPv4 address in its
+/// IPv6-mapped form, which Envoy does not convert. So IPv4 networks are listed in that form too.
 pub(crate) fn client_in(networks: &[IpNet]) -> Predicate {
     let mapped = networks.iter().filter_map(ipv6_mapped);
     let cidr_ranges = networks.iter().copied().chain(mapped).map(|network| cidr_range(&network)).collect();
@@ -119,7 +119,8 @@ pub(crate) fn client_port_is(port: u16) -> Predicate {
     single(&SourcePortInput {}, Matcher::ValueMatch(case_sensitive(MatchPattern::Exact(port.to_string()))))
 }
 
-/// True if the entry at `path` in the dynamic metadata is the string `text` or, with `is_list`, a list that contains it.
+/// True if the entry at `path` in the dynamic metadata is the string `text` or, with `is_list`, a list that contains
+/// it.
 pub(super) fn metadata_has<'k>(
     namespace: &str,
     path: impl Iterator<Item = &'k Arc<str>>,

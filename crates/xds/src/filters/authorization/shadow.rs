@@ -1,4 +1,5 @@
-//! Tests a condition with an RBAC filter in shadow mode, which denies nothing and leaves its result in the dynamic metadata.
+//! Tests a condition with an RBAC filter in shadow mode, which denies nothing and leaves its result in the dynamic
+//! metadata.
 
 use envoy_types::pb::envoy::config::rbac::v3::{Action, rbac};
 use envoy_types::pb::envoy::extensions::filters::http::rbac::v3::{Rbac, RbacPerRoute};
@@ -16,8 +17,8 @@ use crate::values::{any, exact};
 /// The namespace of the results in the dynamic metadata.
 pub(in crate::filters) const NAMESPACE: &str = "envoy.filters.http.rbac";
 
-/// The shadow filter with this `name`. If `predicate` is true for a request, it sets the metadata entry with the [`key`]
-/// of `condition` to `result`.
+/// The shadow filter with this `name`. If `predicate` is true for a request, it sets the metadata entry with the
+/// [`key`] of `condition` to `result`.
 pub(in crate::filters) fn filter(
     name: &str,
     condition: &str,

@@ -6,13 +6,14 @@ use portcullis_model::{ClientIpDetection, ClientIpSource};
 use super::predicate::{all, client_in, client_port_is, header_matches, negated};
 
 const FORWARDED_FOR: &str = "x-forwarded-for";
-/// RE2's limit on a repetition count. With more trusted hops than this, a header that is too short counts as unreadable.
+/// RE2's limit on a repetition count. With more trusted hops than this, a header that is too short counts as
+/// unreadable.
 const MAX_REPETITIONS: u32 = 1000;
 /// A regular expression for any value that is not empty. In RE2, only `\C` matches any byte.
 const NOT_EMPTY: &str = r"\C+";
 
-/// True for a request that has an entry for the client's address, from which Envoy detected no address. The test for the
-/// entry mirrors `ClientIpSource::has_entry`. `None` if the listener has no such requests.
+/// True for a request that has an entry for the client's address, from which Envoy detected no address. The test for
+/// the entry mirrors `ClientIpSource::has_entry`. `None` if the listener has no such requests.
 pub(super) fn predicate(detection: &ClientIpDetection) -> Option<Predicate> {
     let has_entry = match &detection.source {
         ClientIpSource::Peer | ClientIpSource::TrustedHops(0) | ClientIpSource::TrustedHeader { .. } => {
@@ -33,7 +34,8 @@ pub(super) fn predicate(detection: &ClientIpDetection) -> Option<Predicate> {
 
 /// True if the request arrived with at least `count` entries in `X-Forwarded-For`.
 fn has_forwarded_for_entries(count: u32, detection: &ClientIpDetection) -> Predicate {
-    // By now Envoy has appended the peer, so there is one comma for each entry. If the listener skips that, there is one fewer.
+    // By now Envoy has appended the peer, so there is one comma for each entry. If the listener skips that, there is
+    // one fewer.
     let commas = count.saturating_sub(detection.skip_xff_append.into()).min(MAX_REPETITIONS);
     let regex = if commas == 0 { NOT_EMPTY.to_owned() } else { format!(r"(?:\C*,){{{commas}}}\C*") };
     header_matches(FORWARDED_FOR, regex)

@@ -1,7 +1,9 @@
-//! Keeps an injected `Authorization` header out of logs, spans and responses, and credentials in a query out of logs and spans.
+//! Keeps an injected `Authorization` header out of logs, spans and responses, and credentials in a query out of logs
+//! and spans.
 //!
-//! Envoy expands `%REQ()%` from the request as the backend got it. So routes that inject the header have a placeholder in
-//! their metadata, and formats that read the header prefer that. No listener then depends on which routes have credentials.
+//! Envoy expands `%REQ()%` from the request as the backend got it. So routes that inject the header have a placeholder
+//! in their metadata, and formats that read the header prefer that. No listener then depends on which routes have
+//! credentials.
 
 use envoy_types::pb::google::protobuf::value::Kind;
 use portcullis_model::{Field, FormatString, Operator, Part, Rule};
@@ -53,10 +55,11 @@ pub(crate) fn with_placeholder(metadata: Option<Metadata>, rule: &Rule) -> Optio
     Some(metadata.unwrap_or_default().with(NAMESPACE, [placeholder]))
 }
 
-/// Rewrites the format string of a header or a body for Envoy, so that it hides the injected header and has a bounded size.
+/// Rewrites the format string of a header or a body for Envoy, so that it hides the injected header and has a bounded
+/// size.
 ///
-/// Envoy does not limit an expansion, and one header change may repeat the result of another. So the operators that read
-/// headers get equal parts of [`FormatString::MAX_EXPANSION_BYTES`] as their maximum length.
+/// Envoy does not limit an expansion, and one header change may repeat the result of another. So the operators that
+/// read headers get equal parts of [`FormatString::MAX_EXPANSION_BYTES`] as their maximum length.
 pub(crate) fn redacting(format: &FormatString) -> String {
     let operator_count = format.parts().iter().filter_map(HeaderOperator::from_part).count();
     let share = FormatString::MAX_EXPANSION_BYTES / operator_count.max(1);

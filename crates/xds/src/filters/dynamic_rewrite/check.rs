@@ -1,7 +1,8 @@
 //! Responds 400 if a regular expression rewrites a path to one with a dot segment, as the native engine does.
 //!
-//! Envoy's router rewrites the path after all filters. So three filters rehearse it: one copies the path without its query
-//! to a header, one applies the expression to that and stores the result as dynamic metadata, and one examines the result.
+//! Envoy's router rewrites the path after all filters. So three filters rehearse it: one copies the path without its
+//! query to a header, one applies the expression to that and stores the result as dynamic metadata, and one examines
+//! the result.
 
 use envoy_types::pb::envoy::config::rbac::v3::{
     MetadataSource, Permission, Policy, Principal, Rbac, SourcedMetadata, permission, principal, rbac,
@@ -36,18 +37,19 @@ const PATH_HEADER: &str = "x-portcullis-path";
 const NAMESPACE: &str = "portcullis.rewrite";
 /// The metadata key of the rewritten path. Envoy stores no value that is empty or longer than 8 KiB.
 const RESULT: &str = "path";
-/// The metadata key of the path as it is rewritten with a longer replacement. That value is never empty, so it is absent
-/// only if it is too long.
+/// The metadata key of the path as it is rewritten with a longer replacement. That value is never empty, so it is
+/// absent only if it is too long.
 const PADDED_RESULT: &str = "padded";
-/// The name of the RBAC policy, which access logs show in `%RESPONSE_CODE_DETAILS%`. A local reply mapper gives policies
-/// that begin with `invalid-` the status 400.
+/// The name of the RBAC policy, which access logs show in `%RESPONSE_CODE_DETAILS%`. A local reply mapper gives
+/// policies that begin with `invalid-` the status 400.
 const POLICY: &str = "invalid-rewrite";
 
-/// A path in which a backend may find `.` or `..`, once it has decoded it, read `\` as a slash or dropped `;parameters`.
+/// A path in which a backend may find `.` or `..`, once it has decoded it, read `\` as a slash or dropped
+/// `;parameters`.
 const DOT_SEGMENT: &str = r"(?i)(?:[^?]*(?:[/\\]|%2f|%5c))?(?:\.|%2e){1,2}(?:(?:[/\\;?#]|%2f|%5c|%3b)\C*)?";
 
-/// The three filters, if the rule or one of its backends rewrites the path by a regular expression. They do nothing without
-/// [`route_configs`].
+/// The three filters, if the rule or one of its backends rewrites the path by a regular expression. They do nothing
+/// without [`route_configs`].
 pub(in crate::filters) fn filters(rule: &Rule, context: &RuleContext<'_>) -> Vec<EnvoyFilter> {
     if !rule.backends().iter().any(|backend| path_substitution(rule, &backend.filters).is_some()) {
         return Vec::new();
@@ -121,7 +123,8 @@ fn store_rewritten_path(key: &str, substitution: &Substitution, padding: &str) -
     MetadataRule { header: PATH_HEADER.to_owned(), on_header_present: Some(entry), ..MetadataRule::default() }
 }
 
-/// The third filter's configuration: denies a request if its rewritten path has a dot segment, or is too long to examine.
+/// The third filter's configuration: denies a request if its rewritten path has a dot segment, or is too long to
+/// examine.
 fn deny() -> RbacPerRoute {
     // CONNECT has no path to rewrite.
     let has_path = header(":path", matcher(MatchPattern::Prefix("/".to_owned())));

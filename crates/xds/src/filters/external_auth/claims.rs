@@ -18,8 +18,8 @@ use crate::routes::header_with_operators;
 const DESCRIPTIONS: [(&str, &str); 3] =
     [("x-forwarded-host", ":authority"), ("x-forwarded-method", ":method"), ("x-forwarded-uri", ":path")];
 
-/// The filter that removes the client's values from the request, after saving those that the service must see. `None` if
-/// there is nothing to remove.
+/// The filter that removes the client's values from the request, after saving those that the service must see. `None`
+/// if there is nothing to remove.
 pub(super) fn before_check(auth: &ExternalAuth) -> Option<SwitchedConfig> {
     let mut actions = Vec::new();
     for name in shown_to_service(auth) {

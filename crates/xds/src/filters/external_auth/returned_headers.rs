@@ -1,4 +1,5 @@
-//! Two rules of an ExternalAuth filter that depend on which headers its HTTP service returns, and that `ext_authz` lacks:
+//! Two rules of an ExternalAuth filter that depend on which headers its HTTP service returns, and that `ext_authz`
+//! lacks:
 //!
 //! - If the filter lists no response headers, a request header is removed if the service returns one of that name.
 //! - Otherwise, a listed header is not copied to the request if the response's `Connection` names it.
@@ -21,8 +22,8 @@ use crate::values::{any, boolean, exact, json_struct, matcher, regex, text};
 
 const SOURCE: &str = include_str!("returned_headers.lua");
 
-/// Headers that say nothing about the client if a service returns them: those that describe its own response, and those that
-/// Envoy sets and a service may echo.
+/// Headers that say nothing about the client if a service returns them: those that describe its own response, and those
+/// that Envoy sets and a service may echo.
 const NOT_IDENTITY: [&str; 10] = [
     "content-encoding",
     "content-type",
@@ -36,7 +37,8 @@ const NOT_IDENTITY: [&str; 10] = [
     "x-request-id",
 ];
 
-/// Whether the two rules apply: the service speaks HTTP, and no SecurityPolicy configures it, which would give it options.
+/// Whether the two rules apply: the service speaks HTTP, and no SecurityPolicy configures it, which would give it
+/// options.
 fn applies_to(auth: &ExternalAuth) -> bool {
     auth.protocol != AuthProtocol::Grpc && auth.options.is_none()
 }
@@ -54,8 +56,8 @@ pub(super) fn recorded(auth: &ExternalAuth) -> Option<ListStringMatcher> {
     Some(ListStringMatcher { patterns: vec![pattern] })
 }
 
-/// The filter that sets aside the metadata of earlier gRPC services, if returned headers are removed. That metadata is in
-/// the same namespace, and would pass for returned headers.
+/// The filter that sets aside the metadata of earlier gRPC services, if returned headers are removed. That metadata is
+/// in the same namespace, and would pass for returned headers.
 pub(super) fn before_check(auth: &ExternalAuth) -> Option<SwitchedConfig> {
     auth.removes_returned_headers().then(|| script("save_metadata", &[], RouteCache::Keep))
 }

@@ -1,7 +1,7 @@
 //! nginx's rate limit for each client address, as Envoy's `local_ratelimit` filter.
 //!
-//! The limit belongs to an Ingress, or to a *zone*: a set of counters that several Ingresses share. Either has one set of
-//! buckets in each virtual host, so a limit whose key includes the host needs no descriptor for that.
+//! The limit belongs to an Ingress, or to a *zone*: a set of counters that several Ingresses share. Either has one set
+//! of buckets in each virtual host, so a limit whose key includes the host needs no descriptor for that.
 
 use envoy_types::pb::envoy::config::route::v3::RateLimit;
 use envoy_types::pb::envoy::extensions::common::ratelimit::v3::LocalRateLimitDescriptor;
@@ -52,8 +52,8 @@ impl Translate for &ClientRateLimit {
             ..local::idle()
         };
 
-        // Routes with one key share their settings. Each Ingress may use a zone with its own burst and status, so a zone's key
-        // includes those.
+        // Routes with one key share their settings. Each Ingress may use a zone with its own burst and status, so a
+        // zone's key includes those.
         let settings_key =
             if *owner == rule.id.route { owner.to_string() } else { format!("{owner}/{burst}/{status}") };
         let kind = format!("client_ratelimit/{index}");

@@ -59,8 +59,8 @@ fn filter(config: &GlobalRateLimit, cluster_name: String, listener: &Listener) -
     }
 }
 
-/// The descriptors for one rule of a rate limit: one that charges the request's cost and, if the response has a cost, one
-/// that charges that at the end of the stream.
+/// The descriptors for one rule of a rate limit: one that charges the request's cost and, if the response has a cost,
+/// one that charges that at the end of the stream.
 fn rate_limits(rule: &GlobalRateLimitRule, route_rule: &Rule, listener: &Listener) -> Vec<RateLimit> {
     let name = rule.counter_name(&listener.id, Some(&route_rule.id));
     let sends_headers =

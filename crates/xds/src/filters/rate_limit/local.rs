@@ -127,7 +127,8 @@ impl Buckets<'_> {
         (rate_limit, LocalRateLimitDescriptor { entries, token_bucket, shadow_mode: false })
     }
 
-    /// Whether this filter sends the `X-RateLimit-*` headers for a rule. `None` stands for requests that no rule selects.
+    /// Whether this filter sends the `X-RateLimit-*` headers for a rule. `None` stands for requests that no rule
+    /// selects.
     fn sends_headers(&self, rule: Option<&RateLimitRule>) -> bool {
         self.may_send_headers
             && rule.and_then(|rule| rule.response_headers).unwrap_or(self.listener_sends_headers)

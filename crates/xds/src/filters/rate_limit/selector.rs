@@ -62,8 +62,8 @@ pub(super) fn action(entry: &DescriptorEntry<'_>) -> Action {
     Action { action_specifier: Some(specifier) }
 }
 
-/// The actions that give each client a descriptor of its own, unless it is `exempt`. Each action comes with the entry that
-/// a bucket must list to match it.
+/// The actions that give each client a descriptor of its own, unless it is `exempt`. Each action comes with the entry
+/// that a bucket must list to match it.
 pub(super) fn each_client_except(exempt: &ClientNetworks) -> Vec<(Action, Entry)> {
     let mut parts = Vec::new();
     if !exempt.as_slice().is_empty() {

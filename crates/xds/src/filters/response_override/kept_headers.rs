@@ -67,8 +67,8 @@ fn sets_header(mutations: &HeaderMutations, name: &str) -> bool {
     mutations.set.iter().any(|(set_name, _)| set_name.as_str() == name)
 }
 
-/// The request headers and the response headers that a redirect adds. Its second request does not have the filter state, so
-/// each saved value travels in a private request header, from which the response gets it.
+/// The request headers and the response headers that a redirect adds. Its second request does not have the filter
+/// state, so each saved value travels in a private request header, from which the response gets it.
 pub(super) fn for_redirect() -> (Vec<HeaderValueOption>, Vec<HeaderValueOption>) {
     let mut request_headers = Vec::new();
     let mut response_headers = Vec::new();
@@ -95,8 +95,8 @@ fn saved_value(key: &str) -> String {
     format!("%FILTER_STATE({PREFIX}{key}:PLAIN)%")
 }
 
-/// A response header that is added again. Envoy skips it if the value is empty. Cookies are appended, since there may be
-/// several.
+/// A response header that is added again. Envoy skips it if the value is empty. Cookies are appended, since there may
+/// be several.
 fn restored(name: &str, value: &str) -> HeaderValueOption {
     let mut header = header_with_operators(name, value);
     if name == "set-cookie" {

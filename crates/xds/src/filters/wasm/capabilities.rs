@@ -1,8 +1,8 @@
 //! What a Wasm module may do where it belongs to a tenant.
 //!
-//! Envoy lets a module call any cluster by name. That includes other tenants' backends, with their client certificates, and
-//! the ADS server, which has the fleet's private keys. Envoy can only allow functions, so all the others are listed here.
-//! One that is not listed returns an error to the module.
+//! Envoy lets a module call any cluster by name. That includes other tenants' backends, with their client certificates,
+//! and the ADS server, which has the fleet's private keys. Envoy can only allow functions, so all the others are listed
+//! here. One that is not listed returns an error to the module.
 //!
 //! Source: the Proxy-Wasm ABI, versions 0.1.0 to 0.2.1, and Envoy's `CapabilityRestrictionConfig`.
 

@@ -29,8 +29,8 @@ pub(in crate::routes) fn authority_regex(hostname: &HostPattern) -> String {
     }
 }
 
-/// A regular expression for `:authority` values that have `before`, which is an expression, and then `name`. It allows any case, a
-/// trailing dot and a port.
+/// A regular expression for `:authority` values that have `before`, which is an expression, and then `name`. It allows
+/// any case, a trailing dot and a port.
 fn expression(before: &str, name: &str) -> String {
     format!(r"(?i){before}{}\.?(?::[0-9]*)?", regex_escape(name))
 }
@@ -45,8 +45,8 @@ fn ends_with(reversed_suffix: &str) -> Predicate {
     predicate::matching(":authority", expression("[^:]*", &suffix))
 }
 
-/// Steps that try the result of `make` for each hostname that matches a request, most specific first. `make` returns `None` for a
-/// hostname that has nothing to try.
+/// Steps that try the result of `make` for each hostname that matches a request, most specific first. `make` returns
+/// `None` for a hostname that has nothing to try.
 pub(super) fn steps<'r>(
     hosts: &[HostMatches<'r>],
     make: impl Fn(&HostMatches<'r>) -> Option<OnMatch>,
@@ -75,8 +75,8 @@ fn radix_steps(nodes: Vec<Node<(&HostPattern, OnMatch)>>) -> Vec<Step> {
     steps.collect()
 }
 
-/// A predicate that holds if the request matches one of the hostnames, and that hostname's own predicate holds. `None` if there are no
-/// hostnames.
+/// A predicate that holds if the request matches one of the hostnames, and that hostname's own predicate holds. `None`
+/// if there are no hostnames.
 pub(super) fn any<'h>(hosts: impl Iterator<Item = (&'h HostPattern, Predicate)>) -> Option<Predicate> {
     let mut by_reversed_name = Vec::new();
     for (hostname, holds) in hosts {

@@ -77,8 +77,8 @@ pub(super) fn all(predicates: Vec<Predicate>) -> Option<Predicate> {
     combined(predicates, MatchType::AndMatcher)
 }
 
-/// The disjunction of a radix tree's predicates. `None` if it is empty. `has_key_prefix` builds the guard of the branch with a given
-/// key.
+/// The disjunction of a radix tree's predicates. `None` if it is empty. `has_key_prefix` builds the guard of the branch
+/// with a given key.
 pub(super) fn any_in(
     nodes: Vec<Node<Predicate>>,
     has_key_prefix: &impl Fn(&str) -> Predicate,
@@ -148,8 +148,8 @@ fn one_of<const N: usize>(name: &str, patterns: [MatchPattern; N]) -> Predicate 
 
 /// A header matcher as a predicate. `None` if no predicate is equivalent.
 pub(super) fn from_header_matcher(spec: &HeaderMatcher) -> Option<Predicate> {
-    // A missing header matches no predicate, and so matches every negated one. A header matcher does the same only if it has both of
-    // these flags, or neither.
+    // A missing header matches no predicate, and so matches every negated one. A header matcher does the same only if
+    // it has both of these flags, or neither.
     if spec.invert_match != spec.treat_missing_header_as_empty {
         return None;
     }
@@ -165,7 +165,8 @@ pub(super) fn from_header_matcher(spec: &HeaderMatcher) -> Option<Predicate> {
     Some(if spec.invert_match { not(predicate) } else { predicate })
 }
 
-/// A route's string pattern as the equivalent type of the matching API. `None` for the kinds that routes here do not use.
+/// A route's string pattern as the equivalent type of the matching API. `None` for the kinds that routes here do not
+/// use.
 fn tree_pattern(text: &RouteText) -> Option<MatchPattern> {
     Some(match text {
         RouteText::Exact(text) => MatchPattern::Exact(text.clone()),

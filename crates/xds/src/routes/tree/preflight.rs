@@ -51,8 +51,8 @@ pub(super) fn step(hosts: &[HostMatches<'_>], context: &RuleContext<'_>) -> Opti
     Some(Step { when: predicate::from_header_matcher(&header(":method", exact("OPTIONS"))), then })
 }
 
-/// The predicate that a request announces a match without CORS on a hostname that is more specific than `hostname`. `None` if there
-/// is no such match. `key` is `hostname` reversed.
+/// The predicate that a request announces a match without CORS on a hostname that is more specific than `hostname`.
+/// `None` if there is no such match. `key` is `hostname` reversed.
 fn narrower_host_has_non_cors(
     non_cors_by_host: &BTreeMap<String, (&HostPattern, Predicate)>,
     hostname: &HostPattern,
@@ -67,7 +67,8 @@ fn narrower_host_has_non_cors(
     hostnames::any(narrower)
 }
 
-/// The matcher that responds to a preflight if the first of these matches that it announces has CORS. `None` if none has CORS.
+/// The matcher that responds to a preflight if the first of these matches that it announces has CORS. `None` if none
+/// has CORS.
 fn respond_if_cors(matches: &[&RankedMatch<'_>], context: &RuleContext<'_>) -> Option<OnMatch> {
     let runs: Vec<_> = matches.chunk_by(|previous, next| has_cors(previous) == has_cors(next)).collect();
     respond_in_parts(&runs, context)
