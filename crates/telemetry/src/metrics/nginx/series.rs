@@ -230,6 +230,9 @@ mod tests {
 
     #[test]
     fn a_request_without_a_response_has_status_499() {
-        assert_eq!(RequestLabels::of(&NginxRequest::default()), RequestLabels { status: 499, method: "GET" });
+        assert_eq!(
+            RequestLabels::for_request(&NginxRequest::default()),
+            RequestLabels { status: 499, method: "GET" }
+        );
     }
 }
