@@ -30,7 +30,8 @@ const DEFAULT_REFRESH_TOKEN_TTL: Duration = Duration::from_secs(604_800);
 const DEFAULT_LOGIN_TTL: Duration = Duration::from_secs(600);
 const OPENID_SCOPE: &str = "openid";
 
-/// The filter. `jwt` is that of the same policy.
+/// Converts `oidc` into its filter, or returns `None` if a required part is invalid. `jwt` is the `jwt` field of the
+/// same policy.
 pub(super) fn filter(
     cx: &mut PolicyContext<'_>,
     path: &FieldPath,
@@ -62,19 +63,25 @@ pub(super) fn filter(
         disable_token_encryption: _,
         pass_through_auth_header,
     } = source;
+
+    // Each `?` comes as late as it can, so that one invalid field does not hide the diagnostics of the others.
     let client_id = client_id(cx, path, source);
     let client_secret = secret(cx, &path.field("clientSecret"), client_secret, CLIENT_SECRET_KEY);
     let provider = provider::provider(cx, &path.field("provider"), provider);
     let cookies = client_id.as_ref().and_then(|client_id| cookies::cookies(cx, path, source, client_id));
+
     let redirect = redirect(cx, &path.field("redirectURL"), redirect_url.as_deref());
     let callback_path = redirect.as_ref().map(|(_, callback_path)| &**callback_path);
     let logout_path = distinct_logout_path(cx, path, logout_path.as_deref(), callback_path);
-    let ((redirect_url, callback_path), logout_path) = redirect.zip(logout_path)?;
+    let (redirect_url, callback_path) = redirect?;
+    let logout_path = logout_path?;
+
     let id_token_header = id_token_header(cx, &path.fields("forwardIDToken.header"), source);
     let pass_through = match *pass_through_auth_header {
         Some(true) => pass_through(cx, &path.field("passThroughAuthHeader"), jwt, id_token_header.as_ref())?,
         Some(false) | None => Vec::new(),
     };
+
     let default_token_ttl = default_token_ttl.filter(|ttl| !ttl.is_zero());
     Some(Filter::Oidc(Arc::new(OidcAuthentication {
         policy: origin(&cx.author(path)),
@@ -99,6 +106,7 @@ pub(super) fn filter(
     })))
 }
 
+/// The logout path, which must differ from the callback path. `path` is that of `oidc`.
 fn distinct_logout_path(
     cx: &mut PolicyContext<'_>,
     path: &FieldPath,
@@ -113,6 +121,7 @@ fn distinct_logout_path(
     Some(logout_path)
 }
 
+/// The client ID, from the Secret in `clientIDRef`, or else from `clientID`.
 fn client_id(cx: &mut PolicyContext<'_>, path: &FieldPath, source: &api::Oidc) -> Option<Arc<str>> {
     let (path, id) = match &source.client_id_ref {
         Some(reference) => {
@@ -120,9 +129,14 @@ fn client_id(cx: &mut PolicyContext<'_>, path: &FieldPath, source: &api::Oidc) -
             let value = secret(cx, &path, reference, CLIENT_ID_KEY)?;
             (path, Arc::from(String::from_utf8_lossy(value.as_bytes())))
         }
-        None => (path.field("clientID"), cx.required(&path.field("clientID"), source.client_id.clone())?),
+        None => {
+            let path = path.field("clientID");
+            let id = cx.required(&path, source.client_id.clone())?;
+            (path, id)
+        }
     };
-    // Envoy puts it into URLs as it is.
+
+    // Envoy puts the ID into URLs without escaping it.
     if !id.bytes().all(|byte| byte.is_ascii_graphic() && !b"#&".contains(&byte)) {
         return cx.invalid(&path, "the client ID must have only visible ASCII other than # and &");
     }
@@ -136,11 +150,14 @@ fn secret(
     reference: &SecretObjectRef,
     key: &str,
 ) -> Option<HeaderValue> {
-    let value = HeaderValue::new(&cx.secret_value(path, reference, key)?)
-        .filter(|value| !value.as_bytes().is_empty());
-    value.or_else(|| cx.invalid(path, format_args!("{key} must be one line of text")))
+    let bytes = cx.secret_value(path, reference, key)?;
+    match HeaderValue::new(&bytes) {
+        Some(value) if !value.as_bytes().is_empty() => Some(value),
+        _ => cx.invalid(path, format_args!("{key} must be one line of text")),
+    }
 }
 
+/// The scopes to request: those that are written, and `openid`, which OIDC requires.
 fn scopes(written: &[Arc<str>]) -> Vec<Arc<str>> {
     let mut scopes = written.to_vec();
     if !scopes.iter().any(|scope| &**scope == OPENID_SCOPE) {
@@ -165,45 +182,62 @@ fn redirect(
     Some((url_with_operators(cx, path, text)?, callback_path))
 }
 
-/// A URL that may have parts of the request. Envoy parses the operators for each request, so an invalid one must never
-/// reach it.
+/// Parses a URL that may hold parts of the request, as `%REQ()%` operators. Envoy parses the operators for each request,
+/// so an invalid one must never reach it.
 fn url_with_operators(cx: &mut PolicyContext<'_>, path: &FieldPath, text: &str) -> Option<FormatString> {
-    let url = FormatString::new(text).map_or_else(|error| cx.invalid(path, error), Some)?;
-    let is_supported = |part: &Part| match part {
-        Part::Literal(_) => true,
-        Part::Operator { operator: Operator::Request(field), length: None } => {
-            let mut names = [&field.name].into_iter().chain(&field.otherwise);
-            names.all(|name| !name.starts_with(':') || [":authority", ":scheme"].contains(&&**name))
-        }
-        Part::Operator { .. } => false,
+    let url = match FormatString::new(text) {
+        Ok(url) => url,
+        Err(error) => return cx.invalid(path, error),
     };
-    if !url.parts().iter().all(is_supported) {
+    if !url.parts().iter().all(is_supported_url_part) {
         return cx
             .invalid(path, "the only supported operator is %REQ()% with a header, :authority or :scheme");
     }
     Some(url)
 }
 
-/// The path of a redirect URL. It is also the `Path` attribute of cookies.
+/// Whether the part is text, or a `%REQ()%` without a length that names only headers, `:authority` or `:scheme`.
+fn is_supported_url_part(part: &Part) -> bool {
+    match part {
+        Part::Literal(_) => true,
+        Part::Operator { operator: Operator::Request(field), length: None } => {
+            is_supported_field(&field.name) && field.otherwise.as_deref().is_none_or(is_supported_field)
+        }
+        Part::Operator { .. } => false,
+    }
+}
+
+fn is_supported_field(name: &str) -> bool {
+    !name.starts_with(':') || matches!(name, ":authority" | ":scheme")
+}
+/// The path of a redirect URL, or `None` if the URL is invalid. The path is also the `Path` attribute of cookies.
 fn callback_path(url: &str) -> Option<Arc<str>> {
     let (scheme, rest) = url.split_once("://")?;
     let (authority, path) = rest.split_at_checked(rest.find('/')?)?;
-    let is_valid = (["http", "https"].contains(&scheme) || scheme.starts_with("%REQ("))
+
+    let is_web_url = (["http", "https"].contains(&scheme) || scheme.starts_with("%REQ("))
         && url.bytes().all(|byte| byte.is_ascii_graphic())
-        && !authority.is_empty()
-        && path != "/"
-        && !path.contains(['?', '#', '%', '"', ',', ';', '<', '>', '\\']);
-    canonical_path(path).ok().filter(|_| is_valid).map(Arc::from)
+        && !authority.is_empty();
+    let is_plain_path = path != "/" && !path.contains(['?', '#', '%', '"', ',', ';', '<', '>', '\\']);
+    if !is_web_url || !is_plain_path {
+        return None;
+    }
+    canonical_path(path).ok().map(Arc::from)
 }
 
+/// The logout path in canonical form, which is `/logout` by default.
 fn logout_path(cx: &mut PolicyContext<'_>, path: &FieldPath, text: Option<&str>) -> Option<Arc<str>> {
-    let text =
-        Some(text.unwrap_or(DEFAULT_LOGOUT_PATH)).filter(|text| text.starts_with('/') && !text.contains('?'));
-    let canonical = text.and_then(|text| canonical_path(text).ok());
-    canonical.map(Arc::from).or_else(|| cx.invalid(path, "must be an absolute path without a query"))
+    let text = text.unwrap_or(DEFAULT_LOGOUT_PATH);
+    if text.starts_with('/')
+        && !text.contains('?')
+        && let Ok(canonical) = canonical_path(text)
+    {
+        return Some(Arc::from(canonical));
+    }
+    cx.invalid(path, "must be an absolute path without a query")
 }
 
-/// An optional lifetime. Those of cookies are whole seconds.
+/// Converts an optional lifetime, rounding it down, because cookies live for whole seconds.
 fn lifetime(cx: &mut PolicyContext<'_>, path: &FieldPath, value: Option<ApiDuration>) -> Option<Duration> {
     match value?.get().as_secs() {
         0 => cx.invalid(path, "must be at least 1s"),
@@ -211,18 +245,20 @@ fn lifetime(cx: &mut PolicyContext<'_>, path: &FieldPath, value: Option<ApiDurat
     }
 }
 
+/// The default lifetime of a refresh token, or `None` if refresh tokens are turned off.
 fn refresh_token_ttl(cx: &mut PolicyContext<'_>, path: &FieldPath, source: &api::Oidc) -> Option<Duration> {
-    if source.refresh_token != Some(false) {
-        return Some(
-            lifetime(cx, path, source.default_refresh_token_ttl).unwrap_or(DEFAULT_REFRESH_TOKEN_TTL),
-        );
+    if source.refresh_token == Some(false) {
+        if source.default_refresh_token_ttl.is_some() {
+            cx.ignored(path, "refreshToken is false");
+        }
+        return None;
     }
-    if source.default_refresh_token_ttl.is_some() {
-        cx.ignored(path, "refreshToken is false");
-    }
-    None
+
+    let ttl = lifetime(cx, path, source.default_refresh_token_ttl);
+    Some(ttl.unwrap_or(DEFAULT_REFRESH_TOKEN_TTL))
 }
 
+/// The header in which the ID token is forwarded to the backend, if `forwardIDToken` names a valid one.
 fn id_token_header(cx: &mut PolicyContext<'_>, path: &FieldPath, source: &api::Oidc) -> Option<HeaderName> {
     let api::OidcTokenForwarding { header } = source.forward_id_token.as_ref()?;
     let name = cx.header_name(path, header.as_str())?;
@@ -232,45 +268,36 @@ fn id_token_header(cx: &mut PolicyContext<'_>, path: &FieldPath, source: &api::O
     Some(name)
 }
 
+/// The conditions on headers under which a request without a session is denied, and not redirected to the login.
 fn deny_redirect(
     cx: &mut PolicyContext<'_>,
     path: &FieldPath,
     source: Option<&api::OidcDenyRedirect>,
 ) -> Vec<(HeaderName, StringMatch)> {
-    let headers = source.map_or(&[][..], |api::OidcDenyRedirect { headers }| headers);
+    let Some(api::OidcDenyRedirect { headers }) = source else { return Vec::new() };
     cx.each(path, headers, |cx, path, api::OidcDenyRedirectHeader { name, match_type, value }| {
+        let name = cx.header_name(&path.field("name"), name)?;
         let condition = ApiStringMatch { match_type: match_type.clone(), value: Arc::clone(value) };
-        Some((cx.header_name(&path.field("name"), name)?, cx.string_match(path, &condition)?))
+        Some((name, cx.string_match(path, &condition)?))
     })
 }
 
-/// The headers from which the JWT providers take tokens.
+/// Converts `passThroughAuthHeader` into the conditions under which a request skips the OIDC login: it has a header from
+/// which one of the policy's JWT providers takes tokens.
 fn pass_through(
     cx: &mut PolicyContext<'_>,
     path: &FieldPath,
     jwt: Option<&Jwt>,
     id_token_header: Option<&HeaderName>,
 ) -> Option<Vec<(HeaderName, StringMatch)>> {
-    let mut conditions = Vec::new();
-    let mut add = |name: &str, prefix: &str| {
-        conditions.extend(HeaderName::new(name).map(|name| (name, StringMatch::Prefix(prefix.into()))));
-    };
-    for provider in jwt.iter().flat_map(|jwt| &jwt.providers) {
-        let Some(extractor) = &provider.extract_from else {
-            add("authorization", "Bearer ");
-            continue;
-        };
-        for header in &extractor.headers {
-            add(&header.name, header.value_prefix.as_deref().unwrap_or_default());
-        }
-    }
+    let conditions = jwt.map(token_headers).unwrap_or_default();
     if conditions.is_empty() {
         return cx.invalid(path, "needs a provider in spec.jwt that takes tokens from a header");
     }
     if jwt.is_some_and(|jwt| jwt.fail_open == Some(true)) {
         return cx.invalid(path, "with spec.jwt.failOpen, any request with the header would pass");
     }
-    // It is removed before the JWT filter runs, which would then see a request without a token.
+    // The ID token's header is removed before the JWT filter runs, which would then see a request without a token.
     let is_removed = |name: &HeaderName| id_token_header.is_some_and(|header| header.is_alias_of(name));
     if let Some((name, _)) = conditions.iter().find(|(name, _)| is_removed(name)) {
         return cx.invalid(
@@ -279,4 +306,25 @@ fn pass_through(
         );
     }
     Some(conditions)
+}
+
+/// The headers from which the JWT providers take tokens, each with the prefix of its value. Invalid names are skipped.
+fn token_headers(jwt: &Jwt) -> Vec<(HeaderName, StringMatch)> {
+    let mut conditions = Vec::new();
+    let mut add = |name: &str, prefix: &str| {
+        if let Some(name) = HeaderName::new(name) {
+            conditions.push((name, StringMatch::Prefix(prefix.into())));
+        }
+    };
+
+    for provider in &jwt.providers {
+        let Some(extractor) = &provider.extract_from else {
+            add("authorization", "Bearer ");
+            continue;
+        };
+        for header in &extractor.headers {
+            add(&header.name, header.value_prefix.as_deref().unwrap_or_default());
+        }
+    }
+    conditions
 }

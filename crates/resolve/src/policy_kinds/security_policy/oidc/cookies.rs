@@ -14,10 +14,10 @@ use crate::base::causes::OIDC_KEY_UNAVAILABLE;
 use crate::policy_kinds::conversion::PolicyContext;
 use crate::references::sessions::stable_hash;
 
-/// For commands that serve nothing, and so have no key.
+/// The key for commands that serve nothing, and so have no real key.
 const PLACEHOLDER_KEY: OidcKey = OidcKey([0; _]);
 
-/// `path` is that of `oidc`.
+/// Converts the cookie settings of `oidc`, and derives the policy's key for its cookies. `path` is that of `oidc`.
 pub(super) fn cookies(
     cx: &mut PolicyContext<'_>,
     path: &FieldPath,
@@ -32,6 +32,7 @@ pub(super) fn cookies(
         Some(api::SameSite::None) => Some(SameSite::None),
         Some(api::SameSite::Other(other)) => cx.unknown(&path.fields("cookieConfig.sameSite"), other),
     };
+
     let uid = cx.uid(path);
     let names = names(cx, &path.field("cookieNames"), source.cookie_names.as_ref(), &uid);
     let identity =
@@ -45,8 +46,8 @@ pub(super) fn cookies(
     })
 }
 
-/// The default names end in the same hash of the policy's UID as in Envoy Gateway, because backends read them. Policies
-/// may choose the same names, since no key depends on them.
+/// The names of the policy's cookies. The default names end in the same hash of the policy's UID as in Envoy Gateway,
+/// because backends read them. Policies may choose the same names, since no key depends on them.
 fn names(
     cx: &mut PolicyContext<'_>,
     path: &FieldPath,
@@ -65,6 +66,7 @@ fn names(
         oauth_nonce,
         code_verifier,
     } = source;
+
     let mut names = OidcCookieNames::with_suffix(suffix.as_ref().map_or(&hash, api::CookieSuffix::as_str));
     let written =
         [access_token, id_token, refresh_token, oauth_expires, oauth_hmac, oauth_nonce, code_verifier];
@@ -76,7 +78,9 @@ fn names(
         }
         *name = Arc::clone(written);
     }
-    if BTreeSet::from(names.all()).len() < names.all().len() {
+
+    let has_duplicates = BTreeSet::from(names.all()).len() < names.all().len();
+    if has_duplicates {
         return cx.invalid(path, "two cookies have the same name");
     }
     if let Some(name) = names.all().into_iter().find(|name| is_chunk_name(name, &names)) {
@@ -94,8 +98,9 @@ fn is_chunk_name(name: &str, names: &OidcCookieNames) -> bool {
     names.all().contains(&base) && (end == "chunks" || end.parse::<u8>().is_ok())
 }
 
-/// Derives a key from the shared one. So a session is valid for one policy only, and ends if that changes its provider or
-/// client. Nor does a fleet's configuration have a key for the policies of other fleets.
+/// Derives the policy's key from the shared one and the policy's `identity`. A session is therefore valid for one policy
+/// only, and ends if that policy changes its provider or client. It also keeps the keys for the policies of other fleets
+/// out of a fleet's configuration.
 fn policy_key(cx: &mut PolicyContext<'_>, path: &FieldPath, identity: &str) -> Option<Credential> {
     let shared = match cx.view.oidc_key() {
         Some(Ok(key)) => Ok(key),
@@ -103,9 +108,18 @@ fn policy_key(cx: &mut PolicyContext<'_>, path: &FieldPath, identity: &str) -> O
         None if cx.view.engine().assume_bound => Ok(&PLACEHOLDER_KEY),
         None => Err("it has not been read yet"),
     };
-    let shared = shared.inspect_err(|problem| {
-        cx.report(&OIDC_KEY_UNAVAILABLE, path, format_args!("the key for cookies is unavailable: {problem}"));
-    });
-    let derived = hmac::sign(&hmac::Key::new(hmac::HMAC_SHA256, &shared.ok()?.0), identity.as_bytes());
+    let shared = match shared {
+        Ok(key) => key,
+        Err(problem) => {
+            cx.report(
+                &OIDC_KEY_UNAVAILABLE,
+                path,
+                format_args!("the key for cookies is unavailable: {problem}"),
+            );
+            return None;
+        }
+    };
+
+    let derived = hmac::sign(&hmac::Key::new(hmac::HMAC_SHA256, &shared.0), identity.as_bytes());
     HeaderValue::new(BASE64_STANDARD.encode(derived).as_bytes()).map(Credential::new)
 }

@@ -7,7 +7,8 @@ use portcullis_model::{OidcProvider, PostLogoutRedirect};
 use super::url_with_operators;
 use crate::policy_kinds::conversion::PolicyContext;
 
-/// `None` for the default. `path` is that of `oidc`, and `provider` is `None` if it is invalid.
+/// Where the provider sends the user after a logout, or `None` for the default. `path` is that of `oidc`, and `provider`
+/// is `None` if it is invalid.
 pub(super) fn redirect(
     cx: &mut PolicyContext<'_>,
     path: &FieldPath,
@@ -25,6 +26,7 @@ pub(super) fn redirect(
         None if *disabled == Some(true) => PostLogoutRedirect::Disabled,
         None => return None,
     };
+
     if provider?.end_session_endpoint.is_none() {
         cx.ignored(&path, "the provider has no end-session endpoint");
         return None;
@@ -32,7 +34,7 @@ pub(super) fn redirect(
     Some(redirect)
 }
 
-/// Whether it has a host, and a scheme that is HTTP's or comes from the request.
+/// Whether the URL is visible ASCII, has a host, and has a scheme that is `http`, `https` or taken from the request.
 fn is_web_url(url: &str) -> bool {
     let Some((scheme, rest)) = url.split_once("://") else { return false };
     let is_http = ["http", "https"].iter().any(|known| scheme.eq_ignore_ascii_case(known));

@@ -20,6 +20,8 @@ const DEFAULT_TIMEOUT: Duration = Duration::from_secs(10);
 /// Microsoft Entra ID's documents for several tenants have this in place of a part of the issuer.
 const TENANT_PLACEHOLDER: &str = "{tenantid}";
 
+/// Converts `oidc.provider`. The discovery document is fetched only if the policy lacks the authorization or the token
+/// endpoint.
 pub(super) fn provider(
     cx: &mut PolicyContext<'_>,
     path: &FieldPath,
@@ -27,20 +29,28 @@ pub(super) fn provider(
 ) -> Option<OidcProvider> {
     let api::OidcProvider { issuer, authorization_endpoint, token_endpoint, end_session_endpoint, backend } =
         source;
-    let referenced = match backend.backend_refs.is_empty() {
-        true => None,
-        false => Some(cx.service(path, backend, RouteProtocol::Http)?),
+    let referenced_service = if backend.backend_refs.is_empty() {
+        None
+    } else {
+        Some(cx.service(path, backend, RouteProtocol::Http)?)
     };
-    let [authorization, token, end_session] = [authorization_endpoint, token_endpoint, end_session_endpoint]
-        .map(|url| url.as_deref().filter(|url| !url.is_empty()));
-    let document = match authorization.and(token) {
-        Some(_) => Value::Null,
-        None => discovery::document(cx, &path.field("issuer"), issuer.as_str(), referenced.as_ref())?,
+
+    let authorization = non_empty(authorization_endpoint.as_deref());
+    let token = non_empty(token_endpoint.as_deref());
+    let end_session = non_empty(end_session_endpoint.as_deref());
+    let document = if authorization.is_some() && token.is_some() {
+        Value::Null
+    } else {
+        discovery::document(cx, &path.field("issuer"), issuer.as_str(), referenced_service.as_ref())?
     };
     let discovered = |name: &str| document.get(name).and_then(Value::as_str);
     let token_path = path.field("tokenEndpoint");
     let token_endpoint = endpoint(cx, &token_path, token.or(discovered("token_endpoint")))?;
-    let service = referenced.or_else(|| cx.url_service(path, backend, &token_path, &token_endpoint))?;
+    // Without `backendRefs`, token requests go to the host of the token endpoint.
+    let service = match referenced_service {
+        Some(service) => service,
+        None => cx.url_service(path, backend, &token_path, &token_endpoint)?,
+    };
     let authorization = authorization.or(discovered("authorization_endpoint"));
     let end_session = end_session.or(discovered("end_session_endpoint"));
 
@@ -61,14 +71,21 @@ pub(super) fn provider(
     })
 }
 
+/// An empty URL counts as absent.
+fn non_empty(url: Option<&str>) -> Option<&str> {
+    url.filter(|url| !url.is_empty())
+}
 /// An endpoint's URL in normal form, which has a path and only visible ASCII.
 fn endpoint(cx: &mut PolicyContext<'_>, path: &FieldPath, text: Option<&str>) -> Option<Arc<str>> {
     let Some(text) = text else {
         return cx.invalid(path, "the field is required, because the discovery document lacks this endpoint");
     };
-    let is_valid = |url: &Url| {
-        matches!(url.scheme(), "http" | "https") && !url.authority().contains('@') && url.fragment().is_none()
-    };
-    let url = Url::parse(text).ok().filter(is_valid).map(|url| url.as_str().into());
-    url.or_else(|| cx.invalid(path, "must be an http or https URL without a user name or a fragment"))
+    match Url::parse(text) {
+        Ok(url) if is_plain_web_url(&url) => Some(url.as_str().into()),
+        _ => cx.invalid(path, "must be an http or https URL without a user name or a fragment"),
+    }
+}
+
+fn is_plain_web_url(url: &Url) -> bool {
+    matches!(url.scheme(), "http" | "https") && !url.authority().contains('@') && url.fragment().is_none()
 }
