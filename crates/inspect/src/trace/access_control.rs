@@ -106,7 +106,7 @@ fn policies_setting(rule: &Rule, kind: Kind, block: &str) -> Vec<Origin> {
 
 /// Whether a basic authentication filter comes from the annotations of an Ingress rather than from a SecurityPolicy.
 fn comes_from_annotations(filter: &Filter, rule: &Rule) -> bool {
-    if rule.path_rank().is_none() {
+    if *rule.id.route.kind != *Kind::Ingress.as_str() {
         return false;
     }
 
