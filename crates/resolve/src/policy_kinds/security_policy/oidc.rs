@@ -64,7 +64,7 @@ pub(super) fn filter(
         pass_through_auth_header,
     } = source;
 
-    // Each `?` comes as late as it can, so that one invalid field does not hide the diagnostics of the others.
+    // These are all converted before the first `?`, so that an invalid one does not hide the diagnostics of the others.
     let client_id = client_id(cx, path, source);
     let client_secret = secret(cx, &path.field("clientSecret"), client_secret, CLIENT_SECRET_KEY);
     let provider = provider::provider(cx, &path.field("provider"), provider);
