@@ -1,7 +1,7 @@
 //! The configuration that an engine would receive, as JSON with private keys and credentials redacted.
 //!
-//! Each `to_` function also returns the resolved manifests, which list the objects that were rejected, and fails only if the
-//! result cannot be built or serialized.
+//! Each `to_` function also returns the resolved manifests, which list the objects that were rejected. It fails only if
+//! the result cannot be built or serialized.
 
 mod stream;
 
@@ -26,7 +26,7 @@ pub fn to_model(paths: &[PathBuf], options: ServingOptions) -> Result<(Value, Of
     loaded_to_model(load(paths), options)
 }
 
-/// Like [`to_model`], for what has been loaded.
+/// Like [`to_model`], for manifests that have already been loaded.
 #[doc(hidden)]
 pub fn loaded_to_model(loaded: LoadResult, options: ServingOptions) -> Result<(Value, Offline), FatalError> {
     let offline = Offline::for_engine(Engine::native_from_files(), loaded, options);
@@ -52,7 +52,8 @@ fn redacted(json: Result<Value, impl ToString>) -> Result<Value, FatalError> {
     Ok(json)
 }
 
-/// The resources of [`to_xds`] for [`write_xds`], which needs a fraction of the memory, and the parse and admission diagnostics.
+/// The resources of [`to_xds`] as a snapshot for [`write_xds`], which needs a fraction of the memory. Also returns the
+/// diagnostics of parsing and admission.
 pub fn xds_snapshot(
     paths: &[PathBuf],
     port_offset: u16,
@@ -61,7 +62,7 @@ pub fn xds_snapshot(
     loaded_to_xds_snapshot(load(paths), port_offset, options)
 }
 
-/// Like [`xds_snapshot`], for what has been loaded.
+/// Like [`xds_snapshot`], for manifests that have already been loaded.
 #[doc(hidden)]
 pub fn loaded_to_xds_snapshot(
     loaded: LoadResult,
@@ -82,7 +83,7 @@ pub fn to_bootstrap(paths: &[PathBuf]) -> Result<(Value, Offline), FatalError> {
     loaded_to_bootstrap(load(paths))
 }
 
-/// Like [`to_bootstrap`], for what has been loaded.
+/// Like [`to_bootstrap`], for manifests that have already been loaded.
 #[doc(hidden)]
 pub fn loaded_to_bootstrap(loaded: LoadResult) -> Result<(Value, Offline), FatalError> {
     let offline = Offline::new(loaded, true, ServingOptions::default());
@@ -96,7 +97,8 @@ fn bootstrap_manifest(
     settings: Option<&EnvoyProxySpec>,
     sinks: Vec<MetricSink>,
 ) -> Result<Value, FatalError> {
-    let bootstrap_yaml = render::yaml(&bootstrap::started_with(settings, sinks).map_err(FatalError::new)?)?;
+    let bootstrap = bootstrap::started_with(settings, sinks).map_err(FatalError::new)?;
+    let bootstrap_yaml = render::yaml(&bootstrap)?;
     Ok(json!({
         "apiVersion": "gateway.envoyproxy.io/v1alpha1",
         "kind": "EnvoyProxy",

@@ -14,7 +14,7 @@ impl Explanation {
         outcome(self)
     }
 
-    /// What may change that, but does not follow from the manifests and the request. One line for each.
+    /// What may change the outcome, but does not follow from the manifests and the request. One line for each.
     pub fn unjudged_lines(&self) -> Vec<String> {
         self.unjudged.iter().map(|unjudged| unjudged.message.clone()).collect()
     }
@@ -39,6 +39,7 @@ macro_rules! display {
 
 display!(Object => object, ListenerView => listener_text, RuleView => rule_text, MatchView => match_text, FilterView => filter);
 
+/// What happens to the request, in one line.
 pub(crate) fn outcome(explanation: &Explanation) -> String {
     let status = explanation.status.map(|status| status.to_string());
     let reason = explanation.reason.unwrap_or_default();
@@ -64,10 +65,12 @@ pub(crate) fn outcome(explanation: &Explanation) -> String {
     }
 }
 
+/// The outcome for a request that the mesh does not intercept.
 pub(crate) fn bypass(reason: &str) -> String {
     format!("not intercepted, so it goes to the Service's own endpoints: {reason}")
 }
 
+/// An object's kind and name, such as `HTTPRoute default/web`.
 pub(crate) fn object(object: &Object) -> String {
     match &*object.namespace {
         "" => format!("{} {}", object.kind, object.name),
@@ -77,7 +80,7 @@ pub(crate) fn object(object: &Object) -> String {
 
 pub(crate) fn listener_text(listener: &ListenerView) -> String {
     let hostname = listener.hostname.as_deref().unwrap_or("every host");
-    let (name, protocol, port) = (&listener.name, listener.protocol, listener.port);
+    let ListenerView { name, protocol, port, .. } = listener;
     format!("{name} of {} ({protocol}, port {port}, {hostname})", object(&listener.owner))
 }
 
@@ -86,32 +89,33 @@ pub(crate) fn rule_text(rule: &RuleView) -> String {
     format!("rule {}{name}", rule.index)
 }
 
+/// The conditions of a match, separated by commas.
 pub(crate) fn match_text(matched: &MatchView) -> String {
-    let hostname = matched.hostname.as_ref().map(|hostname| format!("host {hostname}"));
-    let method = matched.method.as_ref().map(|method| format!("method {method}"));
-    let headers = matched.headers.iter().map(|header| format!("header {}", header.text()));
-    let query = matched.query_params.iter().map(|query| format!("query parameter {}", query.text()));
-    let path = Some(format!("path {}", matched.path.text()));
-    let parts = hostname.into_iter().chain(path).chain(method).chain(headers).chain(query);
-    parts.collect::<Vec<_>>().join(", ")
+    let mut parts = Vec::new();
+    if let Some(hostname) = &matched.hostname {
+        parts.push(format!("host {hostname}"));
+    }
+    parts.push(format!("path {}", matched.path.text()));
+    if let Some(method) = &matched.method {
+        parts.push(format!("method {method}"));
+    }
+    parts.extend(matched.headers.iter().map(|header| format!("header {}", header.text())));
+    parts.extend(matched.query_params.iter().map(|query| format!("query parameter {}", query.text())));
+    parts.join(", ")
 }
 
+/// What a filter does, in one line.
 pub(crate) fn filter(filter: &FilterView) -> String {
     match filter {
         FilterView::RequestHeaderModifier(headers) => format!("request headers: {}", headers_text(headers)),
         FilterView::ResponseHeaderModifier(headers) => format!("response headers: {}", headers_text(headers)),
         FilterView::RequestRedirect { location, status } => format!("redirect {status} to {location}"),
-        FilterView::UrlRewrite { host, path } => {
-            let change = |what: &str, change: &Option<Change>| {
-                change.as_ref().map(|change| format!("{what} {} becomes {}", change.before, change.after))
-            };
-            let changes: Vec<_> = change("host", host).into_iter().chain(change("path", path)).collect();
-            format!("rewrite: {}", changes.join(", "))
-        }
+        FilterView::UrlRewrite { host, path } => rewrite_text(host.as_ref(), path.as_ref()),
         FilterView::RequestMirror { object: mirror, port, host, share } => {
             let port = port.map(|port| format!(":{port}")).unwrap_or_default();
             let host = host.as_ref().map(|host| format!(" as {host}")).unwrap_or_default();
-            format!("mirror {}% to {}{port}{host}", (share * 10.0).round() / 10.0, object(mirror))
+            let rounded_share = (share * 10.0).round() / 10.0;
+            format!("mirror {rounded_share}% to {}{port}{host}", object(mirror))
         }
         FilterView::ExternalAuth { object: service, port, path } => {
             let port = port.map(|port| format!(":{port}")).unwrap_or_default();
@@ -150,6 +154,15 @@ pub(crate) fn filter(filter: &FilterView) -> String {
     }
 }
 
+fn rewrite_text(host: Option<&Change>, path: Option<&Change>) -> String {
+    let mut changes = Vec::new();
+    for (part, change) in [("host", host), ("path", path)] {
+        if let Some(change) = change {
+            changes.push(format!("{part} {} becomes {}", change.before, change.after));
+        }
+    }
+    format!("rewrite: {}", changes.join(", "))
+}
 fn picker_text(picker: &PickerView) -> String {
     let tls = match picker.tls {
         Some(PickerTls::Plaintext) => " (plaintext)",
@@ -184,27 +197,32 @@ fn headers_text(headers: &HeadersView) -> String {
     set.chain(add).chain(remove).collect::<Vec<_>>().join(", ")
 }
 
+/// One phrase for each timeout of the winning rule.
 pub(crate) fn timeouts(explanation: &Explanation) -> impl Iterator<Item = String> {
-    let timeouts = explanation.timeouts.as_ref();
-    let request =
-        timeouts.and_then(|timeouts| timeouts.request.as_ref()).map(|time| format!("{time} in total"));
-    let attempt = timeouts.and_then(|timeouts| timeouts.backend_request.as_ref());
-    let ends_with_head = timeouts.is_some_and(|timeouts| timeouts.until_response_head);
-    let scope = if ends_with_head { "for the response headers" } else { "per attempt" };
-    request.into_iter().chain(attempt.map(|time| format!("{time} {scope}")))
-}
-
-pub(crate) fn retry(retry: &RetryView) -> String {
-    let codes: Vec<String> = retry.codes.iter().map(u16::to_string).collect();
-    let on = if codes.is_empty() { String::new() } else { format!(" or {}", codes.join(", ")) };
-    let resend = retry.resend.as_ref().map(|resend| format!("; on {resend}")).unwrap_or_default();
-    match retry.attempts {
-        0 => "none".to_owned(),
-        attempts => {
-            format!(
-                "up to {attempts}, on connection failure, refused stream{on}{resend}; base backoff {}",
-                retry.backoff
-            )
+    let mut phrases = Vec::new();
+    if let Some(timeouts) = &explanation.timeouts {
+        if let Some(time) = &timeouts.request {
+            phrases.push(format!("{time} in total"));
+        }
+        if let Some(time) = &timeouts.backend_request {
+            let scope = if timeouts.until_response_head { "for the response headers" } else { "per attempt" };
+            phrases.push(format!("{time} {scope}"));
         }
     }
+    phrases.into_iter()
+}
+
+/// How often a request is retried, and on which conditions.
+pub(crate) fn retry(retry: &RetryView) -> String {
+    let RetryView { attempts, backoff, .. } = retry;
+    if *attempts == 0 {
+        return "none".to_owned();
+    }
+
+    let codes: Vec<String> = retry.codes.iter().map(u16::to_string).collect();
+    let or_statuses = if codes.is_empty() { String::new() } else { format!(" or {}", codes.join(", ")) };
+    let resend = retry.resend.as_ref().map(|resend| format!("; on {resend}")).unwrap_or_default();
+    format!(
+        "up to {attempts}, on connection failure, refused stream{or_statuses}{resend}; base backoff {backoff}"
+    )
 }

@@ -39,11 +39,14 @@ pub fn write_xds(
     writer.flush()
 }
 
+/// The whole document, with every resource still encoded.
 fn document(snapshot: &Snapshot) -> Result<JsonPart<'_>, JsonError> {
     let mut types = BTreeMap::new();
     for (kind, title) in ResourceType::ENVOY.into_iter().zip(TITLES) {
         let items = snapshot.of(kind).map(|resource| resource.message().map(JsonPart::Encoded));
         let items: Vec<_> = items.collect::<Result<_, _>>()?;
+
+        // The writer's own lists need at least one item, so an empty one is a plain value.
         let list =
             if items.is_empty() { JsonPart::Value(Value::Array(Vec::new())) } else { JsonPart::Array(items) };
         types.insert(title.to_owned(), list);
@@ -51,9 +54,12 @@ fn document(snapshot: &Snapshot) -> Result<JsonPart<'_>, JsonError> {
     Ok(JsonPart::Object(types))
 }
 
-/// Each method continues the current line, and leaves its own last line unfinished.
+/// Writes a document in chunks. Each method that writes a part continues the current line, and leaves its own last line
+/// unfinished.
 struct Writer<'w> {
+    /// The text that has not been written yet.
     chunk: String,
+    /// False once `write` has asked to stop. Nothing more is then decoded or written.
     is_open: bool,
     write: &'w mut dyn FnMut(&str) -> Result<bool, FatalError>,
 }
@@ -80,9 +86,10 @@ impl Writer<'_> {
         Ok(())
     }
 
+    /// Writes one field of a YAML object. A list is indented as far as its key, and an object further.
     fn yaml_entry(&mut self, name: String, field: JsonPart<'_>, indent: usize) -> Result<(), FatalError> {
         let field = self.expand(field)?;
-        let inner = match field {
+        let field_indent = match field {
             JsonPart::Value(value) => {
                 self.lines(&yaml_entry(name, value)?, indent);
                 return Ok(());
@@ -92,8 +99,8 @@ impl Writer<'_> {
             JsonPart::Object(_) => indent + 2,
         };
         self.lines(&yaml_key(&name), indent);
-        self.new_line(inner);
-        self.yaml(field, inner)
+        self.new_line(field_indent);
+        self.yaml(field, field_indent)
     }
 
     fn json(&mut self, part: JsonPart<'_>, indent: usize) -> Result<(), FatalError> {
@@ -103,17 +110,15 @@ impl Writer<'_> {
                 self.json_members(['[', ']'], items.into_iter().map(|item| (None, item)), indent)?;
             }
             JsonPart::Object(fields) => {
-                self.json_members(
-                    ['{', '}'],
-                    fields.into_iter().map(|(name, field)| (Some(name), field)),
-                    indent,
-                )?;
+                let members = fields.into_iter().map(|(name, field)| (Some(name), field));
+                self.json_members(['{', '}'], members, indent)?;
             }
             JsonPart::Encoded(_) => {}
         }
         Ok(())
     }
 
+    /// Writes a JSON array or object between its brackets. Only the members of an object have names.
     fn json_members<'r>(
         &mut self,
         [open, close]: [char; 2],
@@ -134,11 +139,13 @@ impl Writer<'_> {
         Ok(())
     }
 
-    /// Writes a chunk that is full, and decodes a message. That stays encoded only if the output is closed.
+    /// Prepares a part for writing: decodes it if it is an encoded message, and redacts credentials. A message stays
+    /// encoded only if the output is closed. Flushes the chunk first if that is full.
     fn expand<'r>(&mut self, part: JsonPart<'r>) -> Result<JsonPart<'r>, FatalError> {
         if self.chunk.len() >= CHUNK_BYTES {
             self.flush()?;
         }
+
         let mut part = match part {
             JsonPart::Encoded(message) if self.is_open => {
                 message.expand().map_err(|error| FatalError::new(error.to_string()))?
@@ -159,7 +166,7 @@ impl Writer<'_> {
         }
     }
 
-    /// Starts a new line, except before the first item.
+    /// Writes the separator and starts a new line, except before the first item.
     fn separate(&mut self, index: usize, separator: &str, indent: usize) {
         if index > 0 {
             self.chunk.push_str(separator);
@@ -173,7 +180,9 @@ impl Writer<'_> {
     }
 
     fn flush(&mut self) -> Result<(), FatalError> {
-        self.is_open = self.is_open && (self.write)(&self.chunk)?;
+        if self.is_open {
+            self.is_open = (self.write)(&self.chunk)?;
+        }
         self.chunk.clear();
         Ok(())
     }
