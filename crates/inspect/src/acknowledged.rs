@@ -1,5 +1,5 @@
-//! Separates acknowledged warnings from other diagnostics. An object acknowledges a warning with an annotation that gives
-//! the reason for accepting it.
+//! Separates acknowledged warnings from other diagnostics. An object acknowledges a warning with an annotation that
+//! gives the reason for accepting it.
 
 use portcullis_api::Diagnostic;
 use portcullis_controller_core::acknowledgements;

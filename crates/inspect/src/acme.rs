@@ -68,8 +68,8 @@ impl CertificateId {
 }
 
 impl AcmeReport {
-    /// The report's path on the admin address. The report names hosts and quotes the CA, so it has the dashboard's access
-    /// rule.
+    /// The report's path on the admin address. The report names hosts and quotes the CA,
+    /// so it has the dashboard's access rule.
     pub const PATH: &str = "/ui/acme.json";
 
     pub(crate) fn from_snapshot(snapshot: &Snapshot) -> AcmeReport {
@@ -119,8 +119,9 @@ impl Offline {
         !self.resolver.acme_requests().is_empty()
     }
 
-    /// Takes the state of automatic certificates from the process with this admin address. A certificate that the process
-    /// does not know still counts as issued. The process is only contacted if a listener asks for an automatic certificate.
+    /// Takes the state of automatic certificates from the process with this admin address. A certificate that the
+    /// process does not know still counts as issued. The process is only contacted if a listener asks for an automatic
+    /// certificate.
     ///
     /// # Errors
     /// If the admin endpoint cannot be queried.

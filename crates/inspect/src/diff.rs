@@ -4,8 +4,8 @@
 //! their differences are reported. The samples are chosen so that every pair of an old and a new rule that can get the same
 //! request gets one, unless both rules are unchanged.
 //!
-//! Terms: a *side* is the old or the new configuration. An *entry* is a port of a Gateway or Service, paired across both
-//! sides. A *treatment* is what one side does with a sample.
+//! Terms: a *side* is the old or the new configuration. An *entry* is a port of a Gateway or Service, paired across
+//! both sides. A *treatment* is what one side does with a sample.
 //!
 //! Read in this order:
 //! 1. `input` loads the two sides, and `entries` pairs their ports.
@@ -276,8 +276,8 @@ impl Diff {
         !self.new_acknowledgements.is_empty()
     }
 
-    /// Whether a request no longer has to pass a kind of protection, or only a clearly weaker form of it. Also true if such
-    /// a loss could not be ruled out.
+    /// Whether a request no longer has to pass a kind of protection, or only a clearly weaker form of it. Also true if
+    /// such a loss could not be ruled out.
     pub fn loses_protection(&self) -> bool {
         self.has(Group::LostProtection) || self.may_change.iter().any(|rule| rule.is_protected)
     }

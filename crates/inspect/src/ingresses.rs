@@ -58,8 +58,8 @@ fn owns_class(engine: &Engine, store: &Store, class: &ObjectKey) -> bool {
     engine.source == Source::Files || engine.owns_ingress_classes(class_controller(class))
 }
 
-/// Whether a rule only keeps the host of an `ssl-passthrough` Ingress from being served by an HTTPS listener. Connections
-/// for that host are passed through, and never get to the rule.
+/// Whether a rule only keeps the host of an `ssl-passthrough` Ingress from being served by an HTTPS listener.
+/// Connections for that host are passed through, and never get to the rule.
 pub(crate) fn is_passed_through(rule: &Rule) -> bool {
     matches!(&rule.action, Action::Fail(failure) if failure.status == 421)
 }

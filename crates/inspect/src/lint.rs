@@ -73,8 +73,8 @@ pub(crate) fn lint_for_native(model: &Model) -> Vec<Diagnostic> {
 
 /// The warnings about what these [distinct ports](distinct_ports) serve.
 ///
-/// `existing` has the diagnostics of resolution. The warnings do not repeat those, and a diagnostic that a warning says more
-/// about is removed from `existing`.
+/// `existing` has the diagnostics of resolution. The warnings do not repeat those, and a diagnostic that a warning says
+/// more about is removed from `existing`.
 pub(crate) fn lint_ports(
     ports: &[&Arc<Port>],
     store: &Store,
@@ -91,7 +91,8 @@ pub(crate) fn lint_ports(
     findings
 }
 
-/// The ports of a model and of its fleets. Ports with the same listeners, at other addresses or for HTTP/3, are listed once.
+/// The ports of a model and of its fleets. Ports with the same listeners, at other addresses or for HTTP/3,
+/// are listed once.
 pub(crate) fn distinct_ports(model: &Model) -> Vec<&Arc<Port>> {
     let mut ports: Vec<_> = model.ports.values().collect();
     ports.extend(model.fleets.values().flat_map(|ports| ports.values()));

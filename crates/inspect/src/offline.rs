@@ -86,8 +86,8 @@ impl Offline {
         cluster::read(source, options)
     }
 
-    /// Reads these ConfigMaps from a cluster and adds those that exist. The snapshot of a cluster has only the ConfigMaps that
-    /// some object refers to.
+    /// Reads these ConfigMaps from a cluster and adds those that exist. The snapshot of a cluster has only the
+    /// ConfigMaps that some object refers to.
     ///
     /// # Errors
     /// If the cluster cannot be read.
@@ -153,8 +153,8 @@ impl Offline {
         (Self::read(&[file.path().to_owned()], false, ServingOptions::default()), file.path().to_owned())
     }
 
-    /// The number of accepted objects that are defined in files. Implicit Namespaces do not count, and Pods only count if
-    /// there is an InferencePool, because nothing else reads them.
+    /// The number of accepted objects that are defined in files. Implicit Namespaces do not count, and Pods only count
+    /// if there is an InferencePool, because nothing else reads them.
     pub(crate) fn defined_object_count(&self) -> usize {
         let has_pools = self.store.list(Kind::InferencePool).next().is_some();
         let read = self.store.objects().filter(|object| has_pools || !matches!(object, Object::Pod(_)));
@@ -251,8 +251,8 @@ pub(crate) fn diagnostics(
         resolution.extend(over_limit::diagnostics(&resolved.model));
     }
 
-    // A spelling suggestion reads every object of a kind, so it is only computed for diagnostics under the cap, which applies
-    // to each file and code.
+    // A spelling suggestion reads every object of a kind, so it is only computed for diagnostics under the cap, which
+    // applies to each file and code.
     let mut counts: HashMap<_, usize> = HashMap::new();
     let mut diagnostics = admission.to_vec();
     for diagnostic in resolution {

@@ -69,8 +69,8 @@ impl UnavailablePort {
             return true;
         }
 
-        // A wildcard address stands for those that the process was given with `--bind`, unless the configuration has such an
-        // address itself.
+        // A wildcard address stands for those that the process was given with `--bind`,
+        // unless the configuration has such an address itself.
         let has_same_port_and_family =
             self.address.port() == point.address.port() && self.address.is_ipv4() == point.address.is_ipv4();
         let is_configured_itself = points.contains(&BindPoint { address: self.address, ..point });

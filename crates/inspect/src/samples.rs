@@ -1,13 +1,15 @@
-//! Chooses sample requests that represent all others: if two matches can both match some request, they both match a sample.
+//! Chooses sample requests that represent all others: if two matches can both match some request,
+//! they both match a sample.
 //!
-//! A request behaves like any other with the same most specific hostname and path. Of its method, headers and query, only
-//! what two rules require matters, because without the rest it matches no further rule. So it is enough to sample single
-//! matches and their pairs.
+//! A request behaves like any other with the same most specific hostname and path. Of its method, headers and query,
+//! only what two rules require matters, because without the rest it matches no further rule. So it is enough to sample
+//! single matches and their pairs.
 //!
 //! Terms:
-//! - An *item* is a match of a rule, as the caller wraps it. A *group* is the items of a hostname that have the same paths.
-//! - Only the requests of *selected* items are sampled. `diff` selects those that have changed, and `check` the protected
-//!   ones.
+//! - An *item* is a match of a rule, as the caller wraps it. A *group* is the items of a hostname that have the same
+//!   paths.
+//! - Only the requests of *selected* items are sampled. `diff` selects those that have changed, and `check` the
+//!   protected ones.
 //! - The *stem* of a match is the literal text, in lower case, with which all its paths start.
 //! - The *region* of a stem is the paths that start with it, and with no longer stem.
 //!
@@ -39,8 +41,9 @@ pub(crate) type ByHost<'m, T> = BTreeMap<HostPattern, PathIndex<'m, T>>;
 
 /// The samples for the requests whose most specific hostname is the same.
 ///
-/// The host's paths are divided into regions. A path is in the region of the longest [stem](Paths::stem) that it starts with,
-/// and only the items of that stem and of its prefixes can match it. So a region costs the same however many others there are.
+/// The host's paths are divided into regions. A path is in the region of the longest [stem](Paths::stem) that it starts
+/// with, and only the items of that stem and of its prefixes can match it. So a region costs the same however many
+/// others there are.
 pub(crate) struct HostSamples<'s, 'm, T = Item<'m>> {
     /// The items of exactly this hostname.
     own: &'s PathIndex<'m, T>,
@@ -104,8 +107,8 @@ impl<'s, 'm, T> HostSamples<'s, 'm, T> {
         }
     }
 
-    /// The stems of the regions to sample: those that both a selected item and one of the hostname's own items reach. Regions
-    /// that none of its own items reaches are left to the broader hostname.
+    /// The stems of the regions to sample: those that both a selected item and one of the hostname's own items reach.
+    /// Regions that none of its own items reaches are left to the broader hostname.
     pub(crate) fn regions(&self) -> BTreeSet<&'s str> {
         // Every region at or below a root is sampled.
         let mut roots = BTreeSet::new();
@@ -132,7 +135,8 @@ impl<'s, 'm, T> HostSamples<'s, 'm, T> {
         self.covering.iter().flat_map(move |index| index.along(&text))
     }
 
-    /// The sample paths of all regions. The selected items of a region that cannot be searched become [`Self::undecided`].
+    /// The sample paths of all regions. The selected items of a region that cannot be searched become
+    /// [`Self::undecided`].
     pub(crate) fn paths(&mut self) -> BTreeSet<String> {
         let mut paths = BTreeSet::new();
         for stem in self.regions() {
@@ -159,8 +163,8 @@ impl<'s, 'm, T> HostSamples<'s, 'm, T> {
         let mut samples: BTreeSet<String> =
             groups.flat_map(|group| self.literal_paths(&group.paths)).collect();
 
-        // Literal paths are enough unless a regular expression is involved. One with a longer stem counts too: it may take
-        // the sample of a literal path, and leave that match other paths.
+        // Literal paths are enough unless a regular expression is involved. One with a longer stem counts too: it may
+        // take the sample of a literal path, and leave that match other paths.
         if !self.has_regex_along(stem) && !samples.iter().any(|path| self.has_regex_along(path)) {
             return Sampled { samples, is_complete: true };
         }
@@ -215,8 +219,8 @@ impl<'s, 'm, T> HostSamples<'s, 'm, T> {
         self.covering.iter().any(|index| index.groups_of(text).next().is_some())
     }
 
-    /// The samples of an exact path or a prefix. A prefix has two, itself and a path below it, since an exact match may take
-    /// the first, and a rewrite may show only in the second.
+    /// The samples of an exact path or a prefix. A prefix has two, itself and a path below it, since an exact match may
+    /// take the first, and a rewrite may show only in the second.
     fn literal_paths(&self, paths: &Paths) -> Vec<String> {
         match paths {
             Paths::Exact(path) => vec![path.to_string()],
@@ -229,8 +233,8 @@ impl<'s, 'm, T> HostSamples<'s, 'm, T> {
         }
     }
 
-    /// The methods, headers and queries to sample for one path. If some are missing, the selected items that match the path
-    /// become [`Self::undecided`].
+    /// The methods, headers and queries to sample for one path. If some are missing, the selected items that match the
+    /// path become [`Self::undecided`].
     pub(crate) fn fields(&mut self, path: &str) -> BTreeSet<Fields<'m>> {
         let groups: Vec<_> = self.along(path).filter(|group| group.matches(path)).collect();
         let fields = fields_of(&groups);

@@ -49,7 +49,8 @@ pub enum TapEvent {
 }
 
 impl TapClient {
-    /// Opens a tap with these parameters of a [`TapFilter`]. The tap gets the requests that start after this function returns.
+    /// Opens a tap with these parameters of a [`TapFilter`].
+    /// The tap gets the requests that start after this function returns.
     ///
     /// # Errors
     /// If a parameter is invalid, no native proxy is at that address, or the proxy refuses.

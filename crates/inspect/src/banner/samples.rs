@@ -128,7 +128,8 @@ impl ListenerTarget<'_> {
         Some(&listener.lookup(&request)?.entry().rule().id)
     }
 
-    /// A curl command that satisfies the match. `None` if the match has a regular expression, a gRPC call or a credential.
+    /// A curl command that satisfies the match. `None` if the match has a regular expression,
+    /// a gRPC call or a credential.
     fn command(&self, matcher: &Match) -> Option<String> {
         let mut command = String::from("curl");
         if let Some(method) = &matcher.method {

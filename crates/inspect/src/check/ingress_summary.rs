@@ -1,4 +1,5 @@
-//! The line of `check` that counts the Ingresses: served whole (without a warning), with warnings or errors, or not served.
+//! The line of `check` that counts the Ingresses: served whole (without a warning), with warnings or errors,
+//! or not served.
 
 use std::collections::{BTreeMap, BTreeSet};
 

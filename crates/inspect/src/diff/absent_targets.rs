@@ -186,15 +186,16 @@ impl Target {
         }
     }
 
-    /// The manifests of a Gateway and of a route on it, one of which is the target. `number` differs from target to target,
-    /// and keeps the generated names apart.
+    /// The manifests of a Gateway and of a route on it, one of which is the target. `number` differs from target to
+    /// target, and keeps the generated names apart.
     fn placeholders(&self, number: usize, sections: &Sections) -> [Value; 2] {
         let generated_name = format!("{PLACEHOLDER}-{number}");
         let is_gateway = self.kind == Kind::Gateway;
         let route_kind = if is_gateway { Kind::HttpRoute } else { self.kind };
         let backends = json!([{"name": PLACEHOLDER, "port": 80}]);
 
-        // Each section gets a listener with its own hostname, or a rule with its own match, so that a sample reaches it.
+        // Each section gets a listener with its own hostname, or a rule with its own match,
+        // so that a sample reaches it.
         let mut listeners = Vec::new();
         let mut rules = Vec::new();
         for name in sections {

@@ -206,8 +206,8 @@ impl<'c> Collector<'c> {
                 self.compare(sampling.entry, scheme, sample, treatments);
             });
         }
-        // Other spellings of the path, with a repeated slash, only count if they newly bypass a protection. Any other change
-        // to them is of no interest, and every rule would have one.
+        // Other spellings of the path, with a repeated slash, only count if they newly bypass a protection. Any other
+        // change to them is of no interest, and every rule would have one.
         for spelling in spellings {
             self.samples += 1;
             trace(sampling, sample(&spelling), |_, sample, treatments| {
@@ -218,8 +218,8 @@ impl<'c> Collector<'c> {
         }
     }
 
-    /// The requests by which the sample's new rule may expose a backend. They are returned only once for each scheme, host
-    /// and rule, and never for a call to a Service.
+    /// The requests by which the sample's new rule may expose a backend. They are returned only once for each scheme,
+    /// host and rule, and never for a call to a Service.
     fn further_requests(
         &mut self,
         entry: &Entry,

@@ -109,8 +109,8 @@ fn bound_ports(model: &Model) -> ByNumber<'_> {
 
 /// Pairs the old and the new ports of one number. A port without a counterpart is paired with `None`.
 ///
-/// Ports of a Gateway with the same name are paired first. The rest are paired by a common hostname, and then by a common
-/// address, which recognizes a renamed Gateway.
+/// Ports of a Gateway with the same name are paired first. The rest are paired by a common hostname, and then by a
+/// common address, which recognizes a renamed Gateway.
 fn pair<'m>(mut old: Vec<BoundPort<'m>>, mut new: Vec<BoundPort<'m>>) -> Vec<Both<Option<BoundPort<'m>>>> {
     type Test = fn(&BoundPort<'_>, &BoundPort<'_>) -> bool;
     let tests: [Test; 3] = [

@@ -61,7 +61,8 @@ impl Files {
         file.strip_prefix(self.root()).ok()
     }
 
-    /// Each file's full path, by its path relative to the side's root. A directory that cannot be listed counts as a file.
+    /// Each file's full path, by its path relative to the side's root.
+    /// A directory that cannot be listed counts as a file.
     pub(super) fn list(&self) -> BTreeMap<PathBuf, PathBuf> {
         let mut files = BTreeMap::new();
         let mut visited = HashSet::new();

@@ -85,8 +85,8 @@ impl Difference {
         Group::ALL.into_iter().find(|group| self.is_in(*group)).unwrap_or(Group::Changed)
     }
 
-    /// The heading of a change. It names each serious group that the change belongs to, with the protections or the outage
-    /// concerned. A change in no such group gets the heading of its only group.
+    /// The heading of a change. It names each serious group that the change belongs to, with the protections or the
+    /// outage concerned. A change in no such group gets the heading of its only group.
     pub(super) fn heading(&self) -> String {
         let mut parts = Vec::new();
 

@@ -11,9 +11,11 @@ use crate::Offline;
 use crate::overview::Overview;
 
 impl Diff {
-    /// Compares the configurations before and after the change `number` of `history`, which has the newest change first.
+    /// Compares the configurations before and after the change `number` of `history`,
+    /// which has the newest change first.
     ///
-    /// Both configurations are rebuilt from the snapshot of `overview`, and resolved. `None` if there is no such change.
+    /// Both configurations are rebuilt from the snapshot of `overview`, and resolved.
+    /// `None` if there is no such change.
     pub fn of_change(overview: &Overview, history: &[Arc<ConfigurationChange>], number: u64) -> Option<Diff> {
         let change = history.iter().find(|change| change.number == number)?;
         let snapshot = overview.snapshot();

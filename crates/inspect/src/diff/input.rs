@@ -37,8 +37,8 @@ pub enum Input {
 }
 
 impl Input {
-    /// Parses `cluster:[CONTEXT]`, `git:REVISION[:PATH]` or a path. `other` is the argument for the other side, from which a
-    /// revision without a path takes its path.
+    /// Parses `cluster:[CONTEXT]`, `git:REVISION[:PATH]` or a path. `other` is the argument for the other side, from
+    /// which a revision without a path takes its path.
     pub fn parse(text: &str, other: &str) -> Input {
         if let Some(context) = text.strip_prefix("cluster:") {
             let context = if context.is_empty() { None } else { Some(context.to_owned()) };
@@ -182,7 +182,8 @@ impl Configuration {
         }
     }
 
-    /// A configuration of these objects, read as a cluster's manifests, with the options and source positions of this one.
+    /// A configuration of these objects, read as a cluster's manifests,
+    /// with the options and source positions of this one.
     pub(super) fn with_objects(&self, objects: Vec<Object>) -> Result<Configuration, FatalError> {
         let engine = self.offline.resolver.engine();
         let options = ServingOptions {
@@ -259,9 +260,9 @@ impl Configuration {
     /// Supplies the Secrets that a side refers to and lacks because they are kept out of git: from the other side if that is a
     /// work tree with them, and otherwise as placeholders. Without its certificate, a site would not be compared at all.
     ///
-    /// Returns the names of the supplied Secrets. Placeholders in a cluster's manifests are not named, because there they
-    /// are normal. A Secret that the other side has is only supplied from a work tree to a revision, and otherwise stays
-    /// missing.
+    /// Returns the names of the supplied Secrets. Placeholders in a cluster's manifests are not named, because there
+    /// they are normal. A Secret that the other side has is only supplied from a work tree to a revision, and otherwise
+    /// stays missing.
     ///
     /// # Errors
     /// If no placeholder certificate can be generated.
@@ -377,8 +378,8 @@ impl Configuration {
         &self.offline.resolver.resolved().model
     }
 
-    /// Whether the backend's endpoints take part in the comparison. In a cluster the endpoints of Services and pools come
-    /// and go, so there they are left out.
+    /// Whether the backend's endpoints take part in the comparison. In a cluster the endpoints of Services and pools
+    /// come and go, so there they are left out.
     pub(super) fn compares_endpoints(&self, backend: &Origin) -> bool {
         let is_service_or_pool =
             [Kind::Service, Kind::InferencePool].map(Kind::as_str).contains(&&*backend.kind);

@@ -1,5 +1,5 @@
-//! Accounts for the whole input. Each difference is either compared by samples, or cannot matter, or is listed here as "not
-//! compared", with the reason.
+//! Accounts for the whole input. Each difference is either compared by samples, or cannot matter, or is listed here as
+//! "not compared", with the reason.
 //!
 //! - [`documents`] finds the documents in which the files differ, and [`unloaded`] judges those that gave no object.
 //! - [`unserved`] finds the objects whose changes no sample can show, and [`unmodelled`] finds such fields.
@@ -135,8 +135,8 @@ impl Edit {
     }
 }
 
-/// Finds everything that differs and is not compared. `options` is what the command line accepts, besides the old side's
-/// file of accepted changes.
+/// Finds everything that differs and is not compared. `options` is what the command line accepts, besides the old
+/// side's file of accepted changes.
 pub(super) fn find(configurations: Both<&Configuration>, options: &Acceptance) -> Findings {
     let mut findings = Findings::default();
     findings.not_compared.extend(unserved::find(configurations));

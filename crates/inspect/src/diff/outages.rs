@@ -111,8 +111,8 @@ impl<'c> Outages<'c> {
         }
     }
 
-    /// What an old route has become in the new configuration: the route itself if it still exists, or else a new route of
-    /// its kind, with its hostnames, that no listener serves. The latter is taken as a rename that went wrong.
+    /// What an old route has become in the new configuration: the route itself if it still exists, or else a new route
+    /// of its kind, with its hostnames, that no listener serves. The latter is taken as a rename that went wrong.
     fn successor(&self, route: &Origin) -> Option<Origin> {
         let Both { old, new } = self.configurations;
         if new.defined(route).is_some() {
@@ -172,8 +172,8 @@ impl<'c> Outages<'c> {
             return false;
         }
 
-        // The names in a placeholder are not known, so it counts only if the old listener already had it, and chose another
-        // certificate for this host.
+        // The names in a placeholder are not known, so it counts only if the old listener already had it, and chose
+        // another certificate for this host.
         let secret = new.object.origin();
         let old_server = treatments.old.listener.and_then(|listener| listener.protocol.tls());
         let was_passed_over = old.object != new.object

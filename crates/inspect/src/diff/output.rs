@@ -130,7 +130,8 @@ impl Diff {
         for group in Group::ALL {
             sections.extend(self.group_sections(group));
 
-            // What may be a lost protection follows what is one, and what is not compared follows the last serious group.
+            // What may be a lost protection follows what is one,
+            // and what is not compared follows the last serious group.
             if group == Group::LostProtection {
                 sections.extend(undecided_section(&protected));
             } else if group == Group::ExposedBackend {
@@ -262,7 +263,8 @@ fn statements(difference: &Difference, is_shown: impl Fn(&str) -> bool) -> Vec<S
     lines
 }
 
-/// The lines of a difference's statements. Aspects that change exactly as in `first` are only named, if that saves lines.
+/// The lines of a difference's statements. Aspects that change exactly as in `first` are only named,
+/// if that saves lines.
 ///
 /// Converted Ingresses, for example, all lose the same defaults.
 fn abridged_statements(difference: &Difference, first: Option<&Difference>) -> Vec<String> {
@@ -285,7 +287,8 @@ fn abridged_statements(difference: &Difference, first: Option<&Difference>) -> V
     lines
 }
 
-/// The lines of a change: its exposed backends, its statements, and its requests. See `abridged_statements` for `first`.
+/// The lines of a change: its exposed backends, its statements, and its requests.
+/// See `abridged_statements` for `first`.
 fn change_lines(Change { difference, requests, .. }: &Change, first: Option<&Difference>) -> Vec<String> {
     let exposed = difference.exposed_backends.iter();
     let mut lines: Vec<String> =

@@ -35,8 +35,8 @@ impl PortSetting {
     }
 }
 
-/// How the settings of an entry's port differ. `None` if they do not, or if only one side has the port, which the samples
-/// show.
+/// How the settings of an entry's port differ. `None` if they do not, or if only one side has the port,
+/// which the samples show.
 pub(super) fn difference(
     entry: &Entry,
     configurations: Both<&Configuration>,

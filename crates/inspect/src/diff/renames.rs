@@ -136,7 +136,8 @@ impl<'m> Reference<'m> {
         None
     }
 
-    /// Where the reference's requests arrive. `None` if that is unknown, as for an object that is only assumed to exist.
+    /// Where the reference's requests arrive. `None` if that is unknown,
+    /// as for an object that is only assumed to exist.
     pub(super) fn destination(self, configuration: &'m Configuration) -> Option<Destination<'m>> {
         let address = |endpoint: &'m Endpoint| (&endpoint.address, endpoint.hostname.as_ref());
         match configuration.compared_endpoints(self.object, self.port) {

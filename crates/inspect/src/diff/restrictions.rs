@@ -1,4 +1,5 @@
-//! Changes to the annotations that require protections of routes, and that restrict which namespaces may name addresses.
+//! Changes to the annotations that require protections of routes,
+//! and that restrict which namespaces may name addresses.
 //!
 //! The model shows such an annotation only once it blocks something, so they are compared here. A route can require
 //! protections of itself, and a Gateway or ListenerSet can impose them on all its routes.
@@ -100,7 +101,8 @@ pub(super) fn is_any_lost(
     })
 }
 
-/// Whether a sample's listener imposes a requirement on the sample's route, without exempting the route or any of its hosts.
+/// Whether a sample's listener imposes a requirement on the sample's route,
+/// without exempting the route or any of its hosts.
 fn is_imposed(requirement: &Requirement, treatment: &Treatment<'_>, configuration: &Configuration) -> bool {
     let Some(listener) = treatment.listener else { return false };
     let Some(winner) = &treatment.winner else { return false };

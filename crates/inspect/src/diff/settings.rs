@@ -3,8 +3,8 @@
 //! Whether there is a change never depends on the words. A value is either compared whole, by [`Comparison::fields`], or
 //! taken apart by a pattern that names each of its fields, so that a new one does not compile until it is compared.
 //!
-//! Each difference becomes a statement about an *aspect*, such as "authorization" or "backend". A *hidden* value, such as
-//! a credential, is compared but never shown.
+//! Each difference becomes a statement about an *aspect*, such as "authorization" or "backend". A *hidden* value, such
+//! as a credential, is compared but never shown.
 
 mod authorization;
 mod backends;
@@ -115,7 +115,8 @@ impl Comparison<'_, '_> {
         }
     }
 
-    /// Compares a value that `words` can describe. If the values differ but their words do not, only the aspect is named.
+    /// Compares a value that `words` can describe. If the values differ but their words do not,
+    /// only the aspect is named.
     fn worded<T: PartialEq>(
         &mut self,
         aspect: &'static str,
@@ -203,7 +204,8 @@ impl Comparison<'_, '_> {
             objects.iter().filter(|object| self.configurations.get(side).defined(object).is_none()).collect()
         });
 
-        // Placeholders of one name have equal content, so the contents can be compared if both sides have the same ones.
+        // Placeholders of one name have equal content, so the contents can be compared if both sides have the same
+        // ones.
         if placeholders.old == placeholders.new {
             if old.content != new.content {
                 self.state_hidden("changed", new.name.to_owned());
@@ -223,8 +225,8 @@ impl Comparison<'_, '_> {
         self.state_hidden("may change", format!("{}, since the content of {names} is unknown", new.name));
     }
 
-    /// The Secrets and ConfigMaps that a hidden value may be read from. If the model does not name them, they are those that
-    /// the value's policies refer to.
+    /// The Secrets and ConfigMaps that a hidden value may be read from. If the model does not name them, they are those
+    /// that the value's policies refer to.
     fn providers(&self, side: Side, value: &Hidden) -> BTreeSet<Origin> {
         if value.provider == Provider::Inline || !value.objects.is_empty() {
             return value.objects.clone();

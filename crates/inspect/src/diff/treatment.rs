@@ -148,8 +148,8 @@ impl<'e> Treatment<'e> {
         self.rule.is_some_and(|rule| *rule.id.route.kind == *Kind::Ingress.as_str())
     }
 
-    /// Counts the sample as not served if its rule only responds with the 404 that the proxy gives without a rule. Each host of
-    /// an Ingress has such a rule, which `convert` may keep.
+    /// Counts the sample as not served if its rule only responds with the 404 that the proxy gives without a rule. Each
+    /// host of an Ingress has such a rule, which `convert` may keep.
     pub(super) fn ignore_not_found_rule(&mut self) {
         let is_not_found = self.rule.is_some_and(|rule| match &rule.action {
             Action::Fail(failure) => failure.reason == FailureReason::NoRule,
@@ -172,8 +172,8 @@ impl<'e> Treatment<'e> {
         }
     }
 
-    /// Where the sample arrives: each backend with a weight and each mirror, with the path that it gets. The path is `None` if
-    /// the proxy does not read the request.
+    /// Where the sample arrives: each backend with a weight and each mirror, with the path that it gets. The path is
+    /// `None` if the proxy does not read the request.
     pub(super) fn arrivals(&self) -> Vec<(Reference<'e>, Option<&'e str>)> {
         let views = self.request.map(|(_, explanation)| &explanation.backends[..]).unwrap_or_default();
         let mut arrivals = Vec::new();

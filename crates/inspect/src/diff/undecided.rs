@@ -19,8 +19,8 @@ impl<'c> UndecidedRules<'c> {
         UndecidedRules { configurations, is_protected: BTreeMap::new() }
     }
 
-    /// Records undecided items, which are matches of rules. `neighbours` are all items for the same hosts, from which an
-    /// undecided one may take requests. They include the undecided items themselves.
+    /// Records undecided items, which are matches of rules. `neighbours` are all items for the same hosts, from which
+    /// an undecided one may take requests. They include the undecided items themselves.
     pub(super) fn add<'i, 'm: 'i>(
         &mut self,
         undecided: impl Iterator<Item = &'i Item<'m>>,

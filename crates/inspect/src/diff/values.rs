@@ -41,8 +41,8 @@ pub(super) struct Hidden {
 /// Where two trees differ.
 #[derive(Debug, Default)]
 pub(super) struct Differences<'v> {
-    /// A line `PATH: VALUE` for each field that differs. For a list of scalars, the line is `PATH[]: ITEM, ITEM`, with only
-    /// the items that the other side lacks.
+    /// A line `PATH: VALUE` for each field that differs. For a list of scalars, the line is `PATH[]: ITEM, ITEM`, with
+    /// only the items that the other side lacks.
     pub(super) shown: Both<Vec<String>>,
     /// The hidden values that differ in their content or in their objects.
     pub(super) hidden: Vec<Both<Option<&'v Hidden>>>,
@@ -109,7 +109,8 @@ impl<'v> Differences<'v> {
             return;
         }
 
-        // The items with which both lists end are cut off, so that an inserted or removed item does not shift those after it.
+        // The items with which both lists end are cut off,
+        // so that an inserted or removed item does not shift those after it.
         let equal_end = old.iter().rev().zip(new.iter().rev()).take_while(|(old, new)| old == new).count();
         let (old_items, _) = old.split_at(old.len() - equal_end);
         let (new_items, _) = new.split_at(new.len() - equal_end);

@@ -36,7 +36,8 @@ impl<'c> Judge<'c> {
         }
     }
 
-    /// What differs for a sample. `None` if nothing does. `is_call` says that the sample is a call to a Service of the mesh.
+    /// What differs for a sample. `None` if nothing does.
+    /// `is_call` says that the sample is a call to a Service of the mesh.
     pub(super) fn verdict(
         &mut self,
         treatments: &Both<Treatment<'_>>,
@@ -116,8 +117,8 @@ impl<'c> Judge<'c> {
         self.exposure.further_requests(treatments, new_arrivals)
     }
 
-    /// The places to look at for a change: the rule on each side, and the policies and other objects that differ. A rule that
-    /// is the same on both sides is listed once, for the new side.
+    /// The places to look at for a change: the rule on each side, and the policies and other objects that differ. A
+    /// rule that is the same on both sides is listed once, for the new side.
     pub(super) fn sources(&self, treatments: &Both<Treatment<'_>>, verdict: &Verdict) -> Vec<Source> {
         let rules =
             treatments.map(|treatment| treatment.winner.as_ref().map(|winner| (&winner.route, winner.rule)));
@@ -138,7 +139,8 @@ impl<'c> Judge<'c> {
     }
 }
 
-/// If a rule newly fails, states the reason, and drops the settings that the rule no longer has, which do not matter then.
+/// If a rule newly fails, states the reason, and drops the settings that the rule no longer has,
+/// which do not matter then.
 fn explain_failures(new: &Treatment<'_>, settings: &mut SettingChanges) {
     let Some(Action::Fail(failure)) = new.rule.map(|rule| &rule.action) else { return };
     let has_new_result = settings.statements.new.iter().any(|statement| statement.aspect == "result");
@@ -164,8 +166,8 @@ fn changed_protections(
 
     let mut changed = settings.protections.clone();
     changed.retain(|category| !loss.lost.contains(category) && !loss.weakened.contains(category));
-    // An Ingress fails closed for an invalid annotation that may protect. If it works again, the model does not say whether
-    // that annotation was mended or deleted.
+    // An Ingress fails closed for an invalid annotation that may protect. If it works again, the model does not say
+    // whether that annotation was mended or deleted.
     if old.has_ingress_rule() && old.has_broken_rule() && new.is_allowed() && changed.is_empty() {
         changed.insert(ProtectionCategory::Denial);
     }

@@ -1,7 +1,7 @@
 //! The protections that a request loses.
 //!
-//! The model's `ProtectionComparer` decides that. This module adds two cases that need both configurations: rules that fail,
-//! and denials that were an exception from another rule.
+//! The model's `ProtectionComparer` decides that. This module adds two cases that need both configurations: rules that
+//! fail, and denials that were an exception from another rule.
 
 use portcullis_model::{Action, Listener, ProtectionCategory, ProtectionComparer, ProtectionLoss, Rule};
 
@@ -22,8 +22,8 @@ impl Weakenings {
         loss.lost.sort();
         loss.lost.dedup();
 
-        // A request that was denied may now pass another protection instead. That is compared with the protections of the rule
-        // from which the denial was an exception.
+        // A request that was denied may now pass another protection instead. That is compared with the protections of
+        // the rule from which the denial was an exception.
         let is_denial_replaced = new.is_allowed()
             && old.protections.has(ProtectionCategory::Denial)
             && !loss.lost.contains(&ProtectionCategory::Denial);
@@ -61,8 +61,8 @@ fn rule_without_denial<'e>(old: &Treatment<'e>, new: &Treatment<'e>) -> Option<&
         return earlier_version(serving, new.listener?, old.listener?);
     }
 
-    // With `return` in its snippet, an Ingress's rule leaves out its authentication. So the authentication that the rule has
-    // now may have been there before.
+    // With `return` in its snippet, an Ingress's rule leaves out its authentication. So the authentication that the
+    // rule has now may have been there before.
     let is_return = denying.path_rank().is_some() && matches!(denying.action, Action::Respond(_));
     if is_return && denying.id.route == serving.id.route {
         return Some(serving);
@@ -70,8 +70,8 @@ fn rule_without_denial<'e>(old: &Treatment<'e>, new: &Treatment<'e>) -> Option<&
     None
 }
 
-/// The old listener's version of a rule of the new listener: the first that shares a host and a match with it, and does not
-/// deny every request. Its route may have had another name.
+/// The old listener's version of a rule of the new listener: the first that shares a host and a match with it, and does
+/// not deny every request. Its route may have had another name.
 fn earlier_version<'l>(rule: &Rule, new: &Listener, old: &'l Listener) -> Option<&'l Rule> {
     let mut new_routes = new.routes.iter().chain(&new.grpc_routes);
     let route = new_routes.find(|route| {

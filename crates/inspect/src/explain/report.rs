@@ -79,8 +79,8 @@ impl Query {
         self
     }
 
-    /// Explains a call from a pod to a Service of the mesh. `None` if the query has no client namespace, and so is no such
-    /// call.
+    /// Explains a call from a pod to a Service of the mesh.
+    /// `None` if the query has no client namespace, and so is no such call.
     pub(crate) fn explain_call(&self, mesh: Mesh<'_>, live: Option<&EndpointsReport>) -> Option<Report> {
         let layer = match self {
             Query::Request(query) => {
@@ -93,8 +93,8 @@ impl Query {
 
     /// This query with the port offset of a running proxy, unless it has an offset already.
     ///
-    /// The query's port is normally the one that clients connect to, which includes the offset. If it only makes sense as a
-    /// listener's port in the manifest, it stands for that listener, and gets no offset.
+    /// The query's port is normally the one that clients connect to, which includes the offset. If it only makes sense
+    /// as a listener's port in the manifest, it stands for that listener, and gets no offset.
     pub(crate) fn with_proxy_offset(&self, proxy_offset: u16, model: &Model) -> Query {
         let mut query = self.clone();
         let (port, offset) = match &mut query {
@@ -137,8 +137,8 @@ impl Query {
         report
     }
 
-    /// Traces the traffic with an explainer that the caller keeps, and with the endpoint states of a running proxy if there
-    /// is one. The report does not list the routes of listeners that are not served.
+    /// Traces the traffic with an explainer that the caller keeps, and with the endpoint states of a running proxy if
+    /// there is one. The report does not list the routes of listeners that are not served.
     pub fn explain_with(&self, explainer: &Explainer, live: Option<&EndpointsReport>) -> Report {
         let layer = match self {
             Query::Request(query) => Layer::Http(Box::new(explainer.explain(query))),
@@ -147,7 +147,8 @@ impl Query {
         self.report(layer, live)
     }
 
-    /// Wraps an explanation in a report. With `live`, its endpoints first get the states that the running proxy reports.
+    /// Wraps an explanation in a report. With `live`,
+    /// its endpoints first get the states that the running proxy reports.
     fn report(&self, mut layer: Layer, live: Option<&EndpointsReport>) -> Report {
         match (self, &mut layer, live) {
             (_, Layer::Http(explanation), Some(live)) => explanation.overlay_endpoints(live),

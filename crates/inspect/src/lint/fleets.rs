@@ -1,5 +1,5 @@
-//! Settings that do not fit the Kubernetes objects of a fleet, which is the set of proxies that the controller deploys for a
-//! Gateway. They are found by generating those objects, as the controller would.
+//! Settings that do not fit the Kubernetes objects of a fleet, which is the set of proxies that the controller deploys
+//! for a Gateway. They are found by generating those objects, as the controller would.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::Display;
@@ -93,8 +93,8 @@ fn to_strings<V: Display>(map: &BTreeMap<Arc<str>, V>) -> BTreeMap<String, Strin
     map.iter().map(|(name, value)| (name.to_string(), value.to_string())).collect()
 }
 
-/// The ports of a Gateway and its ListenerSets. Every ListenerSet counts as accepted, because its acceptance may depend on
-/// labels that the files lack.
+/// The ports of a Gateway and its ListenerSets. Every ListenerSet counts as accepted, because its acceptance may depend
+/// on labels that the files lack.
 fn ports(store: &Store, resolver: &Resolver, key: &ObjectKey, gateway: &Gateway) -> BTreeSet<Port> {
     let mut ports: BTreeSet<Port> = gateway.spec.listeners.iter().flat_map(Port::of).collect();
     let mut http3_ports = resolver.http3_ports(store, key);
@@ -125,7 +125,8 @@ fn pod_inputs(resolver: &Resolver) -> PodInputs {
     PodInputs { program, certificates: "unknown".to_owned(), platform_uids: false }
 }
 
-/// The diagnostic for a setting. It is about the EnvoyProxy that has the setting, or else about the Gateway's annotations.
+/// The diagnostic for a setting. It is about the EnvoyProxy that has the setting,
+/// or else about the Gateway's annotations.
 fn diagnostic(store: &Store, fleet: &Fleet, rule: &'static Rule, setting: &SettingsError) -> Diagnostic {
     let proxy = proxy_with_setting(store, fleet, &setting.path);
     match proxy {

@@ -53,8 +53,8 @@ pub(crate) fn lint(ports: &[&Arc<Port>], store: &Store, resolved: &Resolved) -> 
     findings
 }
 
-/// Every Ingress is attached to the HTTPS listeners, so one without `tls` that is also served in plaintext may not be meant
-/// for them. Any other route is.
+/// Every Ingress is attached to the HTTPS listeners, so one without `tls` that is also served in plaintext may not be
+/// meant for them. Any other route is.
 fn is_meant_for_tls(route: &Route, is_served_in_plaintext: bool, store: &Store) -> bool {
     match object_key(&route.origin).and_then(|key| store.get(&key)) {
         Some(Object::Ingress(ingress)) => !ingress.tls.is_empty() || !is_served_in_plaintext,
@@ -76,7 +76,8 @@ fn diagnostic(
     host: &HostPattern,
     route: Option<&Route>,
 ) -> Diagnostic {
-    // The key of a route has a host if it is one of several that are made from an Ingress, whose hosts are in its rules.
+    // The key of a route has a host if it is one of several that are made from an Ingress,
+    // whose hosts are in its rules.
     let has_host_in_key = route.is_some_and(|route| route.key().1.is_some());
     let field = if has_host_in_key { "rules" } else { "hostnames" };
     let message = format!("{} has no certificate for {host}, and presents another", listener.id);
@@ -84,8 +85,8 @@ fn diagnostic(
     Diagnostic { object, ..Diagnostic::new(rule, FieldPath::of("spec").field(field), message) }
 }
 
-/// The exact hosts that none of a listener's certificates matches, each with the routes that name it. A listener with an
-/// exact hostname is left to the lint in `certificates`.
+/// The exact hosts that none of a listener's certificates matches, each with the routes that name it. A listener with
+/// an exact hostname is left to the lint in `certificates`.
 fn hosts_without_certificate(listener: &Listener) -> BTreeMap<&HostPattern, Vec<&Route>> {
     let mut by_host: BTreeMap<_, Vec<&Route>> = BTreeMap::new();
     let ListenerProtocol::Https(Some(tls)) = &listener.protocol else { return by_host };
@@ -106,8 +107,8 @@ fn hosts_without_certificate(listener: &Listener) -> BTreeMap<&HostPattern, Vec<
     by_host
 }
 
-/// Whether the names of all certificates are known. An automatic certificate may not be ordered yet, and the placeholder for
-/// a cluster's Secret has no names.
+/// Whether the names of all certificates are known. An automatic certificate may not be ordered yet, and the
+/// placeholder for a cluster's Secret has no names.
 fn are_names_known(tls: &TlsServer) -> bool {
     !tls.certificates.is_empty()
         && tls

@@ -1,8 +1,9 @@
-//! Finds two URLs that reach the same path of a backend, where one of them, the *alias*, lacks the access control of the other.
+//! Finds two URLs that reach the same path of a backend, where one of them, the *alias*,
+//! lacks the access control of the other.
 //!
 //! One request of each match is traced, which shows how the match rewrites paths. The path of each protected match is then
-//! requested through every other match. [`Aliases::All`] also does the reverse, which finds an open rule that covers only a
-//! part of the protected paths.
+//! requested through every other match. [`Aliases::All`] also does the reverse, which finds an open rule that covers
+//! only a part of the protected paths.
 
 use std::collections::{BTreeMap, BTreeSet, HashSet};
 use std::fmt;
@@ -79,8 +80,8 @@ impl Bypass {
         diagnostic(rule, self.reported_route(), self.to_string())
     }
 
-    /// The route that gets the warning, and so may acknowledge it. Across namespaces, that is the protected route, so that the
-    /// author of the alias cannot silence it.
+    /// The route that gets the warning, and so may acknowledge it. Across namespaces, that is the protected route, so
+    /// that the author of the alias cannot silence it.
     fn reported_route(&self) -> &Origin {
         if self.alias.route.namespace == self.protected.route.namespace {
             &self.alias.route
@@ -284,7 +285,8 @@ impl<'m> Application<'m> {
                 search.compare(protected, &alias);
             }
         }
-        // The reverse search comes second, so that a pair of rules is reported by the protected rule's own path if possible.
+        // The reverse search comes second, so that a pair of rules is reported by the protected rule's own path if
+        // possible.
         if aliases == Aliases::All {
             for alias in &samples {
                 for protected in self.equivalents(alias, &entrances, explainer, aliases) {
@@ -442,8 +444,8 @@ impl TracedRequest<'_> {
 
     /// Whether this request's basic authentication admits someone whom that of `protected` does not.
     ///
-    /// Another host may have other users on purpose. So there it only counts if `protected` has a password just for its path,
-    /// while this request has the same password as its parent path.
+    /// Another host may have other users on purpose. So there it only counts if `protected` has a password just for its
+    /// path, while this request has the same password as its parent path.
     fn admits_other_users(&self, protected: &TracedRequest<'_>, explainer: &Explainer) -> bool {
         let Some(alias_auth) = basic_auth(&self.rule) else { return false };
         let Some(protected_auth) = basic_auth(&protected.rule) else { return false };

@@ -10,8 +10,8 @@ use portcullis_model::{Filter, Origin, Port, Rule};
 
 use super::rules::BUFFER_ABOVE_BUDGET;
 
-/// A warning for each policy whose limit is too large. The process's budget is not in the manifests, so this assumes the
-/// default.
+/// A warning for each policy whose limit is too large.
+/// The process's budget is not in the manifests, so this assumes the default.
 pub(super) fn lint(ports: &[&Arc<Port>]) -> Vec<Diagnostic> {
     let budget = FilterBudgets::DEFAULT_BODY_BYTES;
     let listeners = ports.iter().flat_map(|port| &port.listeners);

@@ -1,7 +1,7 @@
 //! Namespaces that take hosts from another namespace's wildcard.
 //!
-//! Only tenants count, which are the namespaces other than the Gateway's. The Gateway's own namespace may take hosts, and its
-//! wildcards are meant to be overridden.
+//! Only tenants count, which are the namespaces other than the Gateway's. The Gateway's own namespace may take hosts,
+//! and its wildcards are meant to be overridden.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;

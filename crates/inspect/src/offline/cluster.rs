@@ -32,8 +32,8 @@ pub struct ClusterSource {
     pub controller_names: Vec<Arc<str>>,
     /// The installation.
     pub installation: Installation,
-    /// Whether the installation runs Envoy. This counts only if it has a controller name of its own, since a built-in name
-    /// tells the engine.
+    /// Whether the installation runs Envoy. This counts only if it has a controller name of its own,
+    /// since a built-in name tells the engine.
     pub envoy: bool,
 }
 
@@ -143,8 +143,8 @@ async fn initial_sync(source: &ClusterSource) -> Result<Batch, FatalError> {
         .hint("check your access with `kubectl get gateways -A`, using the same kubeconfig and context"))
 }
 
-/// The report of the addresses in a Gateway's status, which the controller allocated. `None` for other kinds, and without
-/// addresses.
+/// The report of the addresses in a Gateway's status, which the controller allocated.
+/// `None` for other kinds, and without addresses.
 fn allocated_addresses(seen: &Observation) -> Option<Change> {
     if seen.key.kind != Kind::Gateway {
         return None;

@@ -149,8 +149,8 @@ impl ForCluster {
             return true;
         }
 
-        // These diagnostics do not apply if their cause is a missing object. A placeholder may lack what a policy reads from
-        // its Secret or ConfigMap.
+        // These diagnostics do not apply if their cause is a missing object. A placeholder may lack what a policy reads
+        // from its Secret or ConfigMap.
         match finding.rule.code {
             POLICY_TARGET_MISSING | POLICY_INVALID | INGRESS_CERTIFICATE_UNUSABLE => {
                 self.external.is_policy_target_of(finding, store)
@@ -187,7 +187,8 @@ impl ForCluster {
         Diagnostic { rule: &EXTERNAL_OBJECT, message, hint: None, ..finding }
     }
 
-    /// Whether a diagnostic says that a route or ListenerSet is not allowed, and its parent selects namespaces by labels.
+    /// Whether a diagnostic says that a route or ListenerSet is not allowed,
+    /// and its parent selects namespaces by labels.
     fn depends_on_labels(&self, finding: &Diagnostic) -> bool {
         match finding.rule.code {
             ROUTE_NOT_ALLOWED => {

@@ -75,8 +75,8 @@ fn is_meant_for(
     route_matches && listener_matches
 }
 
-/// The routes that may serve a host with owners. Such a host gets its own copy of a listener, with only its owners' routes.
-/// `None` if there is no such copy.
+/// The routes that may serve a host with owners. Such a host gets its own copy of a listener, with only its owners'
+/// routes. `None` if there is no such copy.
 fn routes_of_listed_host<'m>(
     model: &'m Model,
     host: &str,

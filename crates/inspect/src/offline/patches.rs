@@ -1,5 +1,5 @@
-//! Finds the EnvoyPatchPolicies that cannot be applied, as a running gateway would. Patches that only Envoy itself rejects
-//! are not found.
+//! Finds the EnvoyPatchPolicies that cannot be applied, as a running gateway would.
+//! Patches that only Envoy itself rejects are not found.
 
 use std::sync::Arc;
 
@@ -8,7 +8,8 @@ use portcullis_model::Model;
 use portcullis_store::{Change, Report};
 use portcullis_xds::{PatchFailureKind, Settings, Translator};
 
-/// The report that the engine would make on each such policy. Each fleet is translated on its own, and then the model itself.
+/// The report that the engine would make on each such policy.
+/// Each fleet is translated on its own, and then the model itself.
 pub(super) fn reports(model: &Arc<Model>) -> Vec<Change> {
     let fleets = model.fleets.keys().filter_map(|fleet| model.of_fleet(fleet).map(Arc::new));
     let mut reports = Vec::new();

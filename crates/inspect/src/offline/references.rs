@@ -138,8 +138,8 @@ fn value_at<'a>(object: &'a Value, path: &FieldPath) -> Option<&'a Value> {
     })
 }
 
-/// Parses a reference. `kind` and the namespace of `owner` are the defaults. A bare string, like `gatewayClassName`, has no
-/// namespace.
+/// Parses a reference. `kind` and the namespace of `owner` are the defaults.
+/// A bare string, like `gatewayClassName`, has no namespace.
 fn parse_reference(reference_json: &Value, kind: Kind, owner: &ObjectKey) -> Option<Reference> {
     if let Some(name) = reference_json.as_str() {
         return Some(Reference { target: ObjectKey::new(kind, "", name), section: None, port: None });

@@ -21,7 +21,8 @@ spec:
     )
 }
 
-/// The Gateway `web` on port 80, the IngressClass `nginx` for it, the Service `app`, and the Secret `users` with a password.
+/// The Gateway `web` on port 80, the IngressClass `nginx` for it, the Service `app`,
+/// and the Secret `users` with a password.
 pub(crate) fn shop() -> String {
     gateway("{name: http, protocol: HTTP, port: 80}")
         + "\

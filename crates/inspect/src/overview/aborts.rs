@@ -37,8 +37,8 @@ fn purpose(rule: &Rule) -> Option<AbortPurpose> {
     }
 }
 
-/// Whether the rule has a maintenance page: one for status 503 from any source. A site's ordinary error pages are only for
-/// the proxy's own responses.
+/// Whether the rule has a maintenance page: one for status 503 from any source. A site's ordinary error pages are only
+/// for the proxy's own responses.
 fn has_page(rule: &Rule) -> bool {
     rule.filters.iter().any(|filter| {
         let Filter::ResponseOverride(overrides) = filter else { return false };

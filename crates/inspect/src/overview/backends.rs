@@ -19,7 +19,8 @@ use crate::lint::{BACKEND_DEGRADED, BACKEND_DOWN, BACKEND_UNKNOWN, CHECK_FAILS_A
 /// The most endpoints that a message names.
 const MAX_LISTED: usize = 3;
 
-/// For how many seconds a failed attempt counts as a sign that the endpoint is failing. After that, its state is unknown.
+/// For how many seconds a failed attempt counts as a sign that the endpoint is failing.
+/// After that, its state is unknown.
 const FAILURE_LIFETIME: u64 = 60;
 
 const NO_ENDPOINTS_HINT: &str = "in a cluster, check that the Service selects pods that are ready; with files, add an \
@@ -286,7 +287,8 @@ fn cause(fault: &EndpointFault) -> Option<Cause> {
     Some(Cause { words: format!("the last error was: {error}"), advice: outcome.advice() })
 }
 
-/// The diagnostic for a backend that is not healthy. It names some failing endpoints, and the routes that use the backend.
+/// The diagnostic for a backend that is not healthy.
+/// It names some failing endpoints, and the routes that use the backend.
 fn finding(backend: &BackendSummary) -> Diagnostic {
     let BackendSummary { id, health, endpoints, routes } = backend;
     let users = match &**routes {

@@ -110,7 +110,8 @@ impl ListenerContext<'_> {
     }
 }
 
-/// A listener's health by its conditions: failing if it is not accepted or not programmed, and degraded by any other problem.
+/// A listener's health by its conditions: failing if it is not accepted or not programmed,
+/// and degraded by any other problem.
 pub(super) fn health(conditions: &[Condition]) -> Health {
     let unhealthy = conditions
         .iter()

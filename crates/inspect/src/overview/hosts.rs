@@ -1,8 +1,8 @@
 //! The gateway by hostname: what serves each host, what protects it, and how healthy it is.
 //!
 //! A host has the listeners on which a route or the listener itself names it. On each of them the host has its own rules, and
-//! those of broader hostnames that its remaining requests fall through to. The rules for one hostname on one listener are
-//! called a *group*.
+//! those of broader hostnames that its remaining requests fall through to.
+//! The rules for one hostname on one listener are called a *group*.
 //!
 //! Read in this order: `index` (which hosts there are), `rules`, `protections` and `certificate` (what each has), `health`.
 
@@ -179,8 +179,8 @@ impl<'o> HostSummary<'o> {
         &self.host.unserved_routes
     }
 
-    /// The other hosts whose requests are counted together with this host's, under this route and backend. `None` if none of
-    /// the requests counted there can be this host's.
+    /// The other hosts whose requests are counted together with this host's, under this route and backend. `None` if
+    /// none of the requests counted there can be this host's.
     pub fn shared_with(&self, route: &Origin, backend: Option<&BackendId>) -> Option<SharedWith<'o>> {
         let source = self.index.source(route, backend);
         if !self.groups().any(|group| group.sources.contains(&source)) {

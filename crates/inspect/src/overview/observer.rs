@@ -139,8 +139,8 @@ impl Observer {
 }
 
 impl ObserverState {
-    /// A new overview, without traffic. It reuses the previous one's configuration if that is still current. `None` until the
-    /// first configuration is loaded.
+    /// A new overview, without traffic. It reuses the previous one's configuration if that is still current. `None`
+    /// until the first configuration is loaded.
     fn take_overview(&mut self, faults: &EndpointFaults) -> Option<Overview> {
         let (live, snapshot) = match &mut self.source {
             SnapshotSource::Process(process) => {

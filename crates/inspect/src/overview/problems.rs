@@ -45,8 +45,8 @@ pub(super) fn from_diagnostics(diagnostics: &[Diagnostic]) -> Vec<Problem> {
         .collect()
 }
 
-/// Makes a Gateway's missing class a failure. That is only right when running from files, where no other controller can serve
-/// the Gateway.
+/// Makes a Gateway's missing class a failure. That is only right when running from files,
+/// where no other controller can serve the Gateway.
 pub(super) fn mark_missing_classes(problems: &mut [Problem]) {
     for problem in problems.iter_mut().filter(|problem| problem.code == CLASS_MISSING) {
         problem.health = Health::Failing;
@@ -78,8 +78,8 @@ pub(super) fn for_certificate_users(certificate: &CertificateSummary) -> Vec<Pro
     problems
 }
 
-/// Removes the "down" problem of each backend whose requests succeed although its health check fails, and marks the backend
-/// as only degraded.
+/// Removes the "down" problem of each backend whose requests succeed although its health check fails, and marks the
+/// backend as only degraded.
 pub(super) fn clear_serving_backends(overview: &mut Overview, traffic: &[TrafficProblem]) {
     let serving =
         traffic.iter().filter(|traffic_problem| traffic_problem.problem.code == CHECK_FAILS_ALONE.code);
@@ -95,7 +95,8 @@ pub(super) fn clear_serving_backends(overview: &mut Overview, traffic: &[Traffic
 
 /// Replaces the general hint for a backend that is down by the advice for the reason of its failing requests.
 pub(super) fn refine_hints(problems: &mut [Problem], traffic: &[TrafficProblem]) {
-    // A problem names only its object, so the advice for all of that object's ports must agree. `None` marks a conflict.
+    // A problem names only its object, so the advice for all of that object's ports must agree.
+    // `None` marks a conflict.
     let mut advice_by_backend: HashMap<&Origin, Option<&String>> = HashMap::new();
     for TrafficProblem { problem, backend, advice, .. } in traffic {
         if problem.code != TRAFFIC_ERRORS.code {
@@ -119,7 +120,8 @@ pub(super) fn refine_hints(problems: &mut [Problem], traffic: &[TrafficProblem])
     }
 }
 
-/// Sorts problems worst first. Among equals, outages come before errors in the configuration, which may be many and old.
+/// Sorts problems worst first. Among equals, outages come before errors in the configuration,
+/// which may be many and old.
 pub(super) fn sorted(problems: impl Iterator<Item = Problem>) -> Vec<Problem> {
     let mut problems: Vec<Problem> = problems.collect();
     problems.sort_by_key(|problem| (Reverse(problem.health), !is_outage(problem), problem.code));
@@ -176,7 +178,8 @@ fn record_health(unhealthy: &mut HashMap<Origin, Health>, object: &Origin, healt
     }
 }
 
-/// The health of the backends that problems of traffic name. A problem of one route among several only degrades a backend.
+/// The health of the backends that problems of traffic name.
+/// A problem of one route among several only degrades a backend.
 pub(super) fn backends_by_traffic(overview: &Overview) -> HashMap<BackendId, Health> {
     let mut unhealthy: HashMap<BackendId, Health> = HashMap::new();
     for TrafficProblem { problem, backend, .. } in &overview.traffic_problems {
@@ -247,7 +250,8 @@ fn picker_health(backend: &BackendId, overview: &Overview) -> Health {
     picker.and_then(|picker| overview.backend(picker)).map_or(Health::Healthy, |picker| picker.health)
 }
 
-/// The health of a rule's action. It is failing if all of the rule's traffic fails, and degraded if any backend is not healthy.
+/// The health of a rule's action. It is failing if all of the rule's traffic fails,
+/// and degraded if any backend is not healthy.
 pub(super) fn action_health(action: &RuleAction, overview: &Overview) -> Health {
     let shares = match action {
         RuleAction::Forward(shares) => shares,

@@ -46,8 +46,8 @@ pub(super) fn summaries(
         add_protections(&mut routes, listener);
     }
 
-    // An L4 route may be on several listeners, and gets its rule once. An Ingress with `ssl-passthrough` has this rule beside
-    // those for plaintext.
+    // An L4 route may be on several listeners, and gets its rule once. An Ingress with `ssl-passthrough` has this rule
+    // beside those for plaintext.
     let l4_routes = listeners.values().flat_map(|listener| listener.protocol.l4_routes());
     let distinct_l4_routes: BTreeMap<_, _> = l4_routes.map(|route| (&route.origin, route)).collect();
     for (origin, route) in distinct_l4_routes {
@@ -69,8 +69,8 @@ fn hostnames(route: &Object) -> Vec<String> {
 
 /// Adds a listener to its routes.
 ///
-/// The first listener of a route supplies its HTTP rules. For an Ingress, a listener with TLS replaces them, since the others
-/// may only redirect.
+/// The first listener of a route supplies its HTTP rules. For an Ingress, a listener with TLS replaces them, since the
+/// others may only redirect.
 fn attach(routes: &mut BTreeMap<Origin, RouteSummary>, listener: &Listener) {
     // An Ingress is one route in the model for each of its hosts, and those are adjacent.
     let all: Vec<&Route> =

@@ -92,8 +92,8 @@ pub struct ProtectionSummary {
     pub kinds: BTreeMap<&'static str, usize>,
     /// The number of rules that let requests pass. A rule counts once for each listener.
     pub rules: usize,
-    /// The objects that protect the route: policies that can deny or limit requests, the services of ExternalAuth filters,
-    /// and an Ingress itself for its annotations.
+    /// The objects that protect the route: policies that can deny or limit requests, the services of ExternalAuth
+    /// filters, and an Ingress itself for its annotations.
     pub guards: BTreeSet<Origin>,
 }
 

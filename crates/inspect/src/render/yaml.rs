@@ -25,8 +25,8 @@ pub(crate) fn yaml_entry(key: String, value: Value) -> Result<String, FatalError
     yaml(&Value::Object([(key, value)].into_iter().collect()))
 }
 
-/// A key of a block mapping, with its colon. Anything but a plain field name is written as an explicit key (`? KEY`), because
-/// an implicit key has a length limit.
+/// A key of a block mapping, with its colon. Anything but a plain field name is written as an explicit key (`? KEY`),
+/// because an implicit key has a length limit.
 pub(crate) fn yaml_key(key: &str) -> String {
     if !key.is_empty() && key.bytes().all(|byte| byte.is_ascii_lowercase() || byte == b'_') {
         return format!("{key}:");
@@ -34,7 +34,8 @@ pub(crate) fn yaml_key(key: &str) -> String {
     format!("? {}\n:", escape::json(&Value::from(key).to_string()))
 }
 
-/// Serializes a value with its strings double-quoted if they have control characters, since YAML allows escapes nowhere else.
+/// Serializes a value with its strings double-quoted if they have control characters,
+/// since YAML allows escapes nowhere else.
 struct Yaml<'v>(&'v Value);
 
 impl Serialize for Yaml<'_> {
@@ -50,7 +51,8 @@ impl Serialize for Yaml<'_> {
     }
 }
 
-/// Whether a text has control characters that must be escaped. Line breaks need not be, because a block scalar is indented.
+/// Whether a text has control characters that must be escaped.
+/// Line breaks need not be, because a block scalar is indented.
 fn needs_escapes(text: &str) -> bool {
     text.contains(|char| char != '\n' && escape::is_control(char))
 }

@@ -65,7 +65,8 @@ impl ReachedRules {
         let indexes = if route.kind == Kind::Ingress.as_str()
             && let Some(Object::Ingress(ingress)) = offline.store.get(&ingress_key)
         {
-            // An entry of an Ingress's `spec.rules` is a host, and becomes several rules. So the request's host decides.
+            // An entry of an Ingress's `spec.rules` is a host, and becomes several rules.
+            // So the request's host decides.
             let matching = ingress
                 .rules
                 .iter()
@@ -86,8 +87,8 @@ impl ReachedRules {
         }
     }
 
-    /// Compares the reached rules with all rules as they are written, so that those of a route that no listener accepts count
-    /// too.
+    /// Compares the reached rules with all rules as they are written,
+    /// so that those of a route that no listener accepts count too.
     pub(super) fn coverage(&self, offline: &Offline) -> Coverage {
         let mut coverage = Coverage { rules: 0, unreached: Vec::new() };
         for object in offline.store.objects().filter(|object| !is_foreign(&offline.store, object)) {

@@ -95,8 +95,8 @@ impl Expectation {
         unjudged.scope.includes(compared)
     }
 
-    /// How the request's explanation differs from this expectation. `None` if the expectation is met. One that cannot be judged
-    /// is never met.
+    /// How the request's explanation differs from this expectation. `None` if the expectation is met.
+    /// One that cannot be judged is never met.
     pub(super) fn difference(&self, explanation: &Explanation) -> Option<Difference> {
         if let Some(unjudged) = explanation.unjudged.iter().find(|unjudged| self.depends_on(unjudged)) {
             let (field, expected) = self.describe();

@@ -97,8 +97,8 @@ impl<'a> Fields<'a> {
         self.get(key).ok_or_else(|| invalid(self.mapping, format!("{key} is missing")))
     }
 
-    /// Parses a field if it is present. A field that is present without a value is passed to `parse` too, which rejects it, so
-    /// that no expectation is dropped unnoticed.
+    /// Parses a field if it is present. A field that is present without a value is passed to `parse` too, which rejects
+    /// it, so that no expectation is dropped unnoticed.
     pub(super) fn optional<T>(
         &self,
         key: &str,

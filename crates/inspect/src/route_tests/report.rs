@@ -176,7 +176,8 @@ impl Runner<'_> {
         }
     }
 
-    /// Fails a case that names a Gateway which does not exist. Its request would be rejected, which the case may expect.
+    /// Fails a case that names a Gateway which does not exist.
+    /// Its request would be rejected, which the case may expect.
     fn unknown_gateway(&self, case: &TestCase) -> Option<Difference> {
         let (namespace, name) = case.query.gateway.as_ref()?;
         let key = ObjectKey::new(Kind::Gateway, namespace.as_str(), name.as_str());
@@ -190,7 +191,8 @@ impl Runner<'_> {
         })
     }
 
-    /// Fails a case whose request several Gateways could get. Which one a client reaches is up to DNS, so the case has to say.
+    /// Fails a case whose request several Gateways could get.
+    /// Which one a client reaches is up to DNS, so the case has to say.
     fn ambiguous_gateway(&self, case: &TestCase) -> Option<Difference> {
         let gateways = self.explainer.gateways(&case.query);
         let is_mesh_call = case.query.client.is_some();

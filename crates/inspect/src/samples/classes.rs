@@ -27,8 +27,8 @@ pub(super) const PATHS: &str = "/|(?:/[^/ ]*[^/. ][^/ ]*)+/?";
 /// An expression for the values of headers, cookies and query parameters, which neither begin nor end with a space.
 pub(super) const VALUES: &str = "[^ ](?:.*[^ ])?";
 
-/// A limit on a search: the texts that start with a stem, in any case, and with no longer stem. Both functions take texts in
-/// lower case.
+/// A limit on a search: the texts that start with a stem, in any case, and with no longer stem.
+/// Both functions take texts in lower case.
 pub(super) struct Region<'r> {
     pub(super) stem: &'r str,
     /// Whether a text is the stem of some region.
@@ -37,8 +37,8 @@ pub(super) struct Region<'r> {
     pub(super) leads_to_stem: &'r dyn Fn(&str) -> bool,
 }
 
-/// One text for each subset of `others` that a text can match, among the texts in the region that match all of `required`.
-/// `None` if the search takes too long.
+/// One text for each subset of `others` that a text can match, among the texts in the region that match all of
+/// `required`. `None` if the search takes too long.
 pub(super) fn representatives(
     required: &[&str],
     others: &BTreeSet<String>,
@@ -141,8 +141,8 @@ impl<'s> Search<'s> {
         Some(search)
     }
 
-    /// The next node to examine. A node that may still reach a longer stem is skipped if a free node has its state, because the
-    /// free node finds all that it would.
+    /// The next node to examine. A node that may still reach a longer stem is skipped if a free node has its state,
+    /// because the free node finds all that it would.
     fn next_node(&mut self) -> Option<Node> {
         let stem_length = self.region.map_or(0, |region| region.stem.len());
         loop {
@@ -185,7 +185,8 @@ impl<'s> Search<'s> {
         Some(())
     }
 
-    /// Queues a text, unless it is a longer stem and so begins another region. It becomes free once no such stem can follow.
+    /// Queues a text, unless it is a longer stem and so begins another region.
+    /// It becomes free once no such stem can follow.
     fn add_if_in_region(&mut self, state: LazyStateID, text: Vec<u8>) {
         let Some(region) = self.region else { return self.add_free(state, text) };
 

@@ -110,7 +110,8 @@ pub(super) struct Combinations<'r, 'm> {
     requirements: &'r [&'r Requirement<'m>],
     /// For each field with a regular expression, a value for each combination of its conditions.
     values: BTreeMap<Field<'m>, Vec<String>>,
-    /// The requests for single requirements, grouped by which fields they have. Each has whether a selected match requires it.
+    /// The requests for single requirements, grouped by which fields they have.
+    /// Each has whether a selected match requires it.
     singles: BTreeMap<Vec<Field<'m>>, BTreeMap<Fields<'m>, bool>>,
     /// The requests that satisfy two requirements.
     pairs: Vec<Fields<'m>>,
@@ -118,7 +119,8 @@ pub(super) struct Combinations<'r, 'm> {
 }
 
 impl<'r, 'm> Combinations<'r, 'm> {
-    /// The requests to sample for these requirements. Each has a method. One has no other field, and satisfies no requirement.
+    /// The requests to sample for these requirements. Each has a method.
+    /// One has no other field, and satisfies no requirement.
     pub(super) fn sample(requirements: &'r [&'r Requirement<'m>]) -> Sampled<Fields<'m>> {
         let mut combinations = Combinations {
             requirements,
@@ -160,8 +162,8 @@ impl<'r, 'm> Combinations<'r, 'm> {
         }
     }
 
-    /// The values to sample for a condition: one for each combination of this field's other conditions that can hold with it.
-    /// Empty if the search for them is too costly.
+    /// The values to sample for a condition: one for each combination of this field's other conditions that can hold
+    /// with it. Empty if the search for them is too costly.
     fn accepted_values(&mut self, field: &Field<'m>, condition: &ValueMatch) -> Vec<String> {
         if let ValueMatch::Exact(value) = condition {
             return vec![value.to_string()];
@@ -174,8 +176,8 @@ impl<'r, 'm> Combinations<'r, 'm> {
         values.iter().filter(|value| condition.matches(value.as_bytes())).cloned().collect()
     }
 
-    /// Combines each request of a selected match with each compatible request that has other fields. Two different requests
-    /// with the same fields always conflict.
+    /// Combines each request of a selected match with each compatible request that has other fields. Two different
+    /// requests with the same fields always conflict.
     fn add_pairs(&mut self) {
         let mut tried = 0;
         for (fields, requests) in &self.singles {

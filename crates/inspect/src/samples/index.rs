@@ -140,7 +140,8 @@ impl<'m, T> PathGroup<'m, T> {
         self.matcher.is_none_or(|matcher| matcher.matches(path))
     }
 
-    /// Whether any sample can match the group. No sample matches an expression that requires percent-encoding, for example.
+    /// Whether any sample can match the group. No sample matches an expression that requires percent-encoding,
+    /// for example.
     pub(crate) fn is_searchable(&self) -> bool {
         let Paths::Regex(pattern) = &self.paths else { return true };
         let search = || representatives(&[PATHS, pattern], &BTreeSet::new(), None);

@@ -67,8 +67,8 @@ impl<'m> Matches<'m> {
         self.by_host.values().flat_map(HostItems::iter).any(|item| item.has_changed)
     }
 
-    /// Adds the items of a listener. `twin` is the same listener in the other configuration, if it has the same settings there.
-    /// Without a twin, all items count as changed.
+    /// Adds the items of a listener. `twin` is the same listener in the other configuration, if it has the same
+    /// settings there. Without a twin, all items count as changed.
     fn add_listener(
         &mut self,
         side: Side,
@@ -128,8 +128,8 @@ fn listener_hosts(listener: &Listener) -> BTreeSet<&HostPattern> {
     hosts
 }
 
-/// Whether two listeners are equal apart from their HTTP and gRPC routes, and so are the backends that they call. L4 routes
-/// count as settings.
+/// Whether two listeners are equal apart from their HTTP and gRPC routes, and so are the backends that they call. L4
+/// routes count as settings.
 fn has_same_settings(one: &Listener, other: &Listener, backends: &Backends<'_>) -> bool {
     let settings = |listener: &Listener| Listener {
         routes: SharedList::default(),

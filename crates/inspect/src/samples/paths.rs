@@ -46,7 +46,8 @@ impl Paths {
         }
     }
 
-    /// The literal text that all these paths start with. It is in lower case, since the expressions of Ingresses ignore case.
+    /// The literal text that all these paths start with.
+    /// It is in lower case, since the expressions of Ingresses ignore case.
     pub(crate) fn stem(&self) -> String {
         match self {
             Paths::Exact(text) | Paths::Prefix(text) => text.to_ascii_lowercase(),
@@ -60,8 +61,8 @@ impl Paths {
         }
     }
 
-    /// Whether the paths are described without a real expression: exactly, by a prefix, or by a text and `.*`, as the paths of
-    /// Ingresses often are.
+    /// Whether the paths are described without a real expression: exactly, by a prefix, or by a text and `.*`, as the
+    /// paths of Ingresses often are.
     pub(crate) fn is_literal(&self) -> bool {
         let Paths::Regex(pattern) = self else { return true };
         let start = pattern.strip_suffix(".*").and_then(parse);

@@ -55,7 +55,8 @@ pub fn status_table(items: &[ObjectStatus], overview: &Overview, paint: Paint) -
     table(&rows, paint) + "\n" + &hints + &unread_proxies(overview) + &totals(&rows)
 }
 
-/// Renders rows, which are sorted worst first, under a heading. The healthy rows of a kind beyond the limit are only counted.
+/// Renders rows, which are sorted worst first, under a heading.
+/// The healthy rows of a kind beyond the limit are only counted.
 fn table(rows: &[(String, Row)], paint: Paint) -> String {
     let mut healthy_by_kind: BTreeMap<&str, usize> = BTreeMap::new();
     let mut shown = Vec::new();

@@ -100,7 +100,8 @@ impl TapTable {
 }
 
 impl TappedRequest {
-    /// The request's method and target, and then in brackets its client pod, each filter's outcome, its retries and its error.
+    /// The request's method and target, and then in brackets its client pod, each filter's outcome,
+    /// its retries and its error.
     fn description(&self) -> String {
         let authority = self.authority.as_deref().unwrap_or_default();
         let path = self.path.as_deref().unwrap_or_default();

@@ -260,7 +260,8 @@ fn expected_text(name: &str, value: &ValueMatch) -> String {
 }
 
 impl MatchView {
-    /// Describes the match at `index` of a rule, reached through the route's `hostname`. `None` if there is no such match.
+    /// Describes the match at `index` of a rule, reached through the route's `hostname`.
+    /// `None` if there is no such match.
     pub(crate) fn new(rule: &Rule, index: usize, hostname: &HostPattern) -> Option<MatchView> {
         let matched: &Match = rule.matches.get(index)?;
         let (kind, value) = match &matched.path {

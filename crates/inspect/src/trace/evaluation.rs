@@ -51,7 +51,8 @@ struct Evaluation<'t> {
     active: ActiveFilters,
     registry: StateRegistry,
     unknown: UnknownInputs,
-    /// The markers in the snippets compiled so far, which show whether the request reaches a part that cannot be judged.
+    /// The markers in the snippets compiled so far, which show whether the request reaches a part that cannot be
+    /// judged.
     markers: Vec<Marker>,
     unjudged: Vec<Unjudged>,
     /// The filters that the request has met, in order.
@@ -242,7 +243,8 @@ impl<'t> Evaluation<'t> {
 
     /// Runs the chain of the rule that the request has moved to.
     ///
-    /// As in the proxy, a filter of both rules runs only once if the first rule has `recomputeRoute`, and otherwise again.
+    /// As in the proxy, a filter of both rules runs only once if the first rule has `recomputeRoute`,
+    /// and otherwise again.
     fn continue_in(&mut self, new_rule: RuleMatch<'t>) -> ChainEnd<'t> {
         let recomputes_route = self.host.rule.rule().filters.iter().any(Filter::recomputes_route);
         let passed = if recomputes_route { self.met.clone() } else { Vec::new() };
@@ -250,8 +252,8 @@ impl<'t> Evaluation<'t> {
         self.run_chain(&passed)
     }
 
-    /// The protections among the filters that the request has met in the current rule, which begin at the index `start` of
-    /// `met`. `None` if the rule lets no request pass.
+    /// The protections among the filters that the request has met in the current rule, which begin at the index `start`
+    /// of `met`. `None` if the rule lets no request pass.
     fn protections_met_since(&self, start: usize) -> Option<BTreeSet<Origin>> {
         let filters = self.met.iter().skip(start).copied().cloned().collect();
         let rule = Rule { filters, ..Rule::clone(self.host.rule.rule()) };

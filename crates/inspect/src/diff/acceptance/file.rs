@@ -76,8 +76,8 @@ impl AcceptanceFile {
 
 /// The top directory of the repository that contains `path`.
 ///
-/// `None` outside a repository, and if the other side is a directory of the same work tree: a file above both sides then
-/// belongs to the change under review, which must not accept itself.
+/// `None` outside a repository, and if the other side is a directory of the same work tree: a file above both sides
+/// then belongs to the change under review, which must not accept itself.
 fn unshared_repository_top(path: &Path, other_side: &Configuration) -> Option<PathBuf> {
     let is_other_side_a_revision = other_side.checkout().is_some();
     let other_top = if is_other_side_a_revision { None } else { other_side.path().and_then(repository_top) };

@@ -33,8 +33,8 @@ pub(in crate::diff) fn matches_name(pattern: &str, name: &str) -> bool {
     matches(pattern.as_bytes(), name.as_bytes(), |byte| *byte == b'*', |one, other| one == other)
 }
 
-/// Glob matching for any sequence: a wildcard stands for any number of items, and each other part of the pattern for one
-/// item that `fits` it.
+/// Glob matching for any sequence: a wildcard stands for any number of items,
+/// and each other part of the pattern for one item that `fits` it.
 ///
 /// Only the latest wildcard is ever extended, so the time is at most the product of the lengths.
 fn matches<P, T>(
@@ -45,7 +45,8 @@ fn matches<P, T>(
 ) -> bool {
     let mut pattern_index = 0;
     let mut item_index = 0;
-    // The indices of the first part after the latest wildcard, and of the first item that this wildcard has not consumed.
+    // The indices of the first part after the latest wildcard,
+    // and of the first item that this wildcard has not consumed.
     let mut after_wildcard = None;
 
     while let Some(item) = items.get(item_index) {

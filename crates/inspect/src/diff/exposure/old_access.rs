@@ -25,7 +25,8 @@ const MAX_PROTECTED_REQUESTS: usize = 256;
 /// The most labels of a selector whose subsets are looked up. A larger one is compared with all that share a label.
 const MAX_LABELS: usize = 8;
 
-/// The backends of the old configuration, indexed by everything under which a new backend can be the same as an old one.
+/// The backends of the old configuration, indexed by everything under which a new backend can be the same as an old
+/// one.
 pub(super) struct OldAccess<'c> {
     configuration: &'c Configuration,
     explainer: Explainer,
@@ -36,7 +37,8 @@ pub(super) struct OldAccess<'c> {
     by_service: BTreeMap<ServicePort, Vec<usize>>,
     /// A second Service for the same addresses is another way to them.
     by_address: BTreeMap<ApplicationAddress<'c>, Vec<usize>>,
-    /// A Service or pool for the same pods is another way to them. The key is the namespace and one label of the selector.
+    /// A Service or pool for the same pods is another way to them.
+    /// The key is the namespace and one label of the selector.
     by_label: BTreeMap<(&'c str, Label<'c>), Vec<usize>>,
     /// Like `by_label`, but the key has all labels of the selector.
     by_selector: BTreeMap<(&'c str, Vec<Label<'c>>), Vec<usize>>,
@@ -225,8 +227,8 @@ impl<'c> OldAccess<'c> {
         indexes
     }
 
-    /// The candidates for sharing pods with a selector: the backends that select a subset of its labels, or may select a
-    /// superset.
+    /// The candidates for sharing pods with a selector: the backends that select a subset of its labels,
+    /// or may select a superset.
     fn with_similar_selector(&self, namespace: &str, selector: &[Label<'_>]) -> Vec<usize> {
         let backends_per_label = selector
             .iter()
@@ -315,7 +317,8 @@ impl<'c> OldAccess<'c> {
         })
     }
 
-    /// Traces a request through the old configuration. The treatment borrows from the trace, so `read` extracts the result.
+    /// Traces a request through the old configuration.
+    /// The treatment borrows from the trace, so `read` extracts the result.
     fn trace<T>(&self, query: &RequestQuery, read: impl FnOnce(Treatment<'_>) -> T) -> T {
         let explanation = self.explainer.explain_in(query, Detail::Outcome);
         read(Treatment::for_request(query, &explanation, self.configuration.model()))

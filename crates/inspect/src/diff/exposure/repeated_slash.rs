@@ -42,8 +42,8 @@ fn forwards(rule: &Rule) -> bool {
     rule.backends().iter().any(|backend| backend.weight > 0 && backend.cluster().is_some())
 }
 
-/// Whether the rule keeps its requests from every backend. A rule that is only implied, or that stands for the absence of
-/// a rule, does not count.
+/// Whether the rule keeps its requests from every backend. A rule that is only implied, or that stands for the absence
+/// of a rule, does not count.
 fn blocks(rule: &Rule) -> bool {
     let is_implied = rule.path_rank().is_some_and(|rank| rank.source == PathSource::Implied);
     if is_implied {

@@ -31,8 +31,8 @@ pub(super) fn services_of(backend: Reference<'_>, configuration: &Configuration)
     services
 }
 
-/// The Service that a DNS name stands for: `NAME.NAMESPACE`, or `NAME.NAMESPACE.svc` with any cluster domain. A pod of a
-/// headless Service has a further label in front.
+/// The Service that a DNS name stands for: `NAME.NAMESPACE`, or `NAME.NAMESPACE.svc` with any cluster domain. A pod of
+/// a headless Service has a further label in front.
 fn service_named(hostname: &str) -> Option<Origin> {
     let labels: Vec<&str> = hostname.split('.').collect();
     let ([name, namespace] | [name, namespace, "svc", ..] | [_, name, namespace, "svc", ..]) = labels[..]

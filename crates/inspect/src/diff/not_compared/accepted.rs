@@ -1,5 +1,5 @@
-//! Decides whether a change that is not compared is accepted, so that it fails nothing. An entry in the repository's list
-//! can accept it, and a few harmless changes are accepted without an entry.
+//! Decides whether a change that is not compared is accepted, so that it fails nothing. An entry in the repository's
+//! list can accept it, and a few harmless changes are accepted without an entry.
 //!
 //! No kind or path entry covers a change that shows a sign of routing. Otherwise a change could put anything into an
 //! accepted path.
@@ -225,8 +225,8 @@ impl Candidate<'_> {
     }
 
     fn version_concerns_routing(&self, document: &Document, loaded: &Loaded<'_>) -> bool {
-        // A patch's kind proves nothing, because its target may override it. Only the patch of a HelmRelease is judged by
-        // the words in its values.
+        // A patch's kind proves nothing, because its target may override it. Only the patch of a HelmRelease is judged
+        // by the words in its values.
         let is_routing_patch = loaded.tooling.inclusions.is_routing_patch(self.name)
             && document.text("/kind") != Some("HelmRelease");
         let is_data_in_use = !document.is_kustomization() && loaded.supplies_data(self.name);

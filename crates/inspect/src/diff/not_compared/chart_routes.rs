@@ -28,8 +28,8 @@ const MATCHING_FIELDS: [&str; 7] =
 
 pub(super) struct ChartRoutes<'c> {
     loaded: &'c Both<Loaded<'c>>,
-    /// The hosts that charts route, each with the release or values file that names it. Computed at first use, because only
-    /// a changed route needs them.
+    /// The hosts that charts route, each with the release or values file that names it. Computed at first use, because
+    /// only a changed route needs them.
     hosts: OnceCell<Vec<(String, Position)>>,
 }
 
@@ -49,7 +49,8 @@ impl<'c> ChartRoutes<'c> {
         ChartRoutes { loaded, hosts: OnceCell::new() }
     }
 
-    /// Says what a changed route or Ingress shares with a chart's route. `None` if it shares nothing, and for other kinds.
+    /// Says what a changed route or Ingress shares with a chart's route.
+    /// `None` if it shares nothing, and for other kinds.
     pub(super) fn shared_with(&self, pair: &Both<Option<Document>>, fields: &[FieldPath]) -> Option<String> {
         let route_keys = pair.map_with_side(|side, document| {
             let key = self.loaded.get(side).objects.get(&document.as_ref()?.position);

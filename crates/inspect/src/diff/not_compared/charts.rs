@@ -8,7 +8,8 @@ use portcullis_api::field_path::Step;
 use super::documents::Document;
 use super::tooling::Tooling;
 
-/// Whether a field holds nothing but the version of a chart, in an object of Flux, Argo CD, Kustomize, Helmfile or Helm.
+/// Whether a field holds nothing but the version of a chart, in an object of Flux, Argo CD, Kustomize,
+/// Helmfile or Helm.
 pub(super) fn is_version(field: &FieldPath, document: &Document, tooling: &Tooling) -> bool {
     let names: Vec<&str> = field
         .steps()

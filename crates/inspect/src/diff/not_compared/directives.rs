@@ -7,7 +7,8 @@ use super::documents::Document;
 use super::loaded::Loaded;
 use crate::diff::Both;
 
-/// The keys that can keep an object, or an edit of it, from reaching a cluster. Each is listed with its harmless values.
+/// The keys that can keep an object, or an edit of it, from reaching a cluster.
+/// Each is listed with its harmless values.
 const NOT_APPLIED: [(&str, &[&str]); 13] = [
     ("argocd.argoproj.io/hook", &[]),
     ("argocd.argoproj.io/hook-delete-policy", &[]),
@@ -33,8 +34,8 @@ const NOT_DELETED: [(&str, &str); 3] = [
 /// A key, and its value in lower case.
 type Directive = (&'static str, String);
 
-/// Names the annotation or label because of which a cluster may not get this change as it is compared. `None` if there is
-/// none, or if the object does not matter to routing.
+/// Names the annotation or label because of which a cluster may not get this change as it is compared. `None` if there
+/// is none, or if the object does not matter to routing.
 pub(super) fn find(pair: &Both<Option<Document>>, loaded: &Both<Loaded<'_>>) -> Option<String> {
     if !loaded.new.configuration.is_for_cluster() {
         return None;

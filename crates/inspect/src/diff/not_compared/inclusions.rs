@@ -29,8 +29,8 @@ pub(super) struct Inclusions {
     components: BTreeSet<PathBuf>,
     /// The directories of the kustomizations that name each patch.
     patch_users: BTreeMap<PathBuf, BTreeSet<PathBuf>>,
-    /// For each file, the names of the ConfigMaps and Secrets that are generated from it. A kustomization's own file counts
-    /// for everything that it generates.
+    /// For each file, the names of the ConfigMaps and Secrets that are generated from it. A kustomization's own file
+    /// counts for everything that it generates.
     generated: BTreeMap<PathBuf, BTreeSet<String>>,
     /// The files that have routes, Gateways or policies, or a chart's values for them.
     routing_files: BTreeSet<PathBuf>,
@@ -105,8 +105,8 @@ impl Inclusions {
 
     /// Whether nothing deploys a path.
     ///
-    /// Each chain of inclusions is followed upwards to its end, which nothing includes. An end is deployed by itself, unless
-    /// it is a Component or lies below a kustomization, which then fails to list it.
+    /// Each chain of inclusions is followed upwards to its end, which nothing includes. An end is deployed by itself,
+    /// unless it is a Component or lies below a kustomization, which then fails to list it.
     pub(super) fn is_left_out(&self, path: &Path) -> bool {
         let mut visited = BTreeSet::from([path]);
         let mut pending = vec![path];
@@ -225,8 +225,8 @@ pub(super) fn application_paths(document: &Document, root: &Path) -> Vec<PathBuf
 
 /// Converts the path in an object of Flux or Argo CD into one below `root`. `None` if there is no such directory.
 ///
-/// The written path starts at the top of the repository, and `root` may be deeper. So the first names of the path may be
-/// the last names of `root`. The longest such overlap is tried first.
+/// The written path starts at the top of the repository, and `root` may be deeper. So the first names of the path may
+/// be the last names of `root`. The longest such overlap is tried first.
 fn below_root(written: &str, root: &Path) -> Option<PathBuf> {
     let path = resolve(Path::new(""), written.trim_start_matches('/'))?;
     let root = root.canonicalize().ok()?;

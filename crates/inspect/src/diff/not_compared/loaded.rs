@@ -81,8 +81,8 @@ impl<'c> Loaded<'c> {
         decode_text(&bytes).unwrap_or_else(|| String::from_utf8_lossy(&bytes)).into_owned()
     }
 
-    /// Whether a manifest may refer to a file, or a tool may find it by itself. Always true if the side is no directory,
-    /// because then that cannot be checked.
+    /// Whether a manifest may refer to a file, or a tool may find it by itself. Always true if the side is no
+    /// directory, because then that cannot be checked.
     pub(super) fn may_refer_to(&self, name: &Path) -> bool {
         let Some(files) = self.configuration.files.as_ref().filter(|files| files.directory().is_some())
         else {
@@ -105,8 +105,8 @@ impl<'c> Loaded<'c> {
         if is_general_kind { None } else { Some(key) }
     }
 
-    /// The position of an object that cannot be loaded, and that may refer to this document's object. A cluster may still
-    /// have the broken object, which could lose its protection by the change.
+    /// The position of an object that cannot be loaded, and that may refer to this document's object. A cluster may
+    /// still have the broken object, which could lose its protection by the change.
     pub(super) fn broken_referrer(&self, document: &Document) -> Option<&Position> {
         if !self.configuration.is_for_cluster() {
             return None;
@@ -188,8 +188,8 @@ impl<'c> Loaded<'c> {
         None
     }
 
-    /// Whether another file defines the same object. Loading gives that definition a note, and it takes the place of this
-    /// one if this one is removed.
+    /// Whether another file defines the same object. Loading gives that definition a note, and it takes the place of
+    /// this one if this one is removed.
     fn is_in_another_overlay(&self, key: &ObjectKey, document: &Document) -> bool {
         let notes =
             self.configuration.offline().admission.iter().filter(|note| note.object.as_ref() == Some(key));
@@ -211,8 +211,8 @@ impl<'c> Loaded<'c> {
             .any(|unknown| fields.iter().any(|field| field.is_within(unknown) || unknown.is_within(field)))
     }
 
-    /// Whether the side has a Secret or ConfigMap with this name. The namespace is ignored, because a tool may set it. A name
-    /// with a variable may stand for any.
+    /// Whether the side has a Secret or ConfigMap with this name. The namespace is ignored, because a tool may set it.
+    /// A name with a variable may stand for any.
     fn is_assumed(&self, name: &str) -> bool {
         let store = &self.configuration.offline().store;
         let mut data = store.list(Kind::Secret).chain(store.list(Kind::ConfigMap));

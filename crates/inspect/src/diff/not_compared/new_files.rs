@@ -88,7 +88,8 @@ impl NewFiles {
         None
     }
 
-    /// Whether a path is a new manifest, or a new directory with a kustomization. Nothing at or below it may be doubtful.
+    /// Whether a path is a new manifest, or a new directory with a kustomization.
+    /// Nothing at or below it may be doubtful.
     fn is_new(&self, path: &Path, inclusions: &Inclusions) -> bool {
         let has_any = |names: &BTreeSet<PathBuf>| names.iter().any(|name| name.starts_with(path));
         if has_any(&self.old_names) || has_any(&self.doubtful) || !has_any(&self.names) {
@@ -98,8 +99,8 @@ impl NewFiles {
     }
 }
 
-/// The paths in a kustomization's `resources`. An entry that leaves the side's directory is kept as written, in `Err`, so
-/// that it is only equal to itself.
+/// The paths in a kustomization's `resources`. An entry that leaves the side's directory is kept as written, in `Err`,
+/// so that it is only equal to itself.
 fn resources<'d>(
     kustomization: Option<&'d Document>,
     directory: &Path,

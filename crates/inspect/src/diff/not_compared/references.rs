@@ -1,4 +1,5 @@
-//! Decides whether a file that is no Kubernetes object may be in use: a manifest refers to it, or a tool finds it by itself.
+//! Decides whether a file that is no Kubernetes object may be in use: a manifest refers to it,
+//! or a tool finds it by itself.
 
 use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
@@ -13,8 +14,8 @@ use crate::diff::files::Files;
 /// The languages that generate manifests, and may be run from outside the repository.
 const GENERATORS: [&str; 5] = ["cue", "gotmpl", "jsonnet", "libsonnet", "star"];
 
-/// The files that one side's manifests may refer to. Only the file name is compared, not the whole path, so that a doubt
-/// counts as a reference.
+/// The files that one side's manifests may refer to. Only the file name is compared, not the whole path, so that a
+/// doubt counts as a reference.
 #[derive(Default)]
 pub(super) struct References {
     /// The text of all manifests and generators.

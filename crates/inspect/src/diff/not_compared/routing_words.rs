@@ -45,7 +45,8 @@ pub(super) fn is_in_text(old: &str, new: &str) -> bool {
         || old_lines.symmetric_difference(&new_lines).any(|line| has_word(line))
 }
 
-/// Whether a field is about routing, judging by its path, its value, or the embedded object or list item that it is part of.
+/// Whether a field is about routing, judging by its path, its value,
+/// or the embedded object or list item that it is part of.
 pub(super) fn is_in_field(field: &FieldPath, document: &Document) -> bool {
     let path = field.to_string();
     if has_word(&path) || contains_any(&path, &NAMING_FIELDS) {

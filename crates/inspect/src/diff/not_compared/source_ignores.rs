@@ -40,8 +40,8 @@ pub(super) fn find(configurations: Both<&Configuration>) -> Vec<NotCompared> {
     items
 }
 
-/// The `.sourceignore` files above a side, from its git revision or its work tree. `None` unless the side is a cluster's
-/// manifests in a repository.
+/// The `.sourceignore` files above a side, from its git revision or its work tree. `None` unless the side is a
+/// cluster's manifests in a repository.
 fn patterns_above(configuration: &Configuration) -> Option<Patterns> {
     if !configuration.is_for_cluster() {
         return None;

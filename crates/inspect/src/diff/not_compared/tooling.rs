@@ -23,8 +23,8 @@ const INCLUSIONS: [&str; 5] = ["bases", "components", "patches", "patchesStrateg
 /// What the deployment tools will do with one side's files.
 #[derive(Default)]
 pub(super) struct Tooling {
-    /// Every word in a field under [`VALUE_SOURCES`], or in a patch that has such a field. The names of the ConfigMaps and
-    /// Secrets that supply values are among them.
+    /// Every word in a field under [`VALUE_SOURCES`], or in a patch that has such a field. The names of the ConfigMaps
+    /// and Secrets that supply values are among them.
     pub(super) value_sources: BTreeSet<String>,
     /// Whether the cluster gets charts, which may have routes.
     pub(super) installs_charts: bool,

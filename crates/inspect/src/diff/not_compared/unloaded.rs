@@ -1,5 +1,5 @@
-//! Judges the documents that differ, but that samples do not cover: they gave no object, or a cluster gets their object in
-//! another form than the one that was loaded.
+//! Judges the documents that differ, but that samples do not cover: they gave no object, or a cluster gets their object
+//! in another form than the one that was loaded.
 
 use std::collections::HashMap;
 use std::path::{Path, PathBuf};
@@ -81,8 +81,8 @@ fn add_outside_paths(loaded: &Both<Loaded<'_>>, lists: &Lists<'_>, findings: &mu
             message: Some(format!("it includes {path}")),
         };
 
-        // Only an inclusion that the old side has too can be accepted. Otherwise a change could bring in any files by adding
-        // an inclusion to an accepted path.
+        // Only an inclusion that the old side has too can be accepted. Otherwise a change could bring in any files by
+        // adding an inclusion to an accepted path.
         let name = loaded.new.name_of(position);
         let mut old_inclusions = loaded.old.tooling.outside_paths.iter();
         let is_unchanged = old_inclusions
@@ -110,8 +110,8 @@ fn doubt_replacing_policies(pairs: &[Pair], loaded: &Both<Loaded<'_>>, new_files
 }
 
 impl Context<'_> {
-    /// The item to list for a differing document, and the ground for accepting it, if there is one. `None` if the change is
-    /// compared, or cannot matter.
+    /// The item to list for a differing document, and the ground for accepting it, if there is one. `None` if the
+    /// change is compared, or cannot matter.
     fn judge(&self, pair: &Pair) -> Option<(NotCompared, Option<Ground>)> {
         let loaded = self.loaded;
         let side = if pair.new.is_some() { Side::New } else { Side::Old };
@@ -223,7 +223,8 @@ impl Context<'_> {
         Some((Reason::ChartVersion, charts::describe(changed.first()?, old, new)))
     }
 
-    /// Whether a routing object is in a new file that no deployed kustomization lists. The comparison takes it as deployed.
+    /// Whether a routing object is in a new file that no deployed kustomization lists.
+    /// The comparison takes it as deployed.
     fn is_unlisted(&self, document: &Document, name: &Path) -> bool {
         self.new_files.as_ref().is_some_and(|files| files.contains(name))
             && self.loaded.new.routing_key(document).is_some()
@@ -243,8 +244,8 @@ fn has_moved(old_document: &Document, loaded: &Both<Loaded<'_>>, added: &AddedSp
     old_file != new_file
 }
 
-/// The file in which a side defines an object, relative to the side's directory. If the side has no object with this key,
-/// an added one with the document's `spec` counts as the same object, renamed.
+/// The file in which a side defines an object, relative to the side's directory. If the side has no object with this
+/// key, an added one with the document's `spec` counts as the same object, renamed.
 ///
 /// `None` unless the side is a directory of a cluster's manifests.
 fn file_of_object(

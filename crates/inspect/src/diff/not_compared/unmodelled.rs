@@ -10,13 +10,13 @@ use crate::diff::{Both, Configuration, Side};
 use crate::offline::references::json;
 use crate::origin::origin;
 
-/// The fields of an EnvoyProxy that are not in the model. A bootstrap and Envoy's arguments can add listeners. A fleet's
-/// Service decides who can connect, and from which address.
+/// The fields of an EnvoyProxy that are not in the model. A bootstrap and Envoy's arguments can add listeners. A
+/// fleet's Service decides who can connect, and from which address.
 const ENVOY_PROXY_FIELDS: [&str; 3] =
     ["spec.bootstrap", "spec.extraArgs", "spec.provider.kubernetes.envoyService"];
 
-/// The field of a SecurityPolicy that is not in the model if the OIDC endpoints are configured. The issuer then only goes
-/// into the key of cookies, so that changing it ends all sessions.
+/// The field of a SecurityPolicy that is not in the model if the OIDC endpoints are configured. The issuer then only
+/// goes into the key of cookies, so that changing it ends all sessions.
 const ISSUER: &str = "spec.oidc.provider.issuer";
 const TOKEN_ENDPOINT: &str = "spec.oidc.provider.tokenEndpoint";
 

@@ -1,6 +1,7 @@
 //! The objects that differ, but are in effect on neither side, so that no sample shows their change.
 //!
-//! A route whose Gateway is in another repository is an example: the cluster may serve it, although these manifests do not.
+//! A route whose Gateway is in another repository is an example: the cluster may serve it,
+//! although these manifests do not.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -130,8 +131,8 @@ fn judge(
 
 /// The fields in which the two versions of an object differ, or the root if only one side has it.
 ///
-/// A cluster adds to the metadata, and to the specs of Kubernetes' own kinds. So if one side is a cluster, only the specs
-/// are compared, and objects of those kinds, for which `json` gives nothing, are not.
+/// A cluster adds to the metadata, and to the specs of Kubernetes' own kinds. So if one side is a cluster, only the
+/// specs are compared, and objects of those kinds, for which `json` gives nothing, are not.
 fn changed_parts(objects: Both<Option<&Object>>, has_cluster: bool) -> Vec<FieldPath> {
     if objects.old == objects.new {
         return Vec::new();
@@ -154,8 +155,8 @@ fn is_foreign_annotation(field: &FieldPath) -> bool {
 }
 
 impl Causes {
-    /// Finds the causes of one side. The order matters: policies inherit the causes of their targets, and then referenced
-    /// objects inherit those of the objects that use them.
+    /// Finds the causes of one side. The order matters: policies inherit the causes of their targets, and then
+    /// referenced objects inherit those of the objects that use them.
     fn find(configuration: &Configuration) -> Causes {
         let store = &configuration.offline().store;
         let mut causes = Causes::default();
@@ -178,8 +179,8 @@ impl Causes {
         self.0.entry(key).or_default().push(Cause { part, message: message.into() });
     }
 
-    /// The first cause that keeps a field from having an effect. A field outside all rules and listeners, such as a route's
-    /// hostnames, concerns each of them.
+    /// The first cause that keeps a field from having an effect. A field outside all rules and listeners, such as a
+    /// route's hostnames, concerns each of them.
     fn for_field(&self, key: &ObjectKey, field: &FieldPath) -> Option<&Cause> {
         let field_part = part_of(field);
         self.0
@@ -215,8 +216,8 @@ impl Causes {
         }
     }
 
-    /// Adds the backends, filters and ReferenceGrants that nothing uses. A cluster may have further routes that do, such as
-    /// those of charts.
+    /// Adds the backends, filters and ReferenceGrants that nothing uses.
+    /// A cluster may have further routes that do, such as those of charts.
     fn add_unused(&mut self, configuration: &Configuration) {
         let store = &configuration.offline().store;
         let mut used = BTreeSet::new();
@@ -240,8 +241,8 @@ impl Causes {
         }
     }
 
-    /// Adds the Ingresses that no listener serves. One whose class is missing has no diagnostic, since it may be another
-    /// controller's.
+    /// Adds the Ingresses that no listener serves. One whose class is missing has no diagnostic,
+    /// since it may be another controller's.
     fn add_unserved_ingresses(&mut self, configuration: &Configuration) {
         let routes = listeners(configuration.model()).flat_map(|listener| &listener.routes);
         let served: BTreeSet<_> = routes.map(|route| &route.origin).collect();
@@ -287,8 +288,8 @@ impl Causes {
         }
     }
 
-    /// Adds everything that an object with a cause refers to, directly or not, such as the Secret of a policy or the Backend
-    /// of a route.
+    /// Adds everything that an object with a cause refers to, directly or not,
+    /// such as the Secret of a policy or the Backend of a route.
     fn add_referents(&mut self, store: &Store) {
         let mut pending: Vec<ObjectKey> = self.0.keys().cloned().collect();
         while let Some(referrer) = pending.pop() {

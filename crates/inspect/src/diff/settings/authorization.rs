@@ -43,7 +43,8 @@ impl Comparison<'_, '_> {
 
         let fields = self.field_lines(ASPECT, "", &sets);
         let words = sets.map_with_side(|side, set| describe(set, Some(sets.get(side.other()))));
-        // The words leave out the order of rules and the GeoIP databases. If only those differ, the raw fields are shown.
+        // The words leave out the order of rules and the GeoIP databases.
+        // If only those differ, the raw fields are shown.
         let lines = if words.old == words.new { fields } else { words.map(|words| vec![words.clone()]) };
         for (side, lines) in lines.sides() {
             for line in lines.iter().filter(|line| !line.is_empty()) {

@@ -44,8 +44,8 @@ impl Comparison<'_, '_> {
         for pair in self.paired(&backends) {
             self.backend(pair);
 
-            // An added or removed backend usually shares the settings of the others. It is compared with the first backend
-            // of the other side, so that those settings are not reported as changed.
+            // An added or removed backend usually shares the settings of the others. It is compared with the first
+            // backend of the other side, so that those settings are not reported as changed.
             let counterparts = pair.map_with_side(|side, backend| backend.or(backends.get(side).first()));
             let clusters = counterparts.map(|&backend| backend?.upstream.cluster);
             self.cluster("backend setting", "", clusters);
@@ -187,7 +187,8 @@ impl Comparison<'_, '_> {
         }
     }
 
-    /// Compares the TLS settings towards an upstream. If they differ, the objects that define them are named as authors.
+    /// Compares the TLS settings towards an upstream.
+    /// If they differ, the objects that define them are named as authors.
     fn tls(&mut self, upstreams: Both<Option<Upstream<'_>>>) {
         let settings = upstreams.map(|&upstream| upstream?.cluster?.tls.as_deref());
         let words = |side: Side, tls: &&UpstreamTls| {

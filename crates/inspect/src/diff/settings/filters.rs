@@ -65,7 +65,8 @@ impl Comparison<'_, '_> {
         self.services(aspect(kind), &format!("the service of {kind}"), &services);
     }
 
-    /// The filter without what differs between a file and the same object in a cluster: the generated names of OIDC cookies.
+    /// The filter without what differs between a file and the same object in a cluster:
+    /// the generated names of OIDC cookies.
     fn comparable<'f>(&self, side: Side, filter: &'f Filter) -> Cow<'f, Filter> {
         let Filter::Oidc(oidc) = filter else { return Cow::Borrowed(filter) };
         let fields = self.treatments.get(side).policies().flat_map(|policy| &policy.fields);
@@ -110,8 +111,8 @@ fn filters_before_routing(treatment: &Treatment<'_>) -> Vec<Filter> {
     }
 }
 
-/// Whether a filter is compared field by field. The other filters are compared elsewhere by their effect, because the same
-/// effect can be written in several ways.
+/// Whether a filter is compared field by field. The other filters are compared elsewhere by their effect, because the
+/// same effect can be written in several ways.
 fn is_compared_whole(filter: &Filter) -> bool {
     !matches!(
         filter,

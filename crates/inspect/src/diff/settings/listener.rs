@@ -50,7 +50,8 @@ impl Comparison<'_, '_> {
         let Some(listeners) = self.treatments.map(|treatment| treatment.listener).both() else { return };
         if let Some(options) = handshakes.map(|handshake| handshake.options).both() {
             self.fields("TLS option", "", &options);
-            // The options have only the ALPN protocols of HTTP. If those are equal, the listener's whole list may still differ.
+            // The options have only the ALPN protocols of HTTP.
+            // If those are equal, the listener's whole list may still differ.
             let alpn = listeners.map(|listener| listener.parse_alpn_protocols().ok());
             if options.old.alpn == options.new.alpn {
                 self.worded("TLS option", &alpn, |_, names| format!("alpn: {names:?}"));
@@ -72,7 +73,8 @@ impl Comparison<'_, '_> {
         self.add_client_identification(listeners);
     }
 
-    /// Counts a change in how a client's address or certificate is determined as a change of the protection that relies on it.
+    /// Counts a change in how a client's address or certificate is determined as a change of the protection that relies
+    /// on it.
     fn add_client_identification(&mut self, listeners: Both<&Listener>) {
         let Both { old, new } = listeners.map(|listener| &listener.client);
         let is_address_determined_alike = old.client_ip.source == new.client_ip.source

@@ -88,8 +88,8 @@ impl<'e> Comparison<'_, 'e> {
         self.policies_of_broken_rule();
     }
 
-    /// Compares the extra settings of external authorization, compression and basic authentication, where both sides have
-    /// that filter.
+    /// Compares the extra settings of external authorization, compression and basic authentication,
+    /// where both sides have that filter.
     ///
     /// They are compared by their effects, since an Ingress keeps `Accept-Encoding` without asking.
     fn extras(&mut self) {
@@ -127,8 +127,8 @@ impl<'e> Comparison<'_, 'e> {
         }
     }
 
-    /// Compares the keys of the rate limits that both sides have. A limit that only one side has is described with its key
-    /// elsewhere. The entries of a key's map may be credentials, and are not shown.
+    /// Compares the keys of the rate limits that both sides have. A limit that only one side has is described with its
+    /// key elsewhere. The entries of a key's map may be credentials, and are not shown.
     fn limit_keys(&mut self) {
         let has_limit = |rule: &&Rule| rule.filter_kinds().contains(FilterKind::ClientRateLimit);
         let Some(rules) = self.treatments.map(|treatment| treatment.rule.filter(has_limit)).both() else {
@@ -157,7 +157,8 @@ impl<'e> Comparison<'_, 'e> {
         });
     }
 
-    /// Compares the header from which the client's address is read. It is part of the authorization if that uses addresses.
+    /// Compares the header from which the client's address is read.
+    /// It is part of the authorization if that uses addresses.
     fn client_header(&mut self) {
         let headers = self.treatments.map(|treatment| treatment.rule?.parse_extras().ok()?.client_header);
         let category =
@@ -178,8 +179,8 @@ impl<'e> Comparison<'_, 'e> {
         });
     }
 
-    /// Compares the nginx-style proxy settings of an Ingress. Against a route, which has none, only body buffering is stated:
-    /// the idle timeout already stands for the timeouts.
+    /// Compares the nginx-style proxy settings of an Ingress. Against a route, which has none, only body buffering is
+    /// stated: the idle timeout already stands for the timeouts.
     fn proxying(&mut self) {
         let proxying = self.treatments.map(|treatment| treatment.rule.and_then(Rule::proxying));
         if let Some(both) = proxying.both() {
@@ -201,8 +202,8 @@ impl<'e> Comparison<'_, 'e> {
         }
     }
 
-    /// States the policy fields of a broken old rule that the new rule lacks. A broken rule has no filters, so only those
-    /// fields show what it would have had.
+    /// States the policy fields of a broken old rule that the new rule lacks. A broken rule has no filters, so only
+    /// those fields show what it would have had.
     fn policies_of_broken_rule(&mut self) {
         let Both { old, new } = self.treatments;
         if !old.has_broken_rule() || new.rule.is_none() {
@@ -221,8 +222,8 @@ impl<'e> Comparison<'_, 'e> {
         }
     }
 
-    /// Compares whether a redirect drops a final slash. The samples of a rule need not end in a slash, so their results do not
-    /// show this.
+    /// Compares whether a redirect drops a final slash.
+    /// The samples of a rule need not end in a slash, so their results do not show this.
     fn final_slash(&mut self) {
         let Some(rules) = self.treatments.map(|treatment| treatment.rule).both() else { return };
         let is_same_result = self.treatments.old.result == self.treatments.new.result;

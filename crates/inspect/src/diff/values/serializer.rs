@@ -1,7 +1,7 @@
 //! A serde `Serializer` that turns a value of the model into a `Value` tree, which `diff` compares field by field.
 //!
-//! On the way it applies the `marks`, which leave a field out, sort it, or hide its content. For a hidden field, it also
-//! records which Secrets or ConfigMaps the content comes from.
+//! On the way it applies the `marks`, which leave a field out, sort it, or hide its content. For a hidden field, it
+//! also records which Secrets or ConfigMaps the content comes from.
 
 use std::cell::RefCell;
 use std::collections::{BTreeMap, BTreeSet};
@@ -40,7 +40,8 @@ pub(in crate::diff) fn tree(value: &impl Serialize, form: Form) -> Result<Value,
 #[derive(Clone, Copy)]
 struct Builder<'b> {
     form: Form,
-    /// The Secrets, ConfigMaps and trust bundles whose names have been serialized so far, and that no hidden field has claimed.
+    /// The Secrets, ConfigMaps and trust bundles whose names have been serialized so far,
+    /// and that no hidden field has claimed.
     objects: &'b RefCell<Vec<Origin>>,
 }
 
@@ -294,8 +295,8 @@ impl Fields<'_> {
         self.add(&position.to_string(), value)
     }
 
-    /// Redacts the value if these fields are a header with a credential. A header is a pair, or a struct that has its name
-    /// beside its value.
+    /// Redacts the value if these fields are a header with a credential.
+    /// A header is a pair, or a struct that has its name beside its value.
     fn redact_credential(&mut self) {
         for (name_field, value_field) in [("0", "1"), ("name", "value"), ("name", "values")] {
             let Some(name) = self.fields.get(name_field) else { continue };
@@ -306,8 +307,8 @@ impl Fields<'_> {
         }
     }
 
-    /// A hidden field that names no object itself is read from the objects that the other fields name, so it gets those. If
-    /// there is no such field, the objects are left for the enclosing value.
+    /// A hidden field that names no object itself is read from the objects that the other fields name, so it gets
+    /// those. If there is no such field, the objects are left for the enclosing value.
     fn assign_named_objects(&mut self) {
         let named: BTreeSet<Origin> =
             self.builder.objects.borrow_mut().split_off(self.earlier_objects).into_iter().collect();

@@ -30,8 +30,8 @@ pub(super) struct Contender<'m> {
     pub(super) hosts: &'m HostPattern,
     /// The contender's position in the order of precedence. The smaller wins.
     pub(super) precedence: usize,
-    /// Whether the route is attached to a broader listener than the one that gets these hosts, and so gets none of their
-    /// requests (listener isolation).
+    /// Whether the route is attached to a broader listener than the one that gets these hosts, and so gets none of
+    /// their requests (listener isolation).
     pub(super) is_isolated: bool,
     pub(super) access: Rc<MatchAccess>,
 }
@@ -82,7 +82,8 @@ impl Contender<'_> {
             && self.ordered.rule.conditional_protections().eq(other.ordered.rule.conditional_protections())
     }
 
-    /// Whether two contenders are in the same routing table, so that only the ranks of their matches decide between them.
+    /// Whether two contenders are in the same routing table,
+    /// so that only the ranks of their matches decide between them.
     pub(super) fn shares_table_with(&self, other: &Contender<'_>) -> bool {
         self.is_isolated == other.is_isolated
             && self.hostname == other.hostname
@@ -127,8 +128,8 @@ pub(super) fn on_port(port: &Port) -> Vec<ListenerContenders<'_>> {
 
     let mut indexed = Vec::new();
     for (listener, mut contenders) in by_listener.into_values() {
-        // Isolated matches come last. Before them, gRPC calls precede other matches, and specific hostnames precede broad
-        // ones. The sort is stable, so this keeps the order within a hostname.
+        // Isolated matches come last. Before them, gRPC calls precede other matches, and specific hostnames precede
+        // broad ones. The sort is stable, so this keeps the order within a hostname.
         contenders.sort_by_key(|contender| {
             (contender.is_isolated, Reverse(contender.is_grpc_call()), Reverse(contender.hostname.rank()))
         });
@@ -171,7 +172,8 @@ fn index<'m>(listener: &'m Listener, contenders: Vec<Contender<'m>>) -> Listener
     ListenerContenders { listener, by_host, count }
 }
 
-/// A cheap test of whether any request can lose a protection among these contenders, which are in the order of precedence.
+/// A cheap test of whether any request can lose a protection among these contenders,
+/// which are in the order of precedence.
 ///
 /// That needs a protected contender, and before it a serving one with other protections.
 pub(super) fn may_lose_protection<'c, 'm: 'c>(

@@ -26,8 +26,8 @@ enum Part<'m> {
     /// An L4 route.
     Whole,
     Rule(usize),
-    /// A host and a path of an Ingress. Its rules in the model are not those that are written, and differ between HTTP and
-    /// HTTPS. The path is empty for a default backend or a snippet.
+    /// A host and a path of an Ingress. Its rules in the model are not those that are written, and differ between HTTP
+    /// and HTTPS. The path is empty for a default backend or a snippet.
     IngressPath(&'m HostPattern, &'m str),
 }
 
@@ -58,8 +58,8 @@ impl<'m> Party<'m> {
         }
     }
 
-    /// The field of the manifest that has only this party in it. `route` is the party's object. `None` if there is no such
-    /// field.
+    /// The field of the manifest that has only this party in it. `route` is the party's object.
+    /// `None` if there is no such field.
     fn written_field(&self, route: Option<&Object>) -> Option<FieldPath> {
         match (self.part, route?) {
             (Part::IngressPath(_, ""), _) => None,
@@ -95,8 +95,8 @@ pub(super) struct Taking {
 }
 
 impl Taking {
-    /// Orders takings by how serious they are: an accident before a deliberate one, and then a loss of access control before
-    /// any other loss.
+    /// Orders takings by how serious they are: an accident before a deliberate one,
+    /// and then a loss of access control before any other loss.
     fn gravity(&self) -> (bool, bool) {
         let mut categories = self.loss.lost.iter().chain(&self.loss.weakened);
         let concerns_access = categories.any(|category| category.decides_access());
@@ -173,8 +173,8 @@ impl<'m> Findings<'m> {
         }
     }
 
-    /// Removes from `existing` resolution's warnings that a rule loses requests, where one of these findings says the same and
-    /// also names the protections.
+    /// Removes from `existing` resolution's warnings that a rule loses requests, where one of these findings says the
+    /// same and also names the protections.
     pub(in crate::lint) fn remove_superseded(&self, existing: &mut Vec<Diagnostic>, store: &Store) {
         // For each object and code, the fields within which such a warning is superseded.
         let mut superseded: BTreeMap<(ObjectKey, &str), BTreeSet<FieldPath>> = BTreeMap::new();

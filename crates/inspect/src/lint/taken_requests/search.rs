@@ -1,8 +1,8 @@
-//! Sends sample requests to the contenders of a listener, which are the matches that compete for its requests. The contender
-//! that wins a request is compared with those that match it too, to see whether it lacks their protections.
+//! Sends sample requests to the contenders of a listener, which are the matches that compete for its requests. The
+//! contender that wins a request is compared with those that match it too, to see whether it lacks their protections.
 //!
-//! The paths of a host are searched region by region. A region is the paths that start with one *stem*, the literal text with
-//! which a match begins.
+//! The paths of a host are searched region by region. A region is the paths that start with one *stem*, the literal
+//! text with which a match begins.
 
 use std::collections::HashMap;
 
@@ -16,8 +16,8 @@ use super::contenders::{Contender, ListenerContenders, may_lose_protection};
 use super::findings::{Findings, Party, Taking};
 use crate::samples::{self, HostSamples, PathGroup, Paths, RequestParts};
 
-/// The budget of a listener's search: how often it may look at a match, as a base amount and an amount for each match. This
-/// keeps the time linear.
+/// The budget of a listener's search: how often it may look at a match, as a base amount and an amount for each match.
+/// This keeps the time linear.
 const BASE_STEPS: usize = 2_000_000;
 const STEPS_PER_MATCH: usize = 256;
 
@@ -98,7 +98,8 @@ impl<'m> Search<'_, 'm> {
         is_complete
     }
 
-    /// Judges the requests for one path, with each relevant method, header and query. Returns whether every one was judged.
+    /// Judges the requests for one path, with each relevant method, header and query.
+    /// Returns whether every one was judged.
     fn search_path(&mut self, samples: &HostSamples<'_, 'm, Contender<'m>>, host: &str, path: &str) -> bool {
         // The proxy rejects a path without a canonical form.
         let Ok(path) = &canonical_path(path) else { return true };
@@ -124,8 +125,8 @@ impl<'m> Search<'_, 'm> {
         variants.is_complete
     }
 
-    /// Records the contenders that match a request, and whose protections its winner lacks. It stops after the first loss that
-    /// does not look deliberate.
+    /// Records the contenders that match a request, and whose protections its winner lacks. It stops after the first
+    /// loss that does not look deliberate.
     fn judge_request(&mut self, sample: &Sample<'_>, contenders: &[&Contender<'m>]) {
         let headers = sample.headers();
         let RequestParts { method, query, .. } = &sample.parts;
@@ -207,8 +208,8 @@ fn put_winner_first(listener: &Listener, matching: &mut [&Contender<'_>]) {
 
 /// The index of the winner, if the first matching contender is a catch-all. Otherwise `None`: the first one wins.
 ///
-/// A catch-all can lose to another namespace's match. The order between namespaces picks a namespace, whose first contender
-/// then wins.
+/// A catch-all can lose to another namespace's match.
+/// The order between namespaces picks a namespace, whose first contender then wins.
 fn winner_over_catch_all(listener: &Listener, matching: &[&Contender<'_>]) -> Option<usize> {
     let first = *matching.first()?;
     first.ordered.rule.catch_all()?;
@@ -228,8 +229,8 @@ fn by_precedence<'g, 'm>(groups: &[&'g Group<'m>]) -> Vec<&'g Contender<'m>> {
 
 /// Whether the taker admits only known clients, by access control of its own in place of what it lacks.
 ///
-/// Its author then wants less access, not more, and probably expects both to apply. A protection that both rules have, such
-/// as one from the Gateway, does not count as the taker's own.
+/// Its author then wants less access, not more, and probably expects both to apply. A protection that both rules have,
+/// such as one from the Gateway, does not count as the taker's own.
 fn replaces_access_control(taker: &Protections, protected: &Protections, loss: &ProtectionLoss) -> bool {
     let lacks_access_control =
         loss.lost.iter().chain(&loss.weakened).any(|category| category.decides_access());
@@ -252,8 +253,8 @@ fn names_part_of(inner: &PathMatch, outer: &PathMatch) -> bool {
 }
 
 impl Sample<'_> {
-    /// Whether a load balancer says that the request came by HTTPS. A rule for such requests is the usual exception from a
-    /// redirect to HTTPS.
+    /// Whether a load balancer says that the request came by HTTPS. A rule for such requests is the usual exception
+    /// from a redirect to HTTPS.
     fn was_https(&self) -> bool {
         self.parts.headers.iter().any(|(name, value)| name == "x-forwarded-proto" && value == "https")
     }

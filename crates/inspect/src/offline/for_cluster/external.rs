@@ -55,7 +55,8 @@ struct Uses {
     hosts: BTreeSet<String>,
     /// The SecurityPolicies that target the object, each with the field that does.
     security_policies: Vec<(ObjectKey, FieldPath)>,
-    /// Whether a route, a ListenerSet or an IngressClass refers to the object too, so that not only a policy has its name.
+    /// Whether a route, a ListenerSet or an IngressClass refers to the object too,
+    /// so that not only a policy has its name.
     is_parent: bool,
     /// Whether a Gateway names the object as its list of host owners.
     has_host_owners: bool,
@@ -251,7 +252,8 @@ impl Uses {
         }
     }
 
-    /// The ports of a placeholder Service: each number that is referred to, over TCP and UDP, and one for each port name.
+    /// The ports of a placeholder Service: each number that is referred to, over TCP and UDP,
+    /// and one for each port name.
     fn service_ports(&self) -> Vec<Value> {
         let mut ports = Vec::new();
         for &number in &self.ports {
@@ -347,8 +349,8 @@ pub(super) fn find_references<'a>(
     }
 }
 
-/// The warning for a SecurityPolicy whose target is missing. A renamed target leaves its policy behind, and is then served
-/// without it.
+/// The warning for a SecurityPolicy whose target is missing.
+/// A renamed target leaves its policy behind, and is then served without it.
 fn orphaned(target: &ObjectKey, path: FieldPath) -> Diagnostic {
     let message = format!("{target} is not in these files, so the policy may protect nothing");
     Diagnostic::new(&OBJECT_PROBABLY_MISSING, path, message).with_hint(

@@ -45,8 +45,8 @@ pub(super) fn reworded(mut finding: Diagnostic) -> Diagnostic {
     if finding.rule == &KUSTOMIZATION && finding.omitted == 0 {
         finding.message = "a kustomization that has not been built: only its namespace is applied".to_owned();
     }
-    // An EnvoyProxy's field for the other engine is only ignored (PC0351) when running from files. In a cluster it is an
-    // error (PC0350).
+    // An EnvoyProxy's field for the other engine is only ignored (PC0351) when running from files.
+    // In a cluster it is an error (PC0350).
     if finding.rule.code == "PC0351"
         && let Some(cause) = CAUSES.iter().find(|cause| cause.rule.code == "PC0350")
     {

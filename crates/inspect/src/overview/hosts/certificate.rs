@@ -60,8 +60,8 @@ impl HostCertificate {
         }
     }
 
-    /// Orders certificates by how much attention they need. Of those on a host's listeners, the most urgent is shown. Among
-    /// served certificates of one level, the first to expire is the most urgent.
+    /// Orders certificates by how much attention they need. Of those on a host's listeners, the most urgent is shown.
+    /// Among served certificates of one level, the first to expire is the most urgent.
     pub(super) fn urgency(&self) -> impl Ord + use<> {
         match self {
             HostCertificate::Missing => (5, None),
@@ -78,8 +78,8 @@ impl HostCertificate {
 
 /// The certificate that a listener presents for a host: the host's own, or else the first that matches best.
 ///
-/// The hosts under a wildcard may get different certificates. Without one for the wildcard itself, the first is taken, which
-/// is the default.
+/// The hosts under a wildcard may get different certificates.
+/// Without one for the wildcard itself, the first is taken, which is the default.
 fn presented<'t>(tls: &'t TlsServer, host: &HostPattern) -> Option<&'t Arc<Certificate>> {
     if let Some(certificate) = tls.host_certificate(host) {
         return Some(certificate);

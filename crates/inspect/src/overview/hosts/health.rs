@@ -1,7 +1,8 @@
 //! The health of hosts, from the problems of the objects that serve them.
 //!
-//! One object may serve many hosts. So a problem counts only for the hosts of the listener, certificate, backend or Ingress
-//! rule that it is about. Where those hosts are not known, the problem degrades them all, but makes none of them fail.
+//! One object may serve many hosts. So a problem counts only for the hosts of the listener, certificate, backend or
+//! Ingress rule that it is about. Where those hosts are not known, the problem degrades them all, but makes none of
+//! them fail.
 
 use std::collections::{BTreeSet, HashMap};
 
@@ -27,7 +28,8 @@ const INGRESS_TLS_FIELD: &str = "spec.tls";
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct HostFault<'o> {
-    /// The health that the fault gives the host. The problem itself may be worse, if it concerns only a part of the host.
+    /// The health that the fault gives the host. The problem itself may be worse,
+    /// if it concerns only a part of the host.
     pub health: Health,
     /// The fault in a few words.
     pub summary: &'o str,
@@ -152,8 +154,8 @@ impl<'o> FaultFinder<'o> {
         }
         self.add_unrouted_requests(name, None, &mut worst);
 
-        // An unserved route only fails a host that has no other rules. Anyone can write a route that names a host, which
-        // does not harm the routes that serve it.
+        // An unserved route only fails a host that has no other rules. Anyone can write a route that names a host,
+        // which does not harm the routes that serve it.
         let health = if host.groups.is_empty() { Health::Failing } else { Health::Degraded };
         for problem in host.unserved_routes.iter().flat_map(|route| self.problems(route)) {
             worst.add(HostFault { health, summary: problem.summary, problem: Some(problem) });
@@ -228,7 +230,8 @@ impl<'o> FaultFinder<'o> {
         }
     }
 
-    /// Adds the problems of a Gateway's requests that end before they have a route. `gateway` is `None` for shared ports.
+    /// Adds the problems of a Gateway's requests that end before they have a route.
+    /// `gateway` is `None` for shared ports.
     fn add_unrouted_requests(
         &self,
         name: &HostName,
@@ -283,7 +286,8 @@ impl<'o> FaultFinder<'o> {
         }
     }
 
-    /// The worst health that a Gateway's problem can give a host that it does not name. Only a Gateway's sole host can fail.
+    /// The worst health that a Gateway's problem can give a host that it does not name.
+    /// Only a Gateway's sole host can fail.
     fn worst_if_unnamed(&self, gateway: Option<&Origin>) -> Health {
         let is_only_host = gateway.is_some_and(|gateway| self.hosts_per_gateway.get(gateway) == Some(&1));
         if is_only_host { Health::Failing } else { Health::Degraded }

@@ -14,8 +14,8 @@ use crate::overview::{BackendId, Health, ListenerSummary, Mode, Overview, gatewa
 
 /// Resolution's note about a route that is attached to a listener which is not served.
 const SOME_LISTENERS_UNSERVED: &str = "PC0406";
-/// How many hosts are kept for each traffic source. That is enough to tell whether a host shares it with no other host, with
-/// one, or with several.
+/// How many hosts are kept for each traffic source. That is enough to tell whether a host shares it with no other host,
+/// with one, or with several.
 const HOSTS_PER_SOURCE: usize = 3;
 
 /// The hosts of one configuration.
@@ -30,8 +30,8 @@ pub(in crate::overview) struct HostIndex {
     pub(super) addresses: HashMap<BackendId, String>,
 }
 
-/// A route and a backend, by which the proxies count requests. The backend tells the hosts of an Ingress apart, unless they
-/// share it too.
+/// A route and a backend, by which the proxies count requests.
+/// The backend tells the hosts of an Ingress apart, unless they share it too.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub(super) struct TrafficSource {
     pub(super) route: Origin,
@@ -76,8 +76,8 @@ impl HostIndex {
         index
     }
 
-    /// The source under which the requests of a route and a backend count. A backend that the route no longer has may have
-    /// served any of its hosts, so its requests count under the route alone.
+    /// The source under which the requests of a route and a backend count. A backend that the route no longer has may
+    /// have served any of its hosts, so its requests count under the route alone.
     pub(super) fn source(&self, route: &Origin, backend: Option<&BackendId>) -> TrafficSource {
         let source = TrafficSource { route: route.clone(), backend: backend.cloned() };
         if self.hosts_by_source.contains_key(&source) {
@@ -104,8 +104,8 @@ impl HostIndex {
         let route_hostnames = positions.keys().filter_map(|(_, hostname)| hostname.meet(&listener.hostname));
         let mut patterns: BTreeSet<&HostPattern> = route_hostnames.collect();
 
-        // A listener with an exact hostname, or a TCP or UDP port, is a host even without a route. A wildcard without a route
-        // is only a place for routes to attach to.
+        // A listener with an exact hostname, or a TCP or UDP port, is a host even without a route. A wildcard without a
+        // route is only a place for routes to attach to.
         let class = ListenerClass::new(&listener.protocol);
         let declares_exact_host =
             matches!(listener.hostname, HostPattern::Exact(_)) && listener.id.listed_host().is_none();
@@ -129,8 +129,8 @@ impl HostIndex {
 
     /// Adds a listener that is declared, but not served, to the hosts that miss it.
     ///
-    /// The model has no routes for such a listener. So the hosts of a wildcard are taken from the other listeners of its
-    /// Gateway. If there are none, the listener becomes a host of its own.
+    /// The model has no routes for such a listener. So the hosts of a wildcard are taken from the other listeners of
+    /// its Gateway. If there are none, the listener becomes a host of its own.
     fn add_unserved_listener(&mut self, position: usize, summary: &ListenerSummary, overview: &Overview) {
         let entry = HostListener::new(position, summary, false, overview);
         let hostname = HostPattern::parse(summary.hostname.as_deref().unwrap_or_default());
@@ -160,8 +160,8 @@ impl HostIndex {
         }
     }
 
-    /// Adds each route without a listener to the hosts that it names. One that has no problem either belongs to the mesh, and
-    /// is left out.
+    /// Adds each route without a listener to the hosts that it names.
+    /// One that has no problem either belongs to the mesh, and is left out.
     fn add_unserved_routes(&mut self, overview: &Overview) {
         let problems = overview.configuration.problems.iter();
         let with_problems: BTreeSet<&Origin> =
@@ -285,8 +285,8 @@ fn listener_hostnames(port: &Port) -> BTreeSet<(ListenerClass, HostPattern)> {
     listeners.map(|listener| (ListenerClass::new(&listener.protocol), listener.hostname.clone())).collect()
 }
 
-/// Whether a listener of the model takes traffic. One without a usable certificate is in the model only to keep its hosts
-/// from broader listeners.
+/// Whether a listener of the model takes traffic. One without a usable certificate is in the model only to keep its
+/// hosts from broader listeners.
 fn is_served(listener: &Listener) -> bool {
     !matches!(
         listener.protocol,
@@ -296,8 +296,8 @@ fn is_served(listener: &Listener) -> bool {
     )
 }
 
-/// A listener's health by its conditions alone. Its summary also has the health of all its certificates, of which a host gets
-/// only one.
+/// A listener's health by its conditions alone. Its summary also has the health of all its certificates,
+/// of which a host gets only one.
 fn health_by_conditions(id: &ListenerId, overview: &Overview) -> Health {
     let status = object_key(&id.owner).and_then(|key| overview.resolved().statuses.get(&key));
     let listeners = match status.map(|status| &**status) {

@@ -72,7 +72,8 @@ impl RuleProtections {
     }
 }
 
-/// Whether every request of a rule must pass this category. `guaranteed` has the categories that the model says it must.
+/// Whether every request of a rule must pass this category.
+/// `guaranteed` has the categories that the model says it must.
 fn strength(
     category: ProtectionCategory,
     guaranteed: &BTreeSet<ProtectionCategory>,

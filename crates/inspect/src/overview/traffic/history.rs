@@ -40,7 +40,8 @@ pub(super) enum SymptomKind {
 impl SymptomKind {
     /// The symptoms that are counted from finished requests, each with the percentage of requests that it must reach.
     ///
-    /// Unmatched requests have no percentage here, because it depends on the configuration which requests they are a share of.
+    /// Unmatched requests have no percentage here, because it depends on the configuration which requests they are a
+    /// share of.
     const COUNTED: [(SymptomKind, u64); 7] = [
         (SymptomKind::Errors, ERROR_PERCENT),
         (SymptomKind::Refusals, REFUSAL_PERCENT),
@@ -193,7 +194,8 @@ impl History {
         // The first class counts the requests that ended without a response.
         let [abandoned, ..] = counts.finished.responses;
 
-        // Timeouts are slow too, but they are a symptom already. The interval is judged before it becomes part of the usual.
+        // Timeouts are slow too, but they are a symptom already.
+        // The interval is judged before it becomes part of the usual.
         let went_well = counts.unsuccessful() <= counts.requests() / 2;
         let median = counts.finished.durations.quantile(0.5);
         let slow_median =
@@ -270,7 +272,8 @@ impl History {
 
     /// Whether hanging requests may be long polls, which look the same until the first ones end.
     ///
-    /// In a subject's first minute, waiting requests are therefore a symptom only if responses had been coming and have stopped.
+    /// In a subject's first minute, waiting requests are therefore a symptom only if responses had been coming and have
+    /// stopped.
     fn may_be_long_polls(&self, hanging: &Symptom) -> bool {
         let has_stopped = self.latency.median().is_some() && hanging.requests == hanging.affected;
         self.age.max(hanging.duration) < LONG_POLL && !has_stopped
@@ -319,8 +322,8 @@ impl History {
         sum(self.steps.iter().filter(|step| step.start >= since).map(|step| step.requests))
     }
 
-    /// Whether the history is still of use. A route is remembered for long, because of its usual latency. An unmatched host
-    /// has none, and clients choose such hosts freely, so it is forgotten soon.
+    /// Whether the history is still of use. A route is remembered for long, because of its usual latency. An unmatched
+    /// host has none, and clients choose such hosts freely, so it is forgotten soon.
     pub(super) fn is_worth_keeping(&self, subject: &Subject, now: Moment) -> bool {
         if self.outage.has_failures() {
             return true;

@@ -266,7 +266,8 @@ pub(super) fn total(reasons: &Reasons) -> u64 {
     reasons.values().fold(0, |sum, count| sum.saturating_add(*count))
 }
 
-/// The highest count of any reason. It replaces the total where one request can have several reasons, as for being unchecked.
+/// The highest count of any reason. It replaces the total where one request can have several reasons,
+/// as for being unchecked.
 pub(super) fn most(reasons: &Reasons) -> u64 {
     reasons.values().copied().max().unwrap_or_default()
 }

@@ -31,8 +31,8 @@ impl UsualLatency {
         let durations = &counts.finished.durations;
         let Some(median) = durations.quantile(0.5) else { return };
 
-        // The longest requests may be those that timed out, so the longest success is taken at the rank of the number of
-        // successes. Subtracting 0.01 keeps rounding from reaching the next rank.
+        // The longest requests may be those that timed out, so the longest success is taken at the rank of the number
+        // of successes. Subtracting 0.01 keeps rounding from reaching the next rank.
         let successful = durations.count().saturating_sub(counts.unsuccessful());
         if successful > 0
             && let Some(longest) = durations.quantile((successful as f64 - 0.01) / durations.count() as f64)
@@ -78,7 +78,8 @@ impl UsualLatency {
 
 /// Estimates how many requests wait for a response, for an engine that counts only the requests in flight.
 ///
-/// Those include streams, whose responses have begun. So the estimate counts only requests that have certainly had no response.
+/// Those include streams, whose responses have begun.
+/// So the estimate counts only requests that have certainly had no response.
 #[derive(Default)]
 pub(super) struct WaitEstimate {
     /// The requests in flight at the last reading.

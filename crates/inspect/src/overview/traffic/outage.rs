@@ -28,7 +28,8 @@ pub(super) struct OutageWatch {
     last_success: Option<Instant>,
     /// The responses that were streaming at the last reading.
     streams: u64,
-    /// The latest median duration. It is kept because Envoy reports durations up to a reading later than their requests.
+    /// The latest median duration. It is kept because Envoy reports durations up to a reading later than their
+    /// requests.
     duration: Duration,
 }
 
@@ -84,8 +85,8 @@ impl OutageWatch {
         self.failures.get_or_insert_with(|| FailureRun::new(period)).add(failures, now);
     }
 
-    /// The outage as a symptom, with its most frequent kind and reason. `None` if there are too few failures, or if the subject
-    /// has had no request for too long.
+    /// The outage as a symptom, with its most frequent kind and reason. `None` if there are too few failures, or if the
+    /// subject has had no request for too long.
     pub(super) fn symptom(&self, subject: &Subject, period: Period) -> Option<Symptom> {
         let run = self.failures.as_ref()?;
         let failed = total_failures(&run.kinds);
@@ -156,8 +157,8 @@ impl FailureRun {
     }
 }
 
-/// The least time for which an outage outlasts its last failure. `None` for a subject that cannot have an outage, because it is
-/// no host, route or listener.
+/// The least time for which an outage outlasts its last failure. `None` for a subject that cannot have an outage,
+/// because it is no host, route or listener.
 fn lifetime(subject: &Subject) -> Option<Duration> {
     match subject {
         // A session is counted only at its end, so a recovery may not show for hours.
@@ -175,7 +176,8 @@ fn lifetime(subject: &Subject) -> Option<Duration> {
     }
 }
 
-/// How long a run of failures is kept without a further one. Clients choose the unmatched hosts, so those must not pile up.
+/// How long a run of failures is kept without a further one.
+/// Clients choose the unmatched hosts, so those must not pile up.
 fn memory(subject: &Subject) -> Duration {
     if matches!(subject, Subject::Unmatched { .. }) { OUTAGE_LIFETIME } else { OUTAGE_MEMORY }
 }
@@ -226,8 +228,8 @@ fn successes(subject: &Subject, counts: &Counts) -> u64 {
     successes.saturating_sub(other_client_errors(subject, counts))
 }
 
-/// How many requests reached the application, and are neither a success nor a failure: its 4xx responses, and L4 sessions
-/// without a reply.
+/// How many requests reached the application, and are neither a success nor a failure: its 4xx responses, and L4
+/// sessions without a reply.
 fn inconclusive(subject: &Subject, counts: &Counts) -> u64 {
     match subject {
         Subject::L4Route(_) => counts.abandoned_connections,

@@ -95,7 +95,8 @@ impl TrafficMonitor {
         }
     }
 
-    /// Whether the requests for a host that match no rule are a problem. `host` is `None` if the engine does not tell it.
+    /// Whether the requests for a host that match no rule are a problem.
+    /// `host` is `None` if the engine does not tell it.
     fn is_unmatched_problem(
         &self,
         host: Option<&str>,
@@ -109,7 +110,8 @@ impl TrafficMonitor {
             return false;
         }
 
-        // The history of an unmatched host has none of its successes, so an outage is only real if no route can take the host.
+        // The history of an unmatched host has none of its successes,
+        // so an outage is only real if no route can take the host.
         if symptom.outage.is_some() {
             return host.is_some_and(|name| routes_for(name, configuration).next().is_none());
         }
@@ -158,8 +160,8 @@ impl TrafficMonitor {
         succeeding
     }
 
-    /// A problem for each backend whose endpoints all fail their health check, while its requests succeed. Such endpoints still
-    /// get requests because of panic mode.
+    /// A problem for each backend whose endpoints all fail their health check, while its requests succeed. Such
+    /// endpoints still get requests because of panic mode.
     pub(in crate::overview) fn misleading_checks(
         &self,
         summaries: &[BackendSummary],
@@ -172,7 +174,8 @@ impl TrafficMonitor {
                     && succeeding.contains(&(&backend.id.object, backend.id.port))
             });
 
-        // This problem replaces all that say that its object is down. So it is only reported if no other port of the object is.
+        // This problem replaces all that say that its object is down.
+        // So it is only reported if no other port of the object is.
         let down_objects: HashSet<&Origin> = down.iter().map(|backend| &backend.id.object).collect();
         let causes = backends::causes(&self.endpoints);
 
@@ -282,7 +285,8 @@ impl TrafficMonitor {
         if is_failing { Health::Failing } else { Health::Degraded }
     }
 
-    /// Whether an outage makes its subject fail. That of one backend does not, while the route succeeds with its others.
+    /// Whether an outage makes its subject fail. That of one backend does not,
+    /// while the route succeeds with its others.
     fn fails_by_outage(&self, subject: &Subject, configuration: &Configuration) -> bool {
         let Subject::RouteBackend(route, _) = subject else { return true };
         let is_route_succeeding =
@@ -290,8 +294,8 @@ impl TrafficMonitor {
         backends_of(route, configuration).len() == 1 || !is_route_succeeding
     }
 
-    /// Whether a symptom affects enough requests to make its subject fail. For one backend of a route, all of the route's
-    /// requests count, so that it does not fail with a backend that gets little of its traffic.
+    /// Whether a symptom affects enough requests to make its subject fail. For one backend of a route, all of the
+    /// route's requests count, so that it does not fail with a backend that gets little of its traffic.
     fn fails_by_share(&self, subject: &Subject, symptom: &Symptom) -> bool {
         let mut requests = symptom.requests;
         if let Subject::RouteBackend(route, _) = subject {
@@ -500,7 +504,8 @@ fn tap_filter(subject: &Subject, symptom: &Symptom) -> Vec<(&'static str, String
     }
     filter.extend(backend(subject).map(|backend| ("backend", backend.to_string())));
 
-    // An outcome that is no reason code of the access log is selected by its status, or by the reason that the log has for it.
+    // An outcome that is no reason code of the access log is selected by its status,
+    // or by the reason that the log has for it.
     match (symptom.kind, symptom.outcome()) {
         (SymptomKind::Errors, Some(Outcome::Reason(Reason::Ok))) => filter.push(("status", "5xx".to_owned())),
         (SymptomKind::Rejected, Some(Outcome::Reason(Reason::Ok))) => {

@@ -14,7 +14,8 @@ pub(super) struct RejectionWatch {
     /// How many requests were served, in the intervals that did not mostly reject.
     served: u64,
     last_served: Option<ServedInterval>,
-    /// Whether the rejections since `last_served` began with a change to the configuration. `None` without such rejections.
+    /// Whether the rejections since `last_served` began with a change to the configuration.
+    /// `None` without such rejections.
     follows_change: Option<bool>,
     not_found: NotFoundWatch,
 }
@@ -27,8 +28,8 @@ struct ServedInterval {
     rate: f64,
 }
 
-/// Detects that 404s have replaced successes. A scanner gets only 404s too, but a scan does not begin just as steady successes
-/// end.
+/// Detects that 404s have replaced successes. A scanner gets only 404s too,
+/// but a scan does not begin just as steady successes end.
 #[derive(Default)]
 struct NotFoundWatch {
     /// How long every interval has had a success.
@@ -88,8 +89,8 @@ impl RejectionWatch {
 
 /// Whether the last change to the configuration can be the cause of rejections that begin in `period`.
 ///
-/// Clients must not have been served long after the change. And the change must be recent: after a long silence, a change and
-/// the next scanner have nothing to do with each other.
+/// Clients must not have been served long after the change. And the change must be recent: after a long silence, a
+/// change and the next scanner have nothing to do with each other.
 fn began_with_change(last_served_start: Timestamp, period: Period) -> bool {
     let Some(change) = period.last_change else { return false };
     last_served_start.duration_since(change).as_secs_f64() <= CHANGE_DELAY.as_secs_f64()

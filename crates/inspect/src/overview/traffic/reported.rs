@@ -39,8 +39,8 @@ pub(crate) fn json(problems: &[TrafficProblem]) -> Value {
     serde_json::to_value(Vec::from_iter(reported)).unwrap_or_default()
 }
 
-/// Fetches the traffic problems of the process with this admin address. Empty if that fails, as it does for an earlier release
-/// and for a process without a dashboard.
+/// Fetches the traffic problems of the process with this admin address. Empty if that fails, as it does for an earlier
+/// release and for a process without a dashboard.
 pub(crate) fn fetch(admin: SocketAddr) -> Vec<TrafficProblem> {
     let body =
         RunningView::Status.fetch(admin, &[("format", RunningView::TRAFFIC_FORMAT)]).unwrap_or_default();

@@ -64,7 +64,8 @@ pub(super) fn period(symptom: &Symptom) -> String {
     }
 }
 
-/// The clause that names the services whose failure may be the cause. It follows the reason, and is empty without a service.
+/// The clause that names the services whose failure may be the cause.
+/// It follows the reason, and is empty without a service.
 pub(super) fn failing_services(services: &BTreeSet<&BackendId>) -> String {
     if services.is_empty() {
         return String::new();
@@ -83,8 +84,8 @@ fn reason(symptom: &Symptom, coverage: &TrafficCoverage) -> String {
         return format!(", mostly with the reason {reason}");
     }
 
-    // The reason `ok` usually means that the backend sent the status. But an engine without reason codes may have sent it
-    // itself, and a rejection may come from a script.
+    // The reason `ok` usually means that the backend sent the status. But an engine without reason codes may have sent
+    // it itself, and a rejection may come from a script.
     let is_rejection = symptom.kind == SymptomKind::Rejected;
     let class = if is_rejection { "4xx" } else { "5xx" };
     if is_rejection || coverage.missing.contains(&MissingFigure::Reasons) {

@@ -68,8 +68,8 @@ impl Evaluation<'_> {
                 self.pass_rate_limit(limit.rules.iter().map(|rule| &rule.limit));
             }
             Filter::Session(session) => self.check_session(session),
-            // A single request is within the first two limits. The other filters do not change what becomes of the request,
-            // or belong to the router's step.
+            // A single request is within the first two limits. The other filters do not change what becomes of the
+            // request, or belong to the router's step.
             Filter::ClientRateLimit(_)
             | Filter::ClientConcurrencyLimit(_)
             | Filter::BandwidthLimit(_)
@@ -222,7 +222,8 @@ impl Evaluation<'_> {
         }
     }
 
-    /// Takes the client to pass an extension, which counts as a protection, and notes that its other effects are unknown.
+    /// Takes the client to pass an extension, which counts as a protection,
+    /// and notes that its other effects are unknown.
     fn pass_extension(&mut self, extension: &str) {
         let message = format!("{extension} may change the request");
         self.cannot_judge(Cause::Extensions, Scope::Target, message);

@@ -22,7 +22,8 @@ pub(super) fn is_served(reply: &LocalReply) -> bool {
 }
 
 impl Evaluation<'_> {
-    /// Corrects the outcome of the rule's action by what the filters do. `stop` is how a filter ended the request, if any.
+    /// Corrects the outcome of the rule's action by what the filters do.
+    /// `stop` is how a filter ended the request, if any.
     pub(super) fn record_response(&mut self, stop: Option<Stop>, explanation: &mut Explanation) {
         let router_chain = self.router_chain();
         let router = router_chain.as_ref().map(Chain::router);

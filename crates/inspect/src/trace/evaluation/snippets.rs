@@ -144,7 +144,8 @@ impl Reduction<'_> {
         result
     }
 
-    /// A marker that is reached if the path matches the pattern of a `rewrite`. `None` if the rewrite's target is known.
+    /// A marker that is reached if the path matches the pattern of a `rewrite`.
+    /// `None` if the rewrite's target is known.
     fn rewrite_marker(
         &mut self,
         pattern: &Substitution,
@@ -166,7 +167,8 @@ impl Reduction<'_> {
         })
     }
 
-    /// Notes the values that a directive makes unknown, if it runs under a condition that is unknown for these `causes`.
+    /// Notes the values that a directive makes unknown,
+    /// if it runs under a condition that is unknown for these `causes`.
     ///
     /// Returns the widest scope that the directive would decide. `None` if it neither ends nor reroutes the request.
     fn note_effects(&mut self, directive: &Directive, causes: &Causes) -> Option<Scope> {
