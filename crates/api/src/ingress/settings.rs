@@ -143,7 +143,7 @@ pub enum Support {
     AlwaysOn,
     /// The setting is ignored with a warning that ingress-nginx no longer has it.
     Removed,
-    /// The setting only tunes nginx, and is ignored with a note.
+    /// The setting is ignored with a note, not a warning.
     Tuning,
 }
 
