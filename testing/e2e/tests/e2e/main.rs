@@ -31,6 +31,7 @@ mod explain_corpus;
 mod extensions;
 mod fail_closed;
 mod grpc;
+mod h2c_backend;
 mod host_owners;
 mod http3_client;
 mod incidents;

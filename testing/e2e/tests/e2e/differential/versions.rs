@@ -54,19 +54,13 @@ fn serve_http1(mut stream: &TcpStream, received: &Sender<ReceivedRequest>) {
 }
 
 fn serve_http2(stream: TcpStream, received: &Sender<ReceivedRequest>) {
-    stream.set_nonblocking(true).unwrap();
-    tokio::runtime::Builder::new_current_thread().enable_all().build().unwrap().block_on(async {
-        let stream = tokio::net::TcpStream::from_std(stream).unwrap();
-        let Ok(mut connection) = h2::server::handshake(stream).await else { return };
-        while let Some(Ok((request, mut respond))) = connection.accept().await {
-            let length = request.headers().get("content-length");
-            let _ = received.send(ReceivedRequest {
-                target: request.uri().path_and_query().unwrap().as_str().into(),
-                host: request.uri().host().map(str::to_owned),
-                content_length: length.map(|length| length.to_str().unwrap().to_owned()),
-            });
-            let _ = respond.send_response(http::Response::builder().status(204).body(()).unwrap(), true);
-        }
+    crate::h2c_backend::serve(stream, |request| {
+        let length = request.headers().get("content-length");
+        let _ = received.send(ReceivedRequest {
+            target: request.uri().path_and_query().unwrap().as_str().into(),
+            host: request.uri().host().map(str::to_owned),
+            content_length: length.map(|length| length.to_str().unwrap().to_owned()),
+        });
     });
 }
 

@@ -1,6 +1,5 @@
 //! Each option of `site`, on a running gateway of both engines.
 
-use std::net::TcpStream;
 use std::process::{Command, Stdio};
 
 use portcullis_e2e::sites::Sites;
@@ -15,17 +14,6 @@ fn application(name: &'static str) -> u16 {
         let status = if name == "sick" && request.target == "/healthz" { 500 } else { 200 };
         echo::response(status, "x-powered-by: app\r\n", &format!("{name}: {}", request.head.to_lowercase()))
     })
-}
-
-fn serve_only_http2(stream: TcpStream) {
-    stream.set_nonblocking(true).unwrap();
-    tokio::runtime::Builder::new_current_thread().enable_all().build().unwrap().block_on(async {
-        let stream = tokio::net::TcpStream::from_std(stream).unwrap();
-        let Ok(mut connection) = h2::server::handshake(stream).await else { return };
-        while let Some(Ok((_, mut respond))) = connection.accept().await {
-            let _ = respond.send_response(http::Response::builder().status(204).body(()).unwrap(), true);
-        }
-    });
 }
 
 fn start(sites: &Sites, options: &str) -> Portcullis {
@@ -84,7 +72,7 @@ fn an_application_may_have_several_addresses_or_tls_or_h2c() {
         });
         sites.ok("site set a.localhost --health-check");
 
-        let h2c = backend::spawn(serve_only_http2);
+        let h2c = backend::spawn(|stream| crate::h2c_backend::serve(stream, |_| {}));
         sites.ok(&format!("site set a.localhost --to h2c://{h2c}"));
         sites.expect(&format!("--http1.1 {URL}"), 204, "");
 
