@@ -14,7 +14,7 @@ use crate::resource::Resource;
 static DESCRIPTORS: &[u8] = include_bytes!("envoy.binpb");
 
 /// The placeholder for a private key or a credential.
-pub const REDACTED: &str = "[redacted]";
+pub const REDACTED: &str = portcullis_model::REDACTED;
 
 /// The placeholder for a key set. Envoy accepts it, but nobody can sign for its key.
 const REDACTED_KEY_SET: &str = r#"{"keys":[{"kid":"[redacted]","kty":"OKP","crv":"Ed25519","x":"redacted-redacted-redacted-redacted-redactA"}]}"#;

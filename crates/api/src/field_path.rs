@@ -76,6 +76,13 @@ impl FieldPath {
         self.0.starts_with(&other.0)
     }
 
+    /// Whether the two paths are equal, or one lies within the other.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn overlaps(&self, other: &FieldPath) -> bool {
+        self.is_within(other) || other.is_within(self)
+    }
+
     pub(crate) fn push(&mut self, step: Step) {
         self.0.push(step);
     }

@@ -41,4 +41,5 @@ pub use load::{LoadResult, Loader, load, read, read_all};
 pub use progress::{LoadProgress, LoadStage};
 pub use sources::SourceMap;
 pub use test_file::{TEST_FILE_KEY, test_files_in};
+pub use tree::{has_extension, has_manifest_extension};
 pub use watch::{ManualWatcher, Update, Watcher, watch};

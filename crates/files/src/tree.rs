@@ -314,7 +314,13 @@ pub(crate) fn is_hidden(name: &OsStr) -> bool {
 
 /// Whether a file is a manifest, judging by its name. Backups (`a.yaml~`, `a.yaml.bak`) and swap files are not.
 pub(crate) fn is_manifest(name: &OsStr) -> bool {
-    !is_hidden(name) && has_extension(name, &["yaml", "yml", "json"])
+    !is_hidden(name) && has_manifest_extension(name)
+}
+
+/// Whether a file name ends as that of a manifest does.
+#[doc(hidden)]
+pub fn has_manifest_extension(name: impl AsRef<Path>) -> bool {
+    has_extension(name, &["yaml", "yml", "json"])
 }
 
 /// Whether a file is named like a manifest's template, such as `a.yaml.j2`.
@@ -324,8 +330,9 @@ fn is_template(name: &OsStr) -> bool {
 }
 
 /// Whether a file name has one of these extensions. Case is ignored, as on Windows and macOS.
-fn has_extension(name: &OsStr, extensions: &[&str]) -> bool {
-    Path::new(name)
+#[doc(hidden)]
+pub fn has_extension(name: impl AsRef<Path>, extensions: &[&str]) -> bool {
+    name.as_ref()
         .extension()
         .is_some_and(|extension| extensions.iter().any(|wanted| extension.eq_ignore_ascii_case(wanted)))
 }

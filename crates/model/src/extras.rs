@@ -102,7 +102,7 @@ impl Rule {
     /// Parses the rule's extras. A rule without options has the defaults.
     ///
     /// # Errors
-    /// As [`RuleOptions::parse_extras`]. Both engines then respond 500 to the rule's requests.
+    /// As [`RuleOptions::parse_extras`]. Both engines then respond 500 instead of forwarding the rule's requests.
     pub fn parse_extras(&self) -> Result<RuleExtras, ExtrasError> {
         match &self.options {
             Some(options) => options.parse_extras(),

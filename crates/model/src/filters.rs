@@ -64,7 +64,10 @@ pub use dynamic_module::{DynamicModuleFilter, SharedLibrary};
 pub use dynamic_rewrite::{DynamicRewrite, HostSource};
 pub use endpoint_picker::EndpointPicker;
 pub use ext_proc::{BodySendMode, ExternalProcessor, ProcessingOptions};
-pub use external_auth::{AuthProtocol, ContextValue, ExtAuthOptions, ExternalAuth, RouteMetadata};
+pub use external_auth::{
+    AuthProtocol, ContextValue, ExtAuthOptions, ExternalAuth, RouteMetadata, X_FORWARDED_METHOD,
+    X_FORWARDED_URI,
+};
 pub use fault::{AbortStatus, FaultAbort, FaultDelay, FaultInjection};
 pub use forward_auth::ForwardAuth;
 pub use grpc_json_transcoder::{GrpcJsonTranscoder, JsonFormat};

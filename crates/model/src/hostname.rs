@@ -157,6 +157,13 @@ impl fmt::Display for HostPattern {
     }
 }
 
+/// Whether a request's host, without its port, names no hostname: it is an IP address, or missing.
+#[doc(hidden)]
+#[must_use]
+pub fn is_bare_address(host: &str) -> bool {
+    host.is_empty() || host.trim_matches(['[', ']']).parse::<std::net::IpAddr>().is_ok()
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;

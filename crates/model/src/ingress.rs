@@ -11,8 +11,20 @@ pub const INGRESS_PROBE_PATH: &str = "/healthz";
 
 /// A [canonical](crate::canonical_path) path as nginx matches it: with `%2F` as a slash, slashes merged and dot segments
 /// resolved. `None` if that changes nothing.
+#[inline]
 #[must_use]
 pub fn ingress_path(path: &str) -> Option<String> {
+    // This runs for every request to an Ingress. One pass rules out nearly every path, where searching a short path for
+    // two substrings takes several.
+    let is_plain = path.as_bytes().windows(2).all(|pair| pair != b"//" && pair != b"%2");
+    if is_plain {
+        return None;
+    }
+    normalize_slashes(path)
+}
+
+/// The [`ingress_path`] of one of the few paths that may need it.
+fn normalize_slashes(path: &str) -> Option<String> {
     if !path.contains("//") && !path.contains("%2F") {
         return None;
     }

@@ -20,7 +20,8 @@ use crate::{
 };
 
 /// The placeholder for a private key or a credential.
-pub(crate) const REDACTED: &str = "[redacted]";
+#[doc(hidden)]
+pub const REDACTED: &str = "[redacted]";
 
 /// For `skip_serializing_if`. Omitting defaults keeps what older proxies receive unchanged while a feature is unused.
 pub(crate) fn is_default<T: Default + PartialEq>(value: &T) -> bool {

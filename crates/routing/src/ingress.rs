@@ -23,12 +23,6 @@ impl<T> ListenerTable<T> {
             return None;
         }
 
-        // One pass that rules out nearly every path, where searching a short one for a substring takes several.
-        let is_plain = request.path.as_bytes().windows(2).all(|pair| pair != b"//" && pair != b"%2");
-        if is_plain {
-            return None;
-        }
-
         let normalized = ingress_path(request.path)?;
         let new_match = self.lookup(&request.with_path(&normalized));
         let is_same_rule = new_match.is_some_and(|new_match| Arc::ptr_eq(new_match.entry().rule(), matched));

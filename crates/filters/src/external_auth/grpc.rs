@@ -16,7 +16,9 @@ use envoy_types::pb::envoy::service::auth::v3::{
 };
 use envoy_types::pb::google::protobuf::Timestamp;
 use portcullis_http1::{Fields, Framing, HeadError, Known, KnownSet, RequestHead};
-use portcullis_model::{ExtAuthOptions, HeaderName, HeaderValue, RouteMetadata};
+use portcullis_model::{
+    ExtAuthOptions, HeaderName, HeaderValue, RouteMetadata, X_FORWARDED_METHOD, X_FORWARDED_URI,
+};
 use prost::Message;
 use serde_json::{Map, Value, json};
 
@@ -132,7 +134,7 @@ fn headers(fields: &Fields, allowed: &[HeaderName]) -> HashMap<String, String> {
     for (name, value, _) in fields.iter() {
         let name = String::from_utf8_lossy(name).to_ascii_lowercase();
         // The message has fields for these, and a service might believe the client's.
-        if matches!(name.as_str(), "x-forwarded-method" | "x-forwarded-uri") {
+        if matches!(name.as_str(), X_FORWARDED_METHOD | X_FORWARDED_URI) {
             continue;
         }
         if !allowed.is_empty() && !allowed.iter().any(|allowed| allowed.as_str() == name) {

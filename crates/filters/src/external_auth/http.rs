@@ -3,7 +3,7 @@
 use std::net::IpAddr;
 
 use portcullis_http1::{HeadError, HeadLimits, Known, KnownSet, PseudoFields, RequestHead, Version};
-use portcullis_model::{HeaderName, HeaderValue};
+use portcullis_model::{HeaderName, HeaderValue, X_FORWARDED_METHOD, X_FORWARDED_URI};
 
 use super::{Decision, HeaderChange, Mutations};
 use crate::header_edits::HeaderAction;
@@ -112,12 +112,12 @@ fn generated_value(
     match name {
         // A service that asks for `X-Forwarded-Uri` was written for Traefik, and believes the first entry of this
         // header, which the client chooses. Other services may count entries from the end, so they get the whole list.
-        "x-forwarded-for" if allowed_headers.iter().any(|other| other.as_str() == "x-forwarded-uri") => {
+        "x-forwarded-for" if allowed_headers.iter().any(|other| other.as_str() == X_FORWARDED_URI) => {
             Some(client.to_canonical().to_string().into_bytes())
         }
         "x-forwarded-host" => Some(request.authority().unwrap_or_default().to_vec()),
-        "x-forwarded-method" => Some(request.method_name().to_vec()),
-        "x-forwarded-uri" => Some(request.path_and_query().to_vec()),
+        X_FORWARDED_METHOD => Some(request.method_name().to_vec()),
+        X_FORWARDED_URI => Some(request.path_and_query().to_vec()),
         _ => None,
     }
 }

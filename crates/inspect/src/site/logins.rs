@@ -5,6 +5,8 @@ mod providers;
 
 use portcullis_api::security_policy::FORWARD_AUTH_ANNOTATION;
 use portcullis_controller_core::FatalError;
+use portcullis_model::X_FORWARDED_METHOD;
+use portcullis_model::X_FORWARDED_URI;
 use serde_json::{Value, json};
 
 pub(super) use self::id_token::{GroupsClaim, ID_TOKEN_PROVIDER, IdTokenCheck, set_id_token_check};
@@ -35,9 +37,9 @@ const CHECK_HEADERS: [&str; 9] = [
     "x-requested-with",
     "x-forwarded-for",
     "x-forwarded-host",
-    "x-forwarded-method",
+    X_FORWARDED_METHOD,
     "x-forwarded-proto",
-    "x-forwarded-uri",
+    X_FORWARDED_URI,
 ];
 
 /// A way to log in that another service provides.

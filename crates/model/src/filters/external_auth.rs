@@ -9,6 +9,13 @@ use serde::{Deserialize, Serialize, Serializer};
 
 use crate::{ClusterKey, HeaderName, Origin, Retry, SecretText};
 
+/// The header from which authorization services for Traefik and Caddy read a request's method.
+#[doc(hidden)]
+pub const X_FORWARDED_METHOD: &str = "x-forwarded-method";
+/// The header from which authorization services for Traefik and Caddy read a request's path and query.
+#[doc(hidden)]
+pub const X_FORWARDED_URI: &str = "x-forwarded-uri";
+
 /// A service that authorizes every request. No request passes unless the service allows it.
 ///
 /// Source: HTTPExternalAuthFilter, GEP-1494.
@@ -38,7 +45,7 @@ impl ExternalAuth {
     /// Whether check requests have `X-Forwarded-Uri`, which services written for Traefik and Caddy expect.
     #[must_use]
     pub fn gets_forwarded_uri(&self) -> bool {
-        self.request_headers.iter().any(|name| name.as_str() == "x-forwarded-uri")
+        self.request_headers.iter().any(|name| name.as_str() == X_FORWARDED_URI)
     }
 
     /// The headers that are copied from an HTTP service's response to the request. Empty for a gRPC service.

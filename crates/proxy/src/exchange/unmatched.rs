@@ -1,9 +1,9 @@
 //! Counts a request that matched no rule, by its Gateway and host.
 
-use std::net::IpAddr;
 use std::time::Instant;
 
 use portcullis_http1::RequestHead;
+use portcullis_model::is_bare_address;
 use portcullis_telemetry::Outcome;
 
 use super::{ConnectionContext, route};
@@ -24,8 +24,9 @@ pub(super) fn count(ctx: &ConnectionContext<'_>, head: &RequestHead, now: Instan
     ctx.worker.shared.unmatched.count(gateway, &host, now, is_named);
 
     // A request that names no hostname is also counted for its port.
-    let is_address = host.is_empty() || host.trim_matches(['[', ']']).parse::<IpAddr>().is_ok();
-    if is_address && let Some(address) = ctx.address() {
+    if is_bare_address(&host)
+        && let Some(address) = ctx.address()
+    {
         ctx.worker.count_unrouted(*address, Outcome::BareAddress);
     }
 }

@@ -6,7 +6,7 @@ use std::sync::Arc;
 
 use portcullis_api::field_path::Step;
 use portcullis_api::{FieldPath, Kind, Position};
-use portcullis_files::{YamlValue, parse_documents};
+use portcullis_files::{YamlValue, has_manifest_extension, parse_documents};
 use serde_json::Value;
 
 use crate::diff::Both;
@@ -112,16 +112,11 @@ fn is_same(pair: &Both<Option<Document>>) -> bool {
 
 /// Whether a file is read as YAML. The name is empty for a side that is a single file.
 pub(super) fn is_manifest(name: &Path) -> bool {
-    name.as_os_str().is_empty() || has_extension(name, &["yaml", "yml", "json"])
+    name.as_os_str().is_empty() || has_manifest_extension(name)
 }
 
 pub(super) fn is_kustomization_file(path: &Path) -> bool {
     path.file_stem().is_some_and(|stem| stem.eq_ignore_ascii_case("kustomization"))
-}
-
-pub(super) fn has_extension(path: &Path, extensions: &[&str]) -> bool {
-    path.extension()
-        .is_some_and(|actual| extensions.iter().any(|extension| actual.eq_ignore_ascii_case(extension)))
 }
 
 /// The documents of a file, with each List replaced by its items.

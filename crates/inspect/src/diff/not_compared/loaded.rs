@@ -7,10 +7,10 @@ use std::path::Path;
 
 use portcullis_api::policy::PolicySpec;
 use portcullis_api::{FieldPath, Kind, Object, ObjectKey, Position};
-use portcullis_files::{TEST_FILE_KEY, decode_text};
+use portcullis_files::{TEST_FILE_KEY, decode_text, has_extension};
 
 use super::Reason;
-use super::documents::{self, Document, has_extension};
+use super::documents::{self, Document};
 use super::references::References;
 use super::routing_words::has_routing_objects;
 use super::tooling::Tooling;
@@ -206,9 +206,7 @@ impl<'c> Loaded<'c> {
     /// Whether any of the fields overlaps one whose value is unknown, because a variable or a patch sets it.
     fn is_any_unknown(&self, key: &ObjectKey, fields: &[FieldPath]) -> bool {
         let Some(unknown_fields) = self.configuration.unknown.get(key) else { return false };
-        unknown_fields
-            .iter()
-            .any(|unknown| fields.iter().any(|field| field.is_within(unknown) || unknown.is_within(field)))
+        unknown_fields.iter().any(|unknown| fields.iter().any(|field| field.overlaps(unknown)))
     }
 
     /// Whether the side has a Secret or ConfigMap with this name. The namespace is ignored, because a tool may set it.
@@ -248,7 +246,7 @@ fn reaches_unnamed_routes(policy: &PolicySpec) -> bool {
 
 /// Why a document that gave no object is not compared. `None` if it cannot affect routing.
 fn reason_without_object(document: &Document, is_other_kind: bool) -> Option<Reason> {
-    let is_documentation = has_extension(&document.position.file, &DOCUMENTATION);
+    let is_documentation = has_extension(&*document.position.file, &DOCUMENTATION);
     let is_route_test = document.content.get(TEST_FILE_KEY).is_some();
     if is_documentation || is_route_test {
         return None;

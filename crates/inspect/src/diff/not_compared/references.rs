@@ -5,8 +5,9 @@ use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
 
 use portcullis_files::decode_text;
+use portcullis_files::has_extension;
 
-use super::documents::{has_extension, is_kustomization_file, is_manifest};
+use super::documents::{is_kustomization_file, is_manifest};
 use super::inclusions::directory_of;
 use crate::diff::acceptance::matches_name;
 use crate::diff::files::Files;

@@ -6,11 +6,12 @@ use std::path::{Path, PathBuf};
 
 use portcullis_api::field_path::Step;
 use portcullis_api::{FieldPath, Kind, ObjectKey, Position};
+use portcullis_files::has_extension;
 use serde_json::Value;
 
 use super::accepted::{Candidate, Ground, Lists, is_schedule};
 use super::chart_routes::ChartRoutes;
-use super::documents::{self, Document, changed_fields, has_extension};
+use super::documents::{self, Document, changed_fields};
 use super::loaded::Loaded;
 use super::new_files::NewFiles;
 use super::{Edit, Findings, NotCompared, Reason, charts, directives};

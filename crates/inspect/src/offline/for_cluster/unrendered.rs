@@ -31,7 +31,7 @@ fn unknown_fields<'u>(unknown: &'u UnknownFields, key: &ObjectKey) -> &'u [Field
 
 /// Whether an unknown field of the finding's own object could change the finding.
 fn affects_own_finding(field: &FieldPath, finding: &Diagnostic) -> bool {
-    overlaps(field, &finding.path)
+    field.overlaps(&finding.path)
         || *field == FieldPath::of("metadata").field("namespace")
         || (finding.rule.code == NO_MATCHING_HOSTNAME && has_step(field, "hostnames"))
 }
@@ -56,13 +56,13 @@ fn is_about_reference(finding: &Diagnostic, object: &Object, target: &ObjectKey)
     let manifest = json(object).unwrap_or_default();
     let mut references = Vec::new();
     find_references(&manifest, &FieldPath::ROOT, target, &mut references);
-    references.iter().any(|(path, _)| overlaps(path, &finding.path))
+    references.iter().any(|(path, _)| path.overlaps(&finding.path))
         || finding.message.contains(&target.to_string())
 }
 
 /// Whether an unknown field of an object of this kind can matter to the objects that refer to it.
 fn affects_referrers(kind: Kind, field: &FieldPath, is_about_hostname: bool) -> bool {
-    if overlaps(field, &FieldPath::of("metadata").field("namespace")) {
+    if field.overlaps(&FieldPath::of("metadata").field("namespace")) {
         return true;
     }
     match kind {
@@ -72,10 +72,6 @@ fn affects_referrers(kind: Kind, field: &FieldPath, is_about_hostname: bool) -> 
         }
         _ => !has_step(field, "metadata") && !has_step(field, "hostnames"),
     }
-}
-
-fn overlaps(one: &FieldPath, other: &FieldPath) -> bool {
-    one.is_within(other) || other.is_within(one)
 }
 
 fn has_step(path: &FieldPath, name: &str) -> bool {

@@ -1,11 +1,11 @@
 //! What happened between two readings of the proxies' counters, summed by subject, such as a route or a backend.
 
 use std::collections::{BTreeMap, HashMap};
-use std::net::IpAddr;
 use std::time::Duration;
 
 use jiff::Timestamp;
 use portcullis_model::Reason;
+use portcullis_model::is_bare_address;
 use portcullis_telemetry::{
     MissingFigure, OpenRequests, Outcome, OutcomeClass, OutcomeKey, OutcomeReport, SeriesKey, SeriesReport,
     Stage, TrafficTotals, UnmatchedRequests, add_by_reason,
@@ -210,7 +210,7 @@ impl Interval {
     fn add_unmatched(&mut self, added: &OutcomeReport) {
         for UnmatchedRequests { gateway, host, requests } in &added.traffic.unmatched {
             let for_addresses = match host {
-                Some(host) if is_address(host) => *requests,
+                Some(host) if is_bare_address(host) => *requests,
                 Some(_) => 0,
                 None => {
                     self.counts_of(Subject::Unrouted(gateway.clone())).rejected_with(Outcome::BareAddress)
@@ -223,11 +223,6 @@ impl Interval {
             }
         }
     }
-}
-
-/// Whether a request's host is an IP address, or missing.
-fn is_address(host: &str) -> bool {
-    host.is_empty() || host.trim_matches(['[', ']']).parse::<IpAddr>().is_ok()
 }
 
 /// The subject that outcomes with this key count towards. `None` for a stage that only a later release knows.

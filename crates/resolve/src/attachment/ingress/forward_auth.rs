@@ -3,7 +3,9 @@
 use std::sync::Arc;
 
 use portcullis_api::ingress::{Annotation, ConfigKey};
-use portcullis_model::{Filter, ForwardAuth, HeaderName, HostPattern, ProxyHeaders, Template};
+use portcullis_model::{
+    Filter, ForwardAuth, HeaderName, HostPattern, ProxyHeaders, Template, X_FORWARDED_METHOD, X_FORWARDED_URI,
+};
 
 use super::forwarding;
 use super::headers::{self, header_name, read_template, request_header, within_limit};
@@ -27,8 +29,8 @@ const CHECK_HEADERS: [(&str, &str); 10] = [
     // Services choose their rules by it, so it is the host that was routed, even with `use-forwarded-headers`.
     ("x-forwarded-host", "$http_host"),
     // An empty value removes the client's own, which services for Traefik would believe.
-    ("x-forwarded-method", ""),
-    ("x-forwarded-uri", ""),
+    (X_FORWARDED_METHOD, ""),
+    (X_FORWARDED_URI, ""),
 ];
 
 /// The forward authentication filter for one host, which the URL may name as `$host`. `None` if there is no `auth-url`,

@@ -12,7 +12,9 @@ use envoy_types::pb::envoy::extensions::filters::http::ext_authz::v3::{
 };
 use envoy_types::pb::envoy::r#type::matcher::v3::ListStringMatcher;
 use envoy_types::pb::envoy::r#type::v3::HttpStatus;
-use portcullis_model::{AuthProtocol, ExternalAuth, HeaderName, RouteMetadata};
+use portcullis_model::{
+    AuthProtocol, ExternalAuth, HeaderName, RouteMetadata, X_FORWARDED_METHOD, X_FORWARDED_URI,
+};
 
 use super::{Owner, claims, returned_headers};
 use crate::listeners::upgrades::ORIGINAL_UPGRADE_HEADER;
@@ -26,7 +28,7 @@ const STATUS_ON_ERROR: u16 = 503;
 
 /// Headers that are never copied to a check request: internal ones, and a client's own description of its request.
 const WITHHELD_HEADERS: [&str; 4] =
-    [LISTENER_HEADER, ORIGINAL_UPGRADE_HEADER, "x-forwarded-method", "x-forwarded-uri"];
+    [LISTENER_HEADER, ORIGINAL_UPGRADE_HEADER, X_FORWARDED_METHOD, X_FORWARDED_URI];
 
 /// Headers that no service may change: the host, framing and hop-by-hop headers.
 pub(super) const IMMUTABLE_HEADERS: [&str; 10] = [

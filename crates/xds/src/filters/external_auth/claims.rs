@@ -7,7 +7,7 @@
 
 use envoy_types::pb::envoy::config::common::mutation_rules::v3::header_mutation::Action;
 use envoy_types::pb::envoy::config::core::v3::HeaderValue;
-use portcullis_model::{ExternalAuth, HeaderName};
+use portcullis_model::{ExternalAuth, HeaderName, X_FORWARDED_METHOD, X_FORWARDED_URI};
 
 use super::check::IMMUTABLE_HEADERS;
 use crate::filters::authentication::{remove_trusted_header, request_mutations};
@@ -16,7 +16,7 @@ use crate::routes::header_with_operators;
 
 /// The headers that describe the request to an HTTP service that lists them, each with its source.
 const DESCRIPTIONS: [(&str, &str); 3] =
-    [("x-forwarded-host", ":authority"), ("x-forwarded-method", ":method"), ("x-forwarded-uri", ":path")];
+    [("x-forwarded-host", ":authority"), (X_FORWARDED_METHOD, ":method"), (X_FORWARDED_URI, ":path")];
 
 /// The filter that removes the client's values from the request, after saving those that the service must see. `None`
 /// if there is nothing to remove.
