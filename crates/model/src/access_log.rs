@@ -71,8 +71,9 @@ impl fmt::Display for LogSubject {
 pub enum LogFormat {
     /// Text that ends in a newline.
     Text(FormatString),
-    /// A JSON object with sorted keys. A value that consists of a single operator is a number if the operator is
-    /// numeric, and null if it has no value.
+    /// A JSON object with sorted keys. Each value is a format string, and is normally written as a JSON string. The
+    /// exception is a format string that is just one command operator, such as `%DURATION%`. It is written as a number
+    /// if the operator is numeric, and as null if the operator has no value for the request.
     Json(BTreeMap<Arc<str>, FormatString>),
     /// A JSON object like `Json`, whose values may be objects themselves.
     NestedJson(BTreeMap<Arc<str>, JsonField>),

@@ -40,8 +40,8 @@ impl BrowserPage {
     pub const CONTENT_TYPE: &str = "text/html; charset=utf-8";
     /// The markup before the request ID, at the end of a page.
     pub const REQUEST_ID_LABEL: &str = "<p>Request ID: ";
-    /// The characters that a request ID may have besides ASCII letters and digits. A page leaves out an ID with any
-    /// other character, because a client may choose the ID and Envoy cannot escape it.
+    /// The characters that a request ID may have besides ASCII letters and digits. An ID with any other character is
+    /// left off the page. A client may choose the ID, and Envoy cannot HTML-escape it, so it could inject markup.
     pub const REQUEST_ID_PUNCTUATION: &str = "+./:=@_-";
     /// The length of the longest request ID that a page shows.
     pub const MAX_REQUEST_ID_BYTES: usize = 128;

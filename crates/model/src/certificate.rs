@@ -17,7 +17,7 @@ use crate::{HostPattern, HostRank, KeyType, Origin, PemError, pem};
 pub struct Certificate {
     origin: Origin,
     key: Arc<CertifiedKey>,
-    /// The original key, for engines in other processes.
+    /// The private key in DER. rustls does not give the key back, and engines in other processes must be sent it.
     key_der: Arc<PrivateKeyDer<'static>>,
     /// The DNS names of the leaf's subjectAltName.
     names: Vec<HostPattern>,
@@ -116,8 +116,8 @@ impl Certificate {
         })
     }
 
-    /// Adds an OCSP response in DER (RFC 6960) for stapling. Anything but a complete DER sequence is ignored,
-    /// because clients would abort the handshake.
+    /// Adds an OCSP response in DER (RFC 6960) for stapling. A response that is not one complete DER sequence is
+    /// ignored, because clients would abort the handshake if it were stapled.
     #[must_use]
     pub fn with_staple(self, response: &[u8]) -> Certificate {
         if !is_sequence(response) {
@@ -177,7 +177,8 @@ impl Certificate {
     /// How specific the certificate's best name for `host` is. `host` must be in lower case. `None` if no name matches,
     /// so that a client would reject the certificate.
     ///
-    /// Unlike a listener's wildcard, a certificate's stands for exactly one label (RFC 9525 §6.3).
+    /// A wildcard in a certificate stands for exactly one label (RFC 9525 §6.3). This differs from a wildcard in a
+    /// listener's hostname, which stands for one or more labels.
     #[must_use]
     pub fn rank_for(&self, host: &str) -> Option<HostRank> {
         let parent_domain = host.split_once('.').map(|(_, parent_domain)| parent_domain);
@@ -204,6 +205,8 @@ impl Certificate {
 
 /// Whether the bytes are one DER sequence from end to end (X.690 §8.1.3, §10.1).
 fn is_sequence(der: &[u8]) -> bool {
+    // 0x30 is the tag of a sequence. A length below 0x80 takes one byte. Otherwise 0x81 or 0x82 says that the length
+    // follows in one or two bytes.
     match der {
         [0x30, len, rest @ ..] if *len < 0x80 => rest.len() == usize::from(*len),
         [0x30, 0x81, len, rest @ ..] => rest.len() == usize::from(*len),
@@ -239,11 +242,12 @@ fn parse_x509_chain<'c>(
 
 /// Checks that the private key belongs to the first certificate of the chain.
 ///
-/// rustls has such a check too, but it cannot parse an X.509 v1 certificate and would report a mismatch.
+/// rustls has such a check too. But it cannot parse an X.509 v1 certificate, and reports a mismatch for a valid pair.
 fn check_key_matches_leaf(
     chain: &[X509Certificate<'_>],
     key: &dyn SigningKey,
 ) -> Result<(), CertificateError> {
+    // If rustls cannot derive the public key, there is nothing to compare, and the pair is accepted.
     let Some(public) = key.public_key() else { return Ok(()) };
     match chain.iter().position(|certificate| certificate.public_key().raw == public.as_ref()) {
         Some(0) => Ok(()),

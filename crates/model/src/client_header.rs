@@ -1,4 +1,5 @@
-//! The header that names the client for one host, as nginx's `real_ip_header` in a `server` block does.
+//! Reading the client's IP address from a header that is configured for one host, rather than for the whole listener.
+//! This is what nginx's `real_ip_header` does in a `server` block.
 
 use ipnet::IpNet;
 use serde::{Deserialize, Serialize};
@@ -14,7 +15,7 @@ use crate::{ClientIpSource, HeaderName};
 pub struct ClientHeader {
     /// The header's name.
     pub name: HeaderName,
-    /// The networks of the proxies that may name the client.
+    /// The networks of the proxies that are trusted to report the client's address.
     pub networks: Vec<IpNet>,
 }
 
@@ -25,7 +26,8 @@ impl ClientHeader {
         ClientIpSource::TrustedCidrs(self.networks.clone())
     }
 
-    /// The listener setting that trusts the same peers with the same header.
+    /// The closest equivalent of this setting among a listener's settings: it reads the same header, and trusts the
+    /// same networks.
     pub(crate) fn as_source(&self) -> ClientIpSource {
         if self.name.as_str() == "x-forwarded-for" {
             return self.detection();

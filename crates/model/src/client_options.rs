@@ -1,7 +1,7 @@
 //! How a listener treats its clients.
 //!
-//! Source: Envoy Gateway's ClientTrafficPolicy. Whatever is unset keeps the engine's default, which for the native proxy
-//! is the process-wide limit. A timeout of zero is disabled.
+//! Source: Envoy Gateway's ClientTrafficPolicy. A setting that is unset keeps the engine's default. In the native proxy,
+//! that default is the limit configured for the whole process. Setting a timeout to zero disables it.
 
 mod client_ip;
 mod connections;
@@ -28,7 +28,8 @@ use crate::{ClientNetworks, EffectivePolicy, Http2Options, SchemeDetection, Sche
 
 /// A listener's settings for client connections and for requests before route matching.
 ///
-/// Some apply before the listener is known, so engines take them from one listener of the port: see
+/// Several listeners can share a port, and some settings are needed before the proxy knows which listener a
+/// connection is for. Engines take those settings from one listener, and use them for the whole port: see
 /// [`Port::socket_options`](crate::Port::socket_options) and [`Port::plaintext_options`](crate::Port::plaintext_options).
 #[derive(Clone, Debug, Default, PartialEq, Eq, Deserialize, Serialize)]
 #[serde(rename_all = "camelCase", default)]
@@ -79,7 +80,8 @@ pub struct ClientOptions {
     /// Whether gRPC-Web requests are translated to gRPC.
     #[serde(skip_serializing_if = "is_default")]
     pub grpc_web: bool,
-    /// Whether `:scheme` towards a backend follows that connection's transport instead of the client's.
+    /// Whether the `:scheme` sent to a backend is `https` or `http` according to whether the backend connection uses
+    /// TLS. Otherwise the backend gets the scheme that the client used.
     #[serde(skip_serializing_if = "is_default")]
     pub scheme_matches_backend: bool,
     /// Which policies these settings came from.

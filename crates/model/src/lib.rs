@@ -146,7 +146,8 @@ pub use trust::{CaBundle, CaError, CaSet};
 pub use upstream_scope::UpstreamScope;
 pub use upstream_tls::{SubjectName, Trust, UpstreamName, UpstreamTls};
 
-/// An address and port that a socket is bound to, before any port offset of the engine.
+/// An address and port that a socket is bound to. An engine may be configured to add a fixed offset to every port.
+/// That offset is not included here.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct BindAddress {
     /// The local address; the unspecified address means every address of its family.
@@ -171,11 +172,11 @@ pub type Ports = BTreeMap<BindAddress, Arc<Port>>;
 /// Everything that an engine serves.
 #[derive(Clone, Debug, Default)]
 pub struct Model {
-    /// The ports of proxies that share one network. Empty if the model has `fleets` instead.
+    /// The ports, when all proxies share one network and serve all Gateways. Empty if the model has `fleets` instead.
     pub ports: Ports,
-    /// The ports of each fleet: a group of identically configured proxies with a network of its own, so that fleets
-    /// never conflict over an address. A fleet is named after its Gateway, or after the GatewayClass that merges
-    /// its Gateways.
+    /// The ports of each fleet. A *fleet* is a group of identically configured proxies. Each fleet has its own network,
+    /// so two fleets can bind the same address. A fleet is named after the Gateway that it serves. If a GatewayClass
+    /// merges its Gateways into one fleet, the fleet is named after the GatewayClass.
     pub fleets: Arc<BTreeMap<Origin, Arc<Ports>>>,
     /// How to connect to each backend. Every [`Target::Cluster`] of a rule has an entry.
     pub clusters: Arc<SharedMap<ClusterKey, Arc<Cluster>>>,

@@ -62,7 +62,8 @@ impl FormatString {
     /// default limit of a request head.
     pub const MAX_EXPANSION_BYTES: usize = 128 << 10;
 
-    /// No value is cut to fewer bytes than this, so that a client's long header cannot displace the values after it.
+    /// Values are truncated once `MAX_EXPANSION_BYTES` is used up, but never to fewer bytes than this. Otherwise a client
+    /// could use up the whole allowance with one long header, and so erase all later values from the log line.
     pub const MIN_VALUE_BYTES: usize = 256;
 
     /// Parses a format string.
@@ -94,6 +95,7 @@ impl FormatString {
             }
 
             let Some((command, after)) = Command::read(after_percent) else {
+                // The error quotes only the start of the remaining text, which is enough to find the place.
                 let excerpt: String = after_percent.chars().take(24).collect();
                 return Err(FormatError::Malformed(format!("%{excerpt}")));
             };
@@ -129,9 +131,11 @@ impl FormatString {
         &self.parts
     }
 
-    /// The text as written, except for the operators for which `replacement` returns another text.
+    /// Rewrites some operators in the text. `replacement` is called for each operator, and returns its new text, or
+    /// `None` to keep it. Everything else stays as it was written.
     pub fn replace_operators(&self, replacement: impl Fn(&Part) -> Option<String>) -> String {
-        // The text is scanned again to keep each operator's spelling. Its commands come in the order of the parsed operators.
+        // A parsed operator does not remember how it was spelled, so the original text is scanned again. The scan finds
+        // the operators in the same order as `parse` did, so each one that it finds is the next item of `operators`.
         let mut operators = self.parts.iter().filter(|part| matches!(part, Part::Operator { .. }));
         let mut result = String::new();
         let mut rest = self.as_str();
@@ -172,7 +176,7 @@ impl<'t> Command<'t> {
             return Some((Command { name, argument: None, length }, rest));
         };
 
-        // An argument may contain percent signs and parentheses: it extends to the first `)` that ends the command.
+        // An argument may itself contain `%` and `)`. So it ends at the first `)` that is followed by `%` or `:LENGTH%`.
         inner.match_indices(')').find_map(|(at, _)| {
             let (length, rest) = parse_command_end(inner.get(at + 1..)?)?;
             Some((Command { name, argument: inner.get(..at), length }, rest))

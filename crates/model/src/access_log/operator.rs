@@ -1,4 +1,7 @@
-//! The command operators of access log formats.
+//! The command operators of access log formats: placeholders such as `%DURATION%`, in Envoy's syntax.
+//!
+//! There are two engines, Envoy and our native proxy. An operator that both implement has its own variant of
+//! `Operator`. The other operators are only checked against a table of Envoy's, to catch mistakes in a format early.
 
 use std::sync::Arc;
 
@@ -281,12 +284,13 @@ fn header_argument(operator: &'static str, argument: Option<&str>) -> Result<Fie
     Field::new(argument).ok_or_else(|| FormatError::Argument(operator, argument.to_owned()))
 }
 impl Operator {
-    /// The operator for `%NAME%` or `%NAME(ARGUMENT)%`. An argument that only Envoy supports makes it `EnvoyOnly`.
+    /// The operator for `%NAME%` or `%NAME(ARGUMENT)%`. If both engines implement the operator, but only Envoy supports
+    /// this argument, the result is `EnvoyOnly`.
     pub(super) fn new(name: &str, argument: Option<&str>) -> Result<Operator, FormatError> {
         if let Some((canonical_name, operator)) = without_argument(name) {
             return match (argument, &operator) {
                 (None, _) => Ok(operator),
-                // The argument is a network prefix length.
+                // Envoy lets these two take a prefix length, to log only the network. The native proxy does not.
                 (Some(_), Operator::ClientIp | Operator::PeerIp) => Ok(Operator::EnvoyOnly(canonical_name)),
                 (Some(_), _) => Err(FormatError::Excess(canonical_name)),
             };
@@ -297,6 +301,7 @@ impl Operator {
             "RESP" | "RESPONSE_HEADER" => header_argument("RESP", argument).map(Operator::Response),
             "START_TIME" => match StartTime::new(argument.unwrap_or_default()) {
                 Some(format) => Ok(Operator::StartTime(format)),
+                // The time pattern has a conversion that the native proxy does not implement.
                 None => Ok(Operator::EnvoyOnly("START_TIME")),
             },
             _ => Operator::envoy_only(name, argument),

@@ -27,7 +27,7 @@ impl StartTime {
         }
         jiff_pattern.push_str(rest);
 
-        // A trial run rejects what jiff cannot format, so that logging cannot fail on it later.
+        // Format one time now. A pattern that jiff cannot format is then rejected here, and not while a request is logged.
         let format = StartTime { pattern: jiff_pattern.into() };
         let mut trial = String::new();
         format.write(Timestamp::UNIX_EPOCH, &mut trial).ok()?;
@@ -49,17 +49,22 @@ impl StartTime {
 /// Translates the conversion after a `%` from Envoy's syntax to jiff's. Also returns the remaining text. `None` if
 /// the conversion is not supported.
 fn translate_conversion(text: &str) -> Option<(String, &str)> {
+    // Envoy's `%E3S` is the seconds with three decimals.
     if let Some(rest) = text.strip_prefix("E3S") {
         return Some(("%S.%3f".to_owned(), rest));
     }
 
     let mut chars = text.chars();
     match chars.next()? {
+        // `%1f` to `%9f` are the fraction of the second, with that many digits.
         digit @ '1'..='9' => {
             let rest = chars.as_str().strip_prefix('f')?;
             Some((format!("%{digit}f"), rest))
         }
+
+        // Envoy's plain `%f` has nine digits.
         'f' => Some(("%9f".to_owned(), chars.as_str())),
+        // These strftime conversions are written the same way in Envoy and in jiff.
         plain if "aAbBdDeFhHIjklmMnpRsStTuUVwWyYzZ%".contains(plain) => {
             Some((format!("%{plain}"), chars.as_str()))
         }

@@ -71,6 +71,7 @@ impl ClientIpSource {
         match self {
             ClientIpSource::Peer => None,
             ClientIpSource::TrustedHops(hops) => {
+                // With zero hops no proxy is trusted, so the subtraction fails and there is no address.
                 let index_from_right = usize::try_from(*hops).ok()?.checked_sub(1)?;
                 let entry = value.rsplit(',').nth(index_from_right)?;
                 parse_address(entry)
@@ -82,7 +83,8 @@ impl ClientIpSource {
                     return None;
                 }
 
-                // Each proxy appends its own peer, so an entry counts only if all to its right are trusted.
+                // Each proxy appends the address of its own peer. An entry can be believed only if a trusted proxy wrote
+                // it. So go from right to left, and stop at the first address that is not a trusted proxy.
                 let mut client = peer;
                 for entry in value.rsplit(',') {
                     client = parse_address(entry)?;
@@ -101,8 +103,9 @@ impl ClientIpSource {
 
     /// Whether a trusted proxy has written an entry for the client into the header's `value`.
     ///
-    /// If it has, and [`detect`](Self::detect) still finds no address (the entry may be `unknown`), then the client is
-    /// not the peer, and may be anyone.
+    /// This tells apart two cases in which [`detect`](Self::detect) finds no address. Without an entry, the peer itself
+    /// is the client. With an entry that is not an address, such as `unknown`, the peer is forwarding the request for
+    /// a client whose address we do not know.
     #[must_use]
     pub fn has_entry(&self, peer: IpAddr, value: &str) -> bool {
         if value.is_empty() || !self.trusts(peer) {
@@ -128,7 +131,8 @@ impl ClientIpSource {
     }
 }
 
-/// Parses an IP address with an optional port. Any digits count as a port, as they do in Envoy's configuration.
+/// Parses an IP address with an optional port, which is dropped. The range of the port is not checked, because the
+/// configuration that we generate for Envoy accepts any digits there too.
 fn parse_address(entry: &str) -> Option<IpAddr> {
     let entry = entry.trim_matches([' ', '\t']);
     if let Ok(address) = entry.parse() {

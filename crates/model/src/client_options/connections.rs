@@ -54,7 +54,7 @@ pub struct ClientConnectionOptions {
     /// The age at which a connection is drained.
     #[serde(with = "crate::serial::time::optional", skip_serializing_if = "is_default")]
     pub max_duration: Option<Duration>,
-    /// The most that is added at random to `max_duration` for each connection, in percent.
+    /// Each connection adds a random time to `max_duration`. This is the most that it adds, in percent of `max_duration`.
     #[serde(skip_serializing_if = "is_default")]
     pub max_duration_jitter_percent: Option<u32>,
     /// The number of requests after which a connection is drained.
