@@ -20,10 +20,12 @@ pub struct ClusterKey {
     pub endpoints: EndpointsKey,
     /// The upstream protocol.
     pub protocol: UpstreamProtocol,
-    /// Tells apart the clusters of one backend that have different traffic policies, or must keep separate counts.
-    /// `None` for the backend's plain cluster.
+    /// Names a *variant*: a further cluster for the same backend and protocol. Routes need one if they reach the backend
+    /// with a different traffic policy, or if their requests must be counted separately. `None` for the backend's plain
+    /// cluster, which is the one that routes use otherwise.
     ///
-    /// A variant is named after where its policy comes from, so that editing the policy keeps the key.
+    /// The name says where the policy comes from, and not what it contains. So the key stays the same when the policy
+    /// is edited.
     pub variant: Option<Arc<str>>,
 }
 
@@ -50,7 +52,7 @@ impl fmt::Display for ClusterKey {
 pub struct EndpointsKey {
     /// The Service or Backend.
     pub origin: Origin,
-    /// The Service's port; 0 for a Backend, whose endpoints carry their own.
+    /// The Service's port. It is 0 for a Backend object, because each endpoint of a Backend names its own port.
     pub port: u16,
     /// TCP or UDP: a Service may use one port number for both.
     pub transport: Transport,
@@ -79,7 +81,7 @@ pub enum UpstreamProtocol {
     Http2,
     /// A TCP stream, forwarded unchanged.
     Tcp,
-    /// TLS passthrough: the client's own TLS, to which no TLS is added.
+    /// TLS passthrough. The client's TLS stream is forwarded unchanged, and is never wrapped in TLS of the proxy's own.
     Tls,
     /// UDP datagrams, forwarded unchanged.
     Udp,
@@ -121,7 +123,8 @@ pub struct Cluster {
     /// Whether the cluster is a forward proxy: it has no endpoints, and connects to the host and port of each request.
     #[serde(skip_serializing_if = "is_default")]
     pub is_dynamic_resolver: bool,
-    /// Where the proxy runs, according to its controller. Set only on remote native proxies, for backends with
+    /// Where the proxy itself runs, which zone-aware routing compares with the zones of the endpoints. The controller
+    /// fills this in when it sends the cluster to a native proxy in another process, and only if the backend has
     /// zone-aware routing.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub proxy_locality: Option<Arc<Locality>>,
@@ -175,7 +178,7 @@ pub struct Endpoint {
 pub enum EndpointAddress {
     /// An address and port.
     Socket(SocketAddr),
-    /// A DNS name, resolved with the proxy's search domains, and again when its TTL expires.
+    /// A DNS name. The proxy resolves it using its search domains, and resolves it again whenever the TTL expires.
     Name {
         /// The name.
         hostname: Hostname,

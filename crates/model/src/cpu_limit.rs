@@ -1,9 +1,11 @@
 //! A limit on the CPU time of a request's synchronous work, such as matching regular expressions.
 //!
-//! Such work cannot yield to other requests, and its cost depends on both the configuration and the request.
+//! Such work cannot yield, so it holds up all other requests on its thread. Its cost depends on both the configuration
+//! and the request, so it cannot be bounded when the configuration is loaded.
 //!
-//! Work is counted in *steps*, which estimate its worst case at about 10 ns each. The count belongs to the thread, so
-//! that it covers all the regular expressions of a route table together.
+//! Work is counted in *steps* of about 10 ns. Before each operation, the work *charges* the steps that the operation
+//! would take at worst. The count is thread-local, so that one limit covers all the regular expressions that a
+//! request is matched against.
 
 mod search;
 
@@ -33,12 +35,13 @@ enum Grace {
 /// How much work one stage of a request may do.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum CpuLimit {
-    /// A first attempt of at most [`QUICK_STEPS`](Self::QUICK_STEPS), which is too short to be worth scheduling.
+    /// A low limit of [`QUICK_STEPS`](Self::QUICK_STEPS) for a first attempt. So little work can run at once without
+    /// holding up other requests. If the attempt exceeds it, the caller waits for its turn and tries again with `Full`.
     Quick,
     /// At most [`STEPS`](Self::STEPS), and then a grace period of [`GRACE_TIME`](Self::GRACE_TIME).
     ///
-    /// Steps alone would reject work that is far from its worst case. Time alone would reject ordinary work on a
-    /// thread that was preempted.
+    /// Work is stopped only when it has used up both. A limit on steps alone would stop cheap work, because steps are a
+    /// worst-case estimate. A limit on time alone would stop ordinary work whenever the kernel preempts the thread.
     Full,
 }
 
@@ -52,7 +55,8 @@ impl CpuLimit {
 
     /// Runs `work` under this limit, and returns its result. Calls must not be nested.
     ///
-    /// `None` if the work exceeded the limit. Patterns stop matching from then on, so the result would be wrong.
+    /// `None` if the work exceeded the limit. Once the limit is exceeded, every pattern reports "no match" without
+    /// searching, so whatever `work` returned cannot be trusted.
     #[inline]
     pub fn run<T>(self, work: impl FnOnce() -> T) -> Option<T> {
         let (steps, grace) = match self {
@@ -96,7 +100,8 @@ impl Drop for ResetGuard {
 #[cold]
 fn use_grace_period(steps: usize) -> bool {
     let grace = match GRACE.get() {
-        // The clock is read only between charges, so a single huge charge could run far past the grace period.
+        // An operation cannot be interrupted once it is charged. One this large could run far past the end of the grace
+        // period, so it is refused outright.
         _ if steps > CpuLimit::STEPS => Grace::Exceeded,
         Grace::Unused => Grace::Until(Instant::now() + CpuLimit::GRACE_TIME),
         Grace::Until(end) if Instant::now() < end => Grace::Until(end),

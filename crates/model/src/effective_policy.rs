@@ -1,6 +1,7 @@
-//! Where the settings of a listener or rule came from, as `explain` and `status` show it.
+//! A record of which policies the settings of a listener or rule came from. The `explain` and `status` commands show it.
 //!
-//! Engines read none of this, except for the settings that the module `extras` stores here.
+//! The record does not affect traffic, with one exception: the module `extras` stores some newer settings in such
+//! records, and the engines read those.
 
 use std::sync::Arc;
 
@@ -12,8 +13,8 @@ use crate::Origin;
 #[derive(Clone, Debug, PartialEq, Eq, Deserialize, Serialize)]
 #[serde(rename_all = "camelCase")]
 pub struct EffectivePolicy {
-    /// The policy that applies, followed by the policy that it is merged into, if any. On an L4 route, these are
-    /// followed by the policies of wider scope that supply the settings that they lack.
+    /// The policies that contribute, in this order: the policy that applies, and then the parent policy that it is merged
+    /// into, if any. An L4 route also inherits missing settings from policies of wider scope, which come last.
     pub policies: Vec<Origin>,
     /// The fields in effect, sorted by path.
     pub fields: Vec<EffectiveField>,

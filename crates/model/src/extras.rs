@@ -1,10 +1,11 @@
-//! Settings of rules and listeners for which the released types have no field.
+//! *Extras*: settings of rules and listeners that were added after the public structs for them had been released.
 //!
-//! A new field in [`RuleOptions`] or [`ClientOptions`] would break code that names all their fields. New settings of a
-//! rule are therefore fields of [`RuleExtras`], which is open.
+//! Adding a field to [`RuleOptions`] or [`ClientOptions`] would break other people's code that names all their fields.
+//! So a new setting of a rule becomes a field of [`RuleExtras`], which is `non_exhaustive` and can grow.
 //!
-//! The released types carry these settings in encoded form, and only [`encoding`] knows how. An engine parses them once,
-//! when it compiles the rule or listener, and refuses the traffic if that fails.
+//! The extras are stored in encoded form inside existing fields of the released structs. Only [`encoding`] knows the
+//! format. An engine parses the extras once, when it compiles the rule or listener. If they do not parse, it refuses
+//! the traffic of that rule or listener.
 
 pub(crate) mod encoding;
 
@@ -20,8 +21,8 @@ use crate::{
 
 /// The settings of a rule that [`RuleOptions`] has no field for.
 ///
-/// An older proxy ignores the settings that it does not know. If it would then enforce other protections, the controller
-/// sends it a rule that responds 500.
+/// A proxy of an older release ignores the extras that it does not know. For some extras, that would change how the
+/// backend is protected. In that case the controller sends the older proxy a rule that responds 500 instead.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Deserialize, Serialize)]
 #[serde(rename_all = "camelCase", default)]
 #[non_exhaustive]
@@ -32,26 +33,29 @@ pub struct RuleExtras {
     /// Whether the route asks that compression leave `Accept-Encoding` in the request.
     #[serde(skip_serializing_if = "is_default")]
     pub keeps_accept_encoding: bool,
-    /// Whether the HTTP service of a SecurityPolicy's `extAuth` is checked as by Traefik and Caddy: with GET, and any 2xx
-    /// allows the request. An older proxy checks with the request's method, and allows only on 200.
+    /// Whether the HTTP service of a SecurityPolicy's `extAuth` is called the way Traefik and Caddy do forward
+    /// authentication: the check request is a GET, and any 2xx allows the request. An older proxy ignores this setting.
+    /// It sends the check with the method of the client's request, and allows the request only on 200.
     #[serde(skip_serializing_if = "is_default")]
     pub checks_as_forward_auth: bool,
-    /// The keys of the rule's limits that do not count by the client's address alone.
+    /// What the rule's rate limits count by. A limit that counts only by the client's address has no entry.
     #[serde(skip_serializing_if = "is_default")]
     #[doc(hidden)]
     pub limit_keys: Vec<LimitKey>,
-    /// The header that names the client, if that is not the listener's. Only the native engine reads it.
+    /// The header with the client's address, if the rule overrides the listener's client IP detection. Only the native
+    /// engine reads it.
     #[serde(skip_serializing_if = "is_default")]
     #[doc(hidden)]
     pub client_header: Option<ClientHeader>,
-    /// The clients that skip authentication. This is encoded apart from the other fields, so that rules can share it.
+    /// The clients that may skip authentication. This is encoded separately from the other fields, because its list of
+    /// networks can be long, and many rules can then share one copy.
     #[serde(skip)]
     #[doc(hidden)]
     pub authentication_skip: Option<AuthenticationSkip>,
 }
 
-/// A setting of a rule or listener that cannot be parsed. The traffic must be refused, because the setting may belong to a
-/// protection.
+/// A setting of a rule or listener that cannot be parsed. The traffic must be refused: the setting may be one that
+/// restricts access, so serving without it could let in requests that should be denied.
 #[derive(Debug, thiserror::Error)]
 #[error("cannot parse the setting {setting}: {source}")]
 pub struct ExtrasError {
@@ -60,7 +64,8 @@ pub struct ExtrasError {
 }
 
 impl RuleExtras {
-    /// Whether a proxy that ignored these extras would enforce other limits or address lists than the rule has.
+    /// Whether a proxy that ignored these extras would apply the rule's rate limits or address lists differently: by
+    /// counting under the wrong key, or by using the wrong client address.
     #[must_use]
     #[doc(hidden)]
     pub fn changes_protections(&self) -> bool {
@@ -71,6 +76,7 @@ impl RuleExtras {
     #[must_use]
     #[doc(hidden)]
     pub fn is_forward_auth(&self, auth: &ExternalAuth) -> bool {
+        // A route's own filter can also be an `ExternalAuth`, but only one from a SecurityPolicy has options.
         let is_from_policy = auth.options.is_some();
         self.checks_as_forward_auth && is_from_policy && auth.protocol != AuthProtocol::Grpc
     }
@@ -112,7 +118,8 @@ impl Rule {
 }
 
 impl ClientOptions {
-    /// Sets the application protocols of a TLS listener, as its `owner` lists them. A policy's list takes precedence.
+    /// Sets the ALPN protocols of a TLS listener, unless a ClientTrafficPolicy has already set them. `owner` is the
+    /// object that defines the listener, and is recorded as the source of the list.
     pub fn set_default_alpn_protocols(&mut self, protocols: &[Arc<str>], owner: &Origin) {
         if let Ok(None) = encoding::read_alpn_protocols(self) {
             encoding::write_alpn_protocols(self, protocols, owner);
@@ -121,8 +128,8 @@ impl ClientOptions {
 }
 
 impl Listener {
-    /// Parses the application protocols (ALPN) that the listener offers over TCP, in order of preference. Only a TLS listener
-    /// can offer others than those of HTTP.
+    /// Parses the application protocols (ALPN) that the listener offers over TCP, in order of preference. A TLS listener
+    /// that terminates TLS may have a list of arbitrary protocols. All other listeners can offer only HTTP versions.
     ///
     /// # Errors
     /// When a TLS listener's list is malformed. Both engines then refuse its connections.
@@ -143,7 +150,8 @@ impl Listener {
     }
 }
 
-/// Whether a listener can offer this name. RFC 7301 §3.1 limits its length, and Envoy would split it at a comma.
+/// Whether a listener can offer this name by ALPN. RFC 7301 §3.1 limits its length to 255 bytes. It must have no comma,
+/// because Envoy would read the comma as a separator between two names.
 #[must_use]
 pub fn is_alpn_protocol(name: &str) -> bool {
     (1..=255).contains(&name.len()) && name.bytes().all(|byte| byte.is_ascii_graphic() && byte != b',')

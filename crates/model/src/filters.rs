@@ -99,7 +99,13 @@ pub use wasm::WasmModule;
 use self::table::filter_table;
 use crate::{ClusterKey, Hostname, ProtectionCategory};
 
-// `table.rs` describes the columns. New filters go at the end.
+// `table.rs` describes the columns in full. In short:
+// - `stage` says when the filter runs. `chain(rank, name)` filters run in ascending order of rank, and `name` is
+//   Envoy's name for the filter. `router()` filters run after all of those, when the request is forwarded.
+// - `protection` is set if the filter restricts which requests reach the backend.
+// - `optional` says whether a proxy that lacks the filter may serve the rule without it.
+//
+// New filters go at the end.
 filter_table! {
     /// Modifies request headers.
     RequestHeaders(HeaderModifier) {
@@ -246,7 +252,8 @@ filter_table! {
         name: "addressFilter", stage: chain(66, "address_filter"), policy_field: None,
         protection: Some(Authorization), optional: false,
     }
-    /// Has a URL authorize the request. It follows the policies' authorization, which must not trust the headers that it sets.
+    /// Has the service at a URL authorize the request. It runs after the authorization rules of policies, because those
+    /// rules must not trust the headers that this filter sets.
     ForwardAuth(Arc<ForwardAuth>) {
         name: "forwardAuth", stage: chain(290, "forward_auth"), policy_field: None,
         protection: Some(Authentication), optional: false,
@@ -293,7 +300,8 @@ impl Filter {
     /// `None` if the filter comes from no policy.
     #[must_use]
     pub fn policy_field(&self) -> Option<&'static str> {
-        // A route's own filters can yield these two kinds too. Only a policy gives options, or origins with globs.
+        // An `Auth` or `Cors` filter can come from a policy or from the route's own filters. Its contents tell which: only
+        // a policy gives `Auth` options, and only a policy gives `Cors` its origins as globs.
         match self {
             Filter::Auth(auth) if auth.options.is_none() => None,
             Filter::Cors(cors) if matches!(cors.origins, Origins::Any | Origins::Matching(_)) => None,
@@ -345,7 +353,7 @@ impl Filter {
         }
     }
 
-    /// Whether the request is matched against the rules again after this filter, which may set headers that they match.
+    /// Whether route matching is repeated after this filter. The filter may set headers, so another rule may match then.
     #[must_use]
     pub fn recomputes_route(&self) -> bool {
         match self {

@@ -9,10 +9,10 @@ use crate::{HeaderMutations, Hostname, StringMatch};
 #[derive(Clone, Debug, Default, PartialEq, Eq, Deserialize, Serialize)]
 #[serde(rename_all = "camelCase", default)]
 pub struct ClientHeaderOptions {
-    /// The first changes to a request's headers, which apply before the client's address is detected.
+    /// Changes that are made to a request's headers before anything else, even before the client's address is detected.
     #[serde(skip_serializing_if = "is_default")]
     pub early_request: HeaderMutations,
-    /// The last changes to a response's headers, which apply to local replies too.
+    /// Changes that are made to a response's headers after all others. They apply to local replies too.
     #[serde(skip_serializing_if = "is_default")]
     pub late_response: HeaderMutations,
     /// What happens to X-Request-ID.
@@ -152,7 +152,8 @@ pub struct Http1Options {
     /// The protocols whose upgrades are ignored. The upgrade is removed, and the request is served as a plain one.
     #[serde(skip_serializing_if = "is_default")]
     pub ignored_upgrades: Vec<StringMatch>,
-    /// Whether an idle connection is closed when it reaches its maximum age, instead of after its next response.
+    /// What happens to a connection that is idle when it reaches its maximum age. If `true`, it is closed at once.
+    /// Otherwise it stays open for one more request, and is closed after that response.
     #[serde(skip_serializing_if = "is_default")]
     pub close_at_max_duration: bool,
 }

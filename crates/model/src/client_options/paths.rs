@@ -1,4 +1,4 @@
-//! Applying a listener's path options.
+//! Normalizing a request's path before route matching, according to the listener's `PathOptions`.
 
 use std::borrow::Cow;
 
@@ -21,8 +21,8 @@ pub enum NormalizedPath<'p> {
 }
 
 impl PathOptions {
-    /// Normalizes a path without its query, in Envoy's order: escaped slashes, then [`canonical_path`], then merging.
-    /// An unescaped `%5C` becomes a slash.
+    /// Normalizes a path, which must not include the query. The steps run in Envoy's order: handle escaped slashes,
+    /// apply [`canonical_path`], and merge adjacent slashes. Unescaping turns `%5C`, a backslash, into a slash too.
     ///
     /// # Errors
     /// When [`canonical_path`] rejects the path.
@@ -41,7 +41,7 @@ impl PathOptions {
         }
         let path = self.canonical(&unescaped)?.into_owned();
         Ok(match self.escaped_slashes {
-            // A client would read what follows two leading slashes as a host.
+            // Keep only one leading slash. A client would read `Location: //example.com/` as a redirect to another host.
             EscapedSlashes::UnescapeAndRedirect => {
                 NormalizedPath::Redirect(format!("/{}", path.trim_start_matches('/')))
             }

@@ -9,7 +9,9 @@ impl CpuLimit {
     /// Charges the steps of searching `text`, before the search starts. Returns `false` if the search must not start.
     #[must_use]
     pub fn charge_search(nfa: &NFA, text: &[u8]) -> bool {
-        // At worst, every state is active at every position. If that is too much, a simulation gives a closer bound.
+        // At worst, every state of the NFA is active at every position, including the end of the text (the `+ 1`). That
+        // bound is cheap to compute, but far too high for most large expressions. So if it alone would exceed the
+        // limit, simulate the search to get a closer bound.
         let worst_case = nfa.states().len().saturating_mul(text.len() + 1);
         let steps = if worst_case <= CpuLimit::STEPS { worst_case } else { visited_states(nfa, text) };
         CpuLimit::charge(steps)
@@ -19,10 +21,12 @@ impl CpuLimit {
 /// Simulates the NFA on the text, and counts the states that are active at each byte. Stops once the count exceeds
 /// [`CpuLimit::STEPS`].
 ///
-/// Most large expressions, such as `^/[^/]{1,255}`, are in few of their states at a time.
+/// Most large expressions, such as `^/[^/]{1,255}`, have only a few states active at a time. For them, this count is
+/// much lower than the number of states times the length of the text.
 #[cold]
 fn visited_states(nfa: &NFA, text: &[u8]) -> usize {
-    // For each state, the position at which it was last counted.
+    // For each state, the position at which it was last counted, so that it counts only once per position.
+    // `usize::MAX` means never.
     let mut last_visits = vec![usize::MAX; nfa.states().len()];
     let mut current_states = vec![nfa.start_unanchored()];
     let mut next_states = Vec::new();
@@ -46,8 +50,11 @@ fn visited_states(nfa: &NFA, text: &[u8]) -> usize {
                 }
                 State::Sparse(sparse) => next_states.extend(sparse.matches_byte(byte)),
                 State::Dense(dense) => next_states.extend(dense.matches_byte(byte)),
-                // `^` fails after the first byte. Any other assertion is assumed to hold, which can only count too much.
+                // `^` fails after the first byte.
                 State::Look { look: Look::Start, .. } if position > 0 => {}
+
+                // These states consume nothing, and lead to other states at the same position. Assertions other than
+                // `^` are assumed to hold. That can make the count too high, but never too low.
                 State::Look { next, .. } | State::Capture { next, .. } => current_states.push(*next),
                 State::Union { alternates } => current_states.extend(alternates),
                 State::BinaryUnion { alt1, alt2 } => current_states.extend([alt1, alt2]),

@@ -1,8 +1,9 @@
-//! How the released types carry the extras, in memory and to remote proxies.
+//! The encoding of *extras*: settings that were added after the public structs of rules and listeners had been
+//! released. Extras must fit into existing fields, both in memory and on the wire to proxies of older releases.
 //!
-//! Rules and listeners record which policy set each of their fields: an [`EffectivePolicy`] lists paths with values in JSON.
-//! Every released proxy accepts any such record, and ignores the paths that it does not know. So the extras are encoded as
-//! further paths:
+//! Rules and listeners already have *records* of which policy set each of their fields. A record is an
+//! [`EffectivePolicy`], and lists field paths with values in JSON. Every released proxy accepts any such record, and
+//! ignores the paths that it does not know. So the extras are encoded as further paths:
 //!
 //! | setting | stored in | path | value |
 //! |---|---|---|---|
@@ -24,7 +25,8 @@ use crate::{
 
 const RULE_EXTRAS_PATH: &str = "extras";
 const SKIP_PATH_PREFIX: &str = "skip.";
-/// The path of the ClientTrafficPolicy's field, so that a policy's own record supplies the list too.
+/// This is also the path of the field in a ClientTrafficPolicy. If a policy sets that field, the policy's ordinary
+/// record already holds the list, and nothing more needs to be encoded.
 const ALPN_PROTOCOLS_PATH: &str = "tls.alpnProtocols";
 /// [`SkippingClients::All`] in JSON.
 const ALL_CLIENTS: &str = "\"all\"";
@@ -60,13 +62,15 @@ pub(super) fn write_rule_extras(options: &mut RuleOptions, extras: &RuleExtras) 
         return;
     }
     let value = to_json(extras);
+
+    // The extras serialize to an empty object if only `authentication_skip` is set, which is stored above.
     if &*value != "{}" {
         let field = new_field(RULE_EXTRAS_PATH.into(), value, placeholder_origin(RULE_EXTRAS_PATH));
         options.filter_policies.push(record_without_policy(vec![field]));
     }
 }
 
-/// The protocols that a policy or the listener's owner lists. `None` if neither does.
+/// The ALPN protocols that a policy lists, or else the object that defines the listener. `None` if neither lists any.
 pub(super) fn read_alpn_protocols(options: &ClientOptions) -> Result<Option<Vec<Arc<str>>>, ExtrasError> {
     let Some(record) = &options.effective_policy else { return Ok(None) };
     let Some(field) = find_field(record, ALPN_PROTOCOLS_PATH) else { return Ok(None) };
@@ -87,7 +91,8 @@ pub(super) fn write_alpn_protocols(options: &mut ClientOptions, protocols: &[Arc
     sort_by_path(&mut record.fields);
 }
 
-/// The encoded form of an [`AuthenticationSkip`]. All rules under a policy share one, because its list of networks can be long.
+/// The encoded form of an [`AuthenticationSkip`]. Its list of networks can be long, so all rules that one policy
+/// applies to share the same allocation.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct EncodedSkip(Arc<EffectivePolicy>);
 
@@ -108,7 +113,8 @@ impl EncodedSkip {
     }
 }
 
-/// The clients that skip a filter, unparsed. Comparing the protections of rules needs only to know whether two are equal.
+/// The clients that may skip a filter, still in JSON. This serves to compare two versions of a rule, which only needs
+/// to know whether both have the same clients, so the JSON is not parsed.
 #[derive(Clone, Copy)]
 pub(crate) struct EncodedClients<'r>(&'r str);
 
@@ -131,7 +137,7 @@ impl<'r> EncodedClients<'r> {
 }
 
 fn read_skip(record: &Arc<EffectivePolicy>) -> Result<Option<AuthenticationSkip>, ExtrasError> {
-    // All fields have the same value.
+    // There is one field for each skipped kind of filter, and all of them hold the same clients.
     let Some(first_field) = record.fields.first() else { return Ok(None) };
     let clients = if &*first_field.value == ALL_CLIENTS {
         SkippingClients::All
@@ -139,7 +145,8 @@ fn read_skip(record: &Arc<EffectivePolicy>) -> Result<Option<AuthenticationSkip>
         SkippingClients::Networks(parse(first_field)?)
     };
 
-    // A kind that only a later release knows is left out, so nobody skips more than was written.
+    // A controller of a later release may name a kind of filter that we do not know. Dropping that name is safe: it can
+    // only make clients skip fewer filters.
     let kind_names = record.fields.iter().filter_map(skipped_kind_name);
     let kinds = kind_names.filter_map(FilterKind::from_name).collect();
     Ok(Some(AuthenticationSkip { clients, kinds, encoded: EncodedSkip(Arc::clone(record)) }))
@@ -170,8 +177,8 @@ fn parse<T: DeserializeOwned>(field: &EffectiveField) -> Result<T, ExtrasError> 
         .map_err(|source| ExtrasError { setting: Arc::clone(&field.path), source })
 }
 
-/// Serialization fails only for maps whose keys are not strings, and the extras have none. If it did fail, the empty text
-/// would not parse, and so the traffic would be refused.
+/// Encodes a value as JSON. That can only fail for a map whose keys are not strings, and the extras have no such map.
+/// If it failed anyway, the result would be an empty text. The engine could not parse that, and would refuse the traffic.
 fn to_json(value: &impl Serialize) -> Arc<str> {
     serde_json::to_string(value).unwrap_or_default().into()
 }
@@ -184,7 +191,8 @@ fn record_without_policy(fields: Vec<EffectiveField>) -> Arc<EffectivePolicy> {
     Arc::new(EffectivePolicy { policies: Vec::new(), fields, overridden: Vec::new() })
 }
 
-/// An origin that is the same for all rules, so that equal options stay equal and can be shared.
+/// A made-up origin, because every field of a record needs one. It does not name the rule, so that rules with the same
+/// settings still have equal options, and can share one allocation.
 fn placeholder_origin(name: &str) -> Origin {
     Origin { kind: "Rule".into(), namespace: "".into(), name: name.into() }
 }

@@ -16,11 +16,11 @@ pub struct ApiKeyAuthentication {
     pub secrets: Vec<Origin>,
     /// The valid keys. Never empty, and no key or client is repeated.
     pub keys: Vec<ApiKey>,
-    /// Where a request may carry its key. The first source with a value decides.
+    /// Where a request may carry its key. Only the first of these places that has a value is checked.
     pub sources: Vec<ApiKeySource>,
     /// The header that tells the backend the client's ID.
     pub client_id_header: Option<HeaderName>,
-    /// Whether all sources are removed from the request before it is forwarded.
+    /// Whether the headers, query parameters and cookies in `sources` are removed before the request is forwarded.
     pub sanitize: bool,
 }
 
@@ -38,7 +38,7 @@ pub struct ApiKey {
 #[derive(Clone, Debug, PartialEq, Eq, Deserialize, Serialize)]
 #[serde(rename_all = "camelCase")]
 pub enum ApiKeySource {
-    /// A header, without a leading `Bearer `.
+    /// A header. If its value starts with `Bearer `, the key is what follows.
     Header(HeaderName),
     /// A query parameter, percent-decoded.
     Query(Arc<str>),
