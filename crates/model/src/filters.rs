@@ -263,12 +263,12 @@ filter_table! {
         name: "proxyHeaders", stage: chain(300, "proxy_headers"), policy_field: None,
         protection: None, optional: false,
     }
-    /// Runs the directives of snippets, after the policies' checks.
+    /// Runs the nginx directives from an Ingress's snippet annotations. It runs after the checks of policies.
     Directives(Arc<Directives>) {
         name: "directives", stage: chain(280, "directives"), policy_field: None,
         protection: Some(Snippet), optional: false,
     }
-    /// Replaces some responses with those of a service or a named location.
+    /// Replaces some responses with a page from a service, or from an nginx named location (`@name`).
     ErrorPages(Arc<ErrorPages>) {
         name: "errorPages", stage: chain(12, "error_pages"), policy_field: None,
         protection: None, optional: true,

@@ -1,11 +1,11 @@
 //! Authorization rules, for requests and for L4 connections.
 //!
-//! Some requests can be read in two ways: a path with or without its query, or a repeated header as one value or as
-//! several. A condition then takes the reading that denies. A Deny rule matches if any reading does, and an Allow rule
-//! only if all do.
+//! Some requests are ambiguous. A path can be matched with or without its query, and a repeated header can be read as
+//! one value or as several. A client must not be able to exploit that, so conditions err on the side of denying: a Deny
+//! rule matches if any reading of the request matches, and an Allow rule matches only if all readings do.
 //!
-//! Likewise, if a trusted proxy names a client whose address cannot be read, a condition on that address holds in a
-//! Deny rule, and does not hold in an Allow rule.
+//! The same goes for a client whose address is unknown, because a trusted proxy has reported something unparsable. A
+//! condition on the address then holds in a Deny rule, and does not hold in an Allow rule.
 //!
 //! Source: `SecurityPolicy.spec.authorization`.
 
@@ -51,9 +51,10 @@ pub enum AuthorizationAction {
     Deny,
 }
 
-/// An action, and conditions that must all hold. An empty list is no condition.
+/// An action, and conditions that must all hold. A condition that is unset or an empty list always holds.
 ///
-/// Unknown fields fail to decode, because a proxy that ignored a newer condition would widen an Allow rule.
+/// Decoding fails on an unknown field. Such a field is a condition from a newer release, and a proxy that ignored it
+/// would let an Allow rule match more requests than intended.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Deserialize, Serialize)]
 #[serde(rename_all = "camelCase", default, deny_unknown_fields)]
 pub struct AuthorizationRule {
@@ -82,8 +83,8 @@ pub struct AuthorizationRule {
     /// A condition on the path: see [`matches_path`](Self::matches_path).
     #[serde(skip_serializing_if = "is_default")]
     pub path: Option<Invertible<PathMatch>>,
-    /// A CEL expression that must be true. If it fails or is not a boolean, it holds in a Deny rule, and does not hold
-    /// in an Allow rule.
+    /// A CEL expression that must be true. If evaluating it fails or yields no boolean, the condition holds in a Deny
+    /// rule, and does not hold in an Allow rule.
     #[serde(skip_serializing_if = "is_default")]
     pub cel: Option<CelCondition>,
 }
@@ -139,14 +140,16 @@ impl AuthorizationRules {
     }
 
     /// Whether the rules really keep some clients out. A Deny rule with a
-    /// [`header_pattern`](AuthorizationRule::header_pattern) does not count, because any client can avoid it.
+    /// [`header_pattern`](AuthorizationRule::header_pattern) does not count, because any client can avoid that rule by
+    /// sending a different header.
     #[must_use]
     pub fn restricts_access(&self) -> bool {
         self.default_action == AuthorizationAction::Deny
             || self.rules.iter().any(|rule| rule.denies() && rule.header_pattern.is_none())
     }
 
-    /// The action for a connection or UDP flow. The rules of an L4 route have no conditions but networks.
+    /// The action for a connection or UDP flow. Only the client's address is checked, because the rules of an L4 route
+    /// have no other conditions.
     #[must_use]
     pub fn action_for_client(&self, client: IpAddr) -> AuthorizationAction {
         let first_match = self.rules.iter().find(|rule| rule.matches_client(client));
@@ -164,8 +167,10 @@ impl AuthorizationRules {
         self.has_path_expression() || self.rules.iter().any(|rule| rule.path.is_some())
     }
 
-    /// Whether the rules may deny a request for `variant` although they allow the same request for `path`. A variant
-    /// is another path that a backend may take `path` for.
+    /// Whether the rules may deny a request for `variant` although they allow the same request for `path`.
+    ///
+    /// A *variant* is what a backend may turn `path` into, for example by merging slashes. If the rules are stricter
+    /// for the variant, a client could reach a forbidden path by requesting `path` instead.
     #[must_use]
     pub fn is_stricter_for(&self, variant: &str, path: &str, query: &str) -> bool {
         // What an expression does with the path cannot be analysed, so assume the worst.
@@ -198,8 +203,9 @@ impl AuthorizationRule {
     /// Whether the rule's condition on the path holds for a canonical path and a query without `?`. True if the rule
     /// has no such condition.
     ///
-    /// Envoy Gateway applies a regular expression to the path with the query, which lets a client choose the outcome.
-    /// Here it applies to the path alone. If a match restricts the request, the path with the query is tried as well.
+    /// Envoy Gateway matches a regular expression against the path with the query. A client can then change the outcome
+    /// by adding a query. We match it against the path alone. The path with the query is tried as well only where a
+    /// match counts against the request, so a query can never help a request to pass.
     #[must_use]
     pub fn matches_path(&self, path: &str, query: &str) -> bool {
         let Some(paths) = self.restricted_paths() else { return true };
@@ -207,8 +213,8 @@ impl AuthorizationRule {
         if self.denies() { is_path_restricted } else { !is_path_restricted }
     }
 
-    /// The paths for which the rule is stricter than for others: those that a Deny rule matches, or that an Allow rule
-    /// does not match. `None` if the rule has no condition on the path.
+    /// The paths for which this rule counts against a request. For a Deny rule, those are the paths that it matches. For
+    /// an Allow rule, they are the paths that it does not match. `None` if the rule has no condition on the path.
     #[must_use]
     pub fn restricted_paths(&self) -> Option<Invertible<&PathMatch>> {
         let Invertible { condition, invert } = self.path.as_ref()?;
@@ -220,7 +226,8 @@ impl AuthorizationRule {
 /// Whether a request is among a rule's [`restricted_paths`](AuthorizationRule::restricted_paths).
 fn is_restricted(paths: Invertible<&PathMatch>, path: &str, query: &str) -> bool {
     match paths.condition {
-        // A match restricts the request, so a match with or without the query counts.
+        // Here, matching the expression counts against the request. So err on the side of denying, and try the path both
+        // without and with the query.
         PathMatch::Regex(pattern) if !paths.invert && !query.is_empty() => {
             pattern.matches(path.as_bytes()) || pattern.matches(format!("{path}?{query}").as_bytes())
         }
@@ -229,10 +236,11 @@ fn is_restricted(paths: Invertible<&PathMatch>, path: &str, query: &str) -> bool
 }
 
 impl HeaderPrincipal {
-    /// Whether the condition holds for a header's value, in a rule with this `action`. Repeated headers are joined by
-    /// commas.
+    /// Whether the condition holds for a header's value, in a rule with this `action`. If the request repeats the
+    /// header, `header` has all its values, joined by commas.
     ///
-    /// In a Deny rule, a part of that list suffices, so that repeating the header does not evade the rule.
+    /// An Allow rule needs the whole of `header` to match. For a Deny rule it is enough that one of the joined values
+    /// matches. Otherwise a client could evade the rule by sending the header a second time.
     #[must_use]
     pub fn matches(&self, header: &[u8], action: AuthorizationAction) -> bool {
         let mut values = self.values.iter().map(|value| value.as_bytes());
@@ -245,6 +253,7 @@ impl HeaderPrincipal {
 
 /// Whether `value`, which may itself have commas, is one or more whole items of a comma-separated list.
 fn is_in_list(value: &[u8], list: &[u8]) -> bool {
+    // The list cannot just be split at its commas, because `value` may span several items. So try each item as a start.
     let mut items = list;
     loop {
         if let Some(after_value) = items.trim_ascii_start().strip_prefix(value)
@@ -273,7 +282,7 @@ impl CelCondition {
     pub fn pattern_bytes(source: &str) -> usize {
         let patterns = RequestCondition::patterns(source);
         let forward_bytes = patterns.iter().map(|text| unicode_bytes(text)).fold(0, usize::saturating_add);
-        // A search that is not anchored also has a reverse automaton.
+        // Count each expression twice: an unanchored search needs a reverse automaton as well as the forward one.
         forward_bytes.saturating_mul(2)
     }
 }

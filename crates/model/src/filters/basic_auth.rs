@@ -23,8 +23,9 @@ pub struct BasicAuthentication {
 impl BasicAuthentication {
     /// The realm for `WWW-Authenticate` on a rule: the rule's own setting, or else a default.
     ///
-    /// A browser keeps one password for each realm of a site (RFC 9110 §11.5). So the default differs from Secret to
-    /// Secret, by a short hash that does not reveal the Secret's name.
+    /// A browser remembers one password for each realm of a site (RFC 9110 §11.5). If routes with different Secrets
+    /// shared a realm, their passwords would displace each other. So the default realm includes a short hash of the
+    /// Secret's name. The hash is there in place of the name, which clients should not learn.
     #[must_use]
     pub fn challenge_realm(&self, extras: &RuleExtras) -> Arc<str> {
         if let Some(configured) = &extras.realm {

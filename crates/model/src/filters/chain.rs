@@ -1,8 +1,15 @@
 //! The order in which filters run.
 //!
-//! As in Envoy, a request passes the filters one by one, and then the *router*, which sends it to a backend. Each kind
-//! of filter that precedes the router has a *rank* in the filter table, and the ranks give the default order.
-//! `EnvoyProxy.spec.filterOrder` changes that order by *moves*, each of which puts one filter beside another.
+//! As in Envoy, a request passes the filters one by one, and then the *router*, which sends it to a backend. Some of our
+//! filters, such as header modifiers and rewrites, are applied by the router itself. They form the *router's step*,
+//! which always comes last.
+//!
+//! Every other kind of filter has a *rank*, a number in the table in `filters.rs`. By default, filters run in ascending
+//! order of rank. `EnvoyProxy.spec.filterOrder` changes that order by *moves*, each of which puts one filter directly
+//! before or after another.
+//!
+//! A move can also name an *implied filter*: one of Envoy's filters that is not a `Filter` in our model, but is turned
+//! on by some other setting. A *slot* is a place in the order, for either a kind of filter or an implied filter.
 
 use std::sync::{Arc, LazyLock};
 
@@ -33,7 +40,7 @@ static DEFAULT_ORDER: LazyLock<[Slot; SLOTS]> = LazyLock::new(|| {
     order
 });
 
-/// The ranks of the implied filters among those of the filter table.
+/// The ranks of the implied filters. They are on the same scale as the ranks in the table in `filters.rs`.
 const IMPLIED_RANKS: [(u16, ImpliedFilter); 7] = [
     (20, ImpliedFilter::HealthCheck),
     (60, ImpliedFilter::HeaderMutation),
@@ -93,8 +100,9 @@ impl ImpliedFilter {
         }
     }
 
-    /// Whether one of `moves` names this filter, as the one to move or as its new neighbour. The filter then runs among
-    /// the filters of each rule, at its [`position`](FilterOrder::implied_position).
+    /// Whether one of `moves` names this filter, either as the filter to move or as the neighbour to move next to. If
+    /// so, the filter leaves its usual place, and runs among the filters of each rule, at its
+    /// [`position`](FilterOrder::implied_position).
     #[must_use]
     pub fn is_named_in(self, moves: &[FilterMove]) -> bool {
         let name = self.envoy_name();
@@ -125,7 +133,8 @@ pub struct FilterChain<'m> {
     pub listener: &'m ListenerFilters,
     /// The rule's filters, ending with those of the router's step.
     pub rule: Vec<&'m Filter>,
-    /// The selected backend's filters. They belong to the router's step, where they follow the rule's in both directions.
+    /// The selected backend's filters, which belong to the router's step. They run after the rule's filters of that step,
+    /// on the response as well as on the request.
     pub backend: Vec<&'m Filter>,
 }
 
@@ -204,7 +213,8 @@ impl FilterOrder {
         let Some(from) = self.index_by_name(&filter_move.filter) else { return };
         let Some(neighbour) = self.index_by_name(filter_move.place.neighbour()) else { return };
 
-        // The filter goes into the gap before this index. The slots in between shift by one to make room.
+        // The filter belongs in the gap just before index `gap`. Rotating the slots between its old place and that gap
+        // takes it there, and shifts the others by one.
         let gap = match filter_move.place {
             FilterPlace::Before(_) => neighbour,
             FilterPlace::After(_) => neighbour + 1,

@@ -4,10 +4,11 @@ use serde::{Deserialize, Serialize};
 
 use crate::{ClientMode, Origin, Pattern, Template};
 
-/// Checks the client certificate that [`HostTls::clients`](crate::HostTls::clients) asked for in the handshake, and
-/// describes it to the backend in `ssl-client-` headers.
+/// Checks the client's certificate for each request, and describes it to the backend in `ssl-client-*` headers. The
+/// certificate was requested during the TLS handshake, because of [`HostTls::clients`](crate::HostTls::clients).
 ///
-/// A request whose connection was not validated for its host gets 421.
+/// The handshake goes by the SNI, but a request may name another host. If the connection's certificate was not
+/// validated for the request's host, the request gets 421.
 #[derive(Clone, Debug, PartialEq, Eq, Deserialize, Serialize)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
 pub struct ClientCertificateCheck {

@@ -9,7 +9,8 @@ use crate::{Filter, Rule, RuleExtras};
 
 /// The media types that compress well and that Envoy's default lacks.
 ///
-/// Event streams are left out. So are calendars and contacts, whose clients need a strong `ETag` to update them.
+/// Event streams are deliberately left out. So are calendars and contacts: compression does not preserve a strong
+/// `ETag`, and their clients need one to make updates.
 const FURTHER_MEDIA_TYPES: [&str; 13] = [
     "application/atom+xml",
     "application/geo+json",
@@ -82,11 +83,13 @@ impl Compression {
 impl Rule {
     /// Whether the rule's [`Compression`], if it has any, leaves `Accept-Encoding` in the request to the backend.
     ///
-    /// nginx leaves the header, which clients may have signed. Envoy Gateway removes it. It is always removed if a
-    /// filter may need an uncompressed response.
+    /// Envoy Gateway removes the header, and so do we by default. A rule from an Ingress keeps it, as nginx does,
+    /// because clients may have signed the header. A route can also ask to keep it. Even then it is removed if a filter
+    /// may need to read the response's body, so that the backend does not compress that body.
     #[must_use]
     pub fn keeps_accept_encoding(&self, extras: &RuleExtras) -> bool {
-        let is_wanted = self.proxying().is_some() || extras.keeps_accept_encoding;
+        let is_from_ingress = self.proxying().is_some();
+        let is_wanted = is_from_ingress || extras.keeps_accept_encoding;
         if !is_wanted {
             return false;
         }
@@ -102,9 +105,14 @@ fn may_read_response_body(filter: &Filter) -> bool {
         Filter::Directives(directives) => directives.body.is_some(),
         Filter::ExtProc(processor) => {
             let sends_body = processor.response.as_ref().is_some_and(|response| response.body.is_some());
+
+            // With a mode override, the processor can ask for the body while it handles a request.
             processor.allow_mode_override || sends_body
         }
+
+        // A script sees responses only if it defines this function.
         Filter::Lua(script) => script.source.contains("envoy_on_response"),
+        // We cannot tell what the code of a module does. An endpoint picker is always sent the body.
         Filter::Wasm(_) | Filter::DynamicModule(_) | Filter::EndpointPicker(_) => true,
         _ => false,
     }
@@ -169,7 +177,8 @@ pub struct EncoderOptions {
 }
 
 impl EncoderOptions {
-    /// The highest level allowed for Brotli and Zstandard. Their tables would double with each further level.
+    /// The highest level that we allow for Brotli and Zstandard. The encoder's tables, and so its memory, would double
+    /// with each further level.
     pub const MAX_LEVEL: u8 = 6;
     /// Brotli's largest window: 1 MiB.
     pub const MAX_WINDOW_BITS: u8 = 20;

@@ -46,11 +46,11 @@ pub enum Origins {
     Any,
     /// The origins that match one of these patterns.
     Matching(Vec<OriginPattern>),
-    /// The origins that match one of a SecurityPolicy's globs. Responses name the request's origin, even for the
-    /// glob `*`.
+    /// The origins that match one of a SecurityPolicy's globs. `Access-Control-Allow-Origin` echoes the request's origin,
+    /// even if the glob is `*`.
     Globs(Vec<OriginGlob>),
-    /// The origins that match one of an Ingress's globs, by [`OriginGlob::matches_label`]. Responses name the
-    /// request's origin.
+    /// The origins that match one of an Ingress's globs, by [`OriginGlob::matches_label`].
+    /// `Access-Control-Allow-Origin` echoes the request's origin.
     LabelGlobs(Vec<OriginGlob>),
     /// The origins that match one of a SecurityPolicy's globs or regular expressions. No regular expression admits an
     /// origin with a comma.
@@ -80,7 +80,8 @@ impl OriginGlob {
         &self.0
     }
 
-    /// Whether the glob matches an origin. The wildcard matches no comma, because commas join repeated headers.
+    /// Whether the glob matches the value of an `Origin` header. The wildcard does not match a comma. If the header is
+    /// repeated, its values are joined by commas, and the wildcard must not span two of them.
     #[must_use]
     pub fn matches(&self, origin: &[u8]) -> bool {
         let Some((prefix, suffix)) = self.0.split_once('*') else { return origin == self.0.as_bytes() };
@@ -153,7 +154,8 @@ impl Cors {
                 if globs.iter().any(|glob| glob.matches(origin)) {
                     return true;
                 }
-                // A comma joins repeated headers, which a regular expression could take for one origin.
+                // If the header is repeated, its values are joined by commas. A regular expression with `.*` could
+                // then match two origins as if they were one.
                 !origin.contains(&b',') && regexes.iter().any(|regex| regex.matches(origin))
             }
             Origins::Matching(patterns) => {

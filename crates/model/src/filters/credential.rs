@@ -50,14 +50,15 @@ impl fmt::Debug for Credential {
 
 impl Serialize for Credential {
     fn serialize<S: Serializer>(&self, to: S) -> Result<S::Ok, S::Error> {
-        // The binary encoding goes to proxies, which need the value.
+        // Human-readable formats are for people. The binary format goes to the proxies, which need the real value.
         if to.is_human_readable() { to.serialize_str(REDACTED) } else { self.0.serialize(to) }
     }
 }
 
 /// Text from a Secret. Debug output and human-readable serialization redact it.
 ///
-/// `==` takes variable time. It is for comparing configurations, never for checking what a client sent.
+/// `==` does not take constant time, so its timing can leak the secret. Use it to compare configurations, and never to
+/// check what a client sent.
 #[derive(Clone, PartialEq, Eq, Hash, Deserialize)]
 pub struct SecretText(Arc<str>);
 
@@ -83,7 +84,7 @@ impl fmt::Debug for SecretText {
 
 impl Serialize for SecretText {
     fn serialize<S: Serializer>(&self, to: S) -> Result<S::Ok, S::Error> {
-        // The binary encoding goes to proxies, which need the text.
+        // Human-readable formats are for people. The binary format goes to the proxies, which need the real text.
         let text = if to.is_human_readable() { REDACTED } else { self.expose() };
         to.serialize_str(text)
     }

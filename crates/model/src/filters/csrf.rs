@@ -13,12 +13,12 @@ use crate::{OriginGlob, SamplingFraction};
 pub struct CsrfProtection {
     /// Further allowed origins, without their schemes.
     pub additional_origins: Vec<OriginGlob>,
-    /// The fraction of requests that pass whatever their origin.
+    /// The fraction of requests that are in *shadow mode*: they pass whatever their origin.
     pub shadow_share: SamplingFraction,
 }
 
 impl CsrfProtection {
-    /// Whether the filter may reject a request: not all requests pass in shadow mode.
+    /// Whether the filter may reject a request. It cannot if all requests are in shadow mode.
     #[must_use]
     pub fn is_enforced(&self) -> bool {
         self.shadow_share.percent() < 100.0

@@ -77,16 +77,16 @@ pub enum ResponseSource {
 pub enum OverrideAction {
     /// A response that the configuration defines.
     Respond(CustomResponse),
-    /// The response to this redirect, which Envoy Gateway follows inside the proxy.
+    /// The proxy follows this redirect itself, as in Envoy Gateway, and sends the client the target's response.
     Redirect(Redirect),
 }
 
 impl OverrideAction {
-    /// The status of a redirect that configures none. A 302 is useless without `Location`, so if the target's response
-    /// lacks that header, the replaced response's status is kept.
+    /// The status that the client gets for a `Redirect` that configures no status. A 302 is useless without `Location`.
+    /// So if the target's response lacks that header, the client gets the status of the original response instead.
     pub const DEFAULT_REDIRECT_STATUS: u16 = 302;
 
-    /// The request headers that a redirect's target does not get. With them, it might send only a part of its page, or
-    /// nothing.
+    /// The request headers that are removed when the proxy follows a `Redirect`. With them, the target might send only a
+    /// part of its page (206), or no body at all (304).
     pub const CONDITIONAL_HEADERS: [&str; 3] = ["if-modified-since", "if-none-match", "range"];
 }

@@ -1,5 +1,6 @@
-//! The nginx directives in an Ingress's snippets that must run for each request: those of nginx's rewrite module, and
-//! changes to the response.
+//! nginx directives that run for each request. ingress-nginx lets an Ingress carry raw nginx configuration in *snippet*
+//! annotations. This module represents the directives of snippets that cannot be reduced to static settings: those of
+//! nginx's rewrite module (`if`, `set`, `rewrite`, `return`), and changes to the response.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -15,7 +16,8 @@ use crate::{ClusterKey, HeaderName, ProxyHeaders, Substitution, Template};
 #[derive(Clone, Debug, Default, PartialEq, Eq, Deserialize, Serialize)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
 pub struct Directives {
-    /// The directives of the host, as in nginx's `server` block. They run first, and once for a request.
+    /// The directives of the host, as in nginx's `server` block. They run first. They do not run a second time when a
+    /// rewritten request is matched again.
     pub server: Vec<Directive>,
     /// The directives of the path, as in nginx's `location` block.
     pub location: Vec<Directive>,
@@ -37,7 +39,10 @@ pub struct BodyRewrite {
     pub media_types: Vec<Arc<str>>,
 }
 
-/// One directive. A regular expression is a [`Substitution`] without a replacement, whose groups become `$1` to `$9`.
+/// One directive.
+///
+/// Regular expressions have the type [`Substitution`] because it can capture groups, which become the variables `$1` to
+/// `$9`. Its replacement text is not used.
 #[derive(Clone, Debug, PartialEq, Eq, Deserialize, Serialize)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
 pub enum Directive {
@@ -67,7 +72,8 @@ pub enum Directive {
     },
     /// Responds with a status. The text is the Location of a redirect, and otherwise the body.
     Return(u16, Template),
-    /// Changes the response. It applies if its block is entered, wherever in the block it stands.
+    /// Changes the response. The change applies whenever its block is entered, even if an earlier directive of the
+    /// block, such as a `Return`, stops the block.
     Response(ResponseEdit),
     /// Sets a variable from the client's record in a MaxMind database, before any other directive runs. It is never
     /// inside an `If`.
@@ -197,8 +203,8 @@ impl Directive {
 }
 
 impl Directives {
-    /// Whether the directives may act as access control: they may keep a request from the path that it asks for, or a
-    /// client's header from the backend.
+    /// Whether the directives may act as access control. They may if they can stop a request, send it to another path,
+    /// or overwrite a header that the client sent.
     #[must_use]
     pub fn may_protect(&self) -> bool {
         self.server.iter().chain(&self.location).any(Directive::may_protect)

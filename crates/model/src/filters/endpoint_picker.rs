@@ -1,4 +1,5 @@
-//! The endpoint picker of an InferencePool.
+//! The endpoint picker of an InferencePool (Gateway API Inference Extension): a gRPC service that chooses which model
+//! server of the pool gets each request.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -9,8 +10,9 @@ use crate::{BodySendMode, ClusterKey, ExternalProcessor, Origin, ProcessingOptio
 
 /// An external processor that names the endpoints for each request to a pool.
 ///
-/// The picker is only ever the last filter of a backend, so it runs after the weighted choice of backend and after all
-/// of the rule's protections. That backend's cluster has [`is_picked`](crate::TrafficPolicy::is_picked) set.
+/// The picker is always the last filter of a backend. So it is called only once the request has passed the rule's
+/// filters, such as authentication, and has been assigned to this backend by weight. The backend's cluster has
+/// [`is_picked`](crate::TrafficPolicy::is_picked) set.
 ///
 /// Source: `InferencePool.spec.endpointPickerRef`, and the Inference Extension's Endpoint Picker Protocol.
 #[derive(Clone, Debug, PartialEq, Eq, Deserialize, Serialize)]

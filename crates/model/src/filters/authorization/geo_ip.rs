@@ -16,8 +16,8 @@ pub type GeoLocation = Vec<GeoCondition>;
 pub enum GeoCondition {
     /// The field has this value, ignoring ASCII case. A number is written in decimal.
     Equals(GeoField, Arc<str>),
-    /// The flag has this value. A missing flag counts as false: databases omit false flags, and addresses without any
-    /// true flag.
+    /// The flag has this value. A missing flag counts as false, because the databases store only flags that are true,
+    /// and have no record at all for an address without such a flag.
     Flag(GeoField, bool),
 }
 

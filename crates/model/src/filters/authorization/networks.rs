@@ -13,7 +13,7 @@ pub struct ClientNetworks(Vec<IpNet>);
 impl From<Vec<IpNet>> for ClientNetworks {
     fn from(networks: Vec<IpNet>) -> ClientNetworks {
         let mut networks: Vec<IpNet> = networks.iter().map(IpNet::trunc).collect();
-        // A network sorts before the networks that it contains, so those are dropped as duplicates of it.
+        // After sorting, each network is directly followed by the networks that it contains. `dedup_by` drops those.
         networks.sort_unstable();
         networks.dedup_by(|next, kept| kept.contains(&*next));
         ClientNetworks(networks)
