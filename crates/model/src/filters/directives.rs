@@ -172,7 +172,7 @@ impl Directive {
     pub const REDIRECT_STATUSES: [u16; 5] = [301, 302, 303, 307, 308];
 
     /// Whether the directive only changes the response, without a regular expression and with
-    /// [basic](Template::is_basic) templates.
+    /// [basic](Template::is_basic) templates. Both engines can run such a directive. All others need the native proxy.
     #[must_use]
     pub fn is_basic_edit(&self) -> bool {
         use ResponseEdit::{Add, CookieAttributes, CookieDomain, CookiePath, Location, Set};

@@ -20,11 +20,12 @@ pub struct ExternalProcessor {
     pub cluster: ClusterKey,
     /// The `:authority` of calls to the service.
     pub authority: Arc<str>,
-    /// Which parts of the request the service is sent. With `None`, it is sent nothing of the request.
+    /// Which parts of the request are sent to the service. With `None`, not even the headers are sent.
     pub request: Option<ProcessingOptions>,
-    /// Which parts of the response the service is sent. With `None`, it is sent nothing of the response.
+    /// Which parts of the response are sent to the service. With `None`, not even the headers are sent.
     pub response: Option<ProcessingOptions>,
-    /// Whether the service's response to headers may change what it is sent for the rest of that request.
+    /// Whether the service, when it replies to a message with headers, may choose which later parts of that request and
+    /// its response it receives.
     pub allow_mode_override: bool,
     /// The time allowed for the service's response to each message.
     #[serde(with = "crate::serial::time")]
@@ -41,7 +42,7 @@ pub struct ExternalProcessor {
     pub writable_namespaces: Vec<Arc<str>>,
 }
 
-/// What an external processor is sent of a request or response, besides the headers.
+/// Which parts of a request or response are sent to an external processor, in addition to the headers.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Deserialize, Serialize)]
 #[serde(rename_all = "camelCase")]
 pub struct ProcessingOptions {

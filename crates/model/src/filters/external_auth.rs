@@ -16,7 +16,8 @@ pub const X_FORWARDED_METHOD: &str = "x-forwarded-method";
 #[doc(hidden)]
 pub const X_FORWARDED_URI: &str = "x-forwarded-uri";
 
-/// A service that authorizes every request. No request passes unless the service allows it.
+/// A service that authorizes every request. For each request, the proxy sends the service a *check request*, and
+/// forwards the request only if the service allows it.
 ///
 /// Source: HTTPExternalAuthFilter, GEP-1494.
 #[derive(Clone, Debug, PartialEq, Eq, Deserialize)]
@@ -59,8 +60,9 @@ impl ExternalAuth {
 
     /// Whether each header in an HTTP service's response removes the client's header of that name from the request.
     ///
-    /// That is so for a route's ExternalAuth filter that lists no response headers. Before Gateway API v1.7.1, such a
-    /// filter copied all response headers to the request. Backends may still trust them, so clients must not set them.
+    /// That is so for a route's ExternalAuth filter that lists no response headers. Before Gateway API v1.7.1, an empty
+    /// list meant that all headers of the service's response were copied to the request. Now none are copied. But a
+    /// backend may still trust those headers as coming from the service, so a client must not be able to supply them.
     #[must_use]
     pub fn removes_returned_headers(&self) -> bool {
         let is_http = matches!(self.protocol, AuthProtocol::Http { .. });
@@ -74,10 +76,11 @@ impl ExternalAuth {
     }
 }
 
-/// The wire form of a protocol that [removes the returned headers](ExternalAuth::removes_returned_headers).
+/// How `AuthProtocol::Http` is sent to proxies if the filter
+/// [removes the returned headers](ExternalAuth::removes_returned_headers).
 ///
-/// Proxies up to 0.2.0 would read `http` with an empty list as "copy all headers". They cannot decode this variant's
-/// name, and so fail closed.
+/// Under its usual name `http`, proxies up to 0.2.0 would read the empty list of headers as "copy all headers". They
+/// do not know this other name, so they fail to decode the filter, and fail closed. Newer proxies read it as `Http`.
 #[derive(Serialize)]
 #[serde(rename_all = "camelCase")]
 enum WireProtocol<'a> {
@@ -148,7 +151,7 @@ pub struct ExtAuthOptions {
 pub enum ContextValue {
     /// From the policy or a ConfigMap.
     Text(Arc<str>),
-    /// From a Secret. The Secret's name and the key tell values apart in output that redacts them.
+    /// From a Secret. Output redacts the value, so the Secret's name and the key are kept to show which value is meant.
     Secret {
         /// The Secret.
         secret: Origin,
@@ -170,7 +173,7 @@ impl ContextValue {
     }
 }
 
-/// What Envoy Gateway's route metadata says about a rule.
+/// A description of the route and rule, as Envoy Gateway puts it in Envoy's route metadata.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Deserialize, Serialize)]
 #[serde(rename_all = "camelCase")]
 pub struct RouteMetadata {
@@ -189,7 +192,7 @@ impl RouteMetadata {
 #[derive(Clone, Debug, PartialEq, Eq, Deserialize, Serialize)]
 #[serde(rename_all = "camelCase")]
 pub enum AuthProtocol {
-    /// The check request resembles the client's. Status 200 allows the request.
+    /// The check request is an HTTP request with the client's method and path. Status 200 allows the request.
     #[serde(alias = "httpCopyingNone")]
     Http {
         /// The prefix of the check request's path. It is prepended as it is, so `/check/` gives `/check//page`. It may

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use serde::{Deserialize, Serialize};
 
 /// Converts JSON requests to gRPC calls, as each method's `google.api.http` option describes, and converts the
-/// responses back. A request keeps its rule, although its path changes.
+/// responses back. This changes the request's path, but route matching is not repeated.
 ///
 /// Source: `HTTPRouteFilter.spec.grpcJSONTranscoder`.
 #[derive(Clone, Debug, PartialEq, Eq, Deserialize, Serialize)]

@@ -32,7 +32,8 @@ impl HeaderModifier {
     /// Parses the command operators in a header's value, as Envoy Gateway does.
     ///
     /// `None` if the value is to be used as literal text: it has no `%`, is not a valid format string, or has an
-    /// operator that is not about the request. A route's owner must not learn the proxy's environment or configuration.
+    /// operator that is not about the request. Operators such as `%ENVIRONMENT()%` are refused because whoever writes a
+    /// route could otherwise read the proxy's environment or configuration through a header.
     #[must_use]
     pub fn format(value: &HeaderValue) -> Option<FormatString> {
         let text = str::from_utf8(value.as_bytes()).ok()?;
@@ -66,6 +67,8 @@ fn is_about_request(part: &Part) -> bool {
         Part::Operator { operator: Operator::EnvoyOnly(name), .. } => {
             NAMES.contains(name) || PREFIXES.iter().any(|prefix| name.starts_with(prefix))
         }
+
+        // Of the operators that both engines implement, only `%HOSTNAME%` describes the proxy: it names the machine.
         Part::Operator { operator, .. } => *operator != Operator::Hostname,
         Part::Literal(_) => true,
     }

@@ -32,7 +32,8 @@ pub fn claim_keys(name: &str) -> impl Iterator<Item = &str> {
 #[derive(Clone, Debug, PartialEq, Eq, Deserialize, Serialize)]
 #[serde(rename_all = "camelCase")]
 pub struct JwtAuthentication {
-    /// The policy that lists the providers. It tells apart filters that differ only in a secret.
+    /// The policy that lists the providers. Output redacts secrets, so two filters that differ only in a secret can be
+    /// told apart only by this field.
     pub policy: Origin,
     /// The providers, which are tried in order. Never empty, and their names differ.
     pub providers: Vec<JwtProvider>,
@@ -82,7 +83,7 @@ pub enum JwksSource {
     Remote(Box<RemoteJwks>),
 }
 
-/// A key set that proxies fetch ahead of requests.
+/// A key set that proxies fetch and cache in the background, before any request needs it.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, Deserialize, Serialize)]
 #[serde(rename_all = "camelCase")]
 pub struct RemoteJwks {
@@ -134,7 +135,8 @@ pub enum TokenLocation {
 pub struct ClaimHeader {
     /// The claim's name: see [`claim_keys`]. Empty if there is a `path`.
     ///
-    /// An empty name is not serialized, so that a proxy which knows no paths cannot decode the filter, and fails closed.
+    /// An empty name is not serialized. An older proxy, which ignores `path`, then misses a required field. So it fails
+    /// to decode the filter and fails closed, rather than silently not copying the claim.
     #[serde(default, skip_serializing_if = "str::is_empty")]
     pub claim: Arc<str>,
     /// The keys that lead to the claim, if it is not given by name.
@@ -147,7 +149,7 @@ pub struct ClaimHeader {
 impl ClaimHeader {
     /// The keys that lead to the claim, from the outermost.
     pub fn keys(&self) -> impl Iterator<Item = &str> {
-        // A path takes the place of the name.
+        // If there is a path, the name is empty. Splitting it would still yield one empty key, so take none of its keys.
         let max_name_keys = if self.path.is_empty() { usize::MAX } else { 0 };
         let name_keys = claim_keys(&self.claim).take(max_name_keys);
         name_keys.chain(self.path.iter().map(|key| &**key))
@@ -170,8 +172,8 @@ impl JwtAuthentication {
 
     /// Whether the request is matched against the rules again after the filter.
     ///
-    /// It suffices that any provider asks for it, whichever verified the token, because the first match may have used
-    /// a claim header that the client sent.
+    /// If any provider asks for this, it happens for all requests, whichever provider verified the token. The first
+    /// match may have been based on a claim header that the client forged, and that the filter has since removed.
     #[must_use]
     pub fn recomputes_route(&self) -> bool {
         self.providers.iter().any(|provider| provider.recompute_route)

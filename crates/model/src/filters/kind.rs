@@ -26,7 +26,8 @@ impl FilterKind {
         FilterKind::VARIANTS.iter().copied().find(|kind| kind.name() == name)
     }
 
-    /// Whether filters of this kind restrict access: every protection does, except for a policy's rate limit.
+    /// Whether filters of this kind restrict access. That is true of every filter with a `ProtectionKind`, except for
+    /// the rate limits of a policy.
     pub(crate) const fn is_access_control(self) -> bool {
         !matches!(self.protection(), None | Some(ProtectionKind::RateLimit))
     }
@@ -40,8 +41,8 @@ impl fmt::Display for FilterKind {
 
 /// A set of filter kinds, such as those that an engine implements. Each kind is one bit.
 ///
-/// The set is serialized as a list of names. Unknown names are skipped when it is read, because a newer peer may have
-/// more kinds.
+/// The set is serialized as a list of names. Unknown names are skipped when it is read, because the controller or proxy
+/// that sent it may be of a newer release with more kinds.
 #[derive(Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct FilterKinds(u64);
 

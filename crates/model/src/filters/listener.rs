@@ -16,7 +16,7 @@ pub enum ListenerFilters {
     /// Sends a check request to each of these ExternalAuth services, in order. The first denial ends the request.
     /// May be empty.
     Ask(Vec<ExternalAuth>),
-    /// A filter cannot run, so every request fails with this error rather than pass unfiltered.
+    /// One of the filters cannot run, so every request fails with this error rather than pass unfiltered.
     Fail(Failure),
 }
 

@@ -8,13 +8,14 @@ use serde::{Deserialize, Serialize};
 #[derive(Clone, Debug, PartialEq, Eq, Deserialize, Serialize)]
 #[serde(rename_all = "camelCase")]
 pub struct LuaScript {
-    /// `namespace/policy/index`. Scripts with different names share no variables.
+    /// The script's name, as `namespace/policy/index`. Scripts with different names share no Lua variables.
     pub name: Arc<str>,
     /// The script's source code.
     pub source: Arc<str>,
     /// What `filterContext()` returns: a JSON object.
     pub context: Option<Arc<str>>,
-    /// What the script may access when it runs on Envoy. The native proxy grants no access.
+    /// What the script may access when it runs on Envoy. On the native proxy, scripts can access no files or
+    /// environment variables, whatever this says.
     pub access: ScriptAccess,
 }
 

@@ -27,13 +27,14 @@ pub struct OidcAuthentication {
     pub scopes: Vec<Arc<str>>,
     /// The resource indicators to request (RFC 8707).
     pub resources: Vec<Arc<str>>,
-    /// Where the provider sends the browser after a login. The only operator allowed in this URL is `%REQ()%`.
+    /// Where the provider sends the browser after a login. The URL may insert request headers with `%REQ()%`, but may
+    /// have no other command operators.
     pub redirect_url: FormatString,
     /// The path of `redirect_url`, in canonical form.
     pub callback_path: Arc<str>,
     /// The path that ends a session, in canonical form.
     pub logout_path: Arc<str>,
-    /// Where the provider's end-session endpoint sends the browser. `None` for the root of the request's host.
+    /// Where the provider sends the browser after a logout. With `None`, that is `/` on the request's host.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub post_logout_redirect: Option<PostLogoutRedirect>,
     /// The cookies.
@@ -56,7 +57,8 @@ pub struct OidcAuthentication {
     pub id_token_header: Option<HeaderName>,
     /// Conditions on headers. A request without a session that matches any of them gets 401 instead of a redirect.
     pub deny_redirect: Vec<(HeaderName, StringMatch)>,
-    /// Conditions on headers. A request that matches any of them needs no session: the rule's JWT filter verifies it.
+    /// Conditions on headers. A request that matches any of them needs no session. It is expected to carry a token,
+    /// which the rule's JWT filter verifies.
     pub pass_through: Vec<(HeaderName, StringMatch)>,
 }
 
@@ -146,7 +148,7 @@ impl OidcAuthentication {
         std::iter::once(&self.provider.cluster)
     }
 
-    /// Whether the filter puts a token in `Authorization`, so that the client's own header is removed.
+    /// Whether the filter puts a token in `Authorization`. If so, the client's own `Authorization` header is removed.
     #[must_use]
     pub fn sets_authorization(&self) -> bool {
         self.forward_access_token
@@ -162,8 +164,9 @@ impl OidcAuthentication {
         })
     }
 
-    /// Whether a session on this rule is useless without an ID token. That is so if the policy forwards the token, if
-    /// it gives the token's cookie a name of its own, or if one of the rule's JWT providers reads that cookie.
+    /// Whether something depends on the session's ID token. That is assumed in three cases: the policy forwards the
+    /// token in a header, the policy has chosen a name for the token's cookie, or one of the rule's JWT providers reads
+    /// that cookie.
     #[must_use]
     pub fn needs_id_token(&self, rule: &Rule) -> bool {
         let names = &self.cookies.names;
@@ -204,14 +207,17 @@ impl OidcCookieNames {
 
     /// Whether the ID token's cookie has its default name.
     ///
-    /// The policy's suffix is not stored, and a chosen name may begin with `IdToken-` too. So the name counts as the
-    /// default if at least one other cookie has a default name with the same suffix.
+    /// A default name is `IdToken-` followed by the policy's suffix. But the suffix is not stored, and a name that the
+    /// user chose may begin with `IdToken-` too. So we take the rest of the name as the suffix, and confirm it by
+    /// finding at least one other cookie whose default name has the same suffix.
     fn has_default_id_token(&self) -> bool {
         let Some(suffix) = self.id_token.strip_prefix("IdToken-") else { return false };
         let defaults = OidcCookieNames::with_suffix(suffix);
 
         let pairs = self.all().into_iter().zip(defaults.all());
         let default_name_count = pairs.filter(|(name, default)| name == default).count();
+
+        // The ID token's cookie always matches, since the suffix was taken from it. So one more is needed.
         default_name_count > 1
     }
 

@@ -26,13 +26,14 @@ pub struct LocalRateLimit {
 #[derive(Clone, Debug, PartialEq, Eq, Deserialize, Serialize)]
 #[serde(rename_all = "camelCase")]
 pub struct ClientRateLimit {
-    /// The object, or the named zone, that the buckets belong to. All rules with the same owner share them.
+    /// What the buckets belong to: an object, or a zone named by nginx's `limit_req_zone`. All rules with the same owner
+    /// share the buckets.
     pub owner: Origin,
     /// The requests allowed per unit; at least 1.
     pub requests: u32,
     /// The unit.
     pub unit: RateLimitUnit,
-    /// How many requests may follow the first at once.
+    /// How many requests a client may send at once, in addition to the first. The bucket holds `burst + 1` tokens.
     pub burst: u32,
     /// The clients that are not limited.
     pub exempt: ClientNetworks,
@@ -44,13 +45,13 @@ pub struct ClientRateLimit {
 #[derive(Clone, Debug, PartialEq, Eq, Deserialize, Serialize)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
 pub struct ClientConcurrencyLimit {
-    /// The object whose rules share the count.
+    /// The object that the limit is configured on. All rules with the same owner share one count for each client.
     pub owner: Origin,
     /// The most requests that one client may have in progress.
     pub requests: u32,
     /// The clients that are not limited.
     pub exempt: ClientNetworks,
-    /// The status of further requests.
+    /// The status of a request that exceeds the limit.
     pub status: u16,
 }
 
@@ -150,7 +151,7 @@ pub struct Invertible<T> {
 pub enum ValueSelector {
     /// The value must match.
     Match(Invertible<ValueMatch>),
-    /// The header or parameter must be present. Each value is counted separately.
+    /// The header or parameter must be present. Each distinct value has its own counter.
     Distinct,
 }
 

@@ -1,8 +1,8 @@
 //! The descriptors of rate limit rules.
 //!
-//! A descriptor is the list of keys and values that names a counter in Envoy's rate limit service. The native proxy,
-//! Envoy's configuration and the service's configuration are all derived from [`ClientSelector::descriptor`], so both
-//! engines count in the same counters.
+//! A *descriptor* is the list of keys and values that names a counter in Envoy's rate limit service. Three parties must
+//! agree on descriptors: the native proxy, Envoy, and the service itself. All three get them from
+//! [`ClientSelector::descriptor`], so that both engines use the same counters.
 
 use std::sync::Arc;
 
@@ -12,7 +12,7 @@ use crate::{HeaderName, ListenerId, PathMatch, RuleId};
 /// The domain of all descriptors in the rate limit service.
 pub const RATE_LIMIT_DOMAIN: &str = "portcullis";
 
-/// One entry of a rule's descriptor. A request has the descriptor only if it has all its entries.
+/// One entry of a rule's descriptor. A request counts against the rule only if it yields a value for every entry.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct DescriptorEntry<'r> {
     /// The entry's key.
@@ -24,7 +24,7 @@ pub struct DescriptorEntry<'r> {
 /// What a [`DescriptorEntry`] is derived from.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum EntrySource<'r> {
-    /// The name that tells the rule from others.
+    /// The rule's name, which keeps its counters apart from those of other rules with the same conditions.
     Name(&'r str),
     /// A condition on a header.
     Header(&'r HeaderName, &'r ValueSelector),
@@ -50,6 +50,7 @@ impl<'r> DescriptorEntry<'r> {
         };
         DescriptorEntry { key, source }
     }
+
     /// The entry's fixed value. `None` if the value is taken from the request, with a counter for each value.
     #[must_use]
     pub fn value(&self) -> Option<&'r str> {
@@ -58,6 +59,7 @@ impl<'r> DescriptorEntry<'r> {
             EntrySource::Header(_, ValueSelector::Distinct)
             | EntrySource::Query(_, ValueSelector::Distinct)
             | EntrySource::ClientAddress => None,
+            // Any fixed value would do. It only shows that the condition holds.
             EntrySource::Header(_, ValueSelector::Match(_))
             | EntrySource::Query(_, ValueSelector::Match(_))
             | EntrySource::Methods(_)
@@ -93,8 +95,8 @@ impl ClientSelector {
 }
 
 impl GlobalRateLimitRule {
-    /// The name in the rule's descriptor, for the requests of one listener and route rule. A `shared` rule has the
-    /// same name everywhere, so that all routes count together.
+    /// The name to put in this rule's descriptor, for the requests of one listener and route rule. Requests with the
+    /// same name share counters. A `shared` rate limit rule has the same name everywhere, so all routes count together.
     #[must_use]
     pub fn counter_name(&self, listener: &ListenerId, route_rule: Option<&RuleId>) -> String {
         let base = format!("{}/{}", self.limit.policy, self.limit.index);
@@ -102,9 +104,10 @@ impl GlobalRateLimitRule {
             return base;
         }
 
+        // The model may hold several copies of one declared listener. They all count together.
         let listener = listener.declared();
         match route_rule {
-            // A rule with a name keeps its counters when other rules are inserted before it.
+            // Prefer the route rule's name to its index, so that it keeps its counters when a rule is inserted before it.
             Some(RuleId { route, name: Some(name), .. }) => format!("{base}/{listener}/{route}/name/{name}"),
             Some(RuleId { route, index, .. }) => format!("{base}/{listener}/{route}/{index}"),
             None => format!("{base}/{listener}"),

@@ -107,7 +107,7 @@ pub enum KeySetError {
 }
 
 impl KeySet {
-    /// The most keys in a set. A token without `kid` is tried with all of them.
+    /// The most keys in a set. This bounds the work per request, because a token without `kid` is tried with every key.
     pub const MAX_KEYS: usize = 100;
 
     /// Parses a JWKS document. Keys that cannot be used are skipped (RFC 7517 §5).
@@ -212,7 +212,7 @@ impl KeyMaterial {
             "RSA" => {
                 let modulus = number_member(key, "n")?;
                 let exponent = number_member(key, "e")?;
-                // A product of two large primes is odd.
+                // A real modulus is the product of two large primes, and so is odd.
                 let is_modulus_odd = modulus.last().is_some_and(|byte| byte % 2 == 1);
                 let is_valid = RSA_MODULUS_BYTES.contains(&modulus.len())
                     && is_modulus_odd
@@ -232,8 +232,8 @@ impl KeyMaterial {
         }
     }
 
-    /// Whether an algorithm fits the key's type. A token chooses its algorithm, and must not be able to have a public
-    /// key used as an HMAC secret.
+    /// Whether an algorithm fits the key's type. The token names the algorithm, so this must be checked. Otherwise an
+    /// attacker could name HS256, and sign a token with the public key as the HMAC secret.
     fn supports(&self, algorithm: SignatureAlgorithm) -> bool {
         use SignatureAlgorithm::*;
         match self {
@@ -257,12 +257,15 @@ impl EllipticCurve {
             EllipticCurve::P521 => (66, &signature::ECDSA_P521_SHA512_FIXED),
         };
 
+        // Each coordinate is padded with leading zeros to the curve's size. One that is longer than that is invalid.
         let mut point = vec![UNCOMPRESSED];
         for coordinate in [x, y] {
             let leading_zeros = coordinate_bytes.checked_sub(coordinate.len())?;
             point.resize(point.len() + leading_zeros, 0);
             point.extend_from_slice(coordinate);
         }
+
+        // Parsing the key checks that the point is on the curve.
         ParsedPublicKey::new(algorithm, &point).is_ok().then_some(point)
     }
 }
@@ -292,7 +295,7 @@ impl fmt::Debug for KeySet {
 
 impl Serialize for KeySet {
     fn serialize<S: Serializer>(&self, to: S) -> Result<S::Ok, S::Error> {
-        // The binary encoding goes to proxies, which need the HMAC secrets.
+        // Human-readable formats are for people. The binary format goes to the proxies, which need the HMAC secrets.
         if to.is_human_readable() { self.redacted().serialize(to) } else { self.expose().serialize(to) }
     }
 }
