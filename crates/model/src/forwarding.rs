@@ -1,11 +1,12 @@
-//! What backends are told about a request that has passed a load balancer, as ingress-nginx tells it.
+//! The `X-Forwarded-*` headers of requests that reach us through a load balancer, and how we learn which scheme the
+//! client used. These settings reproduce the behaviour of ingress-nginx.
 
 use serde::{Deserialize, Serialize};
 
 use crate::serial::is_default;
 
-/// How a rule uses the forwarding headers that the client sent. The listener has replaced these headers before
-/// routing, so the rule works from their values as received.
+/// How a rule uses the `X-Forwarded-*` headers that arrived with a request. By the time a rule is matched, the listener
+/// has already overwritten these headers. So the rule works from their original values, called *received* below.
 ///
 /// These settings apply before the rule's filters. Whatever the fields say:
 ///
@@ -21,7 +22,8 @@ pub struct Forwarding {
     /// Whether a received `X-Forwarded-Port` is kept.
     #[serde(skip_serializing_if = "is_default")]
     pub keeps_port: bool,
-    /// Whether an `X-Forwarded-Port` that is not kept is the destination port in the PROXY header, instead of 80 or 443.
+    /// Whether `X-Forwarded-Port` is set to the destination port in the PROXY protocol header, instead of 80 or 443. A
+    /// received value that is kept takes precedence.
     #[serde(skip_serializing_if = "is_default")]
     pub uses_proxy_port: bool,
     /// Whether headers with an underscore in their name are kept. Many backends read `X_User` as `X-User`.
@@ -69,7 +71,8 @@ impl SchemeDetection {
     pub const HTTPS_PORT: u16 = 443;
 }
 
-/// The destination ports in a PROXY header that stand for a scheme, in place of the connection's own.
+/// Maps the destination port in a PROXY protocol header to a scheme. For a listed port, that scheme replaces the one of
+/// our own connection, which a load balancer that terminates TLS makes in plaintext.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Deserialize, Serialize)]
 #[serde(rename_all = "camelCase", default)]
 pub struct SchemePorts {

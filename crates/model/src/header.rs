@@ -26,15 +26,15 @@ impl HeaderName {
         &self.0
     }
 
-    /// Whether the names are equal, or differ only in `-` and `_`. Many backends do not tell such names apart, so a
-    /// filter that sets a header removes all its aliases.
+    /// Whether the names are equal, or differ only in `-` and `_`. Many backends read `X_User` as `X-User`, so a client
+    /// could forge a header that a filter sets. To prevent that, the filter also removes all aliases of the header.
     #[must_use]
     pub fn is_alias_of(&self, other: &HeaderName) -> bool {
         self.0.replace('_', "-") == other.0.replace('_', "-")
     }
 
-    /// Whether the header is hop-by-hop or frames the message (RFC 9110 §7.6.1, RFC 9112 §6). Only the sender
-    /// writes those; filters cannot.
+    /// Whether the header is hop-by-hop or frames the message (RFC 9110 §7.6.1, RFC 9112 §6). The proxy writes these
+    /// headers itself for each connection, so filters may not set them.
     #[must_use]
     pub fn is_hop_by_hop_or_framing(&self) -> bool {
         matches!(

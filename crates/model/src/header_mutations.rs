@@ -1,4 +1,6 @@
-//! Header changes whose values may have command operators.
+//! Header changes whose values may have Envoy's command operators, such as `%REQ(x-user)%`.
+//!
+//! This module also works out what is certain about a header after such changes, without seeing the message.
 
 use serde::{Deserialize, Serialize};
 
@@ -54,7 +56,8 @@ impl HeaderMutations {
     /// `None` if the header is removed, may have several values, or depends on the message.
     #[must_use]
     pub fn constant(&self, name: &str) -> Option<&str> {
-        // Later changes override earlier ones, so they are checked in reverse order.
+        // Later changes override earlier ones, so the fields are checked from the last to the first. `add_if_absent`
+        // needs no check: it cannot change a header that is already certain to have a value.
         let is_removed = self.remove.iter().any(|header| header.as_str() == name)
             || self.remove_matching.iter().any(|pattern| pattern.matches(name.as_bytes()));
         if is_removed {
@@ -164,7 +167,10 @@ impl HeaderWrite {
             (Set, _) | (Add | AddIfAbsent, HeaderState::Absent) | (SetIfExists, HeaderState::Constant(_)) => {
                 literal(&self.value).map_or(HeaderState::Unknown, HeaderState::Constant)
             }
+
+            // The written value may join other values.
             (Add, _) => HeaderState::Unknown,
+            // Either nothing is written, or the state was unknown and stays so.
             (AddIfAbsent | SetIfExists, _) => before,
         }
     }

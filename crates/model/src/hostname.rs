@@ -43,7 +43,8 @@ pub enum HostPattern {
     Exact(Hostname),
 }
 
-/// How specific a pattern is. The greater rank wins: an exact name, then wildcards by their labels, then any host.
+/// How specific a pattern is. If several patterns match a host, the one with the greatest rank wins. An exact name ranks
+/// highest. Wildcards follow, those with more labels first. The pattern for any host ranks lowest.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum HostRank {
     /// The rank of [`HostPattern::Any`].
@@ -85,6 +86,7 @@ impl HostPattern {
         match (self, other) {
             (Any, _) | (_, Any) => true,
             (Exact(name), pattern) | (pattern, Exact(name)) => pattern.matches(name.as_str()),
+            // Two wildcards overlap if they are equal, or if the domain of one lies below the domain of the other.
             (Suffix(a), Suffix(b)) => a == b || self.matches(b.as_str()) || other.matches(a.as_str()),
         }
     }
@@ -98,8 +100,8 @@ impl HostPattern {
         Some(if self.rank() >= other.rank() { self } else { other })
     }
 
-    /// The patterns that match every host of this one, from the narrowest. For `a.example.com`, these are
-    /// `a.example.com`, `*.example.com`, `*.com` and `*`.
+    /// The patterns that match every host that this pattern matches, from the narrowest to the widest. For
+    /// `a.example.com`, these are `a.example.com`, `*.example.com`, `*.com` and `*`.
     pub fn covering(&self) -> impl Iterator<Item = HostPattern> {
         let (itself, parent) = match self {
             HostPattern::Any => (None, None),
@@ -115,6 +117,7 @@ impl HostPattern {
     /// Looks up a host in a map: returns the value of the most specific pattern that matches it.
     #[must_use]
     pub fn find_in<'m, T>(map: &'m BTreeMap<HostPattern, T>, host: &str) -> Option<&'m T> {
+        // Avoids the allocations below in the common case.
         if map.is_empty() {
             return None;
         }
@@ -147,6 +150,7 @@ impl HostPattern {
 fn parent_domain(name: &str) -> Option<&str> {
     name.split_once('.').map(|(_, parent)| parent)
 }
+
 impl fmt::Display for HostPattern {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {

@@ -1,5 +1,5 @@
-//! How nginx treats a request before and after it matches the path. Both engines do the same for the rules of
-//! Ingresses, so that these behave as under ingress-nginx.
+//! Where the rules of Ingresses behave differently from those of HTTPRoutes, in order to match ingress-nginx: they merge
+//! slashes in paths, respond to load balancer probes, limit bodies by default, and refuse TRACE. Both engines do this.
 
 use crate::path::without_dot_segments;
 use crate::path_variants::with_merged_slashes;
@@ -37,11 +37,13 @@ fn normalize_slashes(path: &str) -> Option<String> {
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct RequestHandling {
-    /// Whether a request is matched again by its [merged path](ingress_path), and goes to the rule that matches that.
+    /// Whether route matching is repeated with the [merged path](ingress_path) once this rule has matched. The request
+    /// then goes to whichever rule matches the merged path.
     pub merges_slashes: bool,
-    /// Whether the rule's listener responds to [`INGRESS_PROBE_PATH`] if no rule does.
+    /// Whether the rule's listener responds 200 to a request for [`INGRESS_PROBE_PATH`] that matches no rule.
     pub responds_to_probes: bool,
-    /// Whether the rule has a body limit even if nobody configured one. Its limit then does not count as a protection.
+    /// Whether the rule has a body limit even if nobody configured one. Such a limit does not show that anyone meant to
+    /// protect the backend, so it is not counted among the rule's protections.
     pub(crate) limits_bodies_by_default: bool,
     /// Whether TRACE requests are kept from the backend.
     withholds_trace: bool,
@@ -60,8 +62,8 @@ impl RequestHandling {
 impl Rule {
     /// How the rule's requests are handled.
     ///
-    /// The wire format that released proxies read has no field for this. It follows from the path rank, which only the
-    /// rules of Ingresses have.
+    /// This is derived and not stored, because the wire format of released proxies has no field for it. Only the rules
+    /// of Ingresses have a path rank (their place in nginx's order of matching), so that identifies them.
     #[inline]
     #[must_use]
     pub fn handling(&self) -> RequestHandling {

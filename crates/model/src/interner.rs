@@ -1,4 +1,5 @@
-//! Compiled expressions, shared by their text: ten thousand routes with the same expression hold one automaton.
+//! Shares compiled expressions, such as regular expressions, by their text. Compiled expressions can be large. With
+//! this module, ten thousand routes that have the same expression hold only one compiled copy.
 
 use std::collections::BTreeMap;
 use std::fmt;
@@ -34,7 +35,8 @@ impl<T> Interner<T> {
             return Ok(interned);
         }
 
-        // The lock is not held while compiling. Two threads may thus compile the same text, and the later one is kept.
+        // The lock is not held while compiling, so two threads may compile the same text at once. That is harmless: each
+        // gets a valid entry, and the map keeps the entry that is inserted last.
         let compiled = compile(text)?;
         let interned = Arc::new(InternerEntry { compiled, text: text.into(), interner: self });
         self.entries().insert(Arc::clone(&interned.text), Arc::downgrade(&interned));
@@ -49,7 +51,8 @@ impl<T> Interner<T> {
 impl<T> Drop for InternerEntry<T> {
     fn drop(&mut self) {
         let mut entries = self.interner.entries();
-        // Another thread may have compiled the same text meanwhile, and its live entry must stay.
+        // The map's entry for this text may not be this one, because another thread may have compiled the same text
+        // meanwhile. So remove the map's entry only if nobody uses it.
         if entries.get(&self.text).is_some_and(|entry| entry.strong_count() == 0) {
             entries.remove(&self.text);
         }

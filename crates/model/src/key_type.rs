@@ -1,4 +1,5 @@
-//! Kinds of private keys, and the TLS options that they work with.
+//! Kinds of private keys, and the TLS options that they work with. A listener's versions, cipher suites and signature
+//! schemes may together rule out its certificate's key, so that every handshake would fail. This module detects that.
 
 use std::fmt;
 

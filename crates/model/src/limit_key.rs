@@ -1,4 +1,5 @@
-//! What a rate limit counts by, as the key of nginx's `limit_req_zone` says.
+//! Custom keys for the rate limits of an Ingress, like the key argument of nginx's `limit_req_zone`. Requests with the
+//! same key share a token bucket.
 
 use serde::{Deserialize, Serialize};
 
@@ -9,7 +10,7 @@ use crate::{Directive, Origin, Template, TemplatePart};
 #[serde(rename_all = "camelCase")]
 #[doc(hidden)]
 pub struct LimitKey {
-    /// The [`ClientRateLimit::owner`] of the limit.
+    /// Identifies the limit that this key is for: it equals that limit's [`ClientRateLimit::owner`].
     pub zone: Origin,
     /// The `set` and `if` directives that define the variables of `value`.
     pub directives: Vec<Directive>,

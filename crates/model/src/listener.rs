@@ -1,4 +1,8 @@
 //! Ports and their listeners.
+//!
+//! Listeners also serve the service mesh (GEP-1294), where routes attach to a Service instead of a Gateway. Routes in
+//! the Service's own namespace are *producer routes*, and apply to all its clients. Routes in another namespace are
+//! *consumer routes*, and apply only to the pods of that *consumer namespace*. Each such set of routes gets a listener.
 
 use std::fmt;
 use std::sync::Arc;
@@ -22,8 +26,8 @@ pub const ACME_TLS_ALPN: &str = "acme-tls/1";
 pub struct Port {
     /// All accepted listeners of the port, in the order in which Gateways and ListenerSets are merged.
     ///
-    /// A UDP port with an HTTP/3 listener also has the listeners of the TCP port with that number, so that broader
-    /// listeners cannot take over their hosts.
+    /// A UDP port with an HTTP/3 listener also lists the listeners of the TCP port with the same number. Otherwise an
+    /// HTTP/3 listener for `*.example.com` would get the requests for a host that has its own HTTPS listener.
     pub listeners: SharedList<Listener>,
 }
 
@@ -45,7 +49,8 @@ impl ListenerChange {
 }
 
 impl Port {
-    /// The listeners that differ, by pointer, from an earlier version of the port. They are sorted by ID.
+    /// The listeners that were added, changed or removed since an earlier version of the port, sorted by ID. Listeners
+    /// are compared by pointer, not by content.
     #[must_use]
     pub fn since(&self, earlier: &Port) -> Vec<ListenerChange> {
         let Difference { gone: mut old_listeners, new: mut new_listeners } =
@@ -75,7 +80,8 @@ impl Port {
 
     /// The peers whose PROXY header is trusted: those of the first listener that names any. `None` trusts all.
     ///
-    /// The native proxy serves any other peer under its own address. Envoy closes its connections.
+    /// For a peer that is not trusted, the engines differ. The native proxy serves it, and takes the peer's own address
+    /// as the client's. Envoy closes the connection.
     #[must_use]
     pub fn proxy_protocol_peers(&self) -> Option<&Arc<ClientNetworks>> {
         self.listeners.iter().find_map(|listener| listener.client.proxy_protocol_peers.as_ref())
@@ -113,8 +119,10 @@ impl Port {
     }
 }
 
-/// An accepted listener. It gets the requests for which it has the most specific hostname among the port's
-/// listeners of its protocol, even if it then fails them (GatewayHTTPListenerIsolation).
+/// An accepted listener.
+///
+/// A request goes to the listener with the most specific matching hostname, among the port's listeners for that
+/// protocol. If that listener cannot serve the request, no other listener is tried (GatewayHTTPListenerIsolation).
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "camelCase")]
 pub struct Listener {
@@ -128,18 +136,19 @@ pub struct Listener {
     /// the mesh.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub consumer_namespace: Option<ConsumerNamespace>,
-    /// Whether Envoy must copy the received forwarding headers, which the rules of Ingresses read.
+    /// Whether Envoy must save a copy of the `X-Forwarded-*` headers as they arrive. The rules of Ingresses need them.
     ///
-    /// This follows from the IngressClasses and not from the attached routes, because each change makes Envoy drain
-    /// the listener's connections.
+    /// This is set according to the IngressClasses, and not to whether an Ingress is attached right now. Each change of
+    /// the value makes Envoy drain the listener's connections, so it must not change as Ingresses come and go.
     #[serde(skip)]
     pub copies_forwarding_headers: bool,
     /// The listener's protocol, with its TLS settings and L4 routes.
     pub protocol: ListenerProtocol,
-    /// The certificate of a pending TLS-ALPN-01 challenge. TCP clients that offer the ALPN protocol [`ACME_TLS_ALPN`]
-    /// get a handshake with it, and nothing else.
+    /// The certificate of a pending TLS-ALPN-01 challenge. A TCP client that offers the ALPN protocol [`ACME_TLS_ALPN`]
+    /// gets a handshake with this certificate, and cannot send requests.
     ///
-    /// Only HTTPS listeners that are configured from files have one, so remote proxies never do.
+    /// Only HTTPS listeners that are configured from files have such a certificate. So it is never sent to a proxy in
+    /// another process.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub acme_challenge: Option<Arc<Certificate>>,
     /// Filters that run before route matching. Only for HTTP protocols.
@@ -167,8 +176,8 @@ pub struct Listener {
 }
 
 impl Listener {
-    /// What the wire format and `translate`'s JSON write as `hostname`. In the mesh, that is the consumer namespace,
-    /// because readers of release 0.2.0 expect it there.
+    /// The value of `hostname` on the wire and in the JSON of the `translate` command. For a mesh listener with consumer
+    /// routes, that is the consumer namespace, because release 0.2.0 expects to find the namespace in that field.
     #[must_use]
     pub fn hostname_or_consumer(&self) -> HostPattern {
         match &self.consumer_namespace {
@@ -202,6 +211,7 @@ fn without_host_settings(server: &Arc<TlsServer>) -> Arc<TlsServer> {
     }
     Arc::new(TlsServer { by_host: Arc::default(), ..TlsServer::clone(server) })
 }
+
 /// In the mesh, a namespace that has routes for a Service of another namespace. These *consumer routes* serve only
 /// the namespace's own pods (GEP-1294).
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize)]
@@ -234,8 +244,8 @@ pub enum RouteOrder {
 
 /// Identifies a listener.
 ///
-/// A *listed host* is a hostname that the host owners setting reserves for certain namespaces. It is served by a copy
-/// of the listener, which has an ID of its own.
+/// The operator can reserve a hostname for the routes of certain namespaces, in the host owners setting. Such a hostname
+/// is a *listed host*. It is served by a separate copy of the listener, and that copy has its own ID.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct ListenerId {
     /// The Gateway that the listener belongs to, directly or through a ListenerSet.
@@ -284,8 +294,8 @@ impl fmt::Display for ListenerId {
 pub enum ListenerProtocol {
     /// Plaintext HTTP/1.1, and HTTP/2 with prior knowledge.
     Http,
-    /// HTTP over TLS. Without a usable certificate (`None`) its handshakes fail, but broader listeners still do not
-    /// get its hostname.
+    /// HTTP over TLS. `None` means that the listener has no usable certificate. Its handshakes then fail, and do not fall
+    /// back to a listener with a wider hostname.
     Https(Option<Arc<TlsServer>>),
     /// HTTP/3 over QUIC, plus [`ListenerProtocol::Https`] on the TCP port with the same number.
     Http3(Option<Arc<TlsServer>>),

@@ -96,7 +96,7 @@ pub struct Statistics {
     pub sizes: bool,
     /// gRPC calls by service and method.
     pub calls: bool,
-    /// What circuit breakers still allow.
+    /// The remaining capacity of circuit breakers.
     #[serde(default, skip_serializing_if = "crate::serial::is_default")]
     pub circuit_breakers: bool,
 }

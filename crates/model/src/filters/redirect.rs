@@ -1,7 +1,8 @@
 //! The RequestRedirect filter.
 //!
-//! An engine may bind each listener at its configured port plus a *port offset*. A redirect that leads back to one of
-//! these listeners must add that offset too.
+//! An engine may be told to add a *port offset* to every port that it binds. With an offset of 8000, a listener for
+//! port 80 is bound to 8080. A redirect that leads back to one of our listeners must add that offset too. A redirect to
+//! someone else's server must not.
 
 use std::borrow::Cow;
 use std::sync::Arc;
@@ -76,8 +77,9 @@ pub struct RedirectPortTooHigh {
 }
 
 impl Redirect {
-    /// This redirect with an explicit port, which includes `offset` only if the [`RedirectHost`] of `rule` says that
-    /// we serve the target. [`target`](Redirect::target) leaves that port as it is. `port` is the listener's.
+    /// Settles the port of a redirect that names a hostname. Call this before [`target`](Redirect::target), which cannot
+    /// know whether we serve that hostname. The [`RedirectHost`] of `rule` tells, and `offset` is added only if we do.
+    /// The result has an explicit port, which `target` leaves as it is. `port` is the listener's port.
     ///
     /// If the rule has no `RedirectHost`, the redirect is returned unchanged.
     ///
@@ -101,10 +103,10 @@ impl Redirect {
         Ok(Cow::Owned(Redirect { port: Some(target_port), ..self.clone() }))
     }
 
-    /// The target for a listener with the scheme `listener_scheme` on `port`, to which the engine adds `offset`.
+    /// The scheme and port to redirect to, for a request on a listener with `listener_scheme` and `port`.
     ///
-    /// The offset applies to the listener's port, and to any port if the redirect keeps the host: such a redirect
-    /// points to a listener of the same Gateway, which has the offset too.
+    /// `offset` is added in two cases. One is that the redirect uses the listener's own port. The other is that it keeps
+    /// the request's host, and so leads to a listener of the same Gateway, which is bound with the offset too.
     ///
     /// # Errors
     /// When the resulting port exceeds 65535.

@@ -1,9 +1,12 @@
-//! The macro `filter_table!`, which turns the table in `filters.rs` into the types `Filter` and `FilterKind`. With one
-//! row for each filter, a new filter cannot omit anything that the other crates need to know about it.
+//! The macro `filter_table!`, which turns the table in `filters.rs` into the types `Filter` and `FilterKind`.
+//!
+//! Other crates need several facts about each filter. Keeping them all in one row means that whoever adds a filter
+//! cannot forget any of them.
 
 /// Defines `Filter` and `FilterKind` from one row for each filter. Every column is mandatory:
 ///
-/// - `name`: the filter's name on the wire, in a proxy's announcement and in output. It never changes.
+/// - `name`: the filter's name on the wire, in the list of filters that a proxy says it supports, and in output. It
+///   never changes.
 /// - `stage`: `router()` if the router applies the filter, after all others, or else `chain(rank, "name")`. By default,
 ///   filters run in ascending rank. The name is that of Envoy's filter, after `envoy.filters.http.`.
 /// - `policy_field`: the common prefix of the paths of the policy fields that configure the filter.
@@ -21,8 +24,8 @@ macro_rules! filter_table {
     )+) => {
         /// A filter of a rule or of a backend.
         ///
-        /// A rule has at most one filter of each kind that comes from a policy. The exceptions are global rate limits,
-        /// of which each merged policy adds one, and extensions, of which a policy has lists.
+        /// Policies give a rule at most one filter of each kind, with two exceptions. When policies are merged, each of
+        /// them adds its own global rate limit. And one policy can list several extensions, such as Lua scripts.
         #[derive(Clone, Debug, PartialEq, Eq, Deserialize, Serialize)]
         pub enum Filter {
             $($(#[$doc])* #[serde(rename = $name)] $kind($config),)+
@@ -75,8 +78,8 @@ macro_rules! filter_table {
                 }
             }
 
-            /// Whether a rule may be served without a filter of this kind, which neither authorizes nor modifies
-            /// requests.
+            /// Whether a proxy that does not support this kind of filter may serve the rule without it. That is only
+            /// allowed for filters that neither authorize nor modify requests.
             #[must_use]
             pub const fn is_optional(self) -> bool {
                 match self {

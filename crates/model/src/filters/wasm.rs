@@ -23,8 +23,8 @@ pub struct WasmModule {
     /// The module's absolute path in Envoy's file system, if it is not downloaded.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub file: Option<Arc<str>>,
-    /// Whether the module may share its VM. It shares one with the other modules of its policy's namespace that allow
-    /// sharing, and have the same code and environment.
+    /// Whether the module may share its Wasm VM. It then shares with each module that also allows sharing, has the same
+    /// code and environment, and comes from a policy in the same namespace.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub shares_vm: bool,
     /// The plugin configuration, as JSON. May be empty.
@@ -33,6 +33,7 @@ pub struct WasmModule {
     pub fail_open: bool,
     /// The variables of Envoy's environment that the module can read.
     pub host_env_keys: Vec<Arc<str>>,
-    /// Whether the module is kept from Envoy's clusters and from other modules, which may belong to other tenants.
+    /// Whether the module is prevented from calling Envoy's clusters and from reaching other modules. Both may belong to
+    /// other tenants.
     pub is_isolated: bool,
 }
