@@ -44,11 +44,12 @@ pub enum PathMatch {
 }
 
 impl PathMatch {
-    /// Whether a canonical path matches. This states the specification's rule directly, without the indexes that route
-    /// tables use.
+    /// Whether a canonical path matches. This is the plain rule from the specification. Route tables get the same result
+    /// faster, by using indexes.
     #[must_use]
     pub fn matches(&self, path: &str) -> bool {
-        // An invalid path, which admission rejects, is kept unchanged and matches no request.
+        // A configured path without a canonical form is normally rejected earlier. If one gets here, it is used as it
+        // is, and so equals no request's path.
         let canonical = |text| canonical_path(text).unwrap_or(Cow::Borrowed(text));
         match self {
             PathMatch::Exact(expected) => canonical(expected) == path,

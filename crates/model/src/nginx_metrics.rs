@@ -1,4 +1,5 @@
-//! The labels under which the rules of an Ingress appear in the `nginx_ingress_controller_*` metrics.
+//! The labels under which the rules of an Ingress appear in the `nginx_ingress_controller_*` metrics. We export these
+//! metrics under the names and labels of ingress-nginx, so that its dashboards keep working.
 
 use std::sync::Arc;
 
@@ -17,9 +18,9 @@ pub struct NginxMetricLabels {
     pub host: Arc<str>,
     /// The path as the Ingress has it.
     pub path: Arc<str>,
-    /// The name of the path's Service, also for requests that go to a canary. Empty if the path has no Service.
+    /// The name of the path's main Service, even for a request that goes to a canary. Empty if the path has no Service.
     pub service: Arc<str>,
-    /// The canaries of the path.
+    /// The path's canaries: the Services of canary Ingresses, which get a part of its requests.
     #[serde(default, skip_serializing_if = "is_default")]
     pub canaries: Vec<CanaryLabel>,
 }

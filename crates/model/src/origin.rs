@@ -65,6 +65,7 @@ impl fmt::Display for QualifiedName<'_> {
 
 impl Ord for QualifiedName<'_> {
     fn cmp(&self, other: &QualifiedName<'_>) -> Ordering {
+        // This shortcut is faster than comparing byte by byte, and gives the same result.
         if self.namespace == other.namespace {
             return self.name.cmp(other.name);
         }

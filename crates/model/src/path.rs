@@ -1,4 +1,5 @@
-//! The canonical form of a path, which matching, authorization and forwarding all use.
+//! The canonical form of a path. One path can be spelled in many ways, such as `/admin`, `/%61dmin` and `/x/../admin`.
+//! Matching, authorization and forwarding all use the canonical form, so that another spelling cannot bypass a rule.
 
 use std::borrow::Cow;
 use std::sync::Arc;
@@ -50,14 +51,14 @@ pub fn canonical_path(path: &str) -> Result<Cow<'_, str>, PathError> {
 
 /// Whether the path has only visible ASCII characters that need neither escaping nor decoding.
 fn is_plain(path: &[u8]) -> bool {
-    // Every request's path is checked. A fold with `|` has no branch, and so compiles to vector instructions.
+    // This runs for every request. Unlike `any`, a fold with `|` has no branch, and so compiles to vector instructions.
     let has_special_byte = path.iter().fold(false, |any, &byte| any | is_special(byte));
     !has_special_byte
 }
 
 /// Whether a byte has to be decoded, escaped or rejected.
 fn is_special(byte: u8) -> bool {
-    // One comparison tests both ends of the range from `!` to `~`.
+    // One comparison tests both ends of the range from `!` to `~`: a byte below `!` wraps around to a large value.
     let is_outside_visible_ascii = byte.wrapping_sub(b'!') > b'~' - b'!';
     is_outside_visible_ascii | (byte == b'%') | (byte == b'#') | (byte == b'\\')
 }
@@ -100,7 +101,8 @@ pub(crate) fn push_escape(out: &mut String, byte: u8) {
 
 /// The path with its dot segments (`.` and `..`) resolved. `None` if it has none.
 pub(crate) fn without_dot_segments(path: &str) -> Option<String> {
-    // Most paths have no `/.`. A fold with `|` and `&` has no branch, and so compiles to vector instructions.
+    // A quick check first, because most paths have no `/.`. Unlike a search, a fold with `|` and `&` has no branch, and
+    // so compiles to vector instructions.
     let bytes = path.as_bytes();
     let pairs = bytes.iter().zip(bytes.iter().skip(1));
     let has_slash_dot =
@@ -108,6 +110,8 @@ pub(crate) fn without_dot_segments(path: &str) -> Option<String> {
     if !has_slash_dot {
         return None;
     }
+
+    // The path starts with a slash, so the first piece is empty.
     let segments = || path.split('/').skip(1);
     if !segments().any(is_dot_segment) {
         return None; // such as /.well-known
@@ -149,6 +153,7 @@ impl ReplacementPath {
     /// Parses a replacement, adding a leading slash if it is missing. `None` if it is invalid.
     #[must_use]
     pub fn new(text: &str) -> Option<ReplacementPath> {
+        // `canonical_path` rejects the other characters, but does not look for a query.
         if text.contains('?') {
             return None;
         }

@@ -1,8 +1,9 @@
 //! The alternative ways in which a backend may interpret a path, to prevent path normalization bypasses.
 //!
 //! `//admin` does not match a rule for `/admin` that requires authorization, but a backend may merge the slashes and
-//! serve `/admin` all the same. So route matching also looks up each *variant* of the path, and responds with 400 if
-//! one of them matches a rule with a protection that the request's own rule lacks.
+//! serve `/admin` all the same. A *variant* of a path is any other path that a backend may turn it into. Route matching
+//! looks up each variant too. It responds with 400 if a variant matches a rule that has a protection, such as
+//! authorization, that the request's own rule lacks.
 //!
 //! Envoy computes the same in `crates/xds/src/ambiguous_paths/check.lua`; the differential test compares the two.
 
@@ -56,8 +57,9 @@ pub fn path_variants(path: &str) -> Result<Vec<String>, TooManyVariants> {
     variants_up_to(path, || MAX_PATH_VARIANTS)
 }
 
-/// The variants of a path like [`path_variants`], but with a higher limit: an image proxy's URL can have dozens. This
-/// is for an engine that does not need a filter for each variant.
+/// The variants of a path like [`path_variants`], but with a higher limit, because real URLs such as those of an image
+/// proxy can have dozens. The native proxy uses this. Envoy needs a separate filter for each variant that it looks up,
+/// and so is held to the lower limit.
 ///
 /// # Errors
 /// When there are more than 256 variants. For a path beyond 1 KiB the limit is lower, down to [`MAX_PATH_VARIANTS`] at
@@ -76,7 +78,8 @@ fn variants_up_to(path: &str, limit: impl Fn() -> usize) -> Result<Vec<String>, 
         return Ok(variants);
     }
 
-    // Breadth-first search: the first `expanded` variants have had every normalization applied to them.
+    // Breadth-first search, with `variants` as the queue. The variants before index `expanded` have had every
+    // normalization applied to them. The others are still waiting for that.
     let mut expanded = 0;
     let mut results = NORMALIZATIONS.map(|normalize| normalize(path));
     loop {
@@ -97,8 +100,8 @@ fn variants_up_to(path: &str, limit: impl Fn() -> usize) -> Result<Vec<String>, 
 
 /// Whether none of `NORMALIZATIONS` can change a canonical path.
 fn is_ordinary(path: &[u8]) -> bool {
-    // Every request's path is checked. Folds with `|` and `&` have no branch, and so compile to vector instructions.
-    // The first byte is only ever `previous`, which suffices because it is the leading slash.
+    // This runs for every request. Folds with `|` and `&` have no branch, and so compile to vector instructions.
+    // Walking pairs never tests the first byte as `byte`. That is fine, because it is the leading slash.
     let pairs = path.iter().zip(path.iter().skip(1));
     let may_change = pairs.fold(false, |any, (&previous, &byte)| {
         let is_escaped_in_rules = ESCAPED_IN_RULES.iter().fold(false, |any, &listed| any | (listed == byte));
@@ -115,7 +118,7 @@ fn with_escape_decoded(path: &str, escape: &str, character: &str) -> Option<Stri
 
 /// The path with its punctuation escaped and unescaped as in a rule's path. `None` if that changes nothing.
 ///
-/// A backend that decodes the path cannot tell `%40` from `@`, whereas route matching can.
+/// For example, `/a%40b` does not match a rule for `/a@b`. But a backend that decodes the path treats both alike.
 fn in_rule_spelling(path: &str) -> Option<String> {
     let mut spelled = String::with_capacity(path.len());
     let mut rest = path;

@@ -1,4 +1,7 @@
-//! Regular expressions in the subset that all engines share.
+//! Regular expressions, limited to the syntax that both Envoy and the native proxy support.
+//!
+//! Any route's author can write an expression, so its memory must be bounded. Each expression has a size limit. Beyond
+//! that, a small amount of memory is *free*, and whatever an expression needs in addition counts against a shared budget.
 
 mod automaton;
 mod cache;
@@ -61,8 +64,8 @@ impl Pattern {
     /// The size limit of one pattern's automaton, in bytes. Both engines reject larger patterns.
     pub const MAX_BYTES: usize = 256 * 1024;
 
-    /// A pattern with up to this many [`repetition_bytes`](Self::repetition_bytes) takes about as much memory as
-    /// one without repetitions. It is enough for two UUIDs.
+    /// The [`repetition_bytes`](Self::repetition_bytes) that any pattern may have without counting against a budget. Such
+    /// a pattern takes about as much memory as one without repetitions. The amount is enough to match two UUIDs.
     pub const FREE_REPETITION_BYTES: usize = 6 * 1024;
 
     /// The bytes of cached DFA states that any pattern may keep on each thread between matches.
@@ -81,7 +84,8 @@ impl Pattern {
     }
 
     /// The bytes that counted repetitions (`x{1000}`) add to an expression when it is compiled, estimated from its text
-    /// alone; 0 if it does not parse. All else compiles to a size in proportion to the text.
+    /// alone; 0 if it does not parse. Only repetitions matter, because all other syntax compiles to a size that is
+    /// proportional to the text.
     #[must_use]
     pub fn repetition_bytes(text: &str) -> usize {
         repetition::added_bytes(text)
@@ -90,13 +94,15 @@ impl Pattern {
     /// A cheap pattern that matches everything that the expression matches, and possibly more. Its repetitions are
     /// relaxed to fit within [`Self::FREE_REPETITION_BYTES`].
     ///
-    /// The pattern's text is at least as long as the expression's, so its precedence is no lower.
+    /// It stands in for an expression that is too expensive to compile. The rule can then still catch its requests and
+    /// respond with 500, so that they do not fall through to another rule. Longer expressions take precedence in route
+    /// matching, so the pattern's text is at least as long as the expression's.
     ///
     /// # Errors
     /// As [`Pattern::new`], except for the size of repetitions.
     pub fn superset(text: &str) -> Result<Pattern, PatternError> {
-        /// Minimum counts are first lowered only to this number, so that shorter texts still go to other rules. If the
-        /// result is too large, they are lowered to 1.
+        /// The first attempt lowers minimum counts only to this number, as from `x{1000}` to `x{32,}`. The superset then
+        /// does not catch short texts, which belong to other rules. If that is still too large, they are lowered to 1.
         const MIN_REPETITIONS: u32 = 32;
 
         let ast = parse(text)?;
@@ -108,7 +114,8 @@ impl Pattern {
         }
     }
 
-    /// Checks an expression that only an engine will compile, at a cost in proportion to its text.
+    /// Checks an expression that we only pass on to an engine. This avoids compiling it in full, so the cost is
+    /// proportional to its text.
     ///
     /// # Errors
     /// As [`Pattern::new`], with the size estimated.
@@ -116,7 +123,8 @@ impl Pattern {
         // The superset is cheap to compile, and has the same errors as the expression, except for its size.
         Self::superset(text)?;
 
-        // The estimate includes unused allocated capacity, and the limit does not.
+        // The estimate is doubled to allow for the spare capacity of vectors. `MAX_BYTES` counts only what is used, so
+        // it is doubled here too.
         if Self::repetition_bytes(text) > 2 * Self::MAX_BYTES {
             return Err(PatternError(Reason::TooLarge));
         }

@@ -17,11 +17,11 @@ pub struct Tracing {
     pub tracer: Tracer,
     /// The proxy's service name.
     pub service_name: Arc<str>,
-    /// The fraction that is sampled of the requests whose client asks for a trace.
+    /// Of the requests whose client asks for a trace, the fraction that is sampled.
     pub client_share: SamplingFraction,
-    /// The fraction that is sampled of the requests that come without a sampling decision.
+    /// Of the requests that arrive without a sampling decision, the fraction that is sampled.
     pub random_share: SamplingFraction,
-    /// The fraction that is kept of all requests that were sampled for any reason.
+    /// Of the requests that were sampled for any reason, the fraction that is really traced.
     pub overall_share: SamplingFraction,
     /// Custom span tags.
     pub tags: BTreeMap<Arc<str>, Tag>,
@@ -39,7 +39,7 @@ pub enum Tracer {
         headers: Vec<(HeaderName, Arc<str>)>,
         /// Resource attributes.
         attributes: BTreeMap<Arc<str>, Arc<str>>,
-        /// A sampler that applies after the fractions.
+        /// A further sampler, which applies after the fractions in `Tracing`.
         sampler: Option<Sampler>,
     },
     /// Zipkin, in JSON.
@@ -88,7 +88,7 @@ impl SamplingFraction {
         Some(SamplingFraction { numerator, denominator })
     }
 
-    /// Whether a uniformly distributed number falls within the fraction.
+    /// Whether a request is sampled, given a `random` number that is uniformly distributed over all of `u64`.
     #[must_use]
     pub fn samples(self, random: u64) -> bool {
         // Scales `random` from the range of `u64` to `0..denominator`, without a division.

@@ -22,14 +22,14 @@ pub struct XdsPatchSet {
 pub struct XdsPatch {
     /// The resource's type URL.
     pub type_url: Arc<str>,
-    /// The resource's name, as either Portcullis or Envoy Gateway gives it.
+    /// The resource's name. Both the name that Portcullis gives the resource and Envoy Gateway's name for it work.
     pub name: Arc<str>,
     /// The operation as JSON text, with the fields of Envoy Gateway's `JSONPatchOperation`.
     pub operation: Arc<str>,
 }
 
 impl std::fmt::Debug for XdsPatch {
-    /// Leaves out the operation, which may hold a key.
+    /// Leaves out the operation, because it may contain a private key.
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         write!(f, "{} {}", self.type_url, self.name)
     }

@@ -13,12 +13,13 @@ use super::cache::{AVAILABLE_BYTES, StateCache};
 use super::{Pattern, PatternError};
 use crate::CpuLimit;
 
-/// The bytes that the DFA reads in one step of a [`CpuLimit`], where it has its transitions cached.
+/// How many bytes of text count as one step of a [`CpuLimit`], as long as the DFA finds its transitions in the cache.
 const BYTES_PER_STEP: usize = 4;
 /// The steps for allocating and indexing a DFA state, which is most of the cost when the NFA is small.
 const STEPS_PER_NEW_STATE: usize = 150;
-/// The number of cache misses in a search that are not charged `STEPS_PER_NEW_STATE`. This keeps a large table of
-/// expressions with cold caches within the limit.
+/// The number of cache misses in a search that are not charged `STEPS_PER_NEW_STATE`. Every expression has some misses
+/// while its cache is cold. If those were charged in full, an ordinary request to a route table with many expressions
+/// could exceed the limit.
 const WARM_UP_MISSES: usize = 64;
 
 /// A compiled expression. Its DFA is lazy: it builds each state when a text first leads there, and caches it.
@@ -43,6 +44,7 @@ impl Automaton {
             .build_from_hir(&anchored)
             .map_err(|error| PatternError::from_compiler(error.size_limit(), &error))?;
 
+        // Without this option, the build would fail for an NFA that is large compared with the default cache.
         let dfa_config = DFA::config().skip_cache_capacity_check(true);
         let dfa = DFA::builder()
             .configure(dfa_config)
@@ -78,8 +80,9 @@ impl Automaton {
         let mut misses = 0;
 
         for &byte in text {
-            // The library tags special states, such as matches. Nothing matches before the end of the text, so this is
-            // the dead state.
+            // The library tags special states: match states, and the dead state, from which no match is possible. The
+            // expression is anchored at the end, so there is no match state before the end of the text. A tagged state
+            // is therefore the dead state.
             if state.is_tagged() {
                 return Some(false);
             }
@@ -98,6 +101,7 @@ impl Automaton {
             };
         }
 
+        // One more transition, for the end of the input (EOI), checks the final anchor.
         let final_state = self.dfa.next_eoi_state(cache, state).ok()?;
         Some(final_state.is_match())
     }

@@ -1,18 +1,23 @@
-//! Counted repetitions (`x{1000}`): the only syntax by which a short expression compiles to a large automaton.
+//! Limits the memory of regular expressions with counted repetitions, such as `x{1000}`.
 //!
-//! `added_bytes` estimates their memory without compiling, so that it can be charged to a budget. `relaxed` rewrites an
-//! expression that costs too much into a cheap one that matches at least as much. Its rule can then fail those
-//! requests, which would otherwise fall through to another rule.
+//! The compiler makes one copy of `x` for each repeat. This is the only syntax by which a short expression compiles to
+//! a large automaton (an NFA), so a few routes could use up the proxy's memory. This module helps in two ways:
+//!
+//! - `added_bytes` estimates the memory without compiling, so that the caller can check it against a budget.
+//! - `relaxed` makes a cheap replacement for an expression that is over the budget. A route rule with such an expression
+//!   cannot be served. But if the rule were simply dropped, its requests would go to some other rule. So the rule is
+//!   kept with the replacement, which matches at least the same requests, and responds to them with 500.
 
 use regex_syntax::ParserBuilder;
 use regex_syntax::ast::{self, Ast, RepetitionKind, RepetitionRange};
 use regex_syntax::hir::{Class, Hir, HirKind};
 use regex_syntax::utf8::Utf8Sequences;
 
-/// Bytes per NFA state: twice its size, because the list of states grows by doubling.
+/// The bytes to allow for one NFA state. This is twice the size of a state, because states are kept in a vector that
+/// grows by doubling, so up to half of it may be unused.
 const STATE_BYTES: usize = 48;
 
-/// Bytes for each further transition of a state, doubled for the same reason.
+/// The bytes to allow for one entry in a state's list of transitions. This too is twice the real size.
 const TRANSITION_BYTES: usize = 16;
 
 /// The estimated bytes that counted repetitions add to a compiled expression; 0 if it does not parse.
@@ -26,8 +31,9 @@ pub(super) fn added_bytes(text: &str) -> usize {
     with_all_copies.saturating_sub(with_one_copy)
 }
 
-/// The estimated bytes of a whole compiled expression that has Unicode classes, where `\w` alone takes a thousand
-/// states. Returns 0 if the expression does not parse.
+/// The estimated bytes of a whole expression that is compiled with Unicode support, as those in CEL conditions are.
+/// Such an expression can be large even without repetitions: `\w` alone takes a thousand states. Returns 0 if the
+/// expression does not parse.
 pub(crate) fn unicode_bytes(text: &str) -> usize {
     regex_syntax::parse(text).map_or(0, |hir| estimated_bytes(&hir, u32::MAX))
 }
@@ -40,6 +46,7 @@ fn estimated_bytes(hir: &Hir, max_copies: u32) -> usize {
         HirKind::Class(Class::Bytes(class)) => branch_bytes(class.ranges().len()),
         HirKind::Class(Class::Unicode(class)) if class.is_ascii() => branch_bytes(class.ranges().len()),
         HirKind::Class(Class::Unicode(class)) => {
+            // The automaton reads bytes, so a range of characters is compiled as several ranges of UTF-8 sequences.
             let sequences = class.iter().flat_map(|range| Utf8Sequences::new(range.start(), range.end()));
             sequences.count() * STATE_BYTES
         }
@@ -49,7 +56,8 @@ fn estimated_bytes(hir: &Hir, max_copies: u32) -> usize {
             total_bytes(choices, max_copies).saturating_add(branch_bytes(choices.len()))
         }
         HirKind::Repetition(repetition) => {
-            // The operand is compiled once for each repeat. An unbounded repetition loops on its last copy.
+            // The operand is compiled once for each repeat: `x{2,5}` has five copies. `x{2,}` has two, and loops on the
+            // last one. Even `x*` needs one copy.
             let copies = repetition.max.unwrap_or(repetition.min).clamp(1, max_copies);
             let copies_bytes = estimated_bytes(&repetition.sub, max_copies).saturating_mul(copies as usize);
 
@@ -65,17 +73,25 @@ fn total_bytes(parts: &[Hir], max_copies: u32) -> usize {
     parts.iter().map(|part| estimated_bytes(part, max_copies)).fold(0, usize::saturating_add)
 }
 
-/// The estimated bytes of a state with this many transitions. A single transition fits in the state itself.
+/// The estimated bytes of a state with this many transitions.
 fn branch_bytes(transitions: usize) -> usize {
-    if transitions > 1 { STATE_BYTES + (transitions + 2) * TRANSITION_BYTES } else { STATE_BYTES }
+    // The estimate is on the high side: it allows for a list that is a little longer than needed.
+    const SPARE_TRANSITIONS: usize = 2;
+
+    // A single transition is stored in the state itself. Several transitions need a separate list.
+    if transitions > 1 {
+        STATE_BYTES + (transitions + SPARE_TRANSITIONS) * TRANSITION_BYTES
+    } else {
+        STATE_BYTES
+    }
 }
 
-/// The expression with each `{min,max}` rewritten to `{min,}`, and each `min` lowered to at most `highest_min`. The
-/// result matches all that the original matches, and is at least as long.
+/// A cheaper expression that matches everything that `text` matches. Each `{min,max}` becomes `{min,}`, which needs no
+/// copies beyond `min`. Each `min` is also lowered to at most `highest_min`. `ast` is the parsed form of `text`.
 pub(super) fn relaxed(text: &str, ast: &Ast, highest_min: u32) -> String {
     let Ok(repetitions) = ast::visit(ast, RepetitionCollector(Vec::new()));
 
-    // From the end, so that the offsets of the remaining operators stay valid.
+    // Replace the operators from the last to the first, so that the offsets of those still to be replaced stay valid.
     let mut relaxed = text.to_owned();
     for repetition in repetitions.iter().rev() {
         let lazy = if repetition.is_greedy { "" } else { "?" };
@@ -83,8 +99,9 @@ pub(super) fn relaxed(text: &str, ast: &Ast, highest_min: u32) -> String {
         relaxed.replace_range(repetition.operator.clone(), &operator);
     }
 
-    // Length decides the precedence of expressions, so empty groups make up for what was lost. They go before the first
-    // repetition, whose offset has not changed.
+    // In route matching, a longer expression takes precedence over a shorter one. The result must not lose precedence, so
+    // pad it back to its old length with empty groups, `()`, of two bytes each. They go before the first repetition,
+    // because the replacements above have not moved that offset.
     if let Some(first_start) = repetitions.iter().map(|repetition| repetition.start).min() {
         let lost_bytes = text.len().saturating_sub(relaxed.len());
         relaxed.insert_str(first_start, &"()".repeat(lost_bytes.div_ceil(2)));

@@ -40,7 +40,7 @@ enum Piece {
 }
 
 impl Substitution {
-    /// The names of the variables that a match sets in a snippet: `$1` to `$9`.
+    /// The names of the variables `$1` to `$9`, which hold the groups of a match in the nginx snippets of an Ingress.
     pub const GROUP_NAMES: [&str; 9] = ["1", "2", "3", "4", "5", "6", "7", "8", "9"];
 
     /// Compiles an expression and its replacement.
@@ -55,7 +55,8 @@ impl Substitution {
             .build_from_hir(&hir)
             .map_err(|error| PatternError::from_compiler(error.size_limit(), &error))?;
 
-        // Even a short expression can have millions of DFA states, so their cache is limited in proportion to the NFA.
+        // Even a short expression can have millions of DFA states. So the cache of those states is limited to a multiple
+        // of the NFA's size, and to 2 MiB.
         let cache_bytes = (32 * nfa.memory_usage()).min(2 << 20);
         let regex_config = Regex::config()
             .utf8_empty(false)
@@ -101,7 +102,9 @@ impl Substitution {
         let mut result = Vec::with_capacity(text.len());
         let mut copied_up_to = 0;
 
-        // Each turn of the loop starts a search that cannot be interrupted, so that search is charged beforehand.
+        // A search cannot be interrupted, so it must be charged to the CPU limit before it starts. The iterator searches
+        // once before each turn of the loop. So we charge here for the first search, and at the end of each turn for the
+        // next one.
         if !self.charge_replacement(text) {
             return None;
         }
