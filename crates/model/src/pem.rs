@@ -1,10 +1,11 @@
-//! Lenient parsing of hand-assembled PEM (RFC 7468 §2, "lax" parsing).
+//! Lenient parsing of PEM (RFC 7468 §2, "lax" parsing). People often assemble the PEM in a Secret by hand, and a strict
+//! parser would reject it for harmless mistakes. A *block* is the text from a `BEGIN` line to its `END` line.
 //!
 //! These mistakes are tolerated: a byte order mark, blocks joined without a newline, indentation, CRLF, newlines that
 //! became spaces or `\n`, and text between blocks. A block that is commented out with `#` is skipped.
 //!
-//! A damaged block is an error and is never skipped, because a chain without its intermediate certificate would fail
-//! only at some clients.
+//! A damaged block is an error, and is never skipped. Skipping it could drop an intermediate certificate from a chain.
+//! That would break only some clients, and so would be hard to notice.
 
 use rustls_pki_types::pem::PemObject;
 use rustls_pki_types::{CertificateDer, PrivateKeyDer};
@@ -96,7 +97,8 @@ pub(crate) fn diagnose(pem: &[u8]) -> Option<PemError> {
     match pem {
         // The byte order marks of UTF-16.
         [0xff, 0xfe, ..] | [0xfe, 0xff, ..] => Some(PemError::Utf16),
-        // A DER sequence that is long, or that begins with a version number.
+        // DER starts with a sequence (0x30). Either its length takes further bytes (0x81, 0x82), as in a certificate, or
+        // it is short and starts with a one-byte integer (0x02, 0x01), which is the version number of a key.
         [0x30, 0x81 | 0x82, ..] | [0x30, _, 0x02, 0x01, ..] => Some(PemError::Binary),
         _ if pem.trim_ascii_start().starts_with(BEGIN_IN_BASE64) => Some(PemError::EncodedTwice),
         _ => blocks(&cleaned_text(pem)).iter().find_map(diagnose_block),
@@ -142,9 +144,11 @@ fn blocks(text: &str) -> Vec<Block<'_>> {
 
         let (label, rest) = split_label(part);
         let (body, after_end) = match rest.split_once(&format!("{END}{label}{DASHES}")) {
-            // Other text before BEGIN may be meant to disable the block, so such a CA must not be trusted.
+            // There is other text before BEGIN on the same line, such as `//`. Someone may have meant to comment the
+            // block out, for example to stop trusting a CA. So count it as damaged rather than use it.
             Some((_, after_end)) if !is_last_line_blank(gap) => (None, after_end),
             Some((body, after_end)) => (Some(body), after_end),
+            // The END line is missing.
             None => (None, ""),
         };
         blocks.push(Block { label, body });
@@ -155,7 +159,7 @@ fn blocks(text: &str) -> Vec<Block<'_>> {
     blocks
 }
 
-/// Whether the last line of a text has nothing but whitespace and quotes.
+/// Whether the last line of a text has nothing but whitespace and quotes. Quotes are often left over from pasting.
 fn is_last_line_blank(text: &str) -> bool {
     let last_line = text.rsplit('\n').next().unwrap_or_default();
     last_line.chars().all(|c| c.is_whitespace() || matches!(c, '"' | '\''))

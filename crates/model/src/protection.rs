@@ -2,10 +2,10 @@
 //! for these questions.
 //!
 //! A *protection* is anything that keeps some requests from a backend, such as authentication or a rate limit. The
-//! table of filters gives each filter a [`ProtectionCategory`], or none. Callers ask different questions about a
-//! filter, listed here from the one that most filters pass to the one that fewest do:
+//! table in `filters.rs` gives each filter a [`ProtectionCategory`], or none. Different callers need stricter or looser
+//! senses of "this filter protects". Each row below is stricter than the row before it:
 //!
-//! | question | answer | for |
+//! | question about a filter | answered by | needed for |
 //! |---|---|---|
 //! | Is it a protection, even one that is turned off? | [`Filter::protection_category`] | listing changes |
 //! | May it matter that a request skips it? | [`Rule::protections`] | the engines, which fail closed |
@@ -13,9 +13,9 @@
 //! | Does it decide who has access? | [`Filter::is_guard`], [`Protections::access`] | `protectedBy`, exposed backends |
 //! | Does it hold even if its service fails? | [`Rule::guaranteed_categories`] | [`Requirements`] |
 //!
-//! A protection is *weaker* if it clearly lets a request pass that it used to stop, or lets a client choose a header
-//! that the backend trusts: see [`ProtectionComparer`]. A further user, key or CA, or a higher limit, does not count
-//! as weaker.
+//! A changed protection is *weaker* if it clearly lets a request pass that it used to stop, or lets a client choose a
+//! header that the backend trusts: see [`ProtectionComparer`]. Routine changes do not count as weaker: adding a user, a
+//! key or a CA, or raising a limit.
 //!
 //! [`Filter::protection_category`]: crate::Filter::protection_category
 //! [`Filter::enforced_category`]: crate::Filter::enforced_category

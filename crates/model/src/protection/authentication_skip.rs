@@ -1,7 +1,8 @@
-//! The clients that skip the authentication of a rule's SecurityPolicy.
+//! Lets some clients, such as those of an office network, skip the authentication of a rule's SecurityPolicy.
 //!
-//! The skipped filters stay in the rule, and the skip is one of the rule's [extras](crate::RuleExtras). So a proxy that
-//! does not know the skip authenticates every request.
+//! The authentication filters stay in the rule. The *skip*, which says who may bypass them, is stored separately in the
+//! rule's [extras](crate::RuleExtras). So an older proxy that does not know about skips fails safe: it authenticates
+//! every request.
 
 use std::fmt;
 use std::net::IpAddr;
@@ -50,6 +51,7 @@ impl SkippingClients {
         match self {
             SkippingClients::All => true,
             SkippingClients::Networks(networks) => {
+                // Merge first, because several networks, such as `0.0.0.0/1` and `128.0.0.0/1`, may add up to everything.
                 let merged = IpNet::aggregate(&networks.as_slice().to_vec());
                 merged.iter().any(|network| network.prefix_len() == 0)
             }
@@ -98,8 +100,9 @@ impl Rule {
         self.clients_skipping(filter).is_some()
     }
 
-    /// The paths on which no client skips anything: the callback and logout paths of a skippable OIDC filter. The client may
-    /// be logging in or out for another rule, whose login it does not skip.
+    /// The paths on which the skip does not apply: the callback and logout paths of a skippable OIDC filter. A client
+    /// that skips the login on this rule may still need to log in for another rule. Its callback or logout request may
+    /// then arrive at this rule, and must reach the filter.
     #[must_use]
     #[doc(hidden)]
     pub fn unskippable_paths(&self) -> Vec<Arc<str>> {
@@ -114,7 +117,7 @@ impl Rule {
         paths
     }
 
-    /// The clients that skip `filter`, as text that is equal for equal clients. `None` if no client skips it.
+    /// The clients that skip `filter`, as a text that can be compared between rules. `None` if no client skips it.
     pub(super) fn skip_condition(&self, filter: &Filter) -> Option<&str> {
         self.clients_skipping(filter).map(EncodedClients::key)
     }
@@ -123,7 +126,8 @@ impl Rule {
         self.clients_skipping(filter).is_some_and(EncodedClients::is_all)
     }
 
-    /// Whether every client skips the policy's filter of this kind, even if the rule fails and so lacks that filter.
+    /// Whether every client skips the policy's filter of this kind. This goes by the kind, so that it also works for a
+    /// rule that only responds with an error, and therefore no longer has the filter.
     pub(super) fn always_skips(&self, kind: FilterKind) -> bool {
         EncodedClients::skipping(self, kind).is_some_and(EncodedClients::is_all)
     }
@@ -131,8 +135,8 @@ impl Rule {
     fn clients_skipping(&self, filter: &Filter) -> Option<EncodedClients<'_>> {
         let clients = EncodedClients::skipping(self, filter.kind())?;
 
-        // Only the policy's filter is skipped. A route's ExternalAuth filter and the password of an Ingress have the same
-        // kinds, but precede it.
+        // Only the policy's filter is skipped. The rule may have another filter of the same kind: a route's own
+        // ExternalAuth filter, or the basic authentication of an Ingress. The policy's filter always comes after those.
         let last_of_kind = self.filters.iter().rfind(|other| other.kind() == filter.kind())?;
         let is_from_policy = std::ptr::eq(last_of_kind, filter) && filter.policy_field().is_some();
         is_from_policy.then_some(clients)
@@ -140,12 +144,14 @@ impl Rule {
 }
 
 impl Filter {
-    /// The identity headers that a request loses if it skips this filter.
+    /// The headers in which this filter tells the backend who the client is. They are removed from a request that skips
+    /// the filter, because the client could otherwise forge them.
     #[must_use]
     #[doc(hidden)]
     pub fn headers_removed_by_skip(&self) -> Vec<HeaderName> {
         let names = identity_headers::set_by(self).into_iter().filter_map(HeaderName::new);
-        // No service can set these, even if `headersToBackend` lists them.
+        // Framing headers and `Host` stay. The request needs them, and the filter never sets them, even if the policy's
+        // `headersToBackend` lists them.
         names.filter(|name| !name.is_hop_by_hop_or_framing() && name.as_str() != "host").collect()
     }
 }

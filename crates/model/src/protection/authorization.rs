@@ -1,8 +1,12 @@
-//! What authorization rules decide, and whether new rules allow a request that old ones deny.
+//! Analyses authorization rules without a request: do they keep anyone out, and does a change let more requests in?
 //!
-//! To compare two versions of the rules, `allows_more` tries *probes*: one imagined request for each class of requests
-//! that the rules can tell apart. Conditions on networks and methods are evaluated for a probe. All *other conditions*
-//! (locations, tokens, headers, paths and expressions) cannot be enumerated, so they are only compared with each other.
+//! To compare two versions of the rules, `allows_more` tries *probes*. A probe is an imagined request. There is one for
+//! each class of requests that the rules can tell apart.
+//!
+//! Conditions on networks and methods can be evaluated for a probe, because they divide requests into a few classes. We
+//! call all remaining conditions (locations, tokens, headers, paths and expressions) *other conditions*. We cannot list
+//! the requests that meet those. So a probe is simply assumed to meet the other conditions of one rule, and we compare
+//! conditions to find out which further rules it then matches.
 
 use std::collections::BTreeSet;
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
@@ -64,7 +68,8 @@ impl AuthorizationRules {
         self.default_action == Deny
     }
 
-    /// Whether every request that the rules allow has met a condition on who sends it.
+    /// Whether the rules allow a request only after checking who sends it: by its address, location, token or headers,
+    /// or by an expression.
     pub(super) fn allows_only_known_clients(&self) -> bool {
         let mut allow_rules = self.reachable_rules().filter(|rule| rule.action == Allow);
         self.denies_by_default() && allow_rules.all(AuthorizationRule::selects_clients)
@@ -107,13 +112,15 @@ impl AuthorizationRule {
         }
     }
 
-    /// Whether this is a Deny rule without a `header_pattern`, which a client could avoid by changing the header.
+    /// Whether this is a Deny rule that a client cannot simply avoid. A client can avoid a rule with a `header_pattern`
+    /// by changing the header.
     fn is_unavoidable_denial(&self) -> bool {
         self.action == Deny && self.header_pattern.is_none()
     }
 
     /// Whether this is an Allow rule that every request from an IPv4 address matches.
     fn allows_all_of_ipv4(&self) -> bool {
+        // The default network is `0.0.0.0/0`.
         let all_of_ipv4 = IpNet::default();
         let has_all_of_ipv4 =
             self.client_networks.as_ref().is_none_or(|networks| networks.contains_network(all_of_ipv4));
@@ -147,8 +154,8 @@ impl AuthorizationRule {
             || self.cel.is_some()
     }
 
-    /// Whether `stricter` has each of this rule's other conditions too, so that a request that meets its conditions
-    /// meets these.
+    /// Whether `stricter` also has each of this rule's other conditions. If so, a request that meets the other
+    /// conditions of `stricter` meets those of this rule too.
     fn has_only_conditions_of(&self, stricter: &AuthorizationRule) -> bool {
         // Every field is named, so that a new kind of condition cannot be forgotten here.
         let AuthorizationRule {
@@ -229,8 +236,8 @@ struct Probe<'r> {
     method: Option<&'r str>,
     /// The other conditions that the request is assumed to meet, if any.
     met_conditions: Option<&'r AuthorizationRule>,
-    /// The other conditions that both the old and the new rules have. The request is assumed to meet none of them,
-    /// unless `met_conditions` implies it.
+    /// The other conditions that are the same in the old and the new rules. The request is assumed not to meet them,
+    /// unless meeting `met_conditions` implies that it does.
     unchanged_conditions: &'r [&'r AuthorizationRule],
 }
 
@@ -240,14 +247,16 @@ pub(super) fn allows_more(old: &[Arc<AuthorizationRules>], new: &[Arc<Authorizat
     let old_sets: Vec<_> = old.iter().map(|rules| RuleSet::new(rules)).collect();
     let new_sets: Vec<_> = new.iter().map(|rules| RuleSet::new(rules)).collect();
 
-    // A probe meets no other conditions, or those of exactly one rule.
+    // The probes are all combinations of three things. First, the other conditions that the probe meets: none at all, or
+    // those of one rule.
     let old_conditions = other_conditions(&old_sets);
     let new_conditions = other_conditions(&new_sets);
     let unchanged: Vec<_> =
         old_conditions.iter().copied().filter(|conditions| new_conditions.contains(conditions)).collect();
     let rule_conditions = old_conditions.iter().chain(&new_conditions).copied().map(Some);
 
-    // Its method is one that a rule names, or else any other. Its address stands for a range that all rules treat alike.
+    // Second, its method: each method that a rule names, and `None` for all remaining methods. Third, its address: one
+    // from each range of addresses that all rules treat alike.
     let all_rules =
         old_sets.iter().chain(&new_sets).flat_map(|set| &set.rules).map(|prepared| &prepared.rule);
     let named_methods = all_rules.clone().flat_map(|rule| &rule.methods).map(|method| Some(&**method));
@@ -324,10 +333,11 @@ impl Probe<'_> {
         if conditions.has_only_conditions_of(met) {
             Some(true)
         } else if met.has_only_conditions_of(conditions) || self.unchanged_conditions.contains(&conditions) {
-            // The request can be chosen to miss conditions that are stricter than its own, or that have not changed.
+            // We are free to imagine any request that meets `met`. So we pick one that misses these conditions. That is
+            // possible if they are stricter than `met`, and is assumed to be possible if they have not changed.
             Some(false)
         } else {
-            // An edited condition may overlap with its other version.
+            // These conditions and `met` may be the old and the new version of one rule, and may overlap. We cannot tell.
             None
         }
     }

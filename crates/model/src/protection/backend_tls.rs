@@ -10,7 +10,8 @@ pub(super) struct BackendConnections {
     stream: ClientStream,
     /// The backends that get traffic.
     backends: Vec<(Origin, Encryption)>,
-    /// The endpoint pickers of those backends, each under the name of its pool. A picker sees all that a backend sees.
+    /// The connections to the endpoint pickers of those backends that are InferencePools, each under the pool's name. A
+    /// picker is sent whole requests and responses, so its connection needs the same protection as the backend's.
     pickers: Vec<(Origin, Encryption)>,
 }
 
@@ -90,18 +91,18 @@ impl BackendConnections {
         !self.backends.is_empty() && !self.any_is(Encryption::Plaintext)
     }
 
-    /// Whether TLS is lost compared with `old`: either all backends had it and now not all have, or a backend that
-    /// stays has lost it.
+    /// Whether these connections have lost TLS, compared with `old`. That is so in two cases: all backends had TLS and
+    /// now not all have, or one backend is in both versions and has gone from TLS to plaintext.
     pub(super) fn lose_tls_of(&self, old: &BackendConnections) -> bool {
-        // Plain TCP forwarding passes the client's TLS through just as well.
+        // A change from TLS passthrough to plain TCP forwarding loses nothing: the client's TLS still reaches the backend.
         if old.stream == ClientStream::TlsPassthrough && self.stream == ClientStream::Unchanged {
             return false;
         }
         (old.are_encrypted() && !self.are_encrypted()) || self.is_downgraded_to(Encryption::Plaintext, old)
     }
 
-    /// Whether verification is lost compared with `old`: either all backends were verified and now one is not, or a
-    /// backend that stays is no longer verified.
+    /// Whether these connections have lost certificate verification, compared with `old`. That is so in two cases: all
+    /// backends were verified and now one is not, or one backend is in both versions and is no longer verified.
     pub(super) fn verify_less_than(&self, old: &BackendConnections) -> bool {
         let all_were_verified = old.are_encrypted() && !old.any_is(Encryption::Unverified);
         (all_were_verified && self.any_is(Encryption::Unverified))

@@ -1,4 +1,5 @@
-//! The categories of protections.
+//! The categories of protections. A *protection* is anything that keeps some requests from a backend. Categories let us
+//! compare two configurations, as `diff` does, without caring which filter provides a protection.
 
 use std::fmt;
 
@@ -22,23 +23,25 @@ pub enum ProtectionCategory {
     Authorization,
     /// TLS to every backend.
     BackendTls,
-    /// A route's limit on the size of request bodies. Only a comparison reports it, since no engine has to treat such a
-    /// rule as protected.
+    /// A route's limit on the size of request bodies. Comparisons of configurations report its loss. But engines do not
+    /// treat a rule as protected just because it has such a limit.
     BodyLimit,
     /// Requires a client certificate.
     ClientCertificate,
     /// Lets no request pass: a direct response with an error, or a protection that cannot be enforced.
     Denial,
-    /// Authorization denies what no rule allows. This can be lost while authorization stays.
+    /// Authorization denies every request that no rule allows. This is a category of its own because an edit can turn an
+    /// allow list into a deny list, which loses this protection while `Authorization` remains.
     DenialByDefault,
     /// A user's code, which may deny requests.
     Extension,
     /// Limits the rate or the number of requests.
     RateLimit,
-    /// What a route or its parent [requires](crate::Requirements). Only a comparison of configurations reports it.
+    /// A route or its parent [requires](crate::Requirements) certain protections. No filter has this category. It appears
+    /// only when a comparison of configurations finds that such a requirement was dropped.
     Requirement,
-    /// Browsers keep other sites from reading the responses to a user's credentials. This is lost if CORS allows that
-    /// for any origin. Only a comparison reports it.
+    /// Browsers keep other sites' scripts from reading responses to requests with a user's cookies. This protection is
+    /// lost if CORS allows credentials for any origin. It appears only in comparisons of configurations.
     SameOriginPolicy,
     /// Directives of nginx that may keep a request or a header from the backend.
     Snippet,
@@ -66,8 +69,8 @@ impl ProtectionCategory {
         }
     }
 
-    /// Whether protections of this category decide who has access. Any client can pass those of the other categories,
-    /// by sending the right request slowly enough.
+    /// Whether protections of this category decide who has access. The other categories do not depend on who the client
+    /// is: anyone can pass them, by sending a well-formed request and staying within the limits.
     #[must_use]
     pub const fn decides_access(self) -> bool {
         match self {
@@ -110,14 +113,14 @@ impl FilterKind {
     }
 
     /// How filters of this kind restrict which requests reach the backend. `None` if they do not. This is a coarser
-    /// form of the kind's category, by which metrics are grouped.
+    /// form of the kind's `ProtectionCategory`. Metrics are grouped by it.
     #[inline]
     #[must_use]
     pub const fn protection(self) -> Option<ProtectionKind> {
         match self.protection_category() {
             None => None,
             Some(ProtectionCategory::Extension) => Some(ProtectionKind::Extension),
-            // Only a policy's rate limits are optional. The others count as checks of the request.
+            // The rate limits of a policy are the only optional ones. Those of an Ingress fall through to `RequestCheck`.
             Some(ProtectionCategory::RateLimit) if self.is_optional() => Some(ProtectionKind::RateLimit),
             Some(category) if category.decides_access() => Some(ProtectionKind::Auth),
             Some(_) => Some(ProtectionKind::RequestCheck),

@@ -1,15 +1,18 @@
-//! Whether a change lets more senders say what the client's address is, by a PROXY header or a request header.
+//! Detects changes that make it easier for a client to forge its IP address.
 //!
-//! Whoever may name the address can get past every protection that depends on it, such as an allow list.
+//! We may trust a peer to report the client's address, in a PROXY protocol header or a request header. Whoever is trusted
+//! in that way can get past every protection that depends on the address, such as an allow list. So trusting more peers
+//! weakens those protections, even though they have not changed themselves.
 
 use ipnet::{IpNet, Ipv4Net, Ipv6Net};
 
 use super::{ProtectionCategory, Protections, rate_limits, snippets};
 use crate::{ClientIpSource, ClientNetworks, ClientOptions, Filter};
 
-/// The categories whose protections have become easier to evade with a forged address: those that depend on the
-/// client's address before and after the change, if more senders are now trusted to name it.
+/// The categories of protection that have become easier to evade with a forged address. Empty unless more senders are
+/// now trusted to report the address. Otherwise, these are the categories that depend on the address in both versions.
 pub(super) fn easier_to_forge(old: &Protections, new: &Protections) -> Vec<ProtectionCategory> {
+    // Without the listener's options on both sides, there is nothing to compare.
     let (Some(old_options), Some(new_options)) = (&old.client, &new.client) else { return Vec::new() };
     let old_source = source_in_effect(old, old_options);
     let new_source = source_in_effect(new, new_options);
@@ -23,7 +26,7 @@ pub(super) fn easier_to_forge(old: &Protections, new: &Protections) -> Vec<Prote
     categories_by_address(new).filter(|category| old_categories.contains(category)).collect()
 }
 
-/// Where the client's address is read: in the rule's own header if it has one, or else where the listener says.
+/// Where the client's address is read from: the rule's own header if it has one, or else the listener's setting.
 fn source_in_effect(protections: &Protections, options: &ClientOptions) -> ClientIpSource {
     match &protections.client_header {
         Some(header) => header.as_source(),
@@ -73,10 +76,13 @@ fn trusts_more_headers(old: &ClientIpSource, new: &ClientIpSource) -> bool {
 
     let trusts_more_entries = match (old, new) {
         (TrustedHops(old), TrustedHops(new)) => new > old,
-        // If every address counts as a proxy's, the leftmost entry is used, which the client wrote.
+        // A `/0` network makes every address a trusted proxy. The leftmost entry of `X-Forwarded-For` is then used, and
+        // the client can write that entry itself.
         (TrustedHops(_), TrustedCidrs(networks)) => networks.iter().any(|network| network.prefix_len() == 0),
-        // The proxies in front may pass on a client's value of a header that was not in use before.
+        // The address now comes from a different header. The proxies in front of us may not overwrite that header, and
+        // so may pass on a value that the client sent.
         (_, Header { .. } | TrustedHeader { .. }) if old.header_name() != new.header_name() => true,
+        // A request without the header used to be rejected, and now passes.
         (Header { fail_closed: true, .. }, Header { fail_closed: false, .. }) => true,
         _ => false,
     };

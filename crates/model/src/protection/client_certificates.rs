@@ -5,10 +5,10 @@ use std::collections::BTreeSet;
 use super::Protections;
 use crate::{CertificateChecks, ClientCertificateCheck, ClientMode, Filter, Pattern, SanMatch};
 
-/// Sample subjects that have nothing in common but a common name. An expression that matches all of them is taken to
-/// match every client.
+/// Three very different certificate subjects, for testing whether a regular expression restricts anything. We cannot
+/// decide that in general. So an expression that matches all three, such as `CN=.*`, is taken to match every client.
 const SAMPLE_SUBJECTS: [&str; 3] = ["CN=x", "CN=7.invalid", "CN=Any Client,OU=0,O=Q"];
-/// Sample subject alternative names. A condition that matches all of them is taken to match every client.
+/// Three very different subject alternative names, which serve the same purpose for conditions on those names.
 const SAMPLE_NAMES: [&str; 3] = ["x", "7.invalid", "spiffe://q/Any"];
 
 /// One thing that is checked of a client's certificate.
@@ -34,13 +34,15 @@ enum Check {
 pub(super) fn is_required(check: &ClientCertificateCheck) -> bool {
     match check.mode {
         ClientMode::AllowValidOnly => true,
-        // Without a certificate the subject is empty, which the pattern for the subject may reject.
+        // The certificate is optional in this mode. But a client without one has an empty subject, so a pattern that
+        // rejects an empty subject makes the certificate required after all.
         ClientMode::VerifyIfGiven => check.subject.as_ref().is_some_and(|pattern| !pattern.matches(b"")),
         ClientMode::RequireAny | ClientMode::AllowInsecureFallback => false,
     }
 }
 
-/// Whether certificates are still asked for, but one of the checks is gone.
+/// Whether the new version still asks clients for a certificate, but has dropped one of the checks. If it asks for no
+/// certificate at all, the protection is lost and not just weaker, which is reported elsewhere.
 pub(super) fn checks_less(old: &Protections, new: &Protections) -> bool {
     let asks_for_certificate = new.validation.is_some() || certificate_filters(new).next().is_some();
     asks_for_certificate && !checks(old).is_subset(&checks(new))
@@ -73,7 +75,8 @@ fn checks(protections: &Protections) -> BTreeSet<Check> {
             checks.insert(Check::Name);
         }
 
-        // A filter relies on the validation that the handshake did for the request's host.
+        // The filter does not verify the certificate itself. The TLS handshake has done that, with the settings for the
+        // request's host, so those settings decide the further checks.
         match &protections.host_validation {
             Some(validation) => add_validation_checks(&mut checks, &validation.checks),
             None => add_validation_checks(&mut checks, &CertificateChecks::default()),

@@ -1,4 +1,6 @@
-//! Comparing the protections that a request had to pass before a change with those that it has to pass afterwards.
+//! Compares the protections that a request had to pass before a change with those that it has to pass afterwards. This
+//! is how we warn that an edit exposes a backend. A *protection* is anything that keeps some requests from a backend,
+//! such as authentication or a rate limit.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -29,8 +31,8 @@ impl ProtectionLoss {
 
 /// Compares sets of protections.
 ///
-/// Use one comparer for many comparisons. It remembers the last authorization rules that it compared, because one
-/// policy may cover thousands of routes.
+/// Use one comparer for many comparisons. Comparing authorization rules is expensive, and one policy may give thousands
+/// of routes the same rules. So the comparer remembers its result for the last pair of rules.
 #[derive(Debug, Default)]
 pub struct ProtectionComparer {
     last: Option<ComparedRules>,
@@ -45,8 +47,8 @@ struct ComparedRules {
 }
 
 impl ProtectionComparer {
-    /// What a request loses that had to pass `old`, and now has to pass `new`. A request that now reaches nothing needs
-    /// no protection, and so loses none.
+    /// The protections that a request loses when it has to pass `new` instead of `old`. If the request no longer reaches
+    /// anything, it needs no protection, so nothing is lost.
     pub fn compare(&mut self, old: &Protections, new: &Protections) -> ProtectionLoss {
         if new.reach == Reach::Nothing {
             return ProtectionLoss::default();
@@ -58,7 +60,8 @@ impl ProtectionComparer {
             weakened.insert(ProtectionCategory::Authorization);
         }
 
-        // A loss is reported once: not also as a weakening of the same protection.
+        // Report each problem once. A lost category is not also reported as weakened. And losing denial by default
+        // already says that authorization allows more.
         if lost.contains(&ProtectionCategory::DenialByDefault) {
             weakened.remove(&ProtectionCategory::Authorization);
         }
@@ -68,6 +71,7 @@ impl ProtectionComparer {
 
     /// Whether the new authorization rules allow a request that the old ones deny.
     fn allows_more(&mut self, old: &Protections, new: &Protections) -> bool {
+        // Rules that kept nobody out cannot have become weaker.
         if !old.authorization().any(|rules| rules.restricts_access()) {
             return false;
         }
@@ -93,19 +97,21 @@ impl ProtectionComparer {
 fn lost_categories(old: &Protections, new: &Protections) -> BTreeSet<ProtectionCategory> {
     let mut lost = &old.categories() - &new.categories();
 
-    // A denial is lost only if the request now gets content, and nothing as strict has taken its place.
+    // `Denial` means that the request used to be refused outright. Its end is not a loss if the request still gets no
+    // content, or if new access control has taken its place.
     if new.reach != Reach::Content || replaces_denial(old, new) {
         lost.remove(&ProtectionCategory::Denial);
     }
 
-    // TLS is compared backend by backend, which the difference of the categories cannot do.
+    // The set difference above is too coarse for backend TLS: it misses one backend of several that loses TLS. So this
+    // category is decided anew, backend by backend.
     if new.reach == Reach::Content && new.backends.lose_tls_of(&old.backends) {
         lost.insert(ProtectionCategory::BackendTls);
     } else {
         lost.remove(&ProtectionCategory::BackendTls);
     }
 
-    // These two categories appear only in comparisons.
+    // `categories()` never includes the next two categories, so they need checks of their own.
     if old.has_route_body_limit && new.forwards && !new.filters.iter().any(limits_body) {
         lost.insert(ProtectionCategory::BodyLimit);
     }
@@ -117,7 +123,8 @@ fn lost_categories(old: &Protections, new: &Protections) -> BTreeSet<ProtectionC
 
 /// Whether any site's scripts may send requests with a user's cookies, and read the responses.
 fn is_open_to_any_site(protections: &Protections) -> bool {
-    // Sample origins that nobody lists on purpose. Every site can have the origin `null`, in a sandboxed frame.
+    // Nobody lists an `.invalid` origin on purpose, so allowing one means allowing all. The origin `null` is just as
+    // open, because any site can send it from a sandboxed frame.
     const FOREIGN_ORIGINS: [&[u8]; 3] = [b"https://foreign.invalid", b"http://foreign.invalid", b"null"];
 
     protections.filters.iter().any(|filter| match filter {
@@ -126,8 +133,8 @@ fn is_open_to_any_site(protections: &Protections) -> bool {
     })
 }
 
-/// Whether a denial was replaced by access control that admits only known clients. Access control that was there
-/// before does not count.
+/// Whether an outright denial was replaced by access control that admits only known clients. The access control must be
+/// new. If it was there before, the denial was meant to keep out even the clients that it admits.
 fn replaces_denial(old: &Protections, new: &Protections) -> bool {
     if new.listener_requires_certificate() && !old.listener_requires_certificate() {
         return true;
@@ -171,8 +178,8 @@ fn weakened_categories(old: &Protections, new: &Protections) -> BTreeSet<Protect
     weakened
 }
 
-/// Whether one of a category's filters, which a request must all pass, is gone. If a new kind of filter has appeared,
-/// it may have taken that filter's place, which is not clearly weaker.
+/// Whether a request has fewer filters of this category to pass. The result is false if a new kind of filter has
+/// appeared, because that may be a replacement for the removed filters, and so is not clearly weaker.
 fn has_fewer(category: ProtectionCategory, old: &[Filter], new: &[Filter]) -> bool {
     let old_kinds = enforced_kinds(category, old);
     let new_kinds = enforced_kinds(category, new);
@@ -187,7 +194,8 @@ fn enforced_kinds(category: ProtectionCategory, filters: &[Filter]) -> Vec<Filte
 /// Whether a client in the networks that skip authentication passes fewer checks than it used to.
 fn skips_more_authentication(old: &Protections, new: &Protections) -> bool {
     let Some(now) = &new.skipping else { return false };
-    // If any of these clients did not skip authentication before, it had to pass all filters.
+    // If all these clients could already skip authentication, they had to pass only the filters that remained after
+    // the skip. Otherwise at least one of them had to pass all filters.
     let required_before = match &old.skipping {
         Some(before) if client_address::covers(before.networks.as_slice(), now.networks.as_slice()) => {
             &before.remaining
@@ -206,7 +214,8 @@ fn with_weaker_settings(old: &[Filter], new: &[Filter]) -> Vec<ProtectionCategor
             continue;
         }
 
-        // Filters have no identity, so any added filter of the same kind may be the edited one. All must be weaker.
+        // Filters have no identity, so we cannot tell which new filter is the edited version of this one. Any added
+        // filter of the same kind may be. The edit is clearly weaker only if all of these candidates are weaker.
         let mut successors =
             new.iter().filter(|added| added.kind() == filter.kind() && !old.contains(added)).peekable();
         let has_successor = successors.peek().is_some();

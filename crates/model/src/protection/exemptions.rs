@@ -1,5 +1,7 @@
-//! The annotation `portcullis.dev/require-except`, which exempts hosts and routes from the protections that their
-//! parent requires. An example of its value: `www.example.com, *.public.example, HTTPRoute/shop/health`.
+//! The annotation `portcullis.dev/require-except`. A parent of routes, such as a Gateway, can require that all its
+//! routes have certain protections, such as authentication. This annotation exempts some hosts and routes from that.
+//!
+//! An example of its value: `www.example.com, *.public.example, HTTPRoute/shop/health`.
 
 use std::collections::BTreeSet;
 use std::fmt;
@@ -82,8 +84,8 @@ fn is_dns_label(label: &str) -> bool {
     !label.is_empty() && label.bytes().all(|byte| byte.is_ascii_alphanumeric() || byte == b'-')
 }
 
-/// The items of a list in an annotation. Commas, semicolons or spaces separate them, and `#` starts a comment. YAML's
-/// quotes, brackets and dashes are ignored.
+/// The items of a list in an annotation. Commas, semicolons or spaces separate them, and `#` starts a comment. Quotes,
+/// brackets and lone dashes are ignored, so that a list written in YAML or JSON syntax works too.
 pub fn list_items(text: &str) -> impl Iterator<Item = &str> {
     let is_separator = |c: char| c.is_whitespace() || matches!(c, ',' | ';' | '"' | '\'' | '[' | ']');
     uncommented_lines(text)

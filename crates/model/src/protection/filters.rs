@@ -1,4 +1,11 @@
-//! Whether a single filter protects, in each of the senses that the parent module lists.
+//! Whether a single filter protects its backend. There are four senses of that, each stricter than the one before:
+//!
+//! 1. `protection_category`: filters of its kind can stop requests.
+//! 2. `is_access_control`: it is unsafe to serve the rule without this filter.
+//! 3. `enforced_category`: as it is configured, it does stop some requests.
+//! 4. `is_guard`: it keeps some clients out altogether.
+//!
+//! The exception to this order is a policy's rate limit, which can be enforced without being access control.
 
 use super::{ProtectionCategory, client_certificates, rate_limits};
 use crate::{Filter, JwtRequirement};
@@ -13,8 +20,8 @@ impl Filter {
         }
     }
 
-    /// Whether the filter is a protection that no proxy may go without. That includes optional authentication, which
-    /// keeps a client's own identity headers from the backend.
+    /// Whether the filter is a protection that a proxy must never leave out. That includes optional authentication.
+    /// Although it lets every request pass, it removes identity headers that the client may have forged.
     #[must_use]
     pub fn is_access_control(&self) -> bool {
         match self {
@@ -38,9 +45,10 @@ impl Filter {
             | Filter::GlobalRateLimit(_)
             | Filter::ClientRateLimit(_)
             | Filter::ClientConcurrencyLimit(_) => rate_limits::is_enforced(self),
-            // With an optional client certificate the backend decides, by the verdict that the filter sends it.
-            Filter::ClientCertificate(_)
-            | Filter::Auth(_)
+            // This counts even if the certificate is optional. The filter then tells the backend whether the certificate
+            // was valid, and the backend decides.
+            Filter::ClientCertificate(_) => true,
+            Filter::Auth(_)
             | Filter::ApiKeyAuth(_)
             | Filter::BasicAuth(_)
             | Filter::Oidc(_)

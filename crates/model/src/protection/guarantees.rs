@@ -1,5 +1,6 @@
-//! The protections that are *guaranteed*: they neither let everyone pass nor fail open. Only these meet a
-//! [`Requirement`](super::Requirement).
+//! Finds the protections that a rule or route *guarantees*. A protection, such as authentication, is guaranteed if it
+//! really stops some requests, and does not fail open when its service is down. A Gateway or route can demand
+//! protections in a [`Requirement`](super::Requirement), and only guaranteed protections satisfy that.
 
 use std::collections::BTreeSet;
 
@@ -36,11 +37,14 @@ impl Rule {
     #[must_use]
     pub fn guaranteed_categories(&self, listener: &ListenerGuards) -> BTreeSet<ProtectionCategory> {
         let mut categories = listener.0.clone();
-        let anyone_skips = match self.parse_extras() {
+        // A skip for every address, or for all of IPv4 or IPv6, makes the skipped authentication worthless.
+        let everyone_may_skip = match self.parse_extras() {
             Ok(extras) => extras.authentication_skip.is_some_and(|skip| skip.clients.is_public()),
-            // The rule responds 500, so nobody skips anything.
+            // A rule whose extras do not parse responds 500 to all requests, so nobody skips anything.
             Err(_) => false,
         };
+
+        // A backend's filter counts only if all of the rule's backends have it.
         for filter in self.filters.iter().chain(common_filters(self.backends())) {
             match filter {
                 Filter::Authorization(rules) | Filter::AddressFilter(rules) => {
@@ -50,7 +54,7 @@ impl Rule {
                     categories.insert(ProtectionCategory::BodyLimit);
                 }
                 _ => {
-                    let is_skipped = anyone_skips && self.may_skip(filter);
+                    let is_skipped = everyone_may_skip && self.may_skip(filter);
                     if !is_skipped && !self.can_be_bypassed(filter) {
                         categories.extend(filter.enforced_category());
                     }
@@ -64,7 +68,7 @@ impl Rule {
     fn can_be_bypassed(&self, filter: &Filter) -> bool {
         match filter {
             Filter::Auth(auth) => settings::fails_open(auth),
-            // Requests that match `pass_through` are left to the JWT filter.
+            // Requests that match `pass_through` skip the login. That is safe only if a JWT filter checks them instead.
             Filter::Oidc(oidc) => {
                 !oidc.pass_through.is_empty() && !self.filters.iter().any(rejects_invalid_tokens)
             }
