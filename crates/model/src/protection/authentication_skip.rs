@@ -22,6 +22,7 @@ use crate::{ClientNetworks, Filter, FilterKind, FilterKinds, HeaderName, Rule};
 pub struct AuthenticationSkip {
     pub(crate) clients: SkippingClients,
     pub(crate) kinds: FilterKinds,
+    /// `clients` and `kinds` in the form in which rules store them. It is built once, so that the rules can share it.
     pub(crate) encoded: EncodedSkip,
 }
 

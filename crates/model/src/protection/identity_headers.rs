@@ -1,8 +1,9 @@
-//! Whether a change lets clients forge *identity headers*: the request headers in which authentication tells the
-//! backend who the client is. The backend trusts them, which is safe only as long as the client's own are replaced.
+//! Whether a change lets clients forge *identity headers*: the request headers in which an authentication filter tells
+//! the backend who the client is. The backend trusts these headers. That is safe only as long as the proxy removes or
+//! overwrites any such header that the client sent.
 //!
-//! Header names in this module are *normalized*, with `-` for `_`, because a filter that sets a header removes its
-//! aliases too.
+//! Many backends read `X_User` as `X-User`, so a filter that sets a header removes both spellings. This module therefore
+//! compares *normalized* names, in which each `_` is replaced by `-`.
 
 use super::{ProtectionCategory, Protections};
 use crate::{
@@ -13,25 +14,28 @@ use crate::{
 const AUTHORIZATION: &str = "authorization";
 const XFCC: &str = "x-forwarded-client-cert";
 
-/// The categories that are weakened because a client can choose, in `new`, a header that was out of its reach in `old`.
+/// The categories of protection that are weakened because a client can now set a header that it could not set before.
 pub(super) fn left_to_clients(old: &Protections, new: &Protections) -> Vec<ProtectionCategory> {
     let mut categories = Vec::new();
     if has_forgeable_condition(old, new) {
         categories.push(ProtectionCategory::Authorization);
     }
 
-    // The other headers matter only to a backend.
+    // The remaining checks are about headers that only a backend reads, so both versions must forward to one.
     if !old.forwards || !new.forwards {
         return categories;
     }
 
-    // A skipped filter still removes the client's headers.
+    // Skipped filters count too, because the client's identity headers are removed even if it skips the filter.
     let new_headers = [identity_headers(&new.filters), identity_headers(&new.skipped)].concat();
     let old_headers = [identity_headers(&old.filters), identity_headers(&old.skipped)].concat();
+
+    // Look for a header that used to be an identity header, and that nothing removes or overwrites any more.
     if old_headers.iter().any(|name| !new_headers.contains(name) && !is_replaced(name, new)) {
         categories.push(ProtectionCategory::Authentication);
     }
 
+    // With mTLS and `SanitizeSet`, `X-Forwarded-Client-Cert` could only come from the proxy.
     let xfcc_was_trustworthy = old.validation.is_some() && xfcc_mode(old) == XfccMode::SanitizeSet;
     if xfcc_was_trustworthy && forwards_xfcc(new) && !is_replaced(XFCC, new) {
         categories.push(ProtectionCategory::ClientCertificate);
@@ -39,7 +43,7 @@ pub(super) fn left_to_clients(old: &Protections, new: &Protections) -> Vec<Prote
     categories
 }
 
-/// Whether an Allow rule reads a header whose value from the client used to be discarded, and no longer is.
+/// Whether an Allow rule of `new` trusts a header that the client can now set, and could not set in `old`.
 fn has_forgeable_condition(old: &Protections, new: &Protections) -> bool {
     for rule in new.authorization().flat_map(|rules| &rules.rules) {
         if rule.action != AuthorizationAction::Allow {
@@ -49,7 +53,8 @@ fn has_forgeable_condition(old: &Protections, new: &Protections) -> bool {
             return true;
         }
 
-        // An expression names a header in a string literal, so every piece between quotes is tried as a name.
+        // We do not analyse CEL. An expression names a header in a string literal, so we try every piece of text
+        // between quotes as a header name.
         if let Some(expression) = &rule.cel
             && expression.as_str().split(['"', '\'']).any(|piece| has_become_forgeable(piece, old, new))
         {
@@ -59,7 +64,8 @@ fn has_forgeable_condition(old: &Protections, new: &Protections) -> bool {
     false
 }
 
-/// Whether the listener discarded the client's header in `old`, and neither it nor authentication does in `new`.
+/// Whether a client can now set this header. That is so if the listener discarded the client's value in `old`, but in
+/// `new` neither the listener nor an authentication filter does.
 fn has_become_forgeable(name: &str, old: &Protections, new: &Protections) -> bool {
     let normalized = name.replace('_', "-");
     let is_discarded = |side| is_replaced_early(name, side) || is_replaced_early(&normalized, side);
@@ -110,8 +116,8 @@ fn proxy_headers(filters: &[Filter]) -> impl Iterator<Item = &(HeaderName, Templ
     })
 }
 
-/// Whether a filter or the listener removes, replaces or verifies the client's header, other than as an identity
-/// header.
+/// Whether the client's header with this name is harmless although it is not an identity header: a filter or the
+/// listener removes it, replaces it or verifies it.
 fn is_replaced(name: &str, protections: &Protections) -> bool {
     protections.filters.iter().any(|filter| replaces(filter, name)) || is_replaced_early(name, protections)
 }
@@ -178,6 +184,7 @@ fn xfcc_mode(protections: &Protections) -> XfccMode {
 fn forwards_xfcc(protections: &Protections) -> bool {
     match xfcc_mode(protections) {
         XfccMode::Sanitize | XfccMode::SanitizeSet => false,
+        // These modes forward the header only on connections with mTLS.
         XfccMode::ForwardOnly | XfccMode::AppendForward => protections.validation.is_some(),
         XfccMode::AlwaysForwardOnly => true,
     }

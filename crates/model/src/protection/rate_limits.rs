@@ -1,7 +1,7 @@
 //! Whether a change makes rate limits count fewer requests. How many requests they allow is not compared.
 //!
-//! In a local rate limit, the rule without a selector is the *default*: it counts only the requests that no other rule
-//! selects. Each other rule is thus an *exception* from the default.
+//! In a local rate limit, the rule without a selector is the *default*. It counts only the requests that no other rule
+//! selects. Each rule with a selector is an *exception*: it takes its requests away from the default.
 
 use std::slice;
 
@@ -44,7 +44,8 @@ impl<'f> Limit<'f> {
         let GlobalRateLimitRule { limit, request_cost, response_cost, shared, limit_metadata: _ } = rule;
         let is_free = *request_cost == RateLimitCost::Number(0)
             && matches!(response_cost, None | Some(RateLimitCost::Number(0)));
-        // Other routes may add to a shared counter.
+        // A rule whose requests cost nothing never fills its own counter, and so never rejects anything. A shared counter
+        // is different, because other routes may fill it.
         let never_counts = is_free && !shared;
 
         let limit = Limit::from_rule(FilterKind::GlobalRateLimit, limit);
@@ -99,7 +100,7 @@ pub(super) fn is_enforced(filter: &Filter) -> bool {
     limits(filter).iter().any(|limit| limit.is_enforced)
 }
 
-/// Whether the filter has a limit that a client can evade with another address.
+/// Whether the filter has a limit that depends on the client's address, so that a forged address could evade it.
 pub(super) fn goes_by_address(filter: &Filter) -> bool {
     matches!(filter, Filter::ClientRateLimit(_) | Filter::ClientConcurrencyLimit(_))
         || limits(filter).iter().any(|limit| limit.is_enforced && limit.selector.source.is_some())
@@ -114,19 +115,23 @@ pub(super) fn limit_less(old: &[Filter], new: &[Filter]) -> bool {
         || leaves_requests_out(&old.enforced, &new.enforced)
 }
 
-/// Whether an unenforced limit of `new` selects requests that an enforced limit of `old` counted.
+/// Whether this unenforced limit of `new` leaves requests unlimited that an enforced limit of `old` counted.
 fn is_newly_turned_off(unenforced: &Limit<'_>, old: &Limits<'_>, new: &Limits<'_>) -> bool {
     let as_enforced = Limit { is_enforced: true, ..*unenforced };
+
+    // Nothing is lost if the limit was already off, or if `new` also has an enforced copy of it.
     if old.unenforced.contains(unenforced) || new.enforced.contains(&as_enforced) {
         return false;
     }
 
-    // Even an unenforced exception takes its requests away from the default.
+    // An exception takes its requests away from the default even if the exception itself is not enforced. Those
+    // requests then have no limit at all.
     let evades_default = unenforced.is_local_exception() && old.enforced.iter().any(Limit::is_local_default);
     old.enforced.contains(&as_enforced) || evades_default
 }
 
-/// Whether a limit for every request has given way to one whose key may be empty, which exempts the request.
+/// Whether a per-client limit that counted every request was replaced by one that exempts some requests. As in nginx,
+/// a request is exempt if the limit's key is empty for it.
 pub(super) fn has_new_exemption(old: &Protections, new: &Protections) -> bool {
     count_limits_with_exemptions(new) > count_limits_with_exemptions(old)
         && count_limits_without_exemptions(new) < count_limits_without_exemptions(old)
@@ -145,18 +150,18 @@ fn count_limits_without_exemptions(protections: &Protections) -> usize {
 
 /// Whether a limit was removed, and none was added or edited.
 fn has_fewer(old: &[Limit<'_>], new: &[Limit<'_>]) -> bool {
-    // The requests of a removed exception fall to the default, which may be stricter. So exceptions count only if
-    // there is no default.
+    // When an exception is removed, its requests are counted by the default, which may even be stricter. So the removal
+    // of an exception matters only if there is no default.
     let has_default = new.iter().any(Limit::is_local_default);
-    let counts = |limit: &&Limit<'_>| !has_default || !limit.is_local_exception();
-    let old_count = old.iter().filter(counts).count();
-    let new_count = new.iter().filter(counts).count();
+    let is_relevant = |limit: &&Limit<'_>| !has_default || !limit.is_local_exception();
+    let old_count = old.iter().filter(is_relevant).count();
+    let new_count = new.iter().filter(is_relevant).count();
 
     new_count < old_count && new.iter().all(|limit| old.contains(limit))
 }
 
-/// Whether the requests of an old limit are no longer all counted, and no limit for other requests has come in its
-/// place.
+/// Whether the limits were only narrowed. Some requests that an old limit counted are no longer counted, and no new
+/// limit counts requests that the old ones did not. If one did, the change would be a trade and not clearly weaker.
 fn leaves_requests_out(old: &[Limit<'_>], new: &[Limit<'_>]) -> bool {
     old.iter().any(|limit| !is_covered_by(limit, new)) && new.iter().all(|limit| is_covered_by(limit, old))
 }
@@ -190,7 +195,7 @@ fn includes_clients(wide: SourceSelector, narrow: Option<SourceSelector>) -> boo
         (false, false) => network_contains(wide, narrow),
         // Both exclude a network, and `wide` must exclude no more.
         (true, true) => network_contains(narrow, wide),
-        // `narrow` selects almost everyone.
+        // `narrow` selects everyone outside one network, so `wide` has to select everyone.
         (false, true) => is_whole_family,
         // The network that `wide` excludes must not overlap the one that `narrow` selects.
         (true, false) => !network_contains(wide, narrow) && !network_contains(narrow, wide),

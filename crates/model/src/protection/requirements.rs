@@ -1,8 +1,11 @@
 //! The annotation `portcullis.dev/require`, which lists the categories of protection that an object's traffic must have.
+//! It guards against mistakes, such as a deleted policy that would leave a route without authentication.
 //!
-//! An example of its value is `authorization; admin: authentication or client-certificate`. Semicolons or newlines
-//! separate *entries*. An entry has requirements with commas between them, and may begin with the sections (rules or
-//! listeners) that it applies to.
+//! An example of its value is `authorization; admin: authentication or client-certificate`. This requires authorization
+//! for all traffic, and in addition authentication or a client certificate for the section `admin`.
+//!
+//! Semicolons or newlines separate *entries*. An entry has requirements with commas between them, and may begin with
+//! the *sections* (named rules or listeners) that it applies to.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
@@ -11,7 +14,7 @@ use std::sync::Arc;
 
 use super::{ProtectionCategory, list_items};
 
-/// The longest value, in bytes. It is limited because every rule is checked against all of it.
+/// The longest value of the annotation, in bytes. Every rule is checked against the whole value, so this bounds the work.
 const MAX_BYTES: usize = 8192;
 /// The most characters of a user's text that an error repeats.
 const MAX_QUOTED_CHARS: usize = 40;
@@ -43,7 +46,7 @@ pub struct Requirements(BTreeMap<Option<Arc<str>>, BTreeSet<Requirement>>);
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[non_exhaustive]
 pub enum RequirementError {
-    /// The text, or one side of a colon, is empty, as when a template's value is missing.
+    /// The text, or one side of a colon, is empty. This can happen when a Helm template's value is missing.
     #[error("it has an empty list")]
     Empty,
     /// This is not the name of a category.
@@ -83,7 +86,8 @@ impl Requirement {
     }
 }
 
-/// Parses a category's name. It has several words if it is written as `diff` prints it, such as `backend TLS`.
+/// Parses a category's name. Spaces may stand for hyphens, so that the names that `diff` prints, such as `backend TLS`,
+/// are accepted too.
 fn parse_category(words: &[&str]) -> Result<ProtectionCategory, RequirementError> {
     let written = words.join("-");
     if let Some((_, category)) = NAMES.iter().find(|(name, _)| name.eq_ignore_ascii_case(&written)) {
@@ -128,6 +132,7 @@ impl Requirements {
     fn add_entry(&mut self, entry: &str) -> Result<(), RequirementError> {
         let (sections, list) = match entry.split_once(':') {
             Some((sections, list)) => (list_items(sections).map(Some).collect(), list),
+            // An entry without sections applies to all traffic, whose key is `None`.
             None => (vec![None], entry),
         };
         let items = list.split(',').filter(|item| !item.trim().is_empty());

@@ -1,6 +1,8 @@
-//! Whether a change of the configuration takes access from a request that is still open, such as a WebSocket.
+//! Whether a change of the configuration revokes the access of a request that is still open, such as a WebSocket. Such
+//! a request passed its filters once, and could otherwise stay open long after its client has lost access.
 //!
-//! No filter runs again. Instead, what the request has passed is compared with what it would have to pass now.
+//! The filters are not run again. Instead, the protections that the request has passed are compared with those that it
+//! would have to pass now.
 
 use std::net::IpAddr;
 
@@ -13,7 +15,7 @@ pub trait OpenRequest {
     /// The client's address.
     fn client(&self) -> IpAddr;
 
-    /// Whether the request meets the rule's conditions on the method and the path.
+    /// Whether the request meets an authorization rule's conditions on the method and the path.
     fn has_target_of(&self, rule: &AuthorizationRule) -> bool;
 
     /// Whether the filter `new` still accepts the password or key with which the request passed `old`, a filter of the
@@ -21,11 +23,11 @@ pub trait OpenRequest {
     fn keeps_credential(&self, old: &Filter, new: &Filter) -> bool;
 }
 
-/// What authorization rules do with a request whose claims, headers and location are unknown. The strictest verdict
-/// is the greatest.
+/// What authorization rules do with an open request. We know its address, method and path, but no longer its claims,
+/// headers or location. So conditions on those are *unknown*. The variants are ordered from lenient to strict.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 enum Verdict {
-    /// The request does not depend on an Allow rule with unknown conditions.
+    /// The request is allowed without having to meet any unknown condition.
     AllowedByDefault,
     /// The request is denied unless it meets an Allow rule's unknown conditions.
     AllowedOnCondition,
@@ -34,10 +36,11 @@ enum Verdict {
 }
 
 impl Protections {
-    /// Whether these protections take access from an open request that has `passed` earlier ones.
+    /// Whether these new protections revoke the access of an open request. `passed` are the protections that the request
+    /// passed when it began.
     ///
-    /// They do if they need a certificate or credential that the request has not shown, or if their authorization is
-    /// stricter for it. A new extension does not count, since most extensions only change headers.
+    /// Access is revoked if the request now needs a certificate or credential that it has not shown, or if authorization
+    /// has become stricter for it. A new extension does not revoke access, because most extensions only change headers.
     pub fn revokes(&self, passed: &Protections, request: &impl OpenRequest) -> bool {
         if self.listener_requires_certificate() && !passed.listener_requires_certificate() {
             return true;
@@ -82,6 +85,9 @@ fn verdict(rules: &AuthorizationRules, request: &impl OpenRequest) -> Verdict {
             certain_action = rule.action;
             break;
         }
+
+        // The rule has unknown conditions. We give the request the benefit of the doubt: an Allow rule may match it, and
+        // a Deny rule is assumed not to.
         if rule.action == Allow {
             may_be_allowed = true;
         }

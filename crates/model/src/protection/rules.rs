@@ -1,13 +1,15 @@
-//! The protections of a rule as the engines see them: all that may matter, listed without allocating.
+//! The protections of a route rule as the engines see them. A *protection* is anything that keeps some requests from
+//! the backend. This module lists all that may matter, and does so without allocating, because it runs for requests.
 //!
-//! Engines use them to prevent path normalization bypasses. A backend may read a request's path as another path. The
-//! request is rejected in either of these cases:
+//! Engines use the list to prevent path normalization bypasses. A backend may read a request's path as another path,
+//! such as `//admin` as `/admin`. The request is rejected in either of these cases:
 //!
 //! - The other path's rule has a protection that the request's own rule lacks ([`Rule::lacks_protection_of`]).
 //! - The request's own rule has authorization that is stricter for the other path
 //!   ([`AuthorizationRules::is_stricter_for`]).
 //!
-//! When Envoy rejects a rule, the recovery also asks here whether that rule has access control.
+//! There is a second use. When Envoy rejects a rule's configuration, the controller must know whether that rule has
+//! access control, to decide what it can safely serve in its place.
 
 use std::collections::BTreeSet;
 
@@ -57,7 +59,7 @@ impl Protection<'_> {
 pub struct ConditionalProtection<'r> {
     /// The protection.
     pub protection: Protection<'r>,
-    /// The networks whose clients skip the protection, as text that is equal for equal networks. `None` if nobody does.
+    /// The networks whose clients skip the protection, as a text that serves only for comparison. `None` if nobody does.
     pub skipped_by: Option<&'r str>,
 }
 
@@ -96,7 +98,8 @@ impl Rule {
         closed.into_iter().map(ConditionalProtection::for_everyone).chain(from_filters)
     }
 
-    /// One of the rule's filters as an access control. `None` if it is none, or if every client skips it.
+    /// One of the rule's filters as an access control. `None` if the filter is not access control, or if every client
+    /// skips it.
     #[inline]
     fn access_control<'r>(&'r self, filter: &'r Filter) -> Option<ConditionalProtection<'r>> {
         if !filter.is_access_control() || self.is_skipped_by_all(filter) {
@@ -111,8 +114,8 @@ impl Rule {
 
     /// The categories of protection that the rule's policies configure.
     ///
-    /// This reads the policies and not the filters. A rule that fails every request has no filters, but gets these
-    /// protections once it is mended.
+    /// This reads the policies and not the filters, so it also works for a broken rule. Such a rule fails every request
+    /// and has no filters, but will get these protections once it is fixed.
     #[must_use]
     pub fn configured_categories(&self) -> BTreeSet<ProtectionCategory> {
         let kinds = FilterKind::VARIANTS.iter().copied();
@@ -142,7 +145,8 @@ impl Rule {
     /// Whether a request for `path` on this rule lacks a protection that a request for `other_path` has on the `other`
     /// rule. The two rules may be the same.
     ///
-    /// A rule that denies every request lacks nothing. A rule that forwards nothing needs no rate limit.
+    /// There are two exceptions. If this rule denies every request, it lacks nothing. If it forwards nothing to a
+    /// backend, it does not need the other rule's rate limits.
     #[must_use]
     pub fn lacks_protection_of(&self, path: &str, other: &Rule, other_path: &str) -> bool {
         let forwards = matches!(self.action, Action::Forward(_));
@@ -162,10 +166,11 @@ impl Rule {
         required.protection.covers(path) && self.conditional_protections().any(|present| present == required)
     }
 
-    /// The rule's backends, if its authorization service is told the request's path. Otherwise `None`.
+    /// The rule's backends, if it has an external authorization service that is told the request's path. Otherwise `None`.
     ///
-    /// Such a service may decode a path, and exempt it because it seems to lead to another backend. So a path is
-    /// ambiguous if its variants lead to different backends.
+    /// Such a service may normalize the path itself. It may then allow the request because the normalized path seems to
+    /// lead to a public backend, while we send the request to a private one. So two readings of a path must lead to the
+    /// same backends, even if their rules have the same protections.
     #[must_use]
     pub fn backends_authorized_by_path(&self) -> Option<Vec<&ClusterKey>> {
         let service_is_told_path = self
@@ -183,8 +188,8 @@ impl Rule {
         required.is_none() || required == self.backends_authorized_by_path()
     }
 
-    /// Whether the rule has the same protections as `other`, and they treat all paths alike. No reading of a path can
-    /// then bypass one.
+    /// Whether the rule has the same protections as `other`, and none of them depends on the path. If so, a request gains
+    /// nothing when a backend reads its path as one of the other rule's, and no check is needed.
     #[must_use]
     pub fn is_protected_like(&self, other: &Rule) -> bool {
         let limits_depend_on_path = self
@@ -214,8 +219,8 @@ impl Rule {
         self.action.denies_every_request()
     }
 
-    /// Whether the rule denies every request on purpose, or in place of a protection that cannot be enforced. An
-    /// invalid rule does not count, so that mending it is not reported as a loss.
+    /// Whether the rule denies every request on purpose, or because one of its protections cannot be enforced. An invalid
+    /// rule also denies every request, but does not count. Otherwise fixing it would be reported as a lost protection.
     pub(super) fn is_denial(&self) -> bool {
         let is_invalid =
             matches!(&self.action, Action::Fail(failure) if failure.reason == FailureReason::RuleInvalid);
@@ -229,22 +234,21 @@ impl Action {
     pub fn denies_every_request(&self) -> bool {
         match self {
             Action::Fail(failure) => closes_rule(failure.reason),
-            // The usual way to block a path.
+            // A direct response with an error status is the usual way to block a path.
             Action::Respond(response) => response.status.is_some_and(|status| status >= 400),
             Action::Forward(_) | Action::Redirect(_) => false,
         }
     }
 }
 
-/// Whether a rule that fails for this reason may lack a protection, so that its failure has to stand in for one.
+/// Whether a rule that fails for this reason counts as closed. It does if it may have been meant to have a protection
+/// that is now missing. Treating the failure as a protection keeps ambiguous paths from getting around the rule.
 fn closes_rule(reason: FailureReason) -> bool {
     match reason {
-        // A backend error fails the whole rule only if that backend is a filter's service, such as an
-        // authorization service. The filter is then missing from the rule.
-        FailureReason::RuleInvalid
-        | FailureReason::FilterUnresolved
-        | FailureReason::BackendInvalid
-        | FailureReason::BackendGuarded => true,
+        FailureReason::RuleInvalid | FailureReason::FilterUnresolved => true,
+        // A problem with a backend fails the whole rule only if that backend is a filter's service, such as an
+        // authorization service. That filter is then missing from the rule.
+        FailureReason::BackendInvalid | FailureReason::BackendGuarded => true,
         FailureReason::NoBackends | FailureReason::ZeroWeight | FailureReason::NoRule => false,
     }
 }
@@ -265,8 +269,9 @@ fn rate_limits(filter: &Filter) -> impl Iterator<Item = Protection<'_>> {
     by_own_selector.chain(defaults.flat_map(move |default| default_limit_by_path(default, local_rules)))
 }
 
-/// The local rule without a selector does not count the paths that another rule selects. This lists that `default`
-/// once more for each such rule, with the condition that the path is not that rule's.
+/// Lists the paths that the `default` limit counts. The default is the local rule without a selector, and it counts
+/// only the requests that no other local rule selects. So for each other rule that selects by path, this yields the
+/// default with the opposite condition on the path.
 fn default_limit_by_path<'r>(
     default: &'r RateLimitRule,
     local_rules: &'r [RateLimitRule],

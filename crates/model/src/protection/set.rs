@@ -1,4 +1,6 @@
-//! The set of all protections that a request or a connection must pass, gathered from its listener and its rule.
+//! The set of all protections that a request or a connection must pass, gathered from its listener and its rule. A
+//! *protection* is anything that keeps some requests from a backend. These sets tell who has access, and are compared
+//! before and after a change to find out whether it exposes a backend.
 
 use std::collections::BTreeSet;
 use std::net::IpAddr;
@@ -18,8 +20,8 @@ use crate::{
 /// [`ProtectionComparer`](super::ProtectionComparer) tells whether one set is weaker than another.
 #[derive(Clone, Debug, Default)]
 pub struct Protections {
-    /// The filters of the listener and the rule. Those that protect nothing are included, because they may replace a
-    /// client's headers.
+    /// The filters of the listener and the rule. Filters that are not protections are included too, because they may
+    /// overwrite a header that a client could otherwise forge.
     pub(super) filters: Vec<Filter>,
     /// The rule's filters that the request skips. They are not among `filters`.
     pub(super) skipped: Vec<Filter>,
@@ -39,15 +41,18 @@ pub struct Protections {
     pub(super) backends: BackendConnections,
     /// What the request gets if it passes.
     pub(super) reach: Reach,
-    /// If a denial is an exception from a rule that would otherwise take the request: that rule's access controls.
+    /// Only for a denial that is carved out of a wider rule, such as a block on `/admin` inside a rule for `/`. These are
+    /// the access controls of the wider rule, which would take the request if the denial were removed.
     pub(super) usual_controls: FilterKinds,
     /// Whether the rule forwards to backends, instead of responding itself.
     pub(super) forwards: bool,
-    /// Whether a route limits request bodies. The limit of an Ingress does not count: each has one by default.
+    /// Whether a route limits request bodies. The limit of an Ingress does not count, because every Ingress has one by
+    /// default.
     pub(super) has_route_body_limit: bool,
     /// Whether no request passes, for whatever reason.
     is_closed: bool,
-    /// Whether no request passes on purpose, or in place of a protection. An invalid rule is closed, but is no denial.
+    /// Whether the rule is closed on purpose, or because one of its protections cannot be enforced. An invalid rule is
+    /// closed, but is not a denial.
     is_denial: bool,
     redirects_to_https: bool,
 }
@@ -66,7 +71,8 @@ pub enum Reach {
     /// An error or a redirect, which needs no protection.
     #[default]
     Nothing,
-    /// An error, but only because the rule's backends are missing or unusable. A later change can mend that.
+    /// An error, but only because the rule's backends are missing or unusable. The request will get content as soon as
+    /// a backend appears.
     MissingBackend,
     /// A backend, or the content of a direct response.
     Content,
@@ -91,6 +97,7 @@ enum Authentication {
     Required,
     Skipped,
 }
+
 impl Protections {
     /// The protections of the requests that match `rule` on `listener`. They do not yet include
     /// [backend TLS](Self::with_backend_tls).
@@ -101,12 +108,16 @@ impl Protections {
         let with_skip = || Protections::for_rule(listener, rule, &extras, Authentication::Skipped);
 
         match extras.authentication_skip.as_ref().map(AuthenticationSkip::clients) {
+            // If everyone may skip authentication, it protects nothing.
             Some(clients) if clients.is_public() => with_skip(),
+            // Most clients must authenticate. What the others have to pass is recorded beside that.
             Some(SkippingClients::Networks(networks)) => {
                 let skipping =
                     SkippingNetworks { networks: networks.clone(), remaining: with_skip().filters };
                 Protections { skipping: Some(skipping), ..without_skip() }
             }
+
+            // `All` is always public, and so is handled by the first arm.
             Some(SkippingClients::All) | None => without_skip(),
         }
     }
@@ -210,24 +221,25 @@ impl Protections {
         self
     }
 
-    /// Overrides what a request gets, for a caller that has traced one request and so knows more than its rule tells.
+    /// Overrides what a request gets. This is for a caller that has followed one particular request through the
+    /// filters, and so knows more than can be told from the rule alone.
     pub fn set_reach(&mut self, reach: Reach) {
         self.reach = reach;
     }
 
-    /// Records that one request is redirected from HTTP to HTTPS, as by a snippet.
+    /// Records that the request in question is redirected from HTTP to HTTPS, for example by an nginx snippet.
     pub fn add_https_redirect(&mut self) {
         self.redirects_to_https = true;
     }
 
-    /// Records that one request is denied whoever sends it, as by a snippet.
+    /// Records that the request in question is denied whoever sends it, for example by an nginx snippet.
     pub fn add_denial(&mut self) {
         self.is_closed = true;
         self.is_denial = true;
     }
 
-    /// Records that the denial is an exception from `rule`, which would otherwise take the request. If the denial is
-    /// removed, the access controls that `rule` has anyway do not make up for it.
+    /// Records that this denial is carved out of the wider `rule`, which would otherwise take the request. If the denial
+    /// is later removed, the access controls that `rule` already had do not count as a replacement for it.
     pub fn set_exception_from(&mut self, rule: &Rule) {
         self.usual_controls = access_control_kinds(&rule.filters);
     }
@@ -313,7 +325,7 @@ pub(super) fn access_through(filter: &Filter) -> Access {
 
     let admits_only_known_clients = match filter {
         Filter::Authorization(rules) | Filter::AddressFilter(rules) => rules.allows_only_known_clients(),
-        // Whom a user's code admits is unknown.
+        // Other guards require a credential. But an extension runs a user's code, and we cannot tell whom that admits.
         _ => filter.protection_category() != Some(ProtectionCategory::Extension),
     };
     if admits_only_known_clients { Access::KnownClients } else { Access::Filtered }
@@ -328,6 +340,8 @@ fn reach_through(backends: &[WeightedBackend]) -> Reach {
 /// The filters that a request passes whichever backend it goes to: those that every backend with a weight has.
 pub(super) fn common_filters(backends: &[WeightedBackend]) -> impl Iterator<Item = &Filter> {
     let weighted = backends.iter().filter(|backend| backend.weight > 0);
+
+    // A filter that all backends have is among those of the first, so only those need to be tested.
     let candidates = weighted.clone().next().map(|first| first.filters.as_slice()).unwrap_or_default();
     candidates.iter().filter(move |filter| weighted.clone().all(|backend| backend.filters.contains(filter)))
 }

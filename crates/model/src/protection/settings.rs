@@ -1,7 +1,8 @@
-//! Whether an edit of one filter's settings makes it weaker.
+//! Whether an edit of one filter's settings makes it weaker, so that it lets requests pass that it used to stop.
 //!
-//! The patterns here name every field, so that the compiler demands a decision about each new one. `_` marks a field
-//! whose change is not clearly weaker, or that a sibling module compares.
+//! The struct patterns here name every field on purpose. When someone adds a field to a filter, this file stops
+//! compiling until they have decided whether that field can weaken the filter. A field is bound to `_` if changing it
+//! is not clearly weaker, or if a sibling module compares it.
 
 use super::client_address::covers;
 use crate::{
@@ -26,7 +27,7 @@ pub(super) fn is_weaker(old: &Filter, new: &Filter) -> bool {
         (Filter::ClientRateLimit(old), Filter::ClientRateLimit(new)) => {
             let ClientRateLimit { exempt, owner: _, requests: _, unit: _, burst: _, status: _ } = &**new;
 
-            // More clients are exempt.
+            // The limit is weaker if a client is exempt that was not before.
             !covers(old.exempt.as_slice(), exempt.as_slice())
         }
         (Filter::ClientConcurrencyLimit(old), Filter::ClientConcurrencyLimit(new)) => {
@@ -57,7 +58,8 @@ pub(super) fn is_weaker(old: &Filter, new: &Filter) -> bool {
             } = &**new;
             false
         }
-        // Sibling modules compare rules, limits, certificates and snippets. What a user's code does is unknown.
+        // Authorization rules, the rules of rate limits, client certificates and snippets are compared by sibling modules.
+        // Scripts and dynamic modules cannot be compared, because we cannot tell what their code does.
         _ => false,
     }
 }
@@ -110,7 +112,8 @@ fn leniency(requirement: JwtRequirement) -> u8 {
     }
 }
 
-/// The provider of `old` that has the same name or else, in case it was renamed, the same keys.
+/// Finds the version of `provider` in `old`: the provider with the same name. If there is none, the provider may have
+/// been renamed, so one with the same keys is taken.
 fn earlier_version<'o>(provider: &JwtProvider, old: &'o JwtAuthentication) -> Option<&'o JwtProvider> {
     let with_same_name = old.providers.iter().find(|earlier| earlier.name == provider.name);
     with_same_name.or_else(|| old.providers.iter().find(|earlier| earlier.jwks == provider.jwks))
@@ -168,7 +171,8 @@ pub(super) fn allows_any_origin(csrf: &CsrfProtection) -> bool {
     csrf.additional_origins.iter().any(|glob| glob.as_str() == "*")
 }
 
-/// Whether a processor now fails open, or sees less of the request. One that only observed protected nothing.
+/// Whether a processor now fails open, or sees less of the request. If it was in shadow mode before, it protected
+/// nothing, and so cannot have become weaker.
 fn is_weaker_processor(old: &ExternalProcessor, new: &ExternalProcessor) -> bool {
     let ExternalProcessor {
         fail_open,

@@ -1,5 +1,7 @@
-//! The denials in an Ingress's nginx snippets, and whether a change weakens them. A *denial* is a `return` with an error
-//! status, together with the conditions of the `if` blocks around it.
+//! Whether a change to an Ingress's nginx snippets lets more requests through.
+//!
+//! Snippets often block requests, as in `if ($http_user_agent ~ bot) { return 403; }`. We call that a *denial*: a
+//! `return` with an error status, together with the conditions of the `if` blocks around it.
 
 use crate::{Directive, Directives, Filter, Template, TemplatePart, ValueTest};
 
@@ -15,12 +17,13 @@ struct Condition<'d> {
 struct Denial<'d>(Vec<Condition<'d>>);
 
 impl Denial<'_> {
-    /// Whether this denies every request that `other` does, because `other` has all of its conditions.
+    /// Whether this denial covers every request that `other` denies. It does if `other` has all of this denial's
+    /// conditions, because further conditions can only narrow a denial.
     fn includes(&self, other: &Denial<'_>) -> bool {
         self.0.iter().all(|condition| other.0.contains(condition))
     }
 
-    /// Whether both denials test some same value, such as the user agent, in whatever way.
+    /// Whether the two denials have a tested value in common, such as the user agent. The tests themselves may differ.
     fn tests_a_value_of(&self, other: &Denial<'_>) -> bool {
         self.0.iter().any(|condition| other.tests(condition.value))
     }
@@ -89,13 +92,15 @@ impl Directives {
 
 /// Whether a denial depends on the client's address, or may depend on its location.
 pub(super) fn denies_by_address(directives: &Directives) -> bool {
-    // Variables are not traced, so any denial may depend on one that holds the location.
+    // The location is looked up by address, and stored in a variable. We do not follow variables, so we assume that
+    // every denial may depend on the location.
     let mut top_level = directives.server.iter().chain(&directives.location);
     let looks_up_location = top_level.any(|directive| matches!(directive, Directive::GeoIp(_)));
     denials(directives).iter().any(|denial| looks_up_location || denial.tests_client_address())
 }
 
-/// Whether a denial is gone or has a further condition. A denial whose test is edited is not clearly weaker.
+/// Whether a denial was removed, or was narrowed by a further condition. Editing the test of a denial does not count,
+/// because we cannot tell whether the new test matches fewer requests.
 pub(super) fn deny_less(old: &[Filter], new: &[Filter]) -> bool {
     let old_denials = all_denials(old);
     let new_denials = all_denials(new);
@@ -109,7 +114,8 @@ fn is_successor(denial: &Denial<'_>, earlier: &Denial<'_>, old_denials: &[Denial
     if denial.includes(earlier) {
         return true;
     }
-    // A denial that an old one includes is no edit: it is unchanged, or only has further conditions.
+    // Otherwise `denial` may be `earlier` with an edited test. It must then test the same value. It must also deny
+    // something that no old denial did, or else it is just an old denial, unchanged or narrowed.
     let denies_something_new = !old_denials.iter().any(|old| old.includes(denial));
     denies_something_new && denial.tests_a_value_of(earlier)
 }
