@@ -35,15 +35,15 @@ pub struct RetryOptions {
     /// The maximum backoff. `None` means ten times the base interval.
     #[serde(with = "crate::serial::time::optional")]
     pub max_backoff: Option<Duration>,
-    /// After this many attempts, a request moves on to the fallback backends. With zero, only the health of the
-    /// endpoints decides that.
+    /// After this many attempts, a request moves on to the fallback backends. With zero, the number of attempts plays no
+    /// part: fallbacks are used only when too few of the primary endpoints are healthy.
     pub attempts_per_priority: u32,
-    /// Further retries, of requests that an endpoint may have processed.
+    /// Further retries, for requests that an endpoint has received and may already have processed.
     #[serde(skip_serializing_if = "is_default")]
     pub resend: Option<ResendPolicy>,
-    /// Whether [`Timeouts::backend_request`](crate::Timeouts::backend_request) runs only from the end of the request to
-    /// the response head, as Envoy's per-try timeout does. An older proxy that does not know this field applies the
-    /// timeout to the whole attempt.
+    /// What [`Timeouts::backend_request`](crate::Timeouts::backend_request) measures. If `true`, it runs from the end of
+    /// the request until the response head arrives, as Envoy's per-try timeout does. Otherwise it covers the whole
+    /// attempt. An older proxy does not know this field, and always times the whole attempt.
     #[serde(skip_serializing_if = "is_default")]
     pub times_only_response_head: bool,
 }
@@ -84,7 +84,8 @@ pub enum RetryTrigger {
     Conflict,
     /// The endpoint refused the stream.
     RefusedStream,
-    /// This gRPC status in the response head: 1, 4, 8, 13 or 14.
+    /// This gRPC status in the response head: `CANCELLED` (1), `DEADLINE_EXCEEDED` (4), `RESOURCE_EXHAUSTED` (8),
+    /// `INTERNAL` (13) or `UNAVAILABLE` (14).
     GrpcStatus(u8),
 }
 
@@ -104,6 +105,7 @@ impl Retry {
             self.options.max_backoff.unwrap_or(self.backoff.saturating_mul(Retry::MAX_BACKOFF_FACTOR));
         let exponential = self.backoff.saturating_mul(2u32.saturating_pow(number)).min(max_backoff);
 
+        // From 0 to 500 thousandths, inclusive.
         let jitter_thousandths = u32::try_from(random % 501).unwrap_or(0);
         let jitter = exponential / 1000 * jitter_thousandths;
         exponential.saturating_add(jitter).min(max_backoff)

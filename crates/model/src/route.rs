@@ -18,7 +18,7 @@ use crate::{
 pub struct Route {
     /// The route object.
     pub origin: Origin,
-    /// When the route was created. Of two equal matches, that of the older route wins.
+    /// When the route was created. If two routes match a request equally well, the older route wins.
     pub age: Age,
     /// The route's own hostnames, never their intersection with a listener's; `[Any]` if it names none.
     pub hostnames: Vec<HostPattern>,
@@ -27,7 +27,7 @@ pub struct Route {
 }
 
 impl Route {
-    /// The key that identifies the route on its listener, whose routes are sorted by it.
+    /// The key that identifies the route among those of its listener. A listener's routes are sorted by this key.
     ///
     /// An Ingress becomes one route for each of its hosts, so its key includes the host.
     #[must_use]
@@ -62,15 +62,16 @@ pub struct Rule {
 }
 
 impl Rule {
-    /// The rule's precedence by nginx's order of locations. `None` if the Gateway API's precedence applies.
+    /// For a rule of an Ingress, its precedence among the rules that match a request, which follows nginx. `None` for
+    /// other rules, to which the Gateway API's precedence applies.
     #[inline]
     #[must_use]
     pub fn path_rank(&self) -> Option<&PathRank> {
         self.options.as_ref()?.path_rank.as_ref()
     }
 
-    /// The rule's precedence against the rules of other namespaces, if it is a catch-all. `None` if it has the same
-    /// precedence against all rules.
+    /// If the rule is a catch-all such as `/(.*)`, the lower precedence that it has against the rules of other
+    /// namespaces. `None` for other rules, which have the same precedence against everyone.
     #[inline]
     #[must_use]
     pub fn catch_all(&self) -> Option<CatchAll> {
@@ -115,7 +116,8 @@ impl Rule {
         })
     }
 
-    /// The request headers that command operators must not reveal: those with injected credentials or OIDC tokens.
+    /// The request headers that hold injected credentials or OIDC tokens. Format strings, such as `%REQ(cookie)%` in an
+    /// access log, must not reveal them.
     pub fn secret_headers(&self) -> impl Iterator<Item = &str> {
         let tokens = self.filters.iter().filter_map(|filter| match filter {
             Filter::Oidc(oidc) => Some(oidc.token_headers()),
@@ -207,14 +209,15 @@ pub struct WeightedBackend {
     pub target: Target,
     /// Filters for this backend only, applied after the rule's.
     pub filters: Vec<Filter>,
-    /// Whether the backend is a fallback, which gets traffic only as the *primary* backends lose healthy endpoints.
-    /// Never true for all backends of a rule.
+    /// Whether the backend is a fallback. A fallback gets traffic only when the other backends, the *primary* ones, lose
+    /// healthy endpoints. A rule always has at least one primary backend.
     ///
-    /// A fallback gets nothing while at least 72 % of the primaries' endpoints are healthy (Envoy's overprovisioning
-    /// factor of 1.4). Below that, it gets the missing share.
+    /// A fallback gets nothing while at least 72 % of the primaries' endpoints are healthy. That follows from Envoy's
+    /// overprovisioning factor: the primaries get 1.4 times their healthy share of the traffic, and fallbacks the rest.
     #[serde(default, skip_serializing_if = "is_default")]
     pub is_fallback: bool,
-    /// For a fallback, its level from 0. Level 0 stands in for the primary backends, level 1 for level 0, and so on.
+    /// Orders the fallbacks. Level 0 takes over from the primary backends, level 1 from level 0, and so on. Unused for a
+    /// primary backend.
     #[serde(default, skip_serializing_if = "is_default")]
     pub fallback_level: u8,
 }
@@ -248,8 +251,8 @@ impl WeightedBackend {
         }
     }
 
-    /// The backend's endpoint picker, unless it fails open. Requests go only where a required picker says, and fail
-    /// without it.
+    /// The backend's endpoint picker, if requests depend on it: they go only where the picker says, and fail if the
+    /// picker does. `None` if there is no picker, or if it fails open.
     #[must_use]
     pub fn required_picker(&self) -> Option<&EndpointPicker> {
         self.picker().filter(|picker| !picker.fail_open)
@@ -303,7 +306,8 @@ pub enum FailureReason {
     NoBackends,
     /// All weights are zero.
     ZeroWeight,
-    /// No other rule of the host matches, and broader hosts are not tried.
+    /// The rule is a host's own 404. It catches the requests that no other rule of the host matches, so that they do not
+    /// go on to the rules of a wildcard hostname.
     NoRule,
 }
 

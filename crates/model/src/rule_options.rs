@@ -26,7 +26,8 @@ pub struct RuleOptions {
     /// The most bytes of a body that a filter may buffer. Overrides the listener's buffer limit.
     #[serde(skip_serializing_if = "is_default")]
     pub body_buffer_bytes: Option<u32>,
-    /// The upgrades that are allowed. Others get 403. `None` allows every `Upgrade`, but not CONNECT.
+    /// The protocol upgrades that are allowed. A request for another upgrade gets 403. `None` allows every `Upgrade`, but
+    /// not CONNECT.
     #[serde(skip_serializing_if = "is_default")]
     pub upgrades: Option<Vec<Upgrade>>,
     /// Overrides of the listener's tracing.
@@ -66,8 +67,8 @@ pub struct RuleOptions {
     /// Which policies the rule's settings came from.
     #[serde(skip_serializing_if = "is_default")]
     pub effective_policy: Option<Arc<EffectivePolicy>>,
-    /// Which SecurityPolicies and EnvoyExtensionPolicies the rule's filters came from. The list also has entries that
-    /// are no policies, and only store the rule's [extras](Self::parse_extras).
+    /// Which SecurityPolicies and EnvoyExtensionPolicies the rule's filters came from. The list has a second use: some
+    /// entries describe no policy, and only store the rule's newer settings, its [extras](Self::parse_extras).
     #[serde(skip_serializing_if = "is_default")]
     pub filter_policies: Vec<Arc<EffectivePolicy>>,
 }
@@ -78,7 +79,7 @@ impl RuleOptions {
         self.policies_of_filters().chain(&self.effective_policy)
     }
 
-    /// The policies in effect that only add filters. This leaves out the entries that merely store settings.
+    /// The entries of `filter_policies` that really describe policies. The entries that store extras are left out.
     pub fn policies_of_filters(&self) -> impl Iterator<Item = &Arc<EffectivePolicy>> {
         self.filter_policies.iter().filter(|policy| !encoding::encodes_extras(policy))
     }
@@ -95,9 +96,9 @@ impl Rule {
 
 /// How a rule forwards requests to backends that were written for nginx.
 ///
-/// A response with [`ACCEL_REDIRECT`](Self::ACCEL_REDIRECT) becomes a 502. nginx would follow that header, but here
-/// it could reach the paths of another namespace. Passing the response on would give the client an empty success in
-/// place of the content.
+/// A response with the header [`ACCEL_REDIRECT`](Self::ACCEL_REDIRECT) becomes a 502. nginx would serve the path that
+/// the header names. We do not, because that path may belong to another namespace. Nor do we pass the response on,
+/// because the client would then get an empty 200 in place of the content.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Deserialize, Serialize)]
 #[serde(rename_all = "camelCase")]
 pub struct IngressProxying {
@@ -123,21 +124,22 @@ impl IngressProxying {
     pub const MAX_BUFFER_BYTES: u32 = 8 << 20;
 }
 
-/// The precedence of an Ingress's rule, which ranks as nginx ranks a location, whatever the listener's
-/// [`RouteOrder`](crate::RouteOrder) is.
+/// The precedence of an Ingress's rule among the rules that match a request. It follows nginx's order of `location`
+/// blocks, in which the longest path wins. The listener's [`RouteOrder`](crate::RouteOrder) does not affect it.
 ///
-/// A regular expression counts as a prefix, and conditions on anything but the path do not count. A rule without a
-/// rank wins a tie.
+/// A regular expression is ranked as if it were a prefix. Only the path counts, and not any further conditions. If such
+/// a rule ties with a Gateway API rule, which has no `PathRank`, the Gateway API rule wins.
 #[derive(Clone, Debug, PartialEq, Eq, Deserialize, Serialize)]
 #[serde(rename_all = "camelCase")]
 pub struct PathRank {
     /// The length of the prefix that a regular expression counts as, in bytes.
     pub length: u32,
-    /// Decides between equal lengths, before the age of the routes does.
+    /// Breaks a tie between equal lengths. If the sources are equal too, the older route wins.
     pub source: PathSource,
 }
 
-/// What part of an Ingress a rule comes from. Between rules with paths of equal length, the smaller source wins.
+/// What part of an Ingress a rule comes from. Between rules with paths of equal length, the source that is listed first
+/// here wins.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Deserialize, Serialize)]
 #[serde(rename_all = "camelCase")]
 pub enum PathSource {
@@ -147,25 +149,27 @@ pub enum PathSource {
     Path(Reverse<Arc<str>>),
     /// The default backend.
     DefaultBackend,
-    /// Nothing that is written in the Ingress: the redirect that adds a slash, or the host's 404.
+    /// A rule that we add ourselves: the redirect from `/a` to `/a/`, or the host's 404.
     Implied,
 }
 
 /// The precedence of a catch-all against the rules of other namespaces. A *catch-all* is a rule that can match far more
-/// than the paths that its author named, such as `/(.*)`.
+/// than the paths that its author named, such as `/(.*)`. With its normal precedence, it could take over the requests of
+/// another namespace that uses the same hostname.
 ///
-/// Among the rules that match a request under one hostname, the choice takes two steps:
+/// So the choice among the rules that match a request under one hostname takes two steps:
 ///
-/// 1. The first rule decides the *namespace*. In this step, catch-alls have the precedence given here.
-/// 2. The request goes to the first matching rule of that namespace. In this step, catch-alls have their own precedence.
+/// 1. The rules are ordered with catch-alls at the low precedence given here. The first rule decides the *namespace*.
+/// 2. The request goes to that namespace's first matching rule. Now catch-alls have their normal precedence.
 ///
-/// So no namespace changes which of another namespace's rules gets a request.
+/// Thanks to the second step, the order among one namespace's rules never depends on other namespaces.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Deserialize, Serialize)]
 #[serde(rename_all = "camelCase")]
 pub enum CatchAll {
     /// The precedence of the path `/` of an Ingress.
     Root,
-    /// After all paths and default backends. This is for the rules on an alias of a host.
+    /// After all paths and default backends. This is for the rules that an Ingress gets on a further hostname, an alias
+    /// of its own host.
     Alias,
     /// After the rules on aliases too, and before the 404 of an Ingress's host.
     Fallback,

@@ -8,7 +8,8 @@ use crate::{Action, ApiKeySource, Filter, Rule, TokenLocation};
 /// The query parameters in which a rule's clients may send credentials.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum SecretParameters {
-    /// The parameters with these names. Any name with a percent-escape counts too, because filters decode names.
+    /// The parameters with these names. Any name with a percent-escape is treated as secret too. Filters decode names, so
+    /// it could be another spelling of a secret name.
     Named(BTreeSet<Arc<str>>),
     /// Every parameter, because the names of the secret ones are not known.
     All,
@@ -18,7 +19,8 @@ impl SecretParameters {
     /// The secret parameters of a rule. `None` if it has none.
     #[must_use]
     pub fn of(rule: &Rule) -> Option<SecretParameters> {
-        // A rule that fails has lost the filters that would name the parameters, but its clients still send credentials.
+        // A broken rule that only responds with an error no longer has its filters, so we cannot tell which parameters
+        // are secret. Its clients still send their credentials, so we hide all parameters.
         if matches!(rule.action, Action::Fail(_)) {
             return Some(SecretParameters::All);
         }
@@ -30,10 +32,12 @@ impl SecretParameters {
         if names.is_empty() { None } else { Some(SecretParameters::Named(names)) }
     }
 
-    /// How many bytes of a path and query may be logged: all, or those before the first secret value.
+    /// How many bytes of a request target (path and query) may be logged. The target is cut off where its first secret
+    /// value begins. Without a secret value, this is its whole length.
     #[must_use]
     pub fn loggable_length(&self, target: &[u8]) -> usize {
         let SecretParameters::Named(names) = self else {
+            // Every parameter is secret, so the target is cut off after the `?`.
             let question_mark = target.iter().position(|byte| *byte == b'?');
             return question_mark.map_or(target.len(), |index| index + 1);
         };

@@ -1,8 +1,8 @@
 //! Serialization of the model: names and addresses become strings, and private keys are redacted. Deserialization is
 //! in [`read`].
 //!
-//! A few types have two forms. People get the one for which the serializer `is_human_readable`, such as the JSON of
-//! `translate`. Programs, such as remote proxies, get the other.
+//! A few types have two forms. The *form for people* is written if the serializer `is_human_readable`, as for the JSON
+//! of the `translate` command. The *form for programs* is written otherwise, as when a proxy is sent its configuration.
 
 mod read;
 pub(crate) mod time;
@@ -23,7 +23,8 @@ use crate::{
 #[doc(hidden)]
 pub const REDACTED: &str = "[redacted]";
 
-/// For `skip_serializing_if`. Omitting defaults keeps what older proxies receive unchanged while a feature is unused.
+/// For `skip_serializing_if`. A new field is not written as long as it has its default value. So older proxies receive
+/// exactly what they did before, until someone uses the new feature.
 pub(crate) fn is_default<T: Default + PartialEq>(value: &T) -> bool {
     *value == T::default()
 }
@@ -51,8 +52,9 @@ macro_rules! as_displayed {
 
 as_displayed!(HostPattern, OriginPattern, ListenerId, EndpointsKey, Transport, LogSubject);
 
-/// Serializes each of these types as the text of its `Display`, wrapped in a newtype that has the type's name. Data
-/// formats omit that wrapper, but `diff` recognizes the names of objects by it.
+/// Serializes each of these types as the text of its `Display`, wrapped in a newtype that has the type's name. The
+/// wrapper does not appear in JSON or on the wire. It is there for the serializer of the `diff` command, which uses it
+/// to tell the names of objects from other strings.
 macro_rules! as_named_text {
     ($($kind:ident),*) => {$(
         impl Serialize for $kind {
@@ -90,7 +92,8 @@ impl Serialize for HeaderValue {
 }
 
 impl Serialize for EndpointAddress {
-    /// The human-readable form is a string, in which a name may be indistinguishable from an address.
+    /// The form for people is a plain string. Programs get a tagged form, because a plain string would not tell a DNS
+    /// name that looks like an IP address from a real address.
     fn serialize<S: Serializer>(&self, to: S) -> Result<S::Ok, S::Error> {
         if to.is_human_readable() { to.collect_str(self) } else { read::Address::new(self).serialize(to) }
     }
@@ -104,7 +107,8 @@ impl Serialize for Age {
 }
 
 impl Serialize for Certificate {
-    /// Only the form for programs has the chain and the OCSP response. Neither has the key.
+    /// The form for programs has the chain and the OCSP response, and the form for people only a summary. Neither form
+    /// has the private key.
     fn serialize<S: Serializer>(&self, to: S) -> Result<S::Ok, S::Error> {
         if !to.is_human_readable() {
             let key = self.certified_key();
@@ -163,7 +167,8 @@ fn address_text(address: &BindAddress) -> String {
     format!("{}/{}", std::net::SocketAddr::new(address.ip, address.port), address.transport)
 }
 
-/// The port with each consumer namespace copied to its listener's `hostname`, where older readers expect it: see
+/// The port as it is serialized. A mesh listener may serve only the pods of one consumer namespace. Readers of an older
+/// release expect that namespace in the listener's `hostname`, so it is copied there: see
 /// [`Listener::hostname_or_consumer`].
 fn with_consumers_as_hostnames(port: &Arc<Port>) -> Arc<Port> {
     if port.listeners.iter().all(|listener| listener.consumer_namespace.is_none()) {

@@ -1,4 +1,5 @@
-//! Deserialization of the model. Every value is validated again, so that a decoded model is as valid as a resolved one.
+//! Deserialization of the model. Every value is validated again, so that a model that was received from a controller is
+//! as valid as one that was built from Kubernetes objects in this process.
 
 use std::borrow::Cow;
 use std::fmt;
@@ -139,7 +140,8 @@ impl Address<'_> {
         match address {
             EndpointAddress::Socket(address) => Address::Socket(address.to_string().into()),
             EndpointAddress::Name { hostname, port } => Address::Name(hostname.as_str().into(), *port),
-            // Older proxies drop the dot, and treat every name as absolute.
+            // A trailing dot marks the name as absolute, so the wire format needs no new variant. That works for older
+            // proxies too: they drop the dot, and treat every name as absolute anyway.
             EndpointAddress::AbsoluteName { hostname, port } => {
                 Address::Name(format!("{}.", hostname.as_str()).into(), *port)
             }
