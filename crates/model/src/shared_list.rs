@@ -1,7 +1,8 @@
-//! A persistent list: its versions share unchanged nodes.
+//! A persistent list: changing it makes a new version, which shares most of its memory with the old one.
 //!
-//! It is a B-tree with path copying. Comparing two versions skips the nodes that they share, so the changes between two
-//! configurations are found without visiting the whole list.
+//! A listener may have thousands of routes, and a change of the configuration usually affects only one. Copying or
+//! comparing the whole list each time would be slow. So the list is a B-tree, and a change copies only the nodes from
+//! the root to the changed leaf. Comparing two versions skips the nodes that they share.
 //!
 //! The tree is implemented here, and not taken from a library, because [`SharedList::since`] needs to see which nodes
 //! two versions share.
@@ -22,7 +23,8 @@ pub use difference::Difference;
 pub use iter::Items;
 use node::Node;
 
-/// A persistent list of shared items. Cloning is O(1); making a change, and finding it again, is O(log n).
+/// A persistent list of items in `Arc`s. Cloning is O(1). Making a change is O(log n), and so is finding that change by
+/// comparing the two versions.
 pub struct SharedList<T> {
     /// The root of the tree. `None` for an empty list, because no node is ever empty.
     root: Option<Arc<Node<T>>>,
@@ -110,8 +112,8 @@ impl<T> SharedList<T> {
         }
     }
 
-    /// Puts `item` at a `position` that [`SharedList::search`] has returned, by inserting or replacing. With `None`,
-    /// removes the item that was found, if any.
+    /// Sets or removes an item of a sorted list. `position` is the result of [`SharedList::search`] for that item.
+    /// `Some(item)` replaces the item that was found, or is inserted if none was. `None` removes the item that was found.
     pub fn set(&mut self, position: Result<usize, usize>, item: Option<Arc<T>>) {
         match (position, item) {
             (Ok(index), Some(item)) => self.replace(index, item),

@@ -1,4 +1,5 @@
-//! A persistent ordered map: its versions share unchanged nodes.
+//! A persistent ordered map: changing it makes a new version, which shares most of its memory with the old one. The
+//! changes between two versions can be found without visiting the entries that they share.
 
 use std::cmp::Ordering;
 use std::collections::BTreeMap;
@@ -41,7 +42,8 @@ impl<K, V> SharedMap<K, V> {
 
     /// The entries for whose keys `order` returns `Equal`. `order` must be consistent with the order of the keys.
     pub fn equal_range(&self, order: impl Fn(&K) -> Ordering) -> impl Iterator<Item = (&K, &V)> {
-        // With `Equal` turned into `Greater`, the search ends before the first equal key, instead of at any of them.
+        // We need the first of the equal keys, but a binary search stops at any of them. Treating `Equal` as `Greater`
+        // makes the search fail, and return the position just before all equal keys, which is the index of the first.
         let (Ok(start) | Err(start)) = self.0.search(|(key, _)| order(key).then(Ordering::Greater));
         let entries_from_start = (start..).map_while(|index| self.0.get(index));
         entries_from_start.map(|entry| (&entry.0, &entry.1)).take_while(move |(key, _)| order(key).is_eq())
@@ -88,13 +90,14 @@ impl<K: Ord, V> SharedMap<K, V> {
 }
 
 impl<K: Ord, V> SharedMap<K, Arc<V>> {
-    /// The entries whose keys an earlier map does not have, or whose values are another allocation there.
+    /// The entries that are new or changed since an earlier map. Values are compared by pointer.
     #[must_use]
     pub fn changed_since(&self, earlier: &Self) -> Vec<Arc<(K, Arc<V>)>> {
         let Difference { gone, new: mut changed } = self.0.since(&earlier.0);
 
-        // An entry that was put back with the same value is both gone and new, but has not changed. Both lists are sorted
-        // by key, so one pass over them finds such entries.
+        // Setting a key always allocates a new entry, even if the value is the same. Such an entry is in both `gone` and
+        // `changed`, although nothing has changed, so it is dropped here. Both lists are sorted by key, so one pass
+        // over both finds these entries.
         let mut gone = gone.iter().peekable();
         changed.retain(|entry| {
             while let Some(old) = gone.peek() {
@@ -102,7 +105,8 @@ impl<K: Ord, V> SharedMap<K, Arc<V>> {
                     gone.next();
                     return false;
                 }
-                if old.0 >= entry.0 {
+                let (old_key, new_key) = (&old.0, &entry.0);
+                if old_key >= new_key {
                     break;
                 }
                 gone.next();

@@ -1,4 +1,5 @@
-//! Text with values of the request in it, like a string with nginx's variables.
+//! Text with nginx's variables in it, such as `https://$host$request_uri`. The annotations of an Ingress have such
+//! texts. They are parsed into a `Template`, which an engine expands for each request.
 
 use std::fmt;
 use std::sync::Arc;

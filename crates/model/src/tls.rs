@@ -20,10 +20,10 @@ use crate::{CaSet, Certificate, HostPattern};
 pub struct HostTls {
     /// The certificate. It is presented only for this server name, whatever other names it has.
     pub certificate: Option<Arc<Certificate>>,
-    /// The validation of client certificates, which applies unless the listener validates clients itself.
+    /// The validation of client certificates. It applies only if the listener has no validation of its own.
     ///
-    /// Only a [`ClientCertificateCheck`](crate::ClientCertificateCheck) sees the result, since other hosts must not
-    /// trust these CAs.
+    /// One connection can carry requests for several hosts, and other hosts must not trust this host's CAs. So the
+    /// result is used only by this host's [`ClientCertificateCheck`](crate::ClientCertificateCheck) filter.
     pub clients: Option<Arc<ClientValidation>>,
 }
 
@@ -31,10 +31,11 @@ pub struct HostTls {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "camelCase")]
 pub struct TlsServer {
-    /// The certificates, in the order of `certificateRefs`. A client gets the one with
-    /// [the closest name](Certificate::rank_for) among those that it can verify, and the order breaks ties.
+    /// The certificates, in the order of `certificateRefs`. Among those whose key type the client supports, it gets the
+    /// one with [the closest name](Certificate::rank_for). If several are equally close, it gets the first.
     ///
-    /// Empty only in a model that is not served, for an automatic certificate that was not ordered.
+    /// The list is never empty in a model that is served. It can be empty in a model that is only inspected, because an
+    /// automatic (ACME) certificate is not ordered then.
     pub certificates: Vec<Arc<Certificate>>,
     /// Versions, ciphers and ALPN.
     pub options: TlsOptions,
@@ -56,13 +57,15 @@ impl TlsServer {
         self.by_host.iter().filter_map(|(host, tls)| Some((host, tls.certificate.as_ref()?)))
     }
 
-    /// The certificate for all of `hosts`: that of the most specific server name which covers them and has one.
+    /// The certificate from `by_host` for these `hosts`. Of the server names that cover all of `hosts` and have a
+    /// certificate, the most specific one is used.
     #[must_use]
     pub fn host_certificate(&self, hosts: &HostPattern) -> Option<&Arc<Certificate>> {
         hosts.covering().find_map(|pattern| self.by_host.get(&pattern)?.certificate.as_ref())
     }
 
-    /// The client validation for all of `hosts`: that of the most specific server name which covers them and has one.
+    /// The client validation from `by_host` for these `hosts`. Of the server names that cover all of `hosts` and have a
+    /// validation, the most specific one is used.
     #[must_use]
     pub fn host_validation(&self, hosts: &HostPattern) -> Option<&Arc<ClientValidation>> {
         hosts.covering().find_map(|pattern| self.by_host.get(&pattern)?.clients.as_ref())
@@ -105,8 +108,8 @@ pub enum ClientMode {
 #[derive(Clone, Debug, PartialEq, Eq, Hash, Deserialize, Serialize)]
 #[serde(rename_all = "camelCase")]
 pub struct TlsOptions {
-    /// The ALPN protocols; empty for an L4 listener that configures none. If only one is listed, the others are
-    /// rejected even for clients without ALPN.
+    /// The ALPN protocols; empty for an L4 listener that configures none. If only one HTTP version is listed, the other
+    /// version is rejected, even for a client that does not use ALPN.
     pub alpn: Vec<Alpn>,
     /// Lowest version.
     pub min_version: TlsVersion,
@@ -213,7 +216,8 @@ impl CipherSuite {
     /// Whether the suite encrypts with CBC. Only such suites exist below TLS 1.2 (RFC 5288 §4, RFC 7905 §2).
     #[must_use]
     pub fn is_cbc(self) -> bool {
-        // OpenSSL's names do not mention CBC. Here, exactly the suites with a SHA-1 MAC use it.
+        // OpenSSL's names do not mention CBC. Among the suites that we support, those that use CBC are exactly those
+        // whose names end in `-SHA`, which stands for a SHA-1 MAC.
         self.as_str().ends_with("-SHA")
     }
 

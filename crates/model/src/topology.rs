@@ -44,8 +44,9 @@ pub enum Selection {
 impl Selection {
     /// The selection for a proxy in this locality.
     ///
-    /// Hints of one kind are ignored if none matches the locality, or if a ready endpoint lacks them. Otherwise a few
-    /// endpoints could get all traffic just because the others have no hints.
+    /// Node hints are used only if every ready endpoint has them. Otherwise a few endpoints could get all traffic, just
+    /// because the others have no hints. They are also used only if some endpoint is hinted for this node, because the
+    /// proxy would otherwise have no endpoint. The same goes for zone hints.
     #[must_use]
     pub fn of(endpoints: &Endpoints, locality: &Locality) -> Selection {
         if ready_endpoints(endpoints).next().is_none() {

@@ -1,7 +1,7 @@
 //! Per-cluster settings: load balancing, health checks, circuit breakers and connections.
 //!
-//! Source: Envoy Gateway's `ClusterSettings`, which BackendTrafficPolicy and every `backendSettings` share. Whatever is
-//! unset keeps the engine's default, which for the native proxy is the process-wide limit.
+//! Source: Envoy Gateway's `ClusterSettings`, which BackendTrafficPolicy and every `backendSettings` share. A setting that
+//! is unset keeps the engine's default. In the native proxy, that default is the limit configured for the whole process.
 
 mod connections;
 mod health;
@@ -58,7 +58,8 @@ pub struct TrafficPolicy {
     /// Passive health checks.
     #[serde(skip_serializing_if = "is_default")]
     pub outlier_detection: Option<OutlierDetection>,
-    /// If less than this percentage of the endpoints is healthy, all endpoints are used. Zero turns this off.
+    /// Envoy's panic threshold. If less than this percentage of the endpoints is healthy, health is ignored and all
+    /// endpoints are used. Zero turns this off.
     #[serde(skip_serializing_if = "is_default")]
     pub panic_threshold: Option<u8>,
     /// Whether requests fail below the `panic_threshold`, instead of going to all endpoints.
@@ -76,14 +77,14 @@ pub struct TrafficPolicy {
     /// Settings of connections to endpoints.
     #[serde(skip_serializing_if = "is_default")]
     pub connection: UpstreamConnectionOptions,
-    /// HTTP/1 settings. A cluster that has them offers only HTTP/1.1 by ALPN, unless its protocol is HTTP/2 or
-    /// `use_client_protocol` is set.
+    /// HTTP/1 settings. Setting them also makes the cluster offer only HTTP/1.1 by ALPN, unless the cluster's protocol is
+    /// HTTP/2 or `use_client_protocol` is set.
     #[serde(skip_serializing_if = "is_default")]
     pub http1: Option<UpstreamHttp1Options>,
     /// HTTP/2 settings.
     #[serde(skip_serializing_if = "is_default")]
     pub http2: Http2Options,
-    /// Whether the HTTP version towards endpoints is the client's (HTTP/2 for HTTP/3).
+    /// Whether a request is sent to the endpoint in the HTTP version that the client used. HTTP/3 becomes HTTP/2.
     #[serde(skip_serializing_if = "is_default")]
     pub use_client_protocol: bool,
     /// How endpoint names are resolved.

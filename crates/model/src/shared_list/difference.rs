@@ -1,4 +1,5 @@
-//! Comparison of two lists that skips the nodes they share.
+//! Finds the differences between two versions of a `SharedList`. The list is a tree, and versions share the subtrees
+//! that have not changed. Skipping those makes the cost depend on the size of the change, and not of the list.
 
 use std::borrow::Cow;
 use std::sync::Arc;
@@ -83,7 +84,8 @@ fn flatten_parts<T, P: Clone>(nodes: &[Arc<Node<T>>], parts: impl Fn(&Node<T>) -
 
 /// Returns `old` and `new`, each without the pointers that the other one has too.
 fn unshared<'l, P>(old: &'l [Arc<P>], new: &'l [Arc<P>]) -> [Cow<'l, [Arc<P>]>; 2] {
-    // After a single change, trimming the common ends leaves nothing else to do, and allocates nothing.
+    // The usual case is a single change. Trimming the common ends then finds it, without sorting or allocating. What is
+    // left is either nothing on one side, or one pointer on each side, and those two differ.
     let [old, new] = without_common_ends(old, new);
     let is_single_replacement = old.len() == 1 && new.len() == 1;
     if old.is_empty() || new.is_empty() || is_single_replacement {
@@ -131,7 +133,8 @@ fn have_equal_items<T: PartialEq>(one: &Arc<Node<T>>, other: &Arc<Node<T>>) -> b
         return true;
     }
 
-    // If the children divide the items in the same way, they can be compared in pairs, which skips the shared ones.
+    // Two trees may group the same items differently. If corresponding children have the same number of items, they can
+    // be compared in pairs, which skips the shared ones. Otherwise the items have to be compared one by one.
     let are_branches = !one.children().is_empty() && !other.children().is_empty();
     let mut child_pairs = one.children().iter().zip(other.children());
     if are_branches && child_pairs.clone().all(|(one, other)| one.len() == other.len()) {

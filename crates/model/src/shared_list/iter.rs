@@ -39,6 +39,7 @@ impl<'l, T> Iterator for Items<'l, T> {
     }
 
     fn size_hint(&self) -> (usize, Option<usize>) {
+        // The items in the leaves that are still to come, plus the rest of the current leaf.
         let remaining = self.root.map_or(0, Node::len) - self.next_leaf_start + self.leaf.len();
         (remaining, Some(remaining))
     }

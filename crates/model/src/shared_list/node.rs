@@ -76,7 +76,8 @@ impl<T> Node<T> {
 
     /// Searches a sorted subtree, like `slice::binary_search_by`.
     pub(super) fn search(&self, order: &impl Fn(&T) -> Ordering) -> Result<usize, usize> {
-        // The target belongs to the last child that does not start after it, or else to the first child.
+        // In a branch, the target belongs to the last child whose first item is not greater than it. If there is no such
+        // child, it belongs to the first child, so the first child need not be tested.
         let children = self.children();
         let after_first = children.get(1..).unwrap_or_default();
         let child_index =
@@ -103,7 +104,8 @@ impl<T> Node<T> {
                 let (child_index, index_in_child) = locate(children, index);
                 let child = Arc::make_mut(children.get_mut(child_index)?);
 
-                // Each `?` ends the insertion where no further split is needed.
+                // A `?` returns `None`, meaning "no split". First the child may split. Then this node may have to split too,
+                // because it gets the child's second half as a new child.
                 let new_sibling = child.insert(index_in_child, item)?;
                 let moved_children = insert_or_split(children, child_index + 1, Arc::new(new_sibling))?;
 
@@ -127,8 +129,8 @@ impl<T> Node<T> {
 
     /// Removes the item at an index, which must be in range.
     ///
-    /// Empty nodes are removed, but nodes are never merged. At worst each item has its own path from the root, which is
-    /// small compared to the item.
+    /// Unlike in a textbook B-tree, nodes that become small are not merged. Only empty nodes are removed. At worst, each
+    /// item then has a chain of nodes to itself, which still takes little memory compared with the item.
     pub(super) fn remove(&mut self, index: usize) {
         match self {
             Node::Leaf(items) => {

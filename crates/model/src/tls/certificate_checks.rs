@@ -22,7 +22,8 @@ pub struct CertificateChecks {
     /// SHA-256 hashes of DER SubjectPublicKeyInfos.
     #[serde(skip_serializing_if = "is_default")]
     pub spki_hashes: Vec<[u8; 32]>,
-    /// Certificate revocation lists, each as one PEM block. Every issuer that is checked needs one.
+    /// Certificate revocation lists, each as one PEM block. If there are any, each CA whose certificates are checked for
+    /// revocation must have a list here.
     #[serde(skip_serializing_if = "is_default")]
     pub crls: Vec<Arc<str>>,
     /// Whether only the client's own certificate is checked for revocation, and not its intermediate CAs.

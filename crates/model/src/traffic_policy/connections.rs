@@ -49,7 +49,8 @@ pub struct UpstreamHttp1Options {
     pub preserve_header_case: Option<bool>,
 }
 
-/// How many connections are kept open, in percent of those that active requests need.
+/// How many connections are kept open ahead of demand. With 150 %, there are three connections for every two that
+/// active requests need.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Deserialize, Serialize)]
 #[serde(rename_all = "camelCase", default)]
 pub struct Preconnect {

@@ -24,8 +24,8 @@ pub struct HealthCheck {
     pub initial_jitter: Option<Duration>,
     /// The consecutive successes that make an endpoint healthy.
     pub healthy_threshold: u32,
-    /// The consecutive failures that make an endpoint unhealthy. An unexpected HTTP status does so at once, unless it is
-    /// retriable.
+    /// The number of consecutive failures that make an endpoint unhealthy. An unexpected HTTP status makes it unhealthy
+    /// at once, unless the status is among the probe's `retriable_statuses`.
     pub unhealthy_threshold: u32,
     /// The port to check, if it is not the endpoint's.
     pub port: Option<u16>,
@@ -75,7 +75,8 @@ pub struct HttpProbe {
     pub body: Vec<u8>,
     /// The statuses of a healthy endpoint. Never empty.
     pub expected_statuses: Vec<u16>,
-    /// Statuses that count towards the unhealthy threshold.
+    /// Statuses that count as one failure towards the unhealthy threshold. Any other unexpected status makes the endpoint
+    /// unhealthy at once.
     pub retriable_statuses: Vec<u16>,
     /// The bytes that the response body must contain, possibly none.
     pub expected_body: Vec<u8>,
@@ -136,8 +137,8 @@ pub struct OutlierDetection {
     pub consecutive_5xx: u32,
     /// The consecutive 502, 503 and 504 responses that eject an endpoint.
     pub consecutive_gateway_errors: u32,
-    /// The consecutive failed connections, resets and timeouts that eject an endpoint. With `None`, each of them counts
-    /// as a 503 instead.
+    /// The number of consecutive failed connections, resets and timeouts that eject an endpoint. With `None`, such
+    /// failures are not counted separately. Each counts as a 503 for the two conditions above.
     pub consecutive_local_failures: Option<u32>,
     /// The percentage of failed requests in one interval that ejects an endpoint.
     pub failure_percentage: Option<u8>,

@@ -133,9 +133,9 @@ pub struct LoadBalancerModule {
 pub enum ZoneAwareness {
     /// Prefers the proxy's own zone.
     PreferLocal {
-        /// The fewest endpoints that all zones must have together. With fewer, zones are ignored.
+        /// Zones are ignored unless the backend has at least this many endpoints, in all zones together.
         min_endpoints: u64,
-        /// The percentage of requests that this applies to.
+        /// The percentage of requests for which the proxy's own zone is preferred.
         percent: u8,
         /// If the proxy's zone has at least this many healthy endpoints, that zone gets all requests, however uneven the
         /// load is.

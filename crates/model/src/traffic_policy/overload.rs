@@ -1,4 +1,5 @@
-//! Limits that keep a backend from being overloaded. Each counts over all workers of one proxy.
+//! Limits that keep a backend from being overloaded. Each limit applies to one proxy as a whole, not to each of its
+//! worker threads.
 
 use std::time::Duration;
 
