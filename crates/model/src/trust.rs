@@ -1,4 +1,7 @@
 //! Trusted CA certificates, parsed and checked once.
+//!
+//! A bundle may also hold certificates that are not CAs. Such a certificate is *pinned*: a peer is trusted if it presents
+//! exactly that certificate.
 
 use std::fmt;
 use std::ops::RangeInclusive;
@@ -22,7 +25,7 @@ pub struct CaBundle {
 #[derive(Clone, Debug, PartialEq, Eq)]
 struct CaCertificate {
     der: CertificateDer<'static>,
-    /// Whether the certificate may sign others (RFC 5280 §4.2.1.9). If not, it is only trusted as a pinned leaf.
+    /// Whether the certificate may sign others (RFC 5280 §4.2.1.9). If not, it can only be used as a pinned certificate.
     is_ca: bool,
     /// From `notBefore` to `notAfter`, in seconds since the Unix epoch.
     validity_period: RangeInclusive<i64>,
@@ -43,8 +46,8 @@ pub enum CaError {
 }
 
 impl CaBundle {
-    /// Parses PEM certificates. One malformed certificate invalidates the bundle, because what it was meant to
-    /// trust is unknown.
+    /// Parses PEM certificates. One malformed certificate makes the whole bundle invalid, because we cannot tell whom
+    /// the bundle was meant to trust.
     ///
     /// # Errors
     /// When there is no certificate, or one is malformed.
@@ -96,11 +99,12 @@ impl CaCertificate {
 
         let is_ca = match parsed.basic_constraints().ok()? {
             Some(constraints) => constraints.value.ca,
-            // X.509 v1 certificates have no extensions, and some old CAs still use them.
+            // X.509 v1 certificates have no extensions, and so cannot say that they are CAs. Some old CAs still use them.
             None => parsed.version() == X509Version::V1,
         };
         if is_ca {
-            // A trial with a throwaway store, because `CaSet` would silently skip a CA that rustls rejects.
+            // Check now that rustls accepts this CA, by adding it to a throwaway store. `CaSet::new` would silently skip it
+            // otherwise.
             RootCertStore::empty().add(der.clone()).ok()?;
         }
         Some(CaCertificate { der, is_ca, validity_period })

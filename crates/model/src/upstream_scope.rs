@@ -24,7 +24,7 @@ pub enum UpstreamScope {
     },
 }
 
-/// The instance metadata service of EC2 over IPv6: a unique local address, not a link-local one.
+/// The IPv6 address of EC2's instance metadata service. It needs its own check, because it is not link-local.
 const METADATA_V6: Ipv6Addr = Ipv6Addr::new(0xfd00, 0xec2, 0, 0, 0, 0, 0, 0x254);
 
 impl UpstreamScope {
@@ -41,6 +41,8 @@ impl UpstreamScope {
     #[must_use]
     pub fn admits_every_address(&self) -> bool {
         let Self::Network { allowed, .. } = self else { return true };
+
+        // `member` is any address of the family in question. It tells `0.0.0.0/0` from `::/0`.
         let allows_whole_family = |member: IpAddr| {
             allowed.iter().any(|network| network.prefix_len() == 0 && network.contains(&member))
         };

@@ -26,7 +26,8 @@ pub struct UpstreamTls {
     pub trust: Trust,
     /// Versions, cipher suites, curves and signature schemes. `options.alpn` is unused.
     pub options: TlsOptions,
-    /// Which options are inherited from a Gateway's defaults. Engines use [`UpstreamTls::with_defaults`].
+    /// Which of `options` are to be replaced by the defaults of the Gateway that uses the backend. Engines do that by
+    /// calling [`UpstreamTls::with_defaults`].
     pub inherits: InheritedTls,
     /// The ALPN protocols to offer, possibly none. `None` uses the Gateway's default, or else the route's
     /// protocols.
@@ -83,8 +84,8 @@ impl SubjectName {
     }
 }
 
-/// Whether a certificate's DNS name matches an expected one. A wildcard in a certificate covers only the leftmost
-/// label (RFC 9525 §6.3).
+/// Whether a certificate's DNS name matches an expected one. Either may be a wildcard. A wildcard in a certificate
+/// covers only one label (RFC 9525 §6.3), whereas an expected wildcard covers any number.
 fn dns_name_matches(name: &str, expected: &HostPattern) -> bool {
     let pattern = HostPattern::parse(name);
     match (&pattern, expected) {
