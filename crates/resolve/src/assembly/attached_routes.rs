@@ -1,6 +1,9 @@
-//! A resolved route together with its *attachments*: one for each `parentRef`, with the listeners that take the route.
+//! Brings together a route, the listeners that it attaches to, and the policies that apply to it there.
 //!
-//! [`variants`] applies each kind of policy to the route, and [`listener_routes`] collects the routes of each listener.
+//! A route has one *attachment* for each `parentRef`, which lists the listeners that accept the route. Policies can make
+//! the route differ from listener to listener. What one listener serves is a *variant* of the route.
+//!
+//! [`variants`] computes the variants, and [`listener_routes`] collects the routes of each listener.
 
 mod enforcement;
 pub(crate) mod header_operators;
@@ -51,8 +54,8 @@ impl Query for AttachedRouteOf {
     fn compute(&self, view: &View<'_>) -> AttachedRoute {
         let mut attached = AttachedRoute {
             resolved_route: view.get(&ResolvedRouteOf { route: self.route.clone() }),
-            // Computed inline: only policies query attachments separately, and a memo node would cost memory for
-            // every route.
+            // `compute` is called directly instead of through `view.get`, which would cache the result separately. That
+            // would cost memory for every route, and the only other readers of attachments are policies.
             attachments: intern(Attachments { route: self.route.clone() }.compute(view)),
             variants: None,
         };
@@ -69,7 +72,8 @@ impl Query for AttachedRouteOf {
     }
 }
 
-/// Shares the allocation of a recent list that is equal, because the routes of one parent mostly attach in the same way.
+/// Saves memory by sharing the allocation of an equal list that was computed recently. Most routes of one parent have
+/// equal attachments.
 fn intern(attachments: Vec<Attachment>) -> Arc<[Attachment]> {
     thread_local! {
         static RECENT: Recent<[Attachment]> = const { Recent::new() };
@@ -89,8 +93,8 @@ impl AttachedRoute {
 
     /// The route as it is served. `None` if it is attached to no listener, or is invalid and has no rule left.
     ///
-    /// Any other invalid route is served too. It keeps its matches, so that its requests do not fall through to a
-    /// broader route.
+    /// An invalid route that still has rules is served, and responds with errors. If it were dropped, its requests would
+    /// fall through to a broader route.
     pub(crate) fn served(&self) -> Option<&ServedRoute> {
         let resolved_route = self.resolved()?;
         if let ServedRoute::Http(route) | ServedRoute::Grpc(route) = &resolved_route.route
@@ -104,7 +108,8 @@ impl AttachedRoute {
         is_attached.then_some(&resolved_route.route)
     }
 
-    /// Why restrictions, such as required protections, block the route's rules on the listeners of one attachment.
+    /// The findings about rules that are blocked on the listeners of one attachment. A rule is blocked if it violates a
+    /// restriction, for example by lacking a protection that the Gateway requires.
     pub(crate) fn violations<'a>(
         &'a self,
         attachment: &'a Attachment,
@@ -116,8 +121,8 @@ impl AttachedRoute {
             .map(|violation| &violation.finding)
     }
 
-    /// The `violations` of all attachments, without duplicates. They are preceded by any mistake in the route's own
-    /// `require` annotation, which is reported even if it blocks nothing yet.
+    /// The `violations` of all attachments, without duplicates. If the route's own `require` annotation is invalid, that
+    /// finding comes first. It is reported even if it has not blocked any rule yet.
     pub(crate) fn restriction_findings(&self, view: &View<'_>, key: &ObjectKey) -> Vec<Finding> {
         let mut findings = Vec::new();
         if let Some(Err(invalid_annotation)) = restrictions::requirements(view, key) {

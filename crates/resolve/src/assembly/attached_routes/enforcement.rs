@@ -1,8 +1,11 @@
-//! Blocks the rules that violate a *restriction*: they lack a protection that the route or its parent requires, or they
-//! reach addresses that their namespace may not name.
+//! Blocks the rules of a route that violate a *restriction*. Owners set restrictions in annotations. There are two kinds:
 //!
-//! This runs after all policies, on what would be served. A blocked rule becomes an ordinary rule that fails, which
-//! proxies of every release can serve.
+//! - A route, Gateway or ListenerSet can *require* protections, such as authentication. A rule that lacks one is blocked.
+//! - A Gateway can limit which namespaces may *name addresses*, that is, send traffic to an IP address or DNS name of
+//!   their own choice rather than to a Service's pods. A rule that uses an address from any other namespace is blocked.
+//!
+//! The check runs after all policies have been applied, so it sees what would really be served. A blocked rule is turned
+//! into an ordinary rule that responds 500. Proxies thus need not know about restrictions, and old ones enforce them too.
 
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
@@ -32,7 +35,7 @@ pub(super) struct Enforcer<'a> {
     /// What the route's own annotation requires, or why it is invalid. `None` without the annotation.
     route_requirements: Option<&'a Result<Requirements, Finding>>,
     parent_restrictions: &'a Restrictions,
-    /// The clusters that have settings from a policy or an annotation.
+    /// The clusters whose settings a policy or an annotation has changed for this route. All others are looked up in the view.
     cluster_variants: &'a BTreeMap<ClusterKey, Arc<Cluster>>,
     listener: ListenerFacts,
 }
@@ -73,6 +76,7 @@ impl ListenerFacts {
             };
         };
 
+        // Client validation that the Gateway itself configures takes precedence over that of a ClientTrafficPolicy.
         let configured_validation = match required_validation(view, parent.key(), listener) {
             Some(required) => required.validation,
             None => client_policy(view, parent.key(), index).and_then(|policy| policy.clients.clone()),
@@ -109,6 +113,7 @@ impl<'a> Enforcer<'a> {
         let mut findings = Vec::new();
         match served {
             ServedRoute::Http(route) | ServedRoute::Grpc(route) => self.enforce_on_http(route, &mut findings),
+            // A TLSRoute is resolved in two forms. Only the form that this listener uses is checked.
             ServedRoute::Tls { passthrough, .. } if self.listener.is_passthrough => {
                 findings.extend(self.enforce_on_l4(passthrough));
             }
@@ -130,7 +135,7 @@ impl<'a> Enforcer<'a> {
 
     /// Makes each rule that violates a restriction fail, and adds its finding.
     fn enforce_on_http(&self, route: &mut Arc<Route>, findings: &mut Vec<Finding>) {
-        // All rules are checked first, so that a route without violations stays shared.
+        // `Arc::make_mut` may copy the route. So all rules are checked first, and a route without violations is not touched.
         let errors: Vec<Option<Finding>> =
             route.rules.iter().map(|rule| self.check_rule(route, rule)).collect();
         if errors.iter().all(Option::is_none) {
@@ -155,7 +160,11 @@ impl<'a> Enforcer<'a> {
         }
 
         // A rule without backends has nothing to protect.
-        if rule.backends().is_empty() || is_for_challenges(rule) {
+        if rule.backends().is_empty() {
+            return None;
+        }
+        // A rule for ACME challenges must stay open to the CA, which has no credentials.
+        if is_for_acme_challenges(rule) {
             return None;
         }
         let guaranteed = rule.guaranteed_categories(&self.listener.guards);
@@ -179,7 +188,8 @@ impl<'a> Enforcer<'a> {
 
         // Only the first rule of an L4 route is served.
         let rule_name = self.place.first_rule_name();
-        let (description, path) = self.describe_rule(0, rule_name.as_deref(), &route.hostnames);
+        let rule_index = 0;
+        let (description, path) = self.describe_rule(rule_index, rule_name.as_deref(), &route.hostnames);
         let guaranteed = route.guaranteed_categories(&self.listener.guards);
         let traffic = Traffic {
             route: &route.origin,
@@ -190,9 +200,10 @@ impl<'a> Enforcer<'a> {
             categories: self.with_backend_tls(guaranteed, &route.backends),
         };
 
-        let error = self
-            .check_addresses(route.clusters(), route.clusters(), &path)
-            .or_else(|| self.check_protections(&traffic))?;
+        // An L4 route has no filters, so every cluster that it uses is a destination of its clients' traffic.
+        let destinations = route.clusters();
+        let address_error = self.check_addresses(route.clusters(), destinations, &path);
+        let error = address_error.or_else(|| self.check_protections(&traffic))?;
         for backend in &mut Arc::make_mut(route).backends {
             backend.target = Target::Fail(failure(&error));
         }
@@ -208,7 +219,7 @@ impl<'a> Enforcer<'a> {
     ) -> (String, FieldPath) {
         let rules = FieldPath::of("spec").field("rules");
         match (self.place.route.kind, name) {
-            // The model's rules for an Ingress are not those that its author wrote, so their index would mislead.
+            // The rules that we generate for an Ingress do not match those that its author wrote, so an index would mislead.
             (Kind::Ingress, _) => {
                 (format!("a path of the host {}", hostnames.first().unwrap_or(&HostPattern::Any)), rules)
             }
@@ -217,10 +228,16 @@ impl<'a> Enforcer<'a> {
         }
     }
 
-    /// Finds the first of a rule's `clusters` whose address the route's namespace may not name.
+    /// Checks that a rule uses no address from a namespace that may not name addresses. Returns the first violation.
     ///
-    /// The host of a URL counts only if it is among the `destinations`, which get the clients' requests. Other URLs, such
-    /// as those of identity providers, stay usable.
+    /// `clusters` are all clusters that the rule uses. `destinations` are those among them that exchange traffic with
+    /// clients, as opposed to services that only a filter calls. There are two checks:
+    ///
+    /// 1. A destination may be just the host of a URL, such as one in an annotation, or of an ExternalName. No object
+    ///    holds that address, so the route's own namespace must be allowed to name addresses. URLs that are not
+    ///    destinations, such as that of an identity provider, are always allowed.
+    /// 2. Any cluster may get its addresses from an object, such as a Backend or a hand-written EndpointSlice. That
+    ///    object's namespace must be allowed to name addresses.
     fn check_addresses<'k>(
         &self,
         mut clusters: impl Iterator<Item = &'k ClusterKey>,
@@ -246,7 +263,7 @@ impl<'a> Enforcer<'a> {
             Some(Ok(required)) => {
                 traffic.check(required.of_section(traffic.rule_name), self.place.route.kind)
             }
-            // What an invalid annotation was meant to require is unknown, so it blocks.
+            // We cannot tell what an invalid annotation was meant to require, so we fail closed and block the traffic.
             Some(Err(invalid)) => Some(invalid.clone()),
             None => None,
         };
@@ -256,7 +273,8 @@ impl<'a> Enforcer<'a> {
         self.parent_restrictions.requirements.iter().find_map(|parent| self.check_for_parent(traffic, parent))
     }
 
-    /// Checks the traffic against the requirements of one parent, unless that parent exempts it.
+    /// Checks the traffic against the requirements of one parent, unless that parent exempts the route or all the hosts
+    /// that the route serves on this listener.
     fn check_for_parent(&self, traffic: &Traffic<'_>, parent: &ParentRequirements) -> Option<Finding> {
         let ParentRequirements { kind, required, exemptions } = parent;
         let served_hosts =
@@ -283,6 +301,8 @@ impl<'a> Enforcer<'a> {
 
         let requirements = parent.on_listener(self.place.parent.key().kind, self.place.listener);
         let mut error = traffic.check(requirements, *kind)?;
+
+        // If only some of the route's hosts are exempt, the route's owner may wonder why it is blocked, so say why.
         if let (Some(exempt), Some(other)) = (exempt_hosts.first(), other_hosts.first()) {
             error.message = format!("{} ({exempt} is exempt, but {other} is not)", error.message).into();
             error.hint = Some("exempt all its hosts, or give the public ones a route of their own".into());
@@ -290,8 +310,8 @@ impl<'a> Enforcer<'a> {
         Some(error)
     }
 
-    /// Adds backend TLS to `categories` if every backend's certificate is verified. With TLS passthrough, the client
-    /// verifies it.
+    /// Adds backend TLS to `categories` if the certificate of every backend is verified. TLS passthrough counts too,
+    /// because the client then verifies the backend's certificate itself.
     fn with_backend_tls(
         &self,
         mut categories: BTreeSet<ProtectionCategory>,
@@ -331,7 +351,8 @@ impl Traffic<'_> {
     }
 }
 
-/// The clusters that get a rule's requests, or whose responses its clients get.
+/// The clusters that exchange traffic with a rule's clients: its backends, its mirrors, which get copies of requests,
+/// and the services whose error pages are sent to clients.
 fn destinations(rule: &Rule) -> impl Iterator<Item = &ClusterKey> {
     let relaying_filters =
         rule.filters.iter().filter(|filter| matches!(filter, Filter::Mirror(_) | Filter::ErrorPages(_)));
@@ -339,16 +360,18 @@ fn destinations(rule: &Rule) -> impl Iterator<Item = &ClusterKey> {
     backend_clusters.chain(relaying_filters.flat_map(Filter::clusters))
 }
 
-/// Whether a rule takes only ACME HTTP-01 challenges, as the routes of cert-manager do. Such a rule needs no
-/// protection, because the CA that fetches a challenge has no credentials.
-fn is_for_challenges(rule: &Rule) -> bool {
-    // A rewrite could lead to any path of the backend.
+/// Whether a rule matches only the paths of ACME HTTP-01 challenges, below `/.well-known/acme-challenge`. cert-manager
+/// creates such rules. They are exempt from required protections, because the CA could not fetch the challenge otherwise.
+fn is_for_acme_challenges(rule: &Rule) -> bool {
+    // A rule that rewrites the path is not exempt. It could send its requests to any path of the backend, and so open
+    // all of the backend to clients without credentials.
     let backend_filters = rule.backends().iter().flat_map(|backend| &backend.filters);
     if rule.filters.iter().chain(backend_filters).any(may_rewrite_path) {
         return false;
     }
 
-    // For a rule of an Ingress, the rank has the path as it was written.
+    // Only the rules of an Ingress have a path rank. Their `matches` are generated, and may be regular expressions, so
+    // we check the path that the Ingress's author wrote. The rank holds that path.
     if let Some(rank) = rule.path_rank() {
         return matches!(&rank.source, PathSource::Path(Reverse(path)) if is_challenge_path(path));
     }

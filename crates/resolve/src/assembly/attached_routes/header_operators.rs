@@ -1,7 +1,8 @@
 //! Envoy's command operators, such as `%REQ(x-id)%`, in the values of header modifiers.
 //!
-//! The Gateway API has only literal text there, but Envoy Gateway passes the values on to Envoy, which expands them. So
-//! operators are expanded only under a parent whose class names Envoy Gateway's controller.
+//! The Gateway API defines these values as literal text. But Envoy Gateway passes them on to Envoy, which expands
+//! operators in them, and its users rely on that. So we expand operators too, but only under a Gateway whose GatewayClass
+//! names Envoy Gateway's controller.
 
 use std::sync::Arc;
 
@@ -33,7 +34,8 @@ pub(super) fn enable(route: &mut ServedRoute) {
     }
 }
 
-/// A warning for each value with an operator that some parent does not expand. Values may be secret, and are not shown.
+/// Warns of each header value that seems to have an operator which will not be expanded under all of the route's
+/// parents. The warning names only the header, because the value may be secret.
 pub(crate) fn findings(route: &ServedRoute, attachments: &[Attachment], engine: &Engine) -> Vec<Finding> {
     let mut findings = Vec::new();
     for rule in rules(route) {
@@ -71,7 +73,8 @@ fn seems_to_have_operator(value: &HeaderValue) -> bool {
     let text = String::from_utf8_lossy(value.as_bytes());
     match FormatString::new(&text) {
         Ok(format) => format.parts().iter().any(|part| matches!(part, Part::Operator { .. })),
-        // Percent-encoded text causes these two errors too. An underscore or an argument tells an operator from it.
+        // Percent-encoded text can cause these two errors too: `%C3%A9` looks like the unknown operator `%C3%`. So
+        // we also look for something that only an operator would have: an underscore, or an argument in parentheses.
         Err(FormatError::Unknown(name)) => name.contains('_') || text.contains(&format!("%{name}(")),
         Err(FormatError::Malformed(_)) => text.contains(")%"),
         Err(_) => true,

@@ -30,7 +30,8 @@ pub(crate) struct AttachedRoutes {
     l4: SharedMap<Origin, ServedRoute>,
     /// The certificates and client validation that each Ingress has for its hosts.
     pub(crate) certificates: IngressCertificates,
-    /// The routes that are not accepted. They are in the lists too: they keep their matches and respond with an error.
+    /// The routes that are not accepted, as a set. They are in the lists above too, where they respond with errors. This
+    /// set is needed to leave them out of the count in `attachedRoutes`.
     invalid: SharedMap<Origin, ()>,
 }
 
@@ -43,7 +44,7 @@ enum Edit {
 }
 
 impl Edit {
-    /// The new entry for a list or map, in which `None` removes the old one.
+    /// What to store under a route's key: `Some` new value for an insertion, or `None`, which removes the entry.
     fn entry<T>(self, make: impl FnOnce() -> T) -> Option<T> {
         match self {
             Edit::Insert => Some(make()),
@@ -51,6 +52,7 @@ impl Edit {
         }
     }
 }
+
 impl AttachedRoutes {
     /// The L4 routes that `select` picks.
     pub(crate) fn l4(&self, select: impl Fn(&ServedRoute) -> Option<&Arc<L4Route>>) -> Vec<Arc<L4Route>> {
@@ -104,6 +106,8 @@ impl AttachedRoutes {
     fn set_invalid(&mut self, route: &Origin, is_invalid: bool) {
         if is_invalid {
             self.invalid.insert(route.clone(), ());
+
+            // The test for an empty map only saves a lookup. Returning `None` removes the entry.
         } else if !self.invalid.is_empty() {
             self.invalid.update(route.clone(), |_| None);
         }
@@ -116,12 +120,14 @@ fn edit_list(list: &mut SharedList<Route>, route: &Arc<Route>, edit: Edit) {
     list.set(position, edit.entry(|| Arc::clone(route)));
 }
 
-/// The routes of a Gateway's or ListenerSet's own listeners, by listener name.
+/// The routes of a Gateway's or ListenerSet's own listeners, by listener name. As an `Aggregate`, it is updated by one
+/// call of `replace` for each route that has changed.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 struct RoutesOf {
     parent: ObjectKey,
-    /// The keys under which the store indexes the parent's routes: its own, those of its IngressClasses, and, if it is
-    /// a default Gateway, the key that stands for all of those.
+    /// The keys under which the store's index lists this parent's routes. Routes with a `parentRef` are under the
+    /// parent's own key. Ingresses are under their IngressClass. Routes that ask for a default Gateway are under one
+    /// special key, which is included here if the parent is a default Gateway.
     indexed_under: SmallVec<[ObjectKey; 1]>,
 }
 
@@ -154,8 +160,9 @@ impl Aggregate for RoutesOf {
         if let Some(old) = old
             && let Some(route) = old.served()
         {
-            // Where the route stays attached, its new version replaces the old one below. An Ingress is always removed
-            // first, because it may stay with fewer hosts.
+            // Remove the old version only from the listeners that the route leaves. On the others, inserting the new
+            // version below replaces it. An Ingress is always removed first, because it has one entry for each host, and
+            // the new version may have fewer hosts.
             let is_ingress = matches!(route, ServedRoute::Ingress(_));
             for name in old.listeners(&self.parent) {
                 let stays_attached =

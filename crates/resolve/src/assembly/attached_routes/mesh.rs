@@ -1,7 +1,8 @@
 //! What becomes of a route in the service mesh, where its parent is a Service.
 //!
-//! The mesh's proxy acts for the client, which could also dial a pod's address directly. So no protection can be
-//! enforced. A rule that has one responds with 500 in the mesh, and stays as it is on Gateways.
+//! The mesh's proxy runs on the client's side, and a client can bypass it by dialling a pod's address directly. So the
+//! mesh cannot enforce a protection such as authentication. Serving the rule without its protection would be misleading,
+//! so such a rule responds with 500 in the mesh. If the route also has Gateways as parents, it works there as usual.
 
 use std::sync::Arc;
 
@@ -49,6 +50,8 @@ impl MeshAdapter<'_> {
                 *served = ServedRoute::L4(Arc::clone(passthrough));
                 self.adapt_route(served);
             }
+
+            // An Ingress never has a Service as its parent.
             ServedRoute::Ingress(_) => {}
         }
     }
@@ -80,7 +83,9 @@ impl MeshAdapter<'_> {
         let rule_index = rule.id.index;
         let backend_filters = rule.backends().iter().flat_map(|backend| &backend.filters);
         let refused = rule.filters.iter().chain(backend_filters).find_map(|filter| match filter {
+            // A client could avoid the check.
             Filter::Auth(_) => Some("an ExternalAuth filter"),
+            // A client could read the credential.
             Filter::Credential(_) => Some("credential injection"),
             _ => None,
         });
@@ -116,8 +121,9 @@ impl MeshAdapter<'_> {
     fn adapt_l4_route(&mut self, route: &mut L4Route) {
         route.hostnames = vec![HostPattern::Any];
         // Only the first rule of an L4 route is served.
+        let rule_index = 0;
         for backend in &mut route.backends {
-            self.adapt_backend(backend, 0, Traffic::Connections);
+            self.adapt_backend(backend, rule_index, Traffic::Connections);
         }
     }
 
@@ -131,11 +137,11 @@ impl MeshAdapter<'_> {
         }
     }
 
-    /// Derives the cluster by which the mesh reaches a backend, and returns its key. The error is the response for a
-    /// backend that is no Service.
+    /// Derives the cluster by which the mesh reaches a backend, and returns its key. The mesh can only reach Services. For
+    /// any other backend, the error is the response that its requests get.
     ///
-    /// That cluster has no active health checks, which no pod would make. For connections it has no TLS either, because
-    /// their clients bring their own.
+    /// The derived cluster has no active health checks, because the mesh does not run them. For an L4 route it has no
+    /// backend TLS either, because the client's bytes are forwarded as they are, with any TLS of the client's own.
     fn adapt_cluster(
         &mut self,
         backend: &Origin,
@@ -160,7 +166,8 @@ impl MeshAdapter<'_> {
         };
         cluster.key.endpoints = with_routing(self.view, &key.endpoints, self.routing(backend));
 
-        // A cluster with other settings needs another key, so that Gateways keep the original.
+        // Gateways may use the same backend, and must keep the original settings. So a cluster whose settings we change
+        // gets a key of its own.
         let drops_tls = traffic == Traffic::Connections && cluster.tls.is_some();
         if drops_tls {
             cluster.tls = None;
@@ -179,8 +186,9 @@ impl MeshAdapter<'_> {
 
     /// Whether the mesh connects to a Service's cluster IP, or to its endpoints.
     ///
-    /// It uses the cluster IP for a node-local traffic policy or affinity by client address. The proxy's connections leave
-    /// from the client's pod, so kube-proxy then applies these two settings itself.
+    /// It normally connects to the endpoints. It uses the cluster IP if the Service has a node-local traffic policy, or
+    /// affinity by client address. The proxy's connections leave from the client's pod, so kube-proxy then applies these
+    /// two settings just as it would without the mesh.
     fn routing(&self, backend: &Origin) -> Routing {
         let key = ObjectKey::new(Kind::Service, &backend.namespace, Arc::clone(&backend.name));
         let service = self.view.service(&key);

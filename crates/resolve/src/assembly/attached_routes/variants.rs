@@ -30,7 +30,8 @@ use crate::policy_kinds::route_place::{BackendPolicyUse, PolicyEffects, RoutePla
 use crate::references::backends::ClusterOf;
 use crate::references::policy_targets::sections;
 
-/// The variant of a route on each of its listeners, and what applying the policies has shown.
+/// The variant of a route on each of its listeners. The other fields record what came up while the variants were
+/// computed, and are needed for the statuses of the route and its policies.
 #[derive(Debug, PartialEq, Eq)]
 pub(crate) struct RouteVariants {
     by_listener: Vec<Variant>,
@@ -40,9 +41,9 @@ pub(crate) struct RouteVariants {
     pub(crate) skipped_checks: BTreeSet<ObjectKey>,
     /// The route's backends that have a BackendTrafficPolicy of their own.
     pub(crate) backend_policies: BTreeSet<BackendPolicyUse>,
-    /// What the route's Service parents cannot serve.
+    /// Findings about the parts of the route that cannot be served in the mesh, under a Service parent.
     pub(crate) mesh_findings: Box<[Finding]>,
-    /// The settings of the route's policies that give way to an endpoint picker.
+    /// Findings about policy settings that are ignored, because the endpoint picker of an InferencePool takes precedence.
     pub(crate) picker_findings: Box<[Finding]>,
     pub(crate) policy_failures: Box<[PolicyFailure]>,
     pub(super) violations: Box<[Violation]>,
@@ -64,7 +65,7 @@ pub(super) struct Violation {
     pub(super) finding: Finding,
 }
 
-/// A policy that cannot be enforced, and fails traffic of the route on one listener.
+/// A policy that cannot be enforced, so that some of the route's traffic on one listener gets an error.
 #[derive(Debug, PartialEq, Eq)]
 pub(crate) struct PolicyFailure {
     pub(crate) parent: ObjectKey,
@@ -81,7 +82,8 @@ impl PolicyFailure {
 }
 
 impl RouteVariants {
-    /// Applies policies, the mesh's rules and restrictions to a route, on each of its listeners.
+    /// Computes what each of the route's listeners serves. That takes up to four steps: apply the policies, turn on
+    /// operators in header values, adapt the route to the mesh, and block the rules that violate a restriction.
     ///
     /// `None` if every listener serves the route as it is, which is the common case.
     pub(crate) fn compute(
@@ -92,6 +94,8 @@ impl RouteVariants {
     ) -> Option<Box<RouteVariants>> {
         let kinds = view.get(&RoutePolicyKinds);
         let required = restrictions::requirements(view, key);
+        // Policies are not the only reason for variants. Each listener serves only some hosts of an Ingress, and
+        // requirements are checked for each listener.
         let varies_without_policies = matches!(route, ServedRoute::Ingress(_))
             || required.is_some()
             || attachments.iter().any(|attachment| parent_changes_route(view, route, attachment));
@@ -99,6 +103,8 @@ impl RouteVariants {
             return None;
         }
 
+        // Despite its name, `has_applied` means "the variants are needed". It starts out true if they are needed even
+        // without policies, and becomes true as soon as a policy applies to the route.
         let mut effects = PolicyEffects { has_applied: varies_without_policies, ..PolicyEffects::default() };
         let mut by_listener: Vec<Variant> = Vec::new();
         let mut policy_failures = Vec::new();
@@ -107,8 +113,11 @@ impl RouteVariants {
         for attachment in attachments {
             let parent = &attachment.parent;
             let restrictions = view.get(&RestrictionsOf { parent: parent.key().clone() });
+
+            // An attachment that was not accepted has no listeners.
             let Ok(listeners) = &attachment.listeners else { continue };
             for name in listeners {
+                // This `?` is never taken: a route has no attachment to a parent that has no Gateway.
                 let gateway = parent.gateway(view)?;
                 let place = RoutePlace { view, route: key, gateway, parent, listener: name, served: route };
                 let mut served = place.apply_policies(&kinds, &mut effects);
@@ -141,7 +150,9 @@ impl RouteVariants {
                 });
             }
         }
-        if !effects.has_applied {
+        // Policies exist, but perhaps none of them targets this route. Every variant then equals the route itself.
+        let needs_variants = effects.has_applied;
+        if !needs_variants {
             return None;
         }
 
@@ -196,8 +207,8 @@ fn used_clusters(view: &View<'_>, variants: &[Variant], effects: &PolicyEffects)
     clusters.collect()
 }
 
-/// Query: the kinds among [`ROUTE_POLICY_KINDS`] of which a policy exists. While there is no policy, a route reads only
-/// this query, and not the policies of each kind.
+/// Query: those kinds in [`ROUTE_POLICY_KINDS`] of which at least one policy exists, in the same order. Routes look only
+/// for policies of these kinds. In a cluster without policies, each route thus depends on this one query alone.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 struct RoutePolicyKinds;
 
@@ -213,7 +224,8 @@ impl Query for RoutePolicyKinds {
     }
 }
 
-/// Shares the allocation of recent options that are equal, as those of the rules under the same policies are.
+/// Saves memory by sharing the allocation of equal options that were computed recently. Rules under the same policies
+/// usually have equal options.
 fn intern_options(options: Arc<RuleOptions>) -> Arc<RuleOptions> {
     thread_local! {
         static RECENT: Recent<RuleOptions> = const { Recent::new() };
@@ -245,6 +257,7 @@ impl RoutePlace<'_> {
         kinds: &[Kind],
         effects: &mut PolicyEffects,
     ) -> Arc<IngressRoutes> {
+        // The annotations of an Ingress can change the settings of its clusters, just as policies can.
         for cluster in &ingress.clusters {
             effects.clusters.insert(cluster.key.clone(), Arc::clone(cluster));
         }
@@ -284,6 +297,8 @@ impl RoutePlace<'_> {
     }
 
     /// A rule with its policies applied, and those of its backends. It is the same allocation if it has none.
+    ///
+    /// `kinds` must be in the order of `ROUTE_POLICY_KINDS`: SecurityPolicy, EnvoyExtensionPolicy, BackendTrafficPolicy.
     fn apply_to_rule(&self, original: &Arc<Rule>, kinds: &[Kind], effects: &mut PolicyEffects) -> Arc<Rule> {
         let rule_name = original.id.name.as_ref();
         let mut policies: Vec<AppliedPolicy> =
@@ -294,12 +309,14 @@ impl RoutePlace<'_> {
         }
         effects.has_applied = true;
 
-        // The BackendTrafficPolicy comes last, so that it can override the response of a rule that another policy fails.
-        // The other policies add filters.
+        // `policies` is in the order of `kinds`, so a BackendTrafficPolicy can only be the last. It is set aside, which
+        // leaves the policies that only add filters. Those are applied first. If one of them makes the rule fail, the
+        // BackendTrafficPolicy's `responseOverride` can then still replace the error response.
         let traffic_policy = policies.pop_if(|last| last.policy.kind == Kind::BackendTrafficPolicy);
         let mut rule = Rule::clone(original);
         if let Some(first) = policies.first() {
             if self.parent.is_service() {
+                // The mesh cannot enforce these policies, so the rule fails. The message names the first of them.
                 let failure = MeshAdapter { view: self.view, effects }.refuse(rule.id.index, &first.policy);
                 rule.filters = Vec::new();
                 rule.action = Action::Fail(failure);
@@ -315,6 +332,7 @@ impl RoutePlace<'_> {
             rule = TrafficApplier { place: self, effects }.apply_to_rule(rule, applied);
         }
         if let Some(backend_applier) = backend_applier {
+            // This records which backend policies are in effect. It comes last, because `TrafficApplier` writes that record.
             backend_applier.record(&mut Arc::make_mut(rule.options.get_or_insert_default()).effective_policy);
         }
 
@@ -369,7 +387,8 @@ impl RoutePlace<'_> {
             if *kind == Kind::BackendTrafficPolicy {
                 TrafficApplier { place: self, effects }.apply_to_l4(route, applied);
             } else if self.parent.is_service() {
-                let failure = MeshAdapter { view: self.view, effects }.refuse(0, &applied.policy);
+                let rule_index = 0;
+                let failure = MeshAdapter { view: self.view, effects }.refuse(rule_index, &applied.policy);
                 for backend in &mut route.backends {
                     backend.target = Target::Fail(failure.clone());
                 }
@@ -385,7 +404,8 @@ impl RoutePlace<'_> {
     }
 }
 
-/// Puts back the options that come from the route or the Ingress itself, which applying policies may have replaced.
+/// Merges the options that the route or Ingress set itself (`from_route`) back into a rule's `options`. Applying a policy
+/// may have replaced the rule's options as a whole, and so lost them.
 fn restore_route_options(options: &mut RuleOptions, from_route: &RuleOptions) -> Result<(), ExtrasError> {
     options.skips_access_log = from_route.skips_access_log;
     options.error_pages = from_route.error_pages;
@@ -396,13 +416,13 @@ fn restore_route_options(options: &mut RuleOptions, from_route: &RuleOptions) ->
     options.catch_all = from_route.catch_all;
     options.proxying = from_route.proxying;
 
-    // For tracing the policy's setting wins, and for the idle timeout the route's.
+    // Both a policy and the route can set these two. For tracing the policy wins, and for the idle timeout the route does.
     if options.tracing.is_none() {
         options.tracing.clone_from(&from_route.tracing);
     }
     options.stream_idle_timeout = from_route.stream_idle_timeout.or(options.stream_idle_timeout);
 
-    // Of the extras, only these two come from a policy.
+    // Two of the extras come from policies, and are kept. All other extras come from the route.
     let from_policies = options.parse_extras()?;
     let mut extras = from_route.parse_extras()?;
     extras.checks_as_forward_auth = from_policies.checks_as_forward_auth;
