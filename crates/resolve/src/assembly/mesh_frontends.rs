@@ -1,7 +1,8 @@
 //! The ports and listeners of [the mesh's fleet](crate::mesh_fleet).
 //!
-//! A *frontend* is an address and port of a Service at which its clients' calls are routed. It has one listener for
-//! each namespace that has routes for it.
+//! In the mesh, routes attach to a Service instead of a Gateway. A *frontend* is one address and port of such a Service.
+//! When a client calls a frontend, the mesh's proxy applies the routes. Routes from different namespaces serve different
+//! clients, so a frontend has one listener for each namespace that has routes for it.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::hash::BuildHasher;
@@ -71,7 +72,8 @@ impl Query for FrontendsOf {
 }
 
 impl FrontendsOf {
-    /// The Service's cluster IPs. A Service without any gets a made-up address, which only tells it from other Services.
+    /// The Service's cluster IPs. The model identifies ports by address, so a Service without a cluster IP needs a
+    /// made-up address. That is derived from the Service's name, so that it differs from those of other Services.
     fn addresses(&self, view: &View<'_>) -> BTreeSet<IpAddr> {
         /// The block `100::/64`, whose packets are discarded (RFC 6666).
         const DISCARD_ONLY_PREFIX: u128 = 0x100 << 112;
@@ -97,9 +99,11 @@ impl Query for FrontendListener {
 
     fn compute(&self, view: &View<'_>) -> Option<Arc<Listener>> {
         let FrontendListener(routes_query) = self;
+
+        // The name of a mesh listener contains its port.
         let port = port_of_listener(&routes_query.name)?;
         let attached = view.get(routes_query);
-        // The routes of one listener are all of one namespace.
+        // All routes of one listener are in the same namespace, so any of them tells which namespace that is.
         let consumer_namespace = consumer_namespace(&routes_query.owner, &attached.any_origin()?.namespace);
 
         let mut protocol = ListenerProtocol::Http;
@@ -137,7 +141,8 @@ impl Query for FrontendListener {
     }
 }
 
-/// The routes that a frontend's listener serves. Of the kinds that are attached, only the first one listed here is served.
+/// Which of its routes a frontend's listener serves. Routes of different kinds may attach to the same port of a Service,
+/// but only one kind is served: the first in this list that has any route.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) enum Winner {
     GrpcRoutes,

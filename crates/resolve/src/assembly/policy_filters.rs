@@ -1,5 +1,6 @@
-//! What SecurityPolicy and EnvoyExtensionPolicy share: their settings become filters, which are added to each rule that
-//! they govern. While a policy is invalid, those rules respond with 500.
+//! The common part of SecurityPolicy and EnvoyExtensionPolicy. The settings of both kinds are converted to filters, which
+//! are added to each route rule that the policy applies to. While a policy is invalid, those rules respond with 500, so
+//! that they are never served without their protection.
 //!
 //! A *stack* is the policy that applies to a rule, together with the parent policy that it is merged into, if any.
 //!
@@ -40,7 +41,8 @@ enum MergedSpec {
 impl MergedSpec {
     /// Reads the policies of a stack, and merges them. It is an error if either is invalid, or if they do not merge.
     fn for_stack(view: &View<'_>, stack: &PolicyStack) -> Result<MergedSpec, Finding> {
-        // A rejected edit of the parent may be stricter than its last valid version.
+        // If an edit of the parent was rejected, the store may still hold its last valid version. Merging with that
+        // version would be unsafe, because the edit may have been meant to make the parent stricter.
         if let Some(parent) = &stack.merged_into
             && view.admission_error(parent).is_some()
         {
@@ -58,6 +60,8 @@ impl MergedSpec {
                 let merged = spec.merged_over(&parent_spec).map_err(merge_error)?;
                 Ok(MergedSpec::Extension(Box::new(merged)))
             }
+
+            // A policy is only ever merged into one of its own kind.
             (spec, _) => Ok(spec),
         }
     }
@@ -103,7 +107,8 @@ enum Traffic {
     /// The traffic of a TLSRoute, TCPRoute or UDPRoute, to which only `authorization` applies.
     L4 {
         route_kind: Kind,
-        /// Whether L4 traffic is all that the policy's target has, so that the policy's other settings protect nothing.
+        /// Whether the policy's target carries only L4 traffic. The policy's HTTP settings then apply to nothing at all,
+        /// which is reported.
         is_whole_target: bool,
     },
 }
@@ -120,9 +125,9 @@ struct FiltersOf {
 struct PolicyFilters {
     /// The filters or, if the policy fails closed, the error response of the rules that it governs.
     filters: Result<Vec<Filter>, Failure>,
-    /// The value for the field of this name in the rules' [`RuleExtras`](portcullis_model::RuleExtras).
+    /// The value of `checks_as_forward_auth` in the rules' [`RuleExtras`](portcullis_model::RuleExtras).
     checks_as_forward_auth: bool,
-    /// The clusters of the services that have `backendSettings`.
+    /// The clusters of the services that the filters call, for those services that have `backendSettings`.
     clusters: Vec<Arc<Cluster>>,
     findings: Vec<Finding>,
 }
@@ -136,7 +141,8 @@ impl FiltersOf {
         listener: Option<(&ObjectKey, &Arc<str>)>,
         traffic: Traffic,
     ) -> FiltersOf {
-        // The listener is part of the key only if the filters depend on it, so that other listeners share the result.
+        // This struct is the key of a cached query. Most filters do not depend on the listener. Leaving it out then
+        // lets all listeners share one result.
         let listener = match listener {
             Some((owner, name)) if needs_listener(view, &stack) => Some((owner.clone(), Arc::clone(name))),
             _ => None,
@@ -219,9 +225,10 @@ fn http_only_fields(settings: &Value) -> Vec<FieldPath> {
         .collect()
 }
 
-/// Whether the filters of a stack depend on how the listener determines a client's address.
+/// Whether the filters of a stack depend on the listener. They do if authorization matches on the client's location,
+/// because that depends on how the listener determines the client's address.
 fn needs_listener(view: &View<'_>, stack: &PolicyStack) -> bool {
-    // Merging is costly, so only its result is memoized.
+    // A merged stack goes through a cached query, because merging is costly. A single policy is cheap to check directly.
     if stack.merged_into.is_some() {
         return *view.get(&NeedsListener { stack: stack.clone() });
     }

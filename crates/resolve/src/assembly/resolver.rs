@@ -1,8 +1,11 @@
 //! The entry points: full resolution and incremental updates.
 //!
-//! Resolution turns the objects in the store into the model that proxies serve, plus statuses and diagnostics. Each
-//! result is a memoised query that is *pinned*: the memo keeps it as a node, and says when a change has made it *stale*.
-//! An update reruns only the stale ones.
+//! Resolution turns the objects in the store into the model that proxies serve, plus statuses and diagnostics.
+//!
+//! The work is divided into *queries*. The *memo* caches the result of each query in a *node*, and records what the
+//! query has read. We *pin* the top-level queries: one for each object, one for each set of endpoints, and one for the
+//! ports. The memo keeps a pinned node, and tells us when a change has made it *stale*. An update reruns only the stale
+//! nodes.
 
 mod backends;
 mod listener_clusters;
@@ -127,8 +130,8 @@ impl Resolver {
         &self.resolved
     }
 
-    /// The effective EnvoyProxy of a managed Gateway's fleet. `store` must be the one last resolved. `None` if the
-    /// engine does not run in fleets.
+    /// The effective EnvoyProxy of a managed Gateway's fleet, which is the group of proxy pods that serve it. `store` must
+    /// be the one last resolved. `None` if the engine does not run in fleets.
     #[must_use]
     pub fn fleet_settings(&self, store: &Store, gateway: &ObjectKey) -> Option<FleetSettings> {
         let view = View::new(store, &self.engine, &self.memo);
@@ -136,7 +139,8 @@ impl Resolver {
         (*fleet_settings).clone()
     }
 
-    /// The host owners that apply to a Gateway, if any do. `store` must be the one last resolved.
+    /// The setting that reserves hostnames for certain namespaces, if one applies to this Gateway. `store` must be the one
+    /// last resolved.
     #[must_use]
     pub fn host_owners(&self, store: &Store, gateway: &ObjectKey) -> Option<Arc<HostOwners>> {
         host_owners(&View::new(store, &self.engine, &self.memo), gateway)
@@ -155,23 +159,25 @@ impl Resolver {
         http3_ports(&View::new(store, &self.engine, &self.memo), owner)
     }
 
-    /// Store changes that record each GatewayClass's valid parameters, so that its Gateways keep these settings
-    /// when an edit breaks them. Apply them to the store after an [update](Resolver::update) with `changes`.
+    /// Store changes that remember the current parameters of each GatewayClass, if they are valid. When a later edit
+    /// breaks the parameters, the class's Gateways keep using the remembered ones. Apply these changes to the store after
+    /// an [update](Resolver::update) with `changes`.
     #[must_use]
     pub fn last_good_parameters(&self, store: &Store, changes: &ChangeSet) -> Vec<Change> {
         let view = View::new(store, &self.engine, &self.memo);
         gateway_classes::last_good_parameters(&view, changes)
     }
 
-    /// The downloads that the current result depends on. The set keeps its allocation until it changes. Report each
-    /// one to the store as a [`Report::Download`](portcullis_store::Report::Download).
+    /// The downloads, such as Wasm modules, that the current result depends on. The caller must fetch each, and report it
+    /// to the store as a [`Report::Download`](portcullis_store::Report::Download). The same `Arc` is returned until the
+    /// set changes.
     #[must_use]
     pub fn downloads(&self) -> Arc<BTreeSet<DownloadKey>> {
         self.memo.downloads()
     }
 
-    /// The automatic certificates that listeners ask for. The set keeps its allocation until it changes. Report each one
-    /// to the store as a [`Report::Acme`](portcullis_store::Report::Acme).
+    /// The automatic certificates that listeners ask for. The caller must obtain each, and report it to the store as a
+    /// [`Report::Acme`](portcullis_store::Report::Acme). The same `Arc` is returned until the set changes.
     #[must_use]
     pub fn acme_requests(&self) -> Arc<BTreeSet<AcmeKey>> {
         self.memo.acme_requests()
@@ -184,7 +190,8 @@ impl Resolver {
         crate::attachment::acme::dns_challenges(&view, &self.acme_requests())
     }
 
-    /// Whether a policy has errors, and all of them are downloads whose first attempt has not ended.
+    /// Whether a policy is merely waiting for downloads. That is so if it has errors, and each of them is a download whose
+    /// first attempt has not ended yet.
     #[must_use]
     pub fn lacks_only_downloads(&self, policy: &ObjectKey) -> bool {
         let Some(diagnostics) = self.resolved.diagnostics.get(policy) else { return false };
@@ -207,18 +214,19 @@ impl Resolver {
         let mut stale = self.memo.invalidate(&View::new(store, &self.engine, &self.memo), changes);
         let mut changed = Changed::default();
 
-        // `Refused` reports an admission error.
+        // An object that the store has rejected is not among `changes.objects`. It appears as a `Refused` report.
         let rejected_keys = changes.reports.iter().filter_map(|report| match report {
             ReportKey::Refused(key) => Some(key),
             _ => None,
         });
         let mut keys: Vec<&ObjectKey> =
             changes.objects.iter().chain(rejected_keys).filter(|key| is_reported(key.kind)).collect();
-        // Objects that sort together tend to have equal statuses, which are interned if they are built
-        // consecutively.
+        // Equal statuses share memory only if they are built one after the other. Objects that are next to each other in
+        // sorted order tend to have equal statuses.
         keys.sort_unstable();
 
-        // The memo knows only the objects that are tracked. These have appeared, gone, or changed their admission.
+        // `invalidate` has found the stale nodes of objects that we already track. Here we handle the objects that have
+        // appeared or gone, or that have changed from admitted to rejected or back.
         for key in keys {
             let old_admission = self.by_object.get(key).map(|tracked| tracked.admission);
             let new_admission = Admission::in_store(store, key);
@@ -241,8 +249,9 @@ impl Resolver {
         node
     }
 
-    /// Replaces the query of a route whose *losses* have changed: the matches in which other routes take precedence over
-    /// it. Returns the new node. `None` if the route is not tracked.
+    /// Pins a new query for a route whose *losses* have changed. Losses are the matches in which other routes take
+    /// precedence over this one. They are part of the query's key, so the old query cannot simply be rerun. Returns the
+    /// new node, or `None` if the route is not tracked.
     fn track_losses(&mut self, key: ObjectKey) -> Option<NodeId> {
         let tracked = self.by_object.get_mut(&key)?;
         let losses = self.overlaps.losses(&key);
@@ -264,9 +273,10 @@ impl Resolver {
         }
     }
 
-    /// Computes the `stale` nodes, and brings the result up to date. Returns `changed` with all that this has changed.
+    /// Recomputes the `stale` nodes, and brings the result up to date. Adds whatever that changes to `changed`, and
+    /// returns it.
     fn refresh(&mut self, store: &Store, mut stale: Vec<NodeId>, mut changed: Changed) -> Changed {
-        // The ports come first, because the statuses of routes depend on their overlaps.
+        // The ports come first. Their listeners show which routes overlap, and the status of a route reports that.
         let mut new_ports = None;
         if stale.contains(&self.ports) {
             let ports = View::new(store, &self.engine, &self.memo).get(&AllBoundPorts);
@@ -299,6 +309,7 @@ impl Resolver {
             changed.model = true;
         }
 
+        // Drop the cached results that no pinned query needs any more.
         self.memo.collect();
         changed
     }
@@ -307,7 +318,7 @@ impl Resolver {
     fn apply_result(&mut self, key: ObjectKey, result: &Arc<ObjectResult>, changed: &mut Changed) {
         let Some(tracked) = self.by_object.get_mut(&key) else { return };
         let old = tracked.result.replace(Arc::clone(result));
-        // The memo keeps the old allocation if the result is equal.
+        // The memo returns the old allocation if the result is equal, so the same pointer means that nothing has changed.
         if old.as_ref().is_some_and(|old| Arc::ptr_eq(old, result)) {
             return;
         }

@@ -1,5 +1,8 @@
-//! The annotation `portcullis.dev/skip-authentication` of a SecurityPolicy, which lets all clients, or those of some
-//! networks, pass without the policy's authentication. With a mistake in the annotation, nobody skips anything.
+//! The annotation `portcullis.dev/skip-authentication` of a SecurityPolicy. It lets all clients, or those of some
+//! networks, pass without the policy's authentication. If the annotation has a mistake, nobody skips anything.
+//!
+//! A policy may be merged into a parent policy. The two together are a *stack*. If the policy has no annotation of its
+//! own, it inherits the parent's, but only for the authentication that comes from the parent.
 
 use std::net::IpAddr;
 
@@ -28,7 +31,7 @@ pub(super) struct AuthenticationSkipOf {
 pub(super) struct ResolvedSkip {
     /// `None` if no client skips anything.
     pub(super) skip: Option<AuthenticationSkip>,
-    /// Why the annotation skips nothing, as a warning for the stack's most specific policy.
+    /// Why the annotation has no effect. The warning goes to the policy itself, and not to a parent that it is merged into.
     pub(super) warning: Option<Finding>,
 }
 
@@ -67,6 +70,8 @@ impl AuthenticationSkipOf {
             None => self.inherited_clients(view),
         };
         let Some(clients) = clients else { return Ok(None) };
+
+        // If the policies are invalid, their rules respond with 500, so there is nothing to skip.
         let Ok(MergedSpec::Security(merged)) = MergedSpec::for_stack(view, &self.stack) else {
             return Ok(None);
         };
@@ -78,18 +83,20 @@ impl AuthenticationSkipOf {
             authentication_kinds(&merged)
         };
         if kinds.is_empty() {
-            // Only the policy that has the annotation is warned that it is useless.
+            // There is no authentication to skip. That deserves a warning only if the annotation is this policy's own.
             return if is_inherited { Ok(None) } else { Err(SkipError::NoAuthentication) };
         }
 
-        // A rule that a request is moved to trusts that the request has passed the filters of the first rule.
+        // With `recomputeRoute`, a request may be matched again and move to another rule. That rule assumes that the
+        // request has passed the first rule's authentication, which a skip would make untrue.
         if recomputes_route(&merged) {
             return Err(SkipError::RecomputesRoute);
         }
         Ok(Some(AuthenticationSkip::new(clients, kinds)))
     }
 
-    /// The clients in the annotation of the parent policy. A mistake there gives `None`: the parent has the warning.
+    /// The clients in the annotation of the parent policy. `None` if it has no annotation, or an invalid one. An invalid
+    /// annotation is reported on the parent, so it is not an error here.
     fn inherited_clients(&self, view: &View<'_>) -> Option<SkippingClients> {
         let parent = self.stack.merged_into.as_ref()?;
         parse_clients(skip_annotation(view, parent)?).ok()
@@ -148,13 +155,14 @@ fn authentication_kinds(spec: &SecurityPolicySpec) -> FilterKinds {
     fields.into_iter().filter(|(_, is_set)| *is_set).map(|(kind, _)| kind).collect()
 }
 
-/// The kinds of authentication that a parent's annotation lets clients skip: those of which the merging `policy` sets no
-/// field itself.
+/// The kinds of authentication that clients may skip because of the parent's annotation. These are the kinds that come
+/// from the parent alone. A parent must not switch off authentication that the child `policy` configures itself.
 fn inherited_kinds(view: &View<'_>, policy: &ObjectKey, merged: &SecurityPolicySpec) -> FilterKinds {
     let Some(Object::SecurityPolicy(policy)) = view.object(policy) else { return FilterKinds::NONE };
     let mut unskippable = authentication_kinds(&policy.spec);
 
-    // The policy's own login lets any request with a token pass, and relies on `jwt` to verify it.
+    // With `passThroughAuthHeader`, the policy's own OIDC login lets any request with a token pass, and relies on the JWT
+    // filter to verify the token. Skipping the JWT filter would thus skip the login too, so it is not allowed.
     let passes_tokens = merged.oidc.as_ref().is_some_and(|oidc| oidc.pass_through_auth_header == Some(true));
     if unskippable.contains(FilterKind::Oidc) && passes_tokens {
         unskippable = unskippable.with(FilterKind::Jwt);

@@ -1,4 +1,7 @@
 //! Adds the filters of SecurityPolicies and EnvoyExtensionPolicies to a route.
+//!
+//! A *stack* is the policy that applies to a rule, together with the parent policy that it is merged into, if any. A
+//! stack *fails closed* if it cannot be enforced. The rule then responds with an error.
 
 use std::sync::Arc;
 
@@ -16,20 +19,24 @@ use crate::policy_kinds::route_place::{PolicyEffects, RoutePlace, RulePolicies};
 use crate::policy_kinds::security_policy;
 use crate::references::policy_targets::Target;
 
-/// Applies policies to the rules of a route on one listener, and collects the clusters that they call for.
+/// Applies policies to the rules of a route on one listener. It also collects the clusters of the services that their
+/// filters call.
 pub(crate) struct FilterApplier<'a> {
     pub(crate) place: &'a RoutePlace<'a>,
     pub(crate) effects: &'a mut PolicyEffects,
 }
 
 impl FilterApplier<'_> {
-    /// Adds the filters of `policies` to a rule, or makes the rule fail if one of them fails closed. The rule's options are
-    /// replaced by a record of these policies.
+    /// Adds the filters of `policies` to a rule, or makes the rule fail if one of them fails closed.
+    ///
+    /// The rule's options are replaced by new ones that record these policies. The caller restores the options that the
+    /// route had set itself.
     pub(crate) fn apply_to_rule(&mut self, rule: &mut Rule, policies: &[AppliedPolicy]) {
         let view = self.place.view;
         let mut extras = RuleExtras::default();
         for applied in policies {
-            // A rule that fails every request gets no filters, since one of them could respond in its place.
+            // A rule that fails every request must keep doing so. It gets no filters, because a filter, such as a script,
+            // could send a response of its own.
             if matches!(rule.action, Action::Fail(_)) {
                 break;
             }
@@ -57,15 +64,18 @@ impl FilterApplier<'_> {
         rule.options = Some(Arc::new(options));
     }
 
-    /// Gives an L4 route the authorization of the most specific policy that has one. If a policy that is tried fails
-    /// closed, so does the route.
+    /// Gives an L4 route its authorization, which is the only setting of these policies that applies to L4 traffic.
+    ///
+    /// The policies that cover the route are tried from the most specific to the widest. The first that has an
+    /// authorization supplies it. If a policy fails closed before then, the route's connections fail too.
     pub(crate) fn apply_to_l4(
         &mut self,
         route: &mut L4Route,
         applied: &AppliedPolicy,
         policies: &RulePolicies,
     ) {
-        // Only an authorization is inherited from wider policies.
+        // Normally the most specific policy overrides the wider ones entirely. But an L4 route inherits the authorization
+        // of a wider policy, so that a specific policy without one does not leave the route open.
         let wider_policies = applied.overridden.iter().filter(|policy| policy.kind == Kind::SecurityPolicy);
         let wider_stacks = wider_policies.map(|policy| PolicyStack::new(policy, None));
 

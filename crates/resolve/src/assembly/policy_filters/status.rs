@@ -33,7 +33,8 @@ fn findings(view: &View<'_>, key: &ObjectKey, policy_use: &PolicyUse<'_>) -> Vec
     let listeners = covered_listeners(view, key, policy_use);
     let mut findings = Vec::new();
 
-    // If no listener carries the target's kind of traffic, the policy is checked for that traffic all the same.
+    // The policy is normally checked once for each listener that it covers. If no listener carries the target's kind of
+    // traffic (HTTP or L4), it is checked without a listener, so that its mistakes are still reported.
     let has_listener_for_target =
         listeners.iter().any(|listener| listener.l4_route_kind.is_some() == is_l4_target);
     if !has_listener_for_target {
@@ -72,9 +73,8 @@ fn conversion_findings(
     view.get(&FiltersOf::new(view, stack, gateway, listener, traffic)).findings.clone()
 }
 
-/// The warnings for an L4 listener of a target that has HTTP listeners too, given the policy's `findings` for L4 traffic.
-///
-/// These are only warnings, so that the policy stays accepted for the HTTP listeners.
+/// Converts a policy's `findings` for an L4 listener into warnings. This is for a target, such as a Gateway, that has
+/// HTTP listeners too. An error would mark the whole policy as not accepted, although it works on those listeners.
 fn l4_warnings(view: &View<'_>, key: &ObjectKey, findings: &[Finding]) -> Vec<Finding> {
     if let Some(error) = findings.iter().find(|finding| finding.is_error()) {
         let message = format!("{}; TLS, TCP and UDP routes get no traffic", error.message);

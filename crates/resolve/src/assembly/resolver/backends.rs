@@ -1,4 +1,8 @@
-//! Reference counts of the clusters and endpoints in use, so that a route change costs only its own backends.
+//! Tracks which clusters and endpoint sets are in use, and keeps them in the model.
+//!
+//! Many routes can share a cluster. With reference counts, a change to one route only has to touch that route's own
+//! clusters, instead of collecting the clusters of all routes again. Changes are gathered during an update, and then
+//! *published*: written into the model.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -97,7 +101,8 @@ impl Backends {
         }
     }
 
-    /// The endpoint sets that came into use or went out of use since the last call. The next `publish` removes the latter.
+    /// Takes the endpoint sets that came into use or went out of use since the last call. Those that went out of use are
+    /// also marked for removal from the model by the next `publish`.
     pub(super) fn take_endpoint_changes(&mut self) -> EndpointChanges {
         let endpoint_changes = std::mem::take(&mut self.endpoint_changes);
         for key in &endpoint_changes.removed {

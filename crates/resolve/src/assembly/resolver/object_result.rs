@@ -1,6 +1,7 @@
 //! The top-level memoized query for an object: its status, its diagnostics and the clusters that it uses.
 //!
-//! One query computes all of these, because each further query would cost about 200 bytes of memory per route.
+//! One query computes all three. Each query's result is cached separately, so each further query would cost about 200
+//! bytes of memory per route.
 
 use std::sync::Arc;
 
@@ -23,7 +24,7 @@ use crate::base::view::View;
 pub(super) enum Admission {
     /// The store has the object.
     Admitted,
-    /// The store has only its rejection.
+    /// The object was invalid. The store does not have it, but has a record of why it was rejected.
     Rejected,
 }
 
@@ -78,8 +79,9 @@ const OTHER_KINDS: [Kind; 16] = [
 pub(super) struct ObjectResultOf {
     pub(super) key: ObjectKey,
     pub(super) admission: Admission,
-    /// The matches in which a route loses to other routes. They are computed outside the memo, so they are part of the
-    /// key: when they change, the resolver pins another query.
+    /// The matches in which a route loses to other routes. They are computed outside the memo (the cache of queries), so
+    /// the memo would not notice when they change. They are therefore part of the query's key, and the resolver switches
+    /// to a new query when they change.
     pub(super) losses: Option<Arc<Losses>>,
 }
 
