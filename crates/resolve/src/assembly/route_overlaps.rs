@@ -1,8 +1,10 @@
-//! Keeps track of each route's *losses*: the matches in which another route on the same listener takes precedence.
+//! Keeps track of each route's *losses*: the matches in which another route on the same listener takes precedence. A
+//! route's status warns about them.
 //!
-//! This is not a query, because the status of every route would read it, and each change would run them all again.
-//! Instead it follows the changes of the model's listeners, and the resolver passes a route's losses to its status query
-//! as an argument.
+//! Most of resolution consists of cached queries, which rerun when anything that they read changes. Losses depend on all
+//! routes of a listener. If they were a query, a change to one route would rerun the status of every route. So this
+//! module follows the changes of the model's listeners by itself, and the resolver passes each route's losses to that
+//! route's status query as an argument.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -23,7 +25,7 @@ pub(crate) type Losses = BTreeMap<ListenerId, Vec<Overlap>>;
 /// The losses of all routes, as of the last `update`.
 #[derive(Default)]
 pub(crate) struct RouteOverlaps {
-    /// The ports as of the last update, with which the next one compares its own.
+    /// The ports as of the last update. The next update compares the new ports with these.
     bindings: Arc<Bindings>,
     listeners: HashMap<ListenerId, TrackedListener, RandomState>,
     by_route: HashMap<ObjectKey, Arc<Losses>, RandomState>,
@@ -32,7 +34,7 @@ pub(crate) struct RouteOverlaps {
 /// A listener of the model, with the overlaps among its routes.
 #[derive(Default)]
 struct TrackedListener {
-    /// How many bound addresses serve the listener. It is forgotten when the last one goes.
+    /// How many bound addresses serve the listener. The listener is forgotten when this drops to zero.
     addresses: usize,
     overlaps: ListenerOverlaps,
 }
@@ -49,17 +51,19 @@ impl RouteOverlaps {
         let mut changes = listener_changes(&old.local, &bindings.local);
         let no_ports = Arc::default();
         for (fleet, old_ports, new_ports) in changed_entries(&old.fleets, &bindings.fleets, &no_ports) {
-            // The mesh is left out, because each namespace has listeners of its own there.
+            // The mesh is left out. There, each namespace's routes have a listener of their own.
             if *fleet != mesh_fleet() {
                 changes.extend(listener_changes(old_ports, new_ports));
             }
         }
 
-        // Removals come last, so that a listener which moves to another address keeps its state.
+        // A listener that moves to another address appears as one addition and one removal. Sort the removals last, so
+        // that its count of addresses never drops to zero, which would discard its state.
         changes.sort_by_key(|change| change.new.is_none());
 
         let mut changed = BTreeSet::new();
         for change in changes {
+            // There is one change for each bound address. An addition adds one address, and an edit adds none.
             match (change.old, change.new) {
                 (None, Some(added)) => self.set_listener(&added, 1, &mut changed),
                 (Some(_), Some(edited)) => self.set_listener(&edited, 0, &mut changed),

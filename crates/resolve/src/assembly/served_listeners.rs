@@ -1,8 +1,9 @@
 //! Builds the model's listeners and [`ports`] from the accepted listeners, their routes and their policies.
 //!
-//! [`tls`] loads the listeners' certificates. [`listed_hosts`] adds a listener for each host that is reserved for some
-//! namespaces. A listener's status is made from [`state`], which includes the engine's reports, and from [`overlaps`],
-//! which finds TLS names that several listeners have.
+//! - [`tls`] loads the listeners' certificates.
+//! - [`listed_hosts`] adds a listener for each host that is reserved for certain namespaces.
+//! - [`state`] and [`overlaps`] supply a listener's status. The first includes what the engine has reported. The second
+//!   finds TLS names that several listeners have in common.
 
 mod blocked_backends;
 mod client_options;
@@ -59,7 +60,9 @@ pub(crate) use name_counts::Overlap;
 pub(crate) use overlaps::overlap;
 pub(crate) use state::{ListenerState, ListenerStates, Programmed};
 
-/// Query: a listener in the model. `None` unless it is accepted or fails closed.
+/// Query: a listener as it appears in the model. That includes a listener that *fails closed*: it has a problem, but
+/// keeps its port and hostname and responds with errors, so that no other listener gets its traffic. `None` for any
+/// other listener that is not accepted.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub(crate) struct ServedListener {
     pub(crate) gateway: ObjectKey,
@@ -84,8 +87,8 @@ impl ServedListener {
         Option::as_ref(&with_hosts).map(|with_hosts| Arc::clone(&with_hosts.server))
     }
 
-    /// Whether Ingresses may attach to the listener, on an engine that does not keep the received forwarding headers
-    /// for them by itself.
+    /// Whether the listener must save a copy of the `X-Forwarded-*` headers as they arrive. The rules of Ingresses need the
+    /// original values. A copy is needed if Ingresses may attach here, unless the engine keeps the originals anyway.
     fn copies_forwarding_headers(&self, view: &View<'_>, listener: &DeclaredListener) -> bool {
         !view.engine().has(Capability::ReceivedForwardingHeaders)
             && listener.accepts_ingresses
@@ -100,7 +103,7 @@ impl ServedListener {
         }
     }
 
-    /// The options of the EnvoyProxy, with the tracing that an IngressClass configures if they have none.
+    /// The listener options of the EnvoyProxy, with the tracing that an IngressClass configures for this listener, if any.
     fn with_tracing(
         &self,
         view: &View<'_>,
@@ -156,7 +159,7 @@ impl Query for ServedListener {
 
         let declared_filters = view.get(&FiltersOf { owner: self.owner.clone(), index });
         let mut filters = blocked_backends.block_filters(&declared_filters.filters);
-        // Filters that already fail keep their own error.
+        // An HTTP listener is made to fail all requests through its filters. If those fail already, their own error is kept.
         if let Some(failure) = failure
             && listener.protocol.is_some_and(supports_filters)
             && !matches!(filters, ListenerFilters::Fail(_))
@@ -197,9 +200,10 @@ impl Query for ServedListener {
     }
 }
 
-/// The response to all traffic of a listener that a policy blocks, or that fails closed by itself.
+/// The error response for all traffic of a listener that is blocked by a policy, or that fails closed because of a
+/// problem of its own. `None` if the listener works.
 ///
-/// Failing its handshakes is not enough, because a connection may predate the change.
+/// It would not be enough to fail the listener's TLS handshakes, because connections from before the change stay open.
 fn request_failure(listener: &DeclaredListener, policy_blocks: &[PolicyBlock]) -> Option<Failure> {
     if let Some(block) = policy_blocks.first() {
         return Some(block.failure());
@@ -211,6 +215,7 @@ fn request_failure(listener: &DeclaredListener, policy_blocks: &[PolicyBlock]) -
         message: Arc::clone(&finding.message),
     })
 }
+
 /// The options with the application protocols of the listener's `tls.options`.
 fn with_alpn(
     mut options: Arc<ClientOptions>,
@@ -253,7 +258,8 @@ fn protocol(
     Some(match listener.protocol? {
         Protocol::Http => ListenerProtocol::Http,
         Protocol::Https => ListenerProtocol::Https(tls_server),
-        // A listener that fails closed must not pass TLS through, even if it is left without TLS settings.
+        // A TLS listener without TLS settings normally means passthrough. But a listener that fails closed may have lost
+        // its settings to an error, and must not turn into a passthrough listener.
         Protocol::Tls if listener.tls.is_some() || !listener.fail_closed.is_empty() => {
             ListenerProtocol::TlsTerminate(tls_server, l4_routes())
         }
@@ -281,7 +287,8 @@ fn with_failure(mut routes: L4Routes, failure: Option<&Failure>) -> L4Routes {
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub(crate) struct AllBoundPorts;
 
-/// The ports bound on this machine, and those bound by each fleet in its own network.
+/// The ports bound on this machine, and those bound by each fleet. A *fleet* is a group of proxy pods with a network of
+/// its own.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(crate) struct Bindings {
     pub(crate) local: Ports,
@@ -295,7 +302,8 @@ impl Query for AllBoundPorts {
         let mut group_keys = BTreeSet::new();
         let mut bindings = Bindings::default();
         for gateway in view.all(Kind::Gateway) {
-            // A fleet with nothing to serve still needs its empty configuration to become ready.
+            // Every fleet gets an entry, even if it has nothing to serve. Its proxies become ready only once they have
+            // received a configuration, even an empty one.
             if let Some(fleet) = view.get(&FleetOf { gateway: gateway.clone() }).as_ref() {
                 bindings.fleets.entry(origin(fleet)).or_default();
             }
@@ -307,7 +315,8 @@ impl Query for AllBoundPorts {
         for group_key in group_keys {
             let group = view.get(&GroupOf { gateway: group_key.clone() });
             let ports = view.get(&GroupPorts { group_key });
-            // The Gateways of one fleet share its addresses, so they form one group.
+            // All Gateways of a fleet share its addresses, and so are in the same group. The first member therefore tells
+            // the fleet of the whole group.
             if let Some(fleet) = group.members.first().and_then(|member| member.fleet.as_ref()) {
                 bindings.fleets.insert(origin(fleet), ports);
             } else {
@@ -345,14 +354,14 @@ impl Query for GroupPorts {
             for (&(port, transport), merged) in &merged_ports.combined {
                 let mut served = Arc::clone(&merged.port);
 
-                // A QUIC port serves the same listeners as the TCP port of that number. A UDP port has either one UDP
-                // listener or only QUIC listeners.
+                // A UDP port has either one UDP listener or only HTTP/3 (QUIC) listeners. In the second case it is given all
+                // listeners of the TCP port with that number, so that a host selects the same listener over both transports.
                 let is_quic = transport == Transport::Udp && merged.port.serves_http3();
                 if is_quic && let Some(tcp) = merged_ports.combined.get(&(port, Transport::Tcp)) {
                     served = Arc::clone(&tcp.port);
                 }
 
-                // With host owners, each listed host gets a listener of its own.
+                // If hostnames are reserved for certain namespaces (host owners), each such hostname gets its own listener.
                 if has_owners
                     && (transport == Transport::Tcp || is_quic)
                     && let Some(split) = &*view.get(&SplitPortOf { gateways: Arc::clone(&gateways), port })
@@ -366,8 +375,8 @@ impl Query for GroupPorts {
     }
 }
 
-/// All that blocks a listener: policies that cannot be enforced, and a ClientTrafficPolicy that does not fit the listener
-/// or its port.
+/// Everything that blocks a listener, so that it responds only with errors: policies that cannot be enforced, and a
+/// ClientTrafficPolicy that does not fit the listener or its port.
 fn listener_blocks(
     view: &View<'_>,
     owner: &ObjectKey,

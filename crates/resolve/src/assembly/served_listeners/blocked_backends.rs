@@ -1,5 +1,8 @@
-//! Blocks the backends whose BackendTLSPolicy is not in effect for a Gateway, because the policy's `status.ancestors` is
-//! full. Such a backend must not be reached without its policy, so its traffic gets an error response.
+//! Blocks the backends whose BackendTLSPolicy is not in effect for a Gateway.
+//!
+//! A policy's status lists the Gateways that it affects, in `status.ancestors`. That list has a size limit, and the
+//! Gateway API says that a policy does not apply to a Gateway that no longer fits. The backend must still not be reached
+//! without its TLS policy, so its traffic through that Gateway gets an error response.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;

@@ -1,7 +1,7 @@
 //! A listener's client options: those of its ClientTrafficPolicy, with the default host for HTTP/1.0.
 //!
-//! The default host depends on the listener's routes, whose policies in turn read the ClientTrafficPolicy. It is added
-//! last to avoid a cycle.
+//! The default host depends on the listener's routes. The policies of those routes in turn read the ClientTrafficPolicy.
+//! If the default host were computed as part of that policy, the queries would form a cycle. So it is added here, last.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -22,8 +22,9 @@ use crate::policy_kinds::client_traffic::client_policy;
 pub(super) fn client_options(view: &View<'_>, owner: &ObjectKey, index: usize) -> Arc<ClientOptions> {
     let mut options = policy_options(view, owner, index);
 
-    // A policy replaces the defaults from an IngressClass, but must not undo those that it says nothing about. Each is
-    // compared first, so that unchanged options stay shared.
+    // A ClientTrafficPolicy replaces the defaults from an IngressClass as a whole. But two of those defaults must survive,
+    // because the policy does not set them: the peers that may send a PROXY header, and whether that header's port tells
+    // the scheme. `Arc::make_mut` copies the options, so each setting is written only if it differs.
     if let Some(defaults) = gateway_defaults(view, owner, index) {
         let ClientOptions { proxy_protocol_peers, scheme, .. } = &*defaults.client;
         if options.proxy_protocol_peers != *proxy_protocol_peers {
@@ -34,7 +35,8 @@ pub(super) fn client_options(view: &View<'_>, owner: &ObjectKey, index: usize) -
         }
     }
 
-    // Under Envoy Gateway's controller name, paths are normalized by its defaults unless a policy says otherwise.
+    // Under Envoy Gateway's controller name, we normalize paths as Envoy Gateway does by default, unless a policy has
+    // path settings of its own.
     if has_envoy_gateway_class(view, owner)
         && client_policy(view, owner, index).is_none_or(|policy| !policy.sets_path)
     {

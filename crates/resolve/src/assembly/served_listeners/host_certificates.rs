@@ -1,7 +1,7 @@
 //! Adds the certificates of Ingresses to the TLS settings of their listener.
 //!
-//! Each Ingress *offers* a certificate and a client validation for each of its hosts. The listener takes at most one of
-//! each for a host.
+//! An Ingress may *offer* a certificate and a client validation (mTLS) for each of its hosts. Several Ingresses may make
+//! offers for the same host. The listener takes at most one certificate and one client validation for each host.
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, PoisonError};
@@ -25,10 +25,13 @@ pub(super) struct WithHostCertificates {
 /// The TLS settings of a listener that has a usable certificate.
 pub(super) struct ServerWithHosts {
     pub(super) server: Arc<TlsServer>,
-    /// The offers that `server` was built from, so that the next version visits only the hosts that differ.
+    /// The offers that `server` was built from. The next update compares against them, to visit only the changed hosts.
     offered: Arc<IngressCertificates>,
-    /// The previous version's map of hosts. By the next change engines have let go of it, so it can be updated in place.
-    /// Copying thousands of hosts would cost more than the rest of that change.
+    /// The map of hosts of the version before this one, kept for reuse.
+    ///
+    /// An update needs a map that it can change. The current map is in use by the engines, so it would have to be copied,
+    /// and with thousands of hosts that costs more than the rest of the update. But by then the engines have dropped the
+    /// older map, so that one can be brought up to date in place. The two maps thus take turns.
     spare: Mutex<Option<HostMap>>,
 }
 
@@ -71,6 +74,7 @@ impl Query for WithHostCertificates {
         old: &Self::Value,
         changed: &Changes,
     ) -> Option<Self::Value> {
+        // Returning `None` here makes the caller run `compute` instead.
         changed.only::<CertificatesOf>()?;
         let old = old.as_ref()?;
         let offered = view.get(&CertificatesOf(self.routes.clone()));
@@ -78,6 +82,7 @@ impl Query for WithHostCertificates {
         let spare = old.spare.lock().unwrap_or_else(PoisonError::into_inner).take();
         let mut map = spare.unwrap_or_else(|| old.host_map());
 
+        // The spare map is one version behind, so the difference is taken from the offers that it was built from.
         let Difference { gone, new } = offered.since(&map.offered);
         let hosts = Arc::make_mut(&mut map.by_host);
         for ((host, _), _) in gone.iter().chain(&new).map(Arc::as_ref) {
@@ -100,7 +105,8 @@ pub(super) fn choose_host_settings<'o>(
 ) -> BTreeMap<HostPattern, HostTls> {
     let mut by_host: BTreeMap<HostPattern, HostTls> = BTreeMap::new();
     for (host, tls) in offered.filter(|(host, _)| host.intersects(hostname)) {
-        // The certificate and the client validation of a host may come from different namespaces.
+        // The certificate and the client validation are chosen separately, and may come from different Ingresses, even
+        // in different namespaces.
         let chosen = by_host.entry(host.clone()).or_default();
         if chosen.certificate.is_none() && !keeps_own_certificate(server, hostname, host) {
             chosen.certificate.clone_from(&tls.certificate);
@@ -114,15 +120,17 @@ pub(super) fn choose_host_settings<'o>(
     by_host
 }
 
-/// Whether the listener's own certificates serve `host`, whatever an Ingress offers. An Ingress replaces only a wildcard
-/// of the listener, and only for narrower hosts.
+/// Whether the listener keeps using its own certificates for `host`, whatever an Ingress offers. It does if its own
+/// hostname, or a name in one of its certificates, is `host` or narrower. So an Ingress can only override a wildcard of
+/// the listener, and only for a more specific host.
 fn keeps_own_certificate(server: &TlsServer, listener_hostname: &HostPattern, host: &HostPattern) -> bool {
     let certificate_names = server.certificates.iter().flat_map(|certificate| certificate.names());
     // The intersection is `name` itself if `name` is at least as narrow as `host`.
     certificate_names.chain([listener_hostname]).any(|name| name.meet(host) == Some(name))
 }
 
-/// Query: only the certificates of a listener's routes, so that other edits of routes change nothing.
+/// Query: only the certificates that a listener's Ingresses offer. Other edits of routes leave this result equal, and so
+/// do not rerun the queries that read it.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub(super) struct CertificatesOf(pub(super) ListenerRoutes);
 

@@ -1,13 +1,14 @@
 //! Gives each *listed name* a listener of its own. A listed name is a hostname that
-//! [host ownership](crate::attachment::host_owners) reserves for some namespaces.
+//! [host ownership](crate::attachment::host_owners) reserves for certain namespaces.
 //!
-//! The most specific listener gets all requests and handshakes for its hosts (GatewayHTTPListenerIsolation). So a name
-//! is reserved by a copy of a *declared* listener, one that an object defines. The copy has only that name, and only
-//! the routes and certificates of the name's namespaces. This works on any engine, and leaves the precedence among those
-//! routes as it is.
+//! A route from another namespace, such as one for a wildcard, must not get the traffic of a listed name. We ensure that
+//! with a rule that every engine already follows: the listener with the most specific hostname gets all requests and
+//! handshakes for a host (GatewayHTTPListenerIsolation). So we copy a *declared* listener, one that a Gateway or
+//! ListenerSet defines. The copy has the listed name as its hostname, and has only the routes and certificates of the
+//! namespaces that own the name. The precedence among those routes is unchanged.
 //!
-//! The copy exists whether or not another namespace competes for the name, so that no object of such a namespace moves
-//! connections between listeners.
+//! The copy is made even while no other namespace competes for the name. Otherwise another namespace could create or
+//! delete a route, and thereby move the owner's connections from one listener to another.
 //!
 //! [`layout`] decides which listener is copied for which name, and [`parts`] fills the copies.
 
@@ -65,6 +66,7 @@ impl Query for SplitPortOf {
         let owners = host_owners(view, self.gateways.first()?)?;
         let layout = Layout::new(&declared, &owners);
 
+        // The layout has given each part its index on the port. Each slot is filled by the part with that index.
         let mut listeners = vec![None; layout.len()];
         for (source, parts) in declared.listeners.iter().zip(&layout.parts) {
             let splitter = Splitter { owners: &owners, source, parts };

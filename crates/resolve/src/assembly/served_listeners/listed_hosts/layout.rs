@@ -1,7 +1,8 @@
 //! Which declared listener of a port serves which listed name.
 //!
-//! A *declared* listener is one that an object defines, and a *listed name* is a hostname that is reserved for some
-//! namespaces. Each declared listener is split into *parts*: the listeners of the model that are copied from it.
+//! A *declared* listener is one that a Gateway or ListenerSet defines. A *listed name* is a hostname that is reserved for
+//! certain namespaces, its owners. Each listed name is served by a copy of a declared listener, which has only the
+//! owners' routes. So a declared listener is split into *parts*: one for each of its listed names, and one for the rest.
 
 use std::collections::{BTreeMap, HashMap};
 
@@ -25,16 +26,19 @@ pub(super) type Parts = BTreeMap<HostPattern, Part>;
 pub(super) struct Part {
     /// The part's index among the port's listeners in the model.
     pub(super) index: usize,
-    /// Whether the part serves nothing, because only namespaces that do not own its name have a listener for it.
+    /// Whether the part serves nothing. That happens if the only listeners that cover its name belong to namespaces that do
+    /// not own the name. The part then exists only to keep the name's traffic away from those listeners.
     pub(super) is_closed: bool,
-    /// The listed hosts whose handshakes go to a TLS listener, and for which this part responds with 421.
+    /// The listed names for which this HTTPS part responds with 421 (Misdirected Request).
     ///
-    /// Such a host cannot have an HTTPS listener as well. So a request for it arrives here if it comes on a connection
-    /// that was opened for another host.
+    /// These names are served by a listener with the protocol TLS, so they cannot have an HTTPS part of their own. But a
+    /// client can open a connection for another host, and then send a request for such a name on it. That request arrives
+    /// at this part, whose routes must not get it.
     pub(super) misdirected: Vec<HostPattern>,
 }
 
-/// What a listener is selected by. Listeners compete for a host only with those that are selected in the same way.
+/// What selects a listener: the `Host` header for plaintext HTTP, and the SNI for everything over TLS. Listeners compete
+/// for a host only with those that are selected in the same way.
 #[derive(Clone, Copy, PartialEq, Eq, Hash)]
 enum Selector {
     Host,
@@ -63,8 +67,9 @@ struct Source {
 }
 
 impl Source {
-    /// The most specific listener that covers `name` and whose namespace may serve it. If there is none, the most
-    /// specific one that covers it at all, so that its copy can keep the name closed.
+    /// Finds the listener to copy for `name`: the most specific one that covers the name, and whose namespace may serve
+    /// it. If only listeners of other namespaces cover the name, the most specific of those is returned as not permitted.
+    /// Its copy will serve nothing, and only keeps the traffic away. `None` if no listener covers the name.
     fn find(
         name: &HostPattern,
         selector: Selector,
@@ -122,7 +127,8 @@ impl Layout {
         self.parts.iter().map(Parts::len).sum()
     }
 
-    /// Adds each listed name that a TLS listener serves to `misdirected` of the most specific HTTPS part that covers it.
+    /// Fills in `Part::misdirected`. Each listed name that a TLS listener serves is added to the HTTPS part that would get
+    /// its requests, which is the most specific one that covers it.
     fn mark_misdirected(&mut self, port: &Port, owners: &HostOwners) {
         let mut https_parts: HashMap<&HostPattern, &mut Part> = HashMap::new();
         let mut tls_hostnames: Vec<&HostPattern> = Vec::new();
@@ -135,7 +141,8 @@ impl Layout {
                     {
                         tls_hostnames.push(hostname);
                     }
-                    // A closed part of a TLS listener becomes an HTTPS listener too.
+                    // These are the parts of HTTPS and HTTP/3 listeners, and the closed parts of TLS listeners, which are
+                    // served as HTTPS listeners without a certificate.
                     _ => {
                         https_parts.insert(hostname, part);
                     }

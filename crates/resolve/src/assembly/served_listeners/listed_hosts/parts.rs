@@ -1,5 +1,9 @@
-//! Distributes the routes and certificates of a declared listener among its *parts*: the copies of it that serve one
-//! listed name each, and the rest that keeps its own hostname. A part gets only what the name's namespaces provide.
+//! Distributes the routes and certificates of a listener among its parts.
+//!
+//! A *listed name* is a hostname that is reserved for certain namespaces, its owners. To enforce that, a *declared*
+//! listener (one that a Gateway or ListenerSet defines) is split into *parts*. There is one part for each listed name,
+//! which gets only the owners' routes and certificates. One more part keeps the listener's own hostname, and serves the
+//! remaining hosts. A part is *closed* if it serves nothing, and only keeps its name's traffic from other listeners.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -45,7 +49,7 @@ impl RouteList {
     }
 }
 
-/// Things of a listener by the index of the part that gets them.
+/// A map whose key is a part's index among the port's listeners.
 type ByPart<T> = BTreeMap<usize, T>;
 
 /// Splits one declared listener into its parts.
@@ -119,13 +123,14 @@ impl Splitter<'_> {
         }
     }
 
-    /// Whether the listener has one host or none. Attachment has then already decided which routes it serves.
+    /// Whether the listener needs no splitting, because it has an exact hostname, or is a TCP or UDP listener without any.
+    /// Host ownership has then already been enforced when routes were attached to it.
     fn stays_whole(&self) -> bool {
         matches!(self.source.hostname, HostPattern::Exact(_))
             || matches!(self.source.protocol, ListenerProtocol::Tcp(_) | ListenerProtocol::Udp(_))
     }
 
-    /// The indexes of the open parts in which a namespace may serve some of the hosts of a hostname.
+    /// The indexes of the parts that get a route of `namespace` with this `hostname`. Closed parts get no routes.
     fn parts_for(&self, hostname: &HostPattern, namespace: &str) -> Vec<usize> {
         let Some(hosts) = hostname.meet(&self.source.hostname) else { return Vec::new() };
         let mut indexes = Vec::new();
@@ -138,7 +143,7 @@ impl Splitter<'_> {
             indexes.push(part.index);
         }
 
-        // A wildcard also has hosts in the parts of narrower listed names.
+        // A wildcard also covers the listed names below it. The route goes into the parts of those that its namespace owns.
         for name in self.owners.within(hosts) {
             if self.may_serve(namespace, name)
                 && let Some(part) = self.parts.get(name)
@@ -160,8 +165,8 @@ impl Splitter<'_> {
         hostnames.iter().flat_map(|hostname| self.parts_for(hostname, namespace)).collect()
     }
 
-    /// The index of each part that gets a route, with the route as that part gets it: without the hostnames of which its
-    /// namespace may serve no host.
+    /// Where a route goes: the index of each part that gets it, together with the route to put there. That route lacks
+    /// the hostnames that are entirely reserved for other namespaces.
     fn placements(&self, route: &Arc<Route>) -> Vec<(usize, Arc<Route>)> {
         let namespace = &*route.origin.namespace;
         let mut permitted = Arc::clone(route);
@@ -173,7 +178,8 @@ impl Splitter<'_> {
         indexes.into_iter().map(|index| (index, Arc::clone(&permitted))).collect()
     }
 
-    /// Whether a hostname is reserved for other namespaces, and has no narrower listed name that this one may serve.
+    /// Whether `namespace` may serve none of the hosts of `hostname`. The hostname is then reserved for others, and the
+    /// namespace owns no listed name below it either.
     fn is_denied(&self, namespace: &str, hostname: &HostPattern) -> bool {
         !self.may_serve(namespace, hostname) && self.parts_for(hostname, namespace).is_empty()
     }
@@ -189,7 +195,8 @@ impl Splitter<'_> {
         by_part
     }
 
-    /// The TLS settings of Ingresses for each part. They are chosen again, from only those that the part's namespaces offer.
+    /// The certificates and client validation from Ingresses, for each part. The choice that was made for the whole
+    /// listener cannot be reused, because each part may only use the Ingresses of the namespaces that own its name.
     fn host_tls(&self, view: &View<'_>) -> ByPart<BTreeMap<HostPattern, HostTls>> {
         let Listener { id, hostname, protocol, .. } = &**self.source;
         // Ingresses attach only to the listeners of a Gateway.
@@ -229,8 +236,8 @@ impl Splitter<'_> {
         }
 
         if part.is_closed {
-            // The listener belongs to a namespace that does not own the name, and nothing of it may see the traffic: no
-            // certificate, and no authorization service.
+            // The part is copied from a listener whose namespace does not own the name. Nothing that this namespace controls
+            // may see the name's traffic. So the part gets neither the listener's authorization service nor its certificate.
             listener.filters = ListenerFilters::default();
             if listener.protocol != ListenerProtocol::Http {
                 listener.protocol = ListenerProtocol::Https(None);
@@ -260,10 +267,10 @@ fn copy_for_editing<'e>(
     Some(edited.entry(index).or_insert_with(|| Listener::clone(current)))
 }
 
-/// The TLS settings of a part with this `hostname`, given the settings that Ingresses have for its hosts.
+/// The TLS settings of a part with this `hostname`. `by_host` has the settings that Ingresses offer for its hosts.
 ///
-/// Settings that cover the whole part are moved to where engines expect them: the certificate to `certificates`, and the
-/// client validation to the entry for the part's own hostname.
+/// An Ingress's settings may cover the whole part. Engines look for those in particular places, so they are moved
+/// there: the certificate to `certificates`, and the client validation to the entry for the part's own hostname.
 fn server_for(
     server: &Arc<TlsServer>,
     hostname: &HostPattern,
@@ -291,6 +298,7 @@ fn server_for(
 
 /// The route that responds with 421 for [`Part::misdirected`], so that no broader route gets those requests.
 fn misdirected_route(listener: &Listener, part: &Part, path: PathMatch) -> Arc<Route> {
+    // No object defines this route, so it gets a made-up kind.
     let kind = if matches!(path, PathMatch::Call(_)) { "ListedGRPCHosts" } else { "ListedHosts" };
     let origin = Origin { kind: kind.into(), ..listener.id.gateway.clone() };
     let message = "the host is listed, and its connections go to a TLS listener".into();
