@@ -1,4 +1,8 @@
-//! The accept loop. When a port closes, the connections in its backlog are still served.
+//! The accept loop, which each worker runs for each of its listening TCP sockets.
+//!
+//! The loop keeps within two kinds of limit: the memory and file descriptors of the process, and the number of
+//! connections of a port. Near a limit, it makes room for a new connection by *evicting* an old one, that is, by closing
+//! a connection that has no request in progress. When a port closes, the connections in its backlog are still served.
 
 use std::io;
 use std::net::{SocketAddr, TcpStream};
@@ -22,7 +26,8 @@ use crate::worker::Worker;
 /// How long accepting pauses at a limit, if the connections that this worker has evicted have made no room.
 const OVERLOAD_PAUSE: Duration = Duration::from_millis(5);
 
-/// How many times a new connection checks for room on a full port before it is refused.
+/// How many times a new connection checks for room on a full port before it is refused. With `OVERLOAD_PAUSE` between
+/// the checks, the connection waits for about a second.
 const PORT_ROOM_CHECKS: usize = 200;
 
 /// Accepts connections on one socket until `closing` is set, and then serves those that are left in the backlog.
@@ -70,13 +75,16 @@ pub(crate) async fn accept_with_room(
     acceptor: &mut Acceptor,
 ) -> io::Result<(TcpStream, SocketAddr)> {
     if worker.overload.lacking_resource().is_some() {
-        tokio::task::yield_now().await; // the evicted connections close
+        // Yielding lets the tasks of evicted connections run and close their sockets, which may already make enough room.
+        tokio::task::yield_now().await;
         while worker.overload.pauses_accepting() {
             tokio::time::sleep(OVERLOAD_PAUSE).await;
         }
     }
 
     let accepted = acceptor.accept().await?;
+
+    // Near a limit of the process, each new connection evicts an old one, so that usage stops growing.
     worker.overload.replace_near_limit();
     Ok(accepted)
 }
@@ -89,7 +97,7 @@ fn max_batch(worker: &Worker, port: &OpenPort) -> Option<u32> {
 }
 
 /// Waits for a slot within the port's connection limit. Near the limit, a connection without a request is evicted to
-/// make room. `None` if no room could be made.
+/// make room. Returns `None` if every connection of the port has a request, or if no slot becomes free in time.
 async fn wait_for_slot(worker: &Worker, port: &Arc<OpenPort>) -> Option<ConnectionSlot> {
     let limit = worker.shared.options.limits.connections_per_port;
     if port.is_nearly_full(limit) {
@@ -100,9 +108,11 @@ async fn wait_for_slot(worker: &Worker, port: &Arc<OpenPort>) -> Option<Connecti
         return Some(slot);
     }
 
-    tokio::task::yield_now().await; // the evicted connections close
+    // Yielding lets the task of the evicted connection run and release its slot.
+    tokio::task::yield_now().await;
 
-    // This worker has none to evict, or they are slow to close.
+    // If the port is still full, this worker had no connection to evict, or the evicted connection is slow to close.
+    // `make_room_on` then asks all workers to evict. It returns false if no connection of the port can be evicted.
     for _ in 0..PORT_ROOM_CHECKS {
         if let Some(slot) = port.admit(limit) {
             return Some(slot);
@@ -129,6 +139,7 @@ fn start(
         return worker.report_limit(ClosingLimit::ConnectionsPerPort, peer);
     };
 
+    // `assign` fails only for an index that no worker has.
     let Some(assignment) = worker.shared.balance.assign(worker.index) else { return };
     let accepted = AcceptedConnection { peer, slot, assignment, counted: CountedSocket::new() };
     if accepted.assignment.worker() == worker.index {
@@ -154,13 +165,15 @@ pub(crate) fn serve(
     tokio::task::spawn_local(connection::serve(worker, stream, peer, counts));
 }
 
-/// Ignores aborted connections. If descriptors or memory have run out, pauses, because retrying at once would spin.
+/// Handles a failed `accept`. If descriptors or memory have run out, pauses, because retrying at once would spin. Other
+/// errors, such as a connection that its client has already aborted, are ignored.
 pub(crate) async fn after_error(worker: &Rc<Worker>, error: &io::Error) {
     use rustix::io::Errno;
     let errno = error.raw_os_error().map(Errno::from_raw_os_error);
     if matches!(errno, Some(Errno::MFILE | Errno::NFILE | Errno::NOBUFS | Errno::NOMEM)) {
         worker.metrics.refused(Reason::OutOfDescriptors);
-        if worker.shared.exhaustion.record_pause(Instant::now()) {
+        let is_first_pause = worker.shared.exhaustion.record_pause(Instant::now());
+        if is_first_pause {
             tracing::warn!(%error, "out of file descriptors or memory; accepting is paused");
             tokio::task::spawn_local(log_recovery(Rc::clone(worker)));
         }
@@ -168,12 +181,12 @@ pub(crate) async fn after_error(worker: &Rc<Worker>, error: &io::Error) {
     }
 }
 
-/// Logs once when accepting has recovered.
+/// Waits until `accept` has not run out of descriptors or memory for a while, and then logs the recovery once.
 async fn log_recovery(worker: Rc<Worker>) {
     let ProxyState { exhaustion, options, .. } = &*worker.shared;
     loop {
         match exhaustion.take_if_ended(Instant::now(), options.limits.accept_pause) {
-            Err(later) => tokio::time::sleep_until(later.into()).await,
+            Err(check_again_at) => tokio::time::sleep_until(check_again_at.into()).await,
             Ok(period) => {
                 let pauses = period.as_ref().map_or(0, |period| period.pauses);
                 let lasted = period.map_or(Duration::ZERO, |period| period.lasted());

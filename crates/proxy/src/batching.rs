@@ -1,9 +1,12 @@
 //! Lets the requests of a busy worker take each step together: all read, then all route, then all write.
 //!
 //! The code of a whole request, the kernel's included, does not fit the processor's instruction cache and branch
-//! predictor, but that of one step does. Between two steps, a task therefore goes to the back of the run queue. Before
-//! the batch writes to its backends, one poll for I/O checks all of their connections. That poll never blocks, so no
-//! request waits for one that has not arrived.
+//! predictor, but the code of one step does. Between two steps, a task therefore goes to the back of the run queue. The
+//! tasks that take a step one after another in this way are a *batch*.
+//!
+//! Before a request is written to a pooled backend connection, we must know whether the backend has closed that
+//! connection or sent something on it. A batch finds that out for all of its connections at once, by waiting for the
+//! runtime's next poll for I/O. That poll never blocks, so a batch never waits for more requests to arrive.
 
 use std::cell::{Cell, RefCell};
 use std::future::poll_fn;
@@ -13,19 +16,19 @@ use std::task::{Context, Poll, Wake, Waker};
 
 use tokio::task::yield_now;
 
-/// How many task polls may pass between two polls for I/O. Tokio's default is 61, and a batch polls each task up to
-/// three times.
+/// How many task polls may pass between two polls for I/O. Tokio's default is 61. Batching polls each task up to three
+/// times instead of once, so the interval is three times as long.
 pub(crate) const EVENT_INTERVAL: u32 = 3 * 61;
 
 /// A worker counts as busy from this many recent steps on. With fewer, being polled again costs more than a batch
 /// saves. A worker that serves one request at a time never reaches this number.
 const MIN_STEPS: u32 = 8;
 
-/// Bounds how long a worker keeps batching after a burst.
+/// The cap on `RECENT_STEPS`. It bounds how long a worker keeps batching after a burst.
 const MAX_STEPS: u32 = 128;
 
 thread_local! {
-    /// This worker's steps, halved whenever it waits for I/O.
+    /// How many steps this worker has taken lately, as a measure of how busy it is. Halved whenever the worker is idle.
     static RECENT_STEPS: Cell<u32> = const { Cell::new(0) };
     /// The tasks that wait for the next poll for I/O, in the order of their arrival.
     static WAITING: RefCell<Vec<Waker>> = const { RefCell::new(Vec::new()) };
@@ -33,8 +36,9 @@ thread_local! {
     static IO_POLLS: Cell<u64> = const { Cell::new(0) };
 }
 
-/// Proves that the reactor has polled for I/O since a request was read. The reactor then knows of the data that had
-/// arrived on other connections before that request, unless more than the 1,024 events of one poll were pending.
+/// Proves that the runtime has polled for I/O since a request was read. If data had arrived on a backend connection
+/// before that request, the runtime now knows of it, so the socket need not be checked with a system call. The exception
+/// is when more events were pending than the 1,024 that one poll returns.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct IoPolled(());
 
@@ -49,8 +53,9 @@ impl AfterIoPoll {
             waiting.len() == 1
         });
         if is_first {
-            // Tokio wakes a task that has yielded after its next poll for I/O, so one `yield_now` with our own waker
-            // reports that poll. A test of the pool fails if Tokio changes this.
+            // Tokio has no hook for "after a poll for I/O". But it wakes a task that has yielded after its next such
+            // poll. So we poll a `yield_now` once with our own waker, which is then woken at the right moment. This is
+            // needed only once for all waiting tasks. A test of the connection pool fails if Tokio changes this behaviour.
             let after_io_poll = Waker::from(Arc::new(AfterIoPoll));
             let _ = pin!(yield_now()).poll(&mut Context::from_waker(&after_io_poll));
         }

@@ -9,7 +9,7 @@ use std::task::{Context, Poll, ready};
 
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 
-/// The size of a read buffer, in bytes. It holds a TLS record, or most heads with a small body.
+/// The size of a read buffer, in bytes. It holds a TLS record, or most HTTP message heads together with a small body.
 pub(crate) const READ_BUFFER_BYTES: usize = 16 * 1024;
 /// The size of a read buffer for bulk transfers, in bytes.
 pub(crate) const BULK_BUFFER_BYTES: usize = 128 * 1024;
@@ -49,7 +49,7 @@ pub(crate) struct OutBuf {
 }
 
 impl Buffers {
-    /// Frees spare buffers. `kept` is given the size of each pool, and returns how many of its buffers to keep.
+    /// Frees spare buffers. `kept` is called with the number of buffers in each pool, and returns how many to keep.
     pub(crate) fn trim(&self, kept: impl Fn(usize) -> usize) {
         truncate(&self.read, &kept);
         truncate(&self.bulk, &kept);
@@ -63,7 +63,8 @@ impl Buffers {
         pool.borrow_mut().pop().unwrap_or_else(|| vec![0; size].into())
     }
 
-    /// Pools the buffer if it has a standard size.
+    /// Returns a read buffer to its pool. The buffer is freed instead if the pool is full, or if the buffer has grown to
+    /// a size that no pool has.
     #[inline(never)]
     fn give_back(&self, data: Box<[u8]>) {
         let (pool, max_pooled) = match data.len() {
@@ -167,6 +168,8 @@ impl InBuf {
 
     /// Makes room for a read: takes a buffer from the pool, moves the contents to the front, or grows towards `limit`.
     fn reserve(&mut self, limit: usize) {
+        // A request for a bulk buffer applies to one read only. An empty buffer of the wrong size goes back to the pool,
+        // so that one of the wanted size is taken below.
         let wants_bulk = std::mem::take(&mut self.large);
         let has_bulk = self.data.len() == BULK_BUFFER_BYTES;
         if self.is_empty() && wants_bulk != has_bulk {
@@ -290,8 +293,8 @@ impl OutBuf {
         Ok(())
     }
 
-    /// Appends after discarding written bytes, so that a reader that never quite catches up does not grow the
-    /// buffer.
+    /// Appends `data`. The bytes that have been written are discarded first. Otherwise the buffer would grow without bound
+    /// for a peer that keeps reading but never quite catches up.
     pub(crate) fn append(&mut self, data: &[u8]) {
         self.forget_written();
         self.tail().extend_from_slice(data);

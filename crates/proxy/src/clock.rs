@@ -8,6 +8,8 @@ use std::time::{Duration, Instant};
 static START: LazyLock<Instant> = LazyLock::new(Instant::now);
 
 /// The clock of outlier detection and slow start, which tests can control. Everything else uses the system clock.
+///
+/// A manual clock holds its current time in milliseconds. The default clock holds `None`, and follows the system clock.
 #[derive(Clone, Debug, Default)]
 pub struct Clock(Option<Arc<AtomicU64>>);
 

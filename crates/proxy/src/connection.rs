@@ -1,8 +1,12 @@
 //! Client connections, and protocol detection from their first bytes.
 //!
-//! An accepted TCP connection gets its socket options, and its PROXY protocol header is read if one is expected. A TCP
-//! listener then takes it as it is. With TLS, SNI selects the listener: a TLS listener proxies at L4, and on an HTTPS
-//! listener ALPN selects the HTTP version. Plaintext is HTTP/1, unless it starts with the HTTP/2 preface (h2c).
+//! An accepted TCP connection gets its socket options, and its PROXY protocol header is read if one is expected. What
+//! happens next depends on the protocols of the port's Gateway listeners:
+//!
+//! - A TCP listener proxies the connection without looking at its bytes.
+//! - If the client uses TLS, SNI selects the listener. A listener of protocol TLS proxies at L4. On an HTTPS listener,
+//!   ALPN selects the HTTP version.
+//! - Plaintext is HTTP/1, unless it starts with the HTTP/2 preface (h2c).
 
 mod http1;
 pub(crate) mod http2;
@@ -93,6 +97,9 @@ impl Connection {
     /// With `proxy_protocol`, a PROXY protocol header is required, unless the port's own options set another mode.
     async fn start(mut self, mut stream: TcpStream, proxy_protocol: bool) -> Result<Serving, Reason> {
         let mut input = InBuf::new(&self.worker.buffers);
+
+        // The port's address may be a wildcard. The exact local address costs a system call, so it is looked up only if
+        // the configuration passes it on, as in a PROXY protocol header for a backend.
         if self.worker.shared.upstream.needs_local_addresses() {
             self.client.destination = stream.local_addr().unwrap_or(self.client.destination);
         }
@@ -126,13 +133,15 @@ impl Connection {
             return Ok(Box::pin(http1::serve(self, Stream::Plaintext(stream), input, may_be_http2)));
         }
 
-        // The ClientHello is read ahead of the handshake only if SNI decides on a TLS listener or on client settings.
+        // Usually the TLS library reads the ClientHello. We read it ourselves first if its SNI may select a TLS listener,
+        // which needs no HTTPS handshake, or a listener with its own settings, which must apply before the handshake.
         let needs_sni_first = served.l4.has_tls_listeners() || !served.clients.is_empty();
         if needs_sni_first
             && let Some(sni_match) = Box::pin(self.inspect_hello(served, &mut stream, &mut input))
                 .await
                 .map_err(|reason| self.refused(reason))?
         {
+            // SNI has selected a TLS listener, so this is no HTTP connection, and the log started above does not apply.
             if let Some(log) = &self.client.log {
                 log.cancel();
             }
@@ -168,7 +177,10 @@ impl Connection {
         }
     }
 
-    /// Applies the listener's settings. This ends the inspection of the connection's first bytes, and its timeout.
+    /// Applies the listener's `settings` to the connection. Fails if the listener's limits refuse the connection.
+    ///
+    /// The listener is now known, so the inspection of the first bytes is over. If the inspection had a timeout of its
+    /// own, the usual timeout for a request head replaces it.
     async fn admit(
         &mut self,
         served: &ServedPort,
@@ -192,7 +204,8 @@ impl Connection {
         let (server_name, hello) = tls_route::read_hello(self, stream, input).await?;
         let table = served.table.listener_for_sni(server_name.as_deref());
         let Some(id) = table.map(|table| &table.listener().id) else {
-            // On a port with TLSRoutes, every refusal is a plain close.
+            // No listener serves this name. A port with only HTTPS listeners says so in a TLS alert. A port with TLS
+            // listeners closes without an alert, as it does for every refusal.
             if !served.l4.has_tls_listeners() {
                 let _ = stream.try_write(&tls::UNRECOGNIZED_NAME_ALERT);
             }
@@ -214,8 +227,8 @@ impl Connection {
         Ok(listener.map(|listener| tls_route::SniMatch { listener, server_name }))
     }
 
-    /// Counts a server name that no listener serves as an unmatched request. The clients of an HTTPS site that was
-    /// removed never get as far as a request, so their handshake stands for one.
+    /// Counts a server name that no listener serves as an unmatched request. When an HTTPS site is removed, its clients
+    /// fail in the handshake and never send a request. Without this, their traffic would not show up as unmatched.
     #[cold]
     fn count_unknown_name(&self, served: &ServedPort, name: &str) {
         let host = name.trim_end_matches('.').to_ascii_lowercase();
@@ -277,14 +290,19 @@ impl Connection {
     fn serve_tls(self, stream: Stream, alpn: Option<Alpn>, input: InBuf) -> Serving {
         match alpn {
             Some(Alpn::H2) => Box::pin(http2::serve(self, stream, &[])),
-            Some(Alpn::Http11) | None => Box::pin(http1::serve(self, stream, input, alpn.is_none())),
+            Some(Alpn::Http11) | None => {
+                let may_be_http2 = alpn.is_none();
+                Box::pin(http1::serve(self, stream, input, may_be_http2))
+            }
         }
     }
 
     /// Reads the PROXY protocol header and replaces the load balancer's address with the client's.
     ///
-    /// If trusted proxies are configured, only they may send the header, because it sets the client's address. A
-    /// sender that is not among `peers` keeps its own address, as with nginx's `set_real_ip_from`.
+    /// The header sets the client's address, so two settings restrict who may send it:
+    ///
+    /// - If the process has `trusted_proxies`, a header from any other sender refuses the connection.
+    /// - If the port has `peers`, a header from any other sender is read but ignored, as with nginx's `set_real_ip_from`.
     async fn read_proxy_header(
         &mut self,
         mode: ProxyProtocolMode,
@@ -322,7 +340,8 @@ impl Connection {
         }
     }
 
-    /// Whether the client uses TLS: known from the port's listeners, or from the first byte if they are mixed.
+    /// Whether the client uses TLS. The port's listeners decide that, unless the port has both plaintext and TLS
+    /// listeners. Then the client's first byte decides.
     async fn uses_tls(
         &self,
         served: &ServedPort,
@@ -362,7 +381,8 @@ fn log_handshake(client: &Client, established: &tls::TlsConnection) {
     );
 }
 
-/// Why an HTTP connection must be drained, if the proxy, the client's certificate or the listener's policy asks for that.
+/// Why an HTTP connection must be drained: the client's certificate was revoked, the proxy is draining, or the listener's
+/// policy asks for it. `None` if the connection may stay open.
 #[cold]
 fn drain_cause(worker: &Worker, client: &Client, policy: &ConnectionPolicy) -> Option<Cause> {
     if client.is_revoked() {

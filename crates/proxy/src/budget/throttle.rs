@@ -8,8 +8,9 @@ use tokio::time::sleep;
 
 use crate::limits::TaskLimit;
 
-/// A rate and concurrency limit for each namespace. An operation holds one of its namespace's permits until it ends,
-/// but for at least the limit's period.
+/// A rate and concurrency limit for each Kubernetes namespace. A namespace has `limit.count` permits. An operation holds
+/// a permit until it ends, which limits concurrency. Even a short operation holds its permit for `limit.period`, which
+/// limits the rate to `count` operations in a period.
 pub(crate) struct Throttle {
     limit: TaskLimit,
     permits: ByNamespace<Arc<Semaphore>>,
@@ -20,7 +21,8 @@ impl Throttle {
         Throttle { limit, permits: ByNamespace::default() }
     }
 
-    /// Starts an operation when its turn has come, in order of arrival.
+    /// Waits for a permit of `namespace`, and then runs the operation that `start` creates. Operations get their permits
+    /// in order of arrival.
     pub(crate) async fn run<F: Future>(&self, namespace: &str, start: impl FnOnce() -> F) -> F::Output {
         let permits = self.permits.get_or_insert(namespace, || Arc::new(Semaphore::new(self.limit.count)));
         let permit = Arc::new(Arc::clone(&permits).acquire_owned().await); // the semaphore is never closed

@@ -1,8 +1,12 @@
 //! Downstream HTTP/1: one request after another, all in the connection's task.
 //!
-//! The state of an exchange takes kilobytes, so it is in a boxed future that an idle connection drops. An *active*
-//! connection keeps it between requests. Each worker has a limited number of these, and one that gets no request for a
-//! second becomes idle.
+//! An *exchange* is one request with its response. Its state takes kilobytes, which would be wasted on connections that
+//! only wait. So that state is in a boxed future, `serve_requests`, which an *idle* connection drops. An *active*
+//! connection keeps the future between requests, to save building it again. Each worker allows a limited number of
+//! active connections. An active connection that gets no request for a second becomes idle.
+//!
+//! Closing a socket that has unread input sends a TCP reset, which can make the client lose the response. So a
+//! connection usually *lingers* before it closes: it reads and discards what the client still sends.
 
 mod disconnect;
 mod downstream;
@@ -63,7 +67,7 @@ pub(super) fn serve(
 
     // Boxed, because bytes are rarely read ahead, and an idle connection would otherwise keep room for the buffer.
     let mut read_ahead = (!input.is_empty()).then(|| Box::new(input));
-    // An `async fn` would hold each argument twice.
+    // This is not an `async fn`, because the future of an `async fn` would store each argument twice.
     async move {
         let http2_serving = loop {
             match Box::pin(serve_requests(&connection, stream, read_ahead.take(), &mut wait)).await {
@@ -73,7 +77,9 @@ pub(super) fn serve(
                 }
                 None => return,
             }
-            next_wakeup().await; // the wait for a head has left its wakers with the socket and the timers
+            // The dropped future has registered this task's waker with the socket and the timers. So the task is woken
+            // when data arrives or a timer expires, and only then builds the future again.
+            next_wakeup().await;
         };
         http2_serving.await;
     }
@@ -96,6 +102,7 @@ async fn serve_requests(
     read_ahead: Option<Box<InBuf>>,
     wait: &mut HeadWait,
 ) -> Option<PausedStream> {
+    // With a permit, the connection may stay active between requests. Without one, it becomes idle at once.
     let active_permit = connection.worker.active_connections.try_acquire();
     let input = read_ahead.map_or_else(|| InBuf::new(&connection.worker.buffers), |input| *input);
     let mut http1 = Http1::new(connection, stream, input);
@@ -113,7 +120,8 @@ async fn serve_requests(
             Next::Evicted => {
                 connection.log_close(PROTOCOL, || Cause::Evicted);
                 reject(connection, &mut http1, Rejection::TIMED_OUT).await;
-                return None; // its room is needed now, so it does not linger
+                // The connection is closed to free its memory and descriptor for others, so there is no time to linger.
+                return None;
             }
             Next::End(cause) => {
                 connection.log_close(PROTOCOL, || cause);
@@ -122,7 +130,9 @@ async fn serve_requests(
         };
 
         let mut record = Record::new(connection.client.address, scratch.request.version());
-        http1.input.release(); // or each request of a batch would hold a read buffer
+        // The next line lets the other ready requests of this worker run. An empty read buffer goes back to the pool
+        // first, or each of those requests would hold one at the same time.
+        http1.input.release();
         batching::next_step().await;
         http1.start(&scratch.request);
         let is_bodiless = scratch.request.framing() == Framing::None;
@@ -143,7 +153,10 @@ async fn serve_requests(
         }
 
         connection.log_close(PROTOCOL, || last_exchange_cause(connection, &http1, &record));
+
+        // The connection takes no more requests. What remains is to choose how it closes.
         if !http1.ended() {
+            // The response is incomplete, and must not look complete to the client.
             http1.abort();
             return None;
         }
@@ -151,7 +164,9 @@ async fn serve_requests(
             return None; // the client promised to send nothing more (RFC 9112 §9.6), so no lingering is needed
         }
         if http1.was_shed() && is_bodiless && http1.can_close_without_lingering() {
-            return None; // a pipelined request may lose the 503 to a reset, but waiting would hold up other clients
+            // The request was rejected with a 503 because of overload, and lingering would hold resources that other
+            // clients need. We accept that a client that pipelines another request may lose the 503 to a TCP reset.
+            return None;
         }
         break;
     }
@@ -222,6 +237,7 @@ async fn reject(connection: &Connection, http1: &mut Http1, rejection: Rejection
     let outcome = if has_proxy_header { Outcome::UnexpectedProxyHeader } else { rejection.reason.into() };
     connection.worker.count_unrouted(connection.address, outcome);
 
+    // The request could not be parsed, so the response is sent as if to an empty request head.
     http1.start(&RequestHead::new());
     http1.close();
     let mut response = ResponseHead::new();
@@ -239,7 +255,8 @@ async fn reject(connection: &Connection, http1: &mut Http1, rejection: Rejection
     log(connection, &record);
 }
 
-/// Serves a tunnel until it ends, then logs the request with the tunnel's byte counts.
+/// Serves a connection that has switched protocols (as for WebSocket) by relaying bytes in both directions. When that
+/// tunnel ends, logs the request with the tunnel's byte counts.
 async fn run_tunnel(
     connection: &Connection,
     http1: Http1,

@@ -1,7 +1,8 @@
 //! Notices that an HTTP/1 client has left while nothing is read from it.
 //!
-//! A client that closes sends the same FIN as one that only half-closes and still wants its response. So a FIN ends the
-//! request only after `half-close-timeout` without progress. A reset ends it at once.
+//! A client that closes sends the same FIN as a client that only half-closes and still wants its response. So after a
+//! FIN, the request ends only once no bytes have been sent or received for `half-close-timeout`. A TCP reset ends the
+//! request at once.
 
 use std::task::{Context, Poll, ready};
 use std::time::{Duration, Instant};
@@ -9,7 +10,7 @@ use std::time::{Duration, Instant};
 use crate::stream::Stream;
 use crate::timer::Timer;
 
-/// How often the socket is checked. No read would wake the task.
+/// How often the socket is checked. A timer is needed because no read is pending that would wake the task.
 const CHECK_INTERVAL: Duration = Duration::from_millis(250);
 
 /// The state of a connection whose reads are paused.
@@ -17,7 +18,8 @@ pub(super) struct ClientState<'s> {
     pub(super) stream: &'s Stream,
     /// Whether the end of the client's input has been read.
     pub(super) is_half_closed: bool,
-    /// Whether a part of the response waits for the client. A client that has closed would have answered it with a reset.
+    /// Whether a part of the response is waiting for the client to read it. Such a client is only slow, not gone: if it
+    /// had closed its socket, the earlier response bytes would have caused a TCP reset.
     pub(super) has_output: bool,
     /// The bytes sent and received so far.
     pub(super) progress: u64,
