@@ -1,4 +1,7 @@
-//! Downstream HTTP/2: one task per connection and one per stream.
+//! Downstream HTTP/2: one task per connection and one per stream. This file is the connection's task.
+//!
+//! A connection ends gracefully by *draining*: it sends a GOAWAY, and lets its open streams finish. Under overload, a
+//! connection without streams can be *evicted* to make room for others. An eviction expires the connection's timer early.
 
 mod downstream;
 mod early_response;
@@ -37,7 +40,8 @@ struct SharedConnectionState {
     connection: codec::Connection,
     /// Counts the bytes of large request bodies, from which the receive windows are tuned.
     uploads: BodyMeter,
-    /// The connection's own cost, for which its requests hold overload permits.
+    /// The memory and descriptor that the connection itself uses. Overload protection charges resources to routes, so
+    /// the connection's requests hold the permits for them.
     permits: Rc<SharedConnection>,
 }
 
@@ -49,11 +53,12 @@ struct Driver {
     keepalive: Option<Keepalive>,
     /// Grows the receive windows. Created by the first large upload.
     tuner: Option<Box<WindowTuner>>,
-    /// This connection's last read reached the worker's limit of unrouted requests, so all others read before it does again.
+    /// This connection's last read has brought the worker to its limit of requests that wait to be routed. It skips one
+    /// turn, so that all other connections can read before it reads again.
     skips_turn: bool,
     /// The connection was evicted while it was idle.
     is_evicted: bool,
-    /// The client's fault has been counted.
+    /// The connection error that the client caused has been counted, so `report_fault` does not count it again.
     is_reported: bool,
     /// A graceful GOAWAY was sent.
     draining: bool,
@@ -62,7 +67,7 @@ struct Driver {
     awaits_first_request: bool,
     /// What the timer was set for.
     timer_state: RunningTimeout,
-    /// When draining last left the connection without streams.
+    /// Since when the draining connection has had no streams.
     drained_since: Option<Instant>,
 }
 
@@ -143,7 +148,8 @@ fn config(worker: &Worker, policy: &ConnectionPolicy) -> Config {
         max_streams: limits.h2_streams,
         stream_window: limits.h2_window_bytes.0,
         connection_window: limits.h2_connection_window_bytes.0,
-        // A header list counts 32 more bytes for each field. The head limit itself is checked afterwards.
+        // HTTP/2 counts 32 more bytes for each field than our head limit does, so the codec gets a generous limit. The
+        // exact head limit is checked once the head is decoded.
         max_header_list: limits.head_bytes.0.saturating_mul(2),
         send_buffer: policy.buffer_bytes().unwrap_or(SEND_BUFFER),
         max_resets: limits.h2_resets,
@@ -206,6 +212,8 @@ impl Driver {
         }
         if is_closed && !has_failed {
             let _ = self.transport.poll_send(cx); // the client may have closed only its sending side
+
+            // A client that closes before it has sent the preface is counted as refused.
             let refusal =
                 if self.shared.connection.has_preface() { None } else { Some(Reason::Http2Protocol) };
             return Poll::Ready(Ending::Dropped { cause: Cause::Code(Reason::ClientClosed), refusal });
@@ -236,6 +244,7 @@ impl Driver {
             return Poll::Ready(ending);
         }
 
+        // This also sends the GOAWAY of a failed connection, so it comes before the return for that failure.
         let sent = self.transport.poll_send(cx).map_err(drop);
         if has_failed {
             return Poll::Ready(Ending::Rejected);
@@ -249,6 +258,7 @@ impl Driver {
 
     /// Ready when the connection may read. It yields while the worker has too many requests that are not routed yet.
     fn poll_turn(&mut self, cx: &Context<'_>) -> Poll<()> {
+        // The kernel's receive buffer counts as memory too.
         if self.shared.worker.overload.is_short_of_memory() {
             self.transport.stream.shrink_receive_buffer();
         }
@@ -308,7 +318,7 @@ impl Driver {
         let stream = &mut self.transport.stream;
         match (ending, shutdown) {
             (Ending::Graceful, Some(Ok(()))) => linger::wait_for_close(stream, worker, &self.timer).await,
-            // A client that is at fault cannot extend the wait by sending more.
+            // After a connection error the wait has a fixed length, so that the client cannot extend it by sending more.
             (_, Some(Ok(()))) => {
                 self.timer.set_for_client(ClientWait::NextRequest, linger::LINGER);
                 linger::discard_input(stream, worker, &self.timer).await;
@@ -335,8 +345,10 @@ impl Driver {
         }
     }
 
-    /// Grows the stream and connection windows by the same amount. A window cannot shrink, so the connection is drained
-    /// once its grown windows are idle.
+    /// Grows the receive windows of the streams and of the connection by the same amount, if they slow an upload down.
+    ///
+    /// A grown window takes from the worker's budget, and cannot shrink again. So once the grown windows are no longer
+    /// used, the connection is drained to get that budget back.
     #[inline(never)]
     fn tune_windows(&mut self, cx: &mut Context<'_>) {
         let SharedConnectionState { worker, policy, uploads, connection, .. } = &*self.shared;
@@ -352,19 +364,21 @@ impl Driver {
             Box::new(WindowTuner::new(window, budget.idle_timeout, worker.timer()))
         });
 
-        // The connection window bounds all streams together, so they count as one buffer.
-        if let Some(size) = tuner.tune(connection, uploads, 1) {
+        // The tuner reserves the growth once for each buffer that can fill independently. The connection window bounds
+        // all streams together, so they count as one buffer.
+        let independent_buffers = 1;
+        if let Some(size) = tuner.tune(connection, uploads, independent_buffers) {
             connection.grow_windows(size, limits.h2_connection_window_bytes.0 + (size - initial));
         }
 
-        // No GOAWAY is sent while streams are open, because some clients fail those on any GOAWAY.
+        // No GOAWAY is sent while streams are open, because some clients fail their open streams on any GOAWAY.
         if !connection.has_streams() && tuner.is_idle(cx) {
             self.start_draining(Cause::WindowIdle);
         }
     }
 
     /// Extends the connection window, so that request bodies that are not being read do not block the other streams.
-    /// The routes of those requests hold the permits for that memory.
+    /// The extra memory is accounted for, because each such request holds an overload permit for its unread body.
     #[cold]
     fn extend_window(&self, wanted: usize) {
         let SharedConnectionState { worker, policy, connection, .. } = &*self.shared;
@@ -438,7 +452,8 @@ impl Driver {
 
     /// Sets the timer for the timeout that applies from now on.
     ///
-    /// The timer is never cleared, because a drain wakes connections through the timer wheel.
+    /// The timer is never cleared, even if no timeout applies. When the proxy starts to drain, it wakes the tasks whose
+    /// timers are set, and this task must be among them.
     #[inline]
     fn start_timeout(&mut self, running: RunningTimeout) {
         self.timer_state = running;
@@ -448,7 +463,8 @@ impl Driver {
         let limits = policy.limits(worker);
         let or_no_timeout = |timeout: Duration| if timeout.is_zero() { NO_TIMEOUT } else { timeout };
         match running {
-            // Not a wait for the client, which could be evicted: that would end the requests of other routes.
+            // `set_for_client` would make the connection eligible for eviction. An eviction would also end the open
+            // streams, so a connection that has streams gets a plain timeout.
             RunningTimeout::Head(_) if connection.has_streams() => {
                 self.timer.set(or_no_timeout(limits.head_timeout));
             }
@@ -474,7 +490,8 @@ impl Driver {
 
     /// Acts on an expired timer, and returns how the connection ends, if it does.
     ///
-    /// An idle connection gets a GOAWAY, and is closed if the client ignores it. One with an unfinished head is ended.
+    /// An idle connection gets a GOAWAY, and is closed if the client ignores the GOAWAY. A connection with an unfinished
+    /// request head is ended at once.
     #[cold]
     fn on_timeout(&mut self, expired: RunningTimeout) -> Option<Ending> {
         let SharedConnectionState { worker, client, policy, connection, .. } = &*self.shared;
@@ -484,7 +501,7 @@ impl Driver {
                     if self.timer.is_evicted() { Cause::Evicted } else { Cause::Code(Reason::ClientTimeout) };
                 Some(Ending::Dropped { cause, refusal: Some(Reason::ClientTimeout) })
             }
-            // The connection's room is needed now, so it does not wait for the client to read a GOAWAY.
+            // The connection was evicted to free its resources, so we do not wait for the client to read a GOAWAY.
             RunningTimeout::Head(_) if self.timer.is_evicted() => {
                 Some(Ending::Dropped { cause: Cause::Evicted, refusal: Some(Reason::ClientTimeout) })
             }
@@ -499,7 +516,8 @@ impl Driver {
                 None
             }
             RunningTimeout::Draining => {
-                // A client that still sends frames may be reading responses that are complete on our side.
+                // A client that still sends frames may be reading responses that are complete on our side. It gets more
+                // time, but no more than the body timeout in all.
                 let drain_timeout = self.drain_timeout();
                 let body_timeout = policy.limits(worker).body_timeout;
                 let may_be_reading = !self.timer.is_evicted()

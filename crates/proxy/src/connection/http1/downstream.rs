@@ -1,4 +1,8 @@
-//! The client's side of an exchange over HTTP/1.
+//! The client's side of an exchange (one request and its response) over HTTP/1.
+//!
+//! The code that routes and forwards a request is the same for all HTTP versions, and reaches the client through the
+//! `Downstream` trait. This is its HTTP/1 implementation: it decodes the request body, frames the response, and decides
+//! whether the connection can take another request.
 
 use std::io;
 use std::rc::Rc;
@@ -45,15 +49,15 @@ pub(super) struct Http1 {
     method: Method,
     /// The client has closed its sending side. It may still read.
     half_closed: bool,
-    /// Set once the exchange has waited while nothing was read from the client.
+    /// Notices that the client has left while no read can tell. Created when an exchange first needs it.
     disconnect_watch: Option<Box<DisconnectWatch>>,
     /// The connection ends with this exchange.
     closes: bool,
-    /// The connection closes because its request was shed under overload.
+    /// The connection closes because its request was shed, that is, rejected or ended because the proxy is overloaded.
     was_shed: bool,
     /// The response's framing, once its head was sent.
     response_framing: Option<Framing>,
-    /// The end of the response is buffered or written.
+    /// The end of the response has been produced, but may still be waiting in `out`.
     complete: bool,
     /// The whole response has been written to the socket.
     ended: bool,
@@ -112,7 +116,8 @@ impl Http1 {
         self.was_shed
     }
 
-    /// How the last request ended, which decides how long the connection lingers.
+    /// How the last request ended. That decides how long the connection *lingers*: before it closes, it discards what
+    /// the client still sends, because closing with unread input would send a TCP reset.
     pub(super) fn last_request(&self) -> LastRequest {
         if self.was_shed {
             LastRequest::Shed
@@ -146,8 +151,10 @@ impl Http1 {
         (self.stream, self.input)
     }
 
-    /// Ends the connection so that the client can tell that the response is truncated, even if it is delimited by
-    /// the close. After shedding, the reset also frees what the kernel has not sent.
+    /// Ends the connection so that the client can tell that the response is truncated, even if the response is delimited
+    /// by the close. A plaintext connection needs a TCP reset for that. With TLS, the missing `close_notify` is enough.
+    ///
+    /// A connection whose request was shed is always reset, because that also frees what the kernel has not sent yet.
     pub(super) fn abort(self) {
         if self.was_shed || matches!(self.stream, Stream::Plaintext(_)) {
             self.stream.reset();
@@ -164,8 +171,8 @@ impl Http1 {
         filled
     }
 
-    /// Ready when the client counts as gone. For when no read can tell, because the client has half-closed or the
-    /// read buffer is full.
+    /// Ready when the client counts as gone. Used when a read cannot detect that, because the client has half-closed or
+    /// the read buffer is full.
     #[cold]
     fn poll_disconnected_without_reading(&mut self, cx: &mut Context<'_>) -> Poll<()> {
         let client = ClientState {
@@ -202,6 +209,7 @@ impl Http1 {
     /// The `Connection` header field of a response with this framing.
     fn connection_field(&self, framing: Framing) -> ConnectionField {
         match (framing, self.closes, self.version) {
+            // A successful CONNECT starts a tunnel without an upgrade.
             (Framing::Tunnel, ..) if self.method == Method::Connect => ConnectionField::Absent,
             (Framing::Tunnel, ..) => ConnectionField::Upgrade,
             (_, true, _) => ConnectionField::Close,
@@ -282,6 +290,7 @@ impl Downstream for Http1 {
     }
 
     fn send_interim(&mut self, head: &ResponseHead) {
+        // HTTP/1.0 has no 1xx responses.
         if self.version == Version::Http11 {
             write_response(self.out.tail(), head, Framing::None, ConnectionField::Absent, b"");
         }
@@ -314,6 +323,8 @@ impl Downstream for Http1 {
             std::task::ready!(self.poll_flush(cx))?;
         }
 
+        // The capacity is how much the caller may read from the endpoint next. Large reads are allowed only while the
+        // client keeps up.
         let has_much_room = self.out.pending() < high_water / 2;
         let capacity = if has_much_room { BULK_BUFFER_BYTES } else { READ_BUFFER_BYTES };
         Poll::Ready(Ok(capacity))
@@ -336,11 +347,12 @@ impl Downstream for Http1 {
     }
 
     fn data(&mut self, data: &[u8]) -> Result<(), ProxyError> {
-        self.out.forget_written(); // or the buffer would grow with a client that never quite catches up
+        // Without this, the buffer would keep growing for a client that reads but never quite catches up.
+        self.out.forget_written();
         match self.response_framing {
             Some(Framing::Chunked) => write_chunk(self.out.tail(), data),
             Some(Framing::Length(_) | Framing::UntilClose) => self.out.tail().extend_from_slice(data),
-            _ => {}
+            _ => {} // the response has no body
         }
         Ok(())
     }

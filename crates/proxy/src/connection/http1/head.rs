@@ -1,4 +1,11 @@
-//! Waiting for a request, and reading its head.
+//! Waiting for the next request of an HTTP/1 client, and reading its head.
+//!
+//! To save memory, a connection that only waits becomes *idle*: `next` returns `Next::Idle`, and the caller drops all
+//! state except a small `HeadWait`. A connection that has just served a request may first stay *active* for a second,
+//! which means that it keeps that state, because another request is likely to follow.
+//!
+//! Under overload, a waiting connection can be *evicted* to make room for others. An eviction expires the connection's
+//! timer early, and `is_evicted` on the timer tells it from an ordinary timeout.
 
 use std::future::poll_fn;
 use std::task::{Context, Poll};
@@ -21,7 +28,7 @@ const ACTIVE_PERIOD: Duration = Duration::from_secs(1);
 
 /// What arrived next on a connection.
 pub(super) enum Next {
-    /// A request; its head is in the scratch.
+    /// A request. Its head is in the `Scratch`, the pooled working memory of one request.
     Request(Box<Scratch>),
     /// The HTTP/2 preface, and whatever was read with it.
     Http2(Vec<u8>),
@@ -51,8 +58,8 @@ pub(super) struct HeadWait {
 impl HeadWait {
     /// Starts the wait for a connection's first request.
     pub(super) fn first(connection: &Connection, may_be_http2: bool) -> HeadWait {
-        // The first head's timeout starts at accept. With the listener's own timeouts, a new connection is idle, as in
-        // Envoy.
+        // By default, the head timeout of the first request runs from the accept. If the listener configures timeouts of
+        // its own, we follow Envoy instead: the idle timeout applies until the first byte of a request arrives.
         let head_started = !has_own_timeouts(connection);
         if !head_started {
             connection.timer.set_for_client(ClientWait::NextRequest, idle_timeout(connection));
@@ -75,7 +82,7 @@ struct HeadReader<'a> {
     connection: &'a Connection,
     parser: RequestParser,
     wait: &'a mut HeadWait,
-    /// Taken when data arrives, so that a waiting connection holds none.
+    /// Taken from the worker's pool only when data arrives, so that a waiting connection holds no `Scratch`.
     scratch: Option<Box<Scratch>>,
 }
 
@@ -137,6 +144,8 @@ impl HeadReader<'_> {
         if self.wait.may_be_http2 && input.starts_with(PREFACE) {
             return Some(Next::Http2(http1.input.take()));
         }
+
+        // As long as the input could still become the preface, it must not be parsed as HTTP/1.
         self.wait.may_be_http2 = self.wait.may_be_http2 && PREFACE.starts_with(input);
         if self.wait.may_be_http2 {
             return None;
@@ -181,7 +190,9 @@ impl HeadReader<'_> {
             return Poll::Ready(Next::End(Cause::MaxDuration));
         }
 
-        // A drain shortens the wait instead of closing at once, because a request may be on its way.
+        // The connection must drain if the proxy is draining, the client's certificate was revoked, or a configuration
+        // change has retired the connection's listener. We shorten the wait instead of closing at once, because a request
+        // may be on its way.
         let must_drain = worker.draining() || client.is_revoked() || policy.retired_port().is_some();
         if must_drain && !wait.head_started && !wait.noticed_drain {
             wait.noticed_drain = true;
@@ -194,7 +205,8 @@ impl HeadReader<'_> {
             timer.set_for_client(ClientWait::Head, self.connection.limits().head_timeout);
         }
 
-        // When the active period has passed, the rest of the idle timeout follows.
+        // An active connection stays `Pending` here, and so keeps its state, until the active period has passed. The
+        // rest of the idle timeout follows.
         if wait.is_active && !timer.is_evicted() {
             std::task::ready!(timer.poll_expired(cx));
             wait.is_active = false;
@@ -209,6 +221,7 @@ impl HeadReader<'_> {
 
         // Part of a head has arrived.
         if !has_expired {
+            // A partial head holds memory that cannot be charged to any route yet.
             worker.overload.on_memory_without_permit();
             return Poll::Pending;
         }

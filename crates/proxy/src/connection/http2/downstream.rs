@@ -1,4 +1,7 @@
-//! The client's side of an exchange over an HTTP/2 stream.
+//! The client's side of an exchange (one request and its response) over an HTTP/2 stream.
+//!
+//! This is the HTTP/2 implementation of `Downstream`, through which the code for all HTTP versions reaches the client.
+//! It also measures uploads, so that the connection can grow its receive windows when they are what slows an upload down.
 
 use std::rc::Rc;
 use std::task::{Context, Poll};
@@ -18,8 +21,10 @@ use crate::reason::Reason;
 use crate::window::UNMEASURED_BYTES;
 
 /// How many bytes the sockets to an HTTP/1 endpoint accept even if the endpoint reads nothing: 128 KiB on each side,
-/// and the packets that cross those limits. Only the bytes after these show how fast the endpoint reads. A large upload
-/// passes this size in its third round trip, and [`UNMEASURED_BYTES`] only in its fourth.
+/// and the packets that cross those limits. Only the bytes after these show how fast the endpoint reads.
+///
+/// For an upload that is declared to be large, this threshold replaces the more cautious [`UNMEASURED_BYTES`]. Such an
+/// upload passes it in its third round trip instead of its fourth, so the windows can grow one round trip sooner.
 const ENDPOINT_BUFFER_BYTES: u64 = 384 << 10;
 
 /// A stream and the state of its exchange.
@@ -29,6 +34,7 @@ pub(super) struct Http2<'c> {
     status: Option<u16>,
     /// The end of the response has been sent, or is in `deferred_end`.
     ended: bool,
+    /// The end of a successful response, withheld until the client has finished its upload. See `early_response`.
     deferred_end: Option<Box<DeferredEnd>>,
     method: Method,
     /// The request is an extended CONNECT (RFC 8441).
@@ -37,10 +43,12 @@ pub(super) struct Http2<'c> {
     upload_bytes: u64,
     /// Body bytes in both directions. Idle timeouts watch it for progress.
     bytes_transferred: u64,
-    /// How often the stream has waited behind other streams of a client that reads. That counts as progress too.
+    /// How often the client has read other streams' data while this stream waited for its turn to send. That counts as
+    /// progress, so that the stream does not time out on a connection that is merely busy.
     rounds_waited: u32,
     /// The connection's count of large request bodies.
     uploads: &'c BodyMeter,
+    /// The resources of the connection itself, which overload protection charges to the connection's requests.
     connection_permits: &'c Rc<SharedConnection>,
     /// The overload permit for the part of the request body that has arrived and was not read.
     unread_permit: Option<Permit>,
@@ -92,8 +100,9 @@ impl<'c> Http2<'c> {
         if self.ended { deferred_end } else { None }
     }
 
-    /// Resizes the permit to the body bytes that the client has sent ahead. The stream's window allowed the client to
-    /// send them before the request had a route.
+    /// Charges the request's route for the body bytes that have arrived and have not been read, by resizing
+    /// `unread_permit`. Fails if the route cannot get that much memory. The permit cannot be taken before the bytes
+    /// arrive, because the stream's window lets the client send them before the request has a route.
     #[inline]
     fn hold_unread_body(&mut self) -> Result<(), ProxyError> {
         match &mut self.unread_permit {
@@ -103,6 +112,9 @@ impl<'c> Http2<'c> {
     }
 
     /// Counts received body bytes towards the connection's uploads, from which its receive windows are tuned.
+    ///
+    /// The first bytes of a body only fill the buffers towards the endpoint, and say nothing about how fast the endpoint
+    /// reads. So they must not grow a window. `count_early` measures them without that effect.
     #[inline]
     fn count_upload(&self, len: usize) {
         let is_large = self.upload_bytes > UNMEASURED_BYTES;
@@ -113,6 +125,7 @@ impl<'c> Http2<'c> {
             self.uploads.count_early(len);
         }
     }
+
     /// RFC 8441 §5: a tunnel starts with 200, without the upgrade headers of HTTP/1.1.
     fn begin_tunnel(&mut self, head: &ResponseHead) -> Result<(), ProxyError> {
         let fields = http2::forwarded(&head.fields, KnownSet::EMPTY)
@@ -203,7 +216,8 @@ impl Downstream for Http2<'_> {
         if body == Framing::Tunnel {
             return self.begin_tunnel(head);
         }
-        // The client would take any 2xx as an established tunnel.
+        // The endpoint has not accepted the tunnel. The client would take any 2xx as an established tunnel, so such a
+        // response must not be passed on.
         if self.connect && is_success(head.status()) {
             return Err(ProxyError::upstream(
                 Stage::ReceiveResponse,
@@ -216,8 +230,9 @@ impl Downstream for Http2<'_> {
         let ended = is_empty || !has_body(self.method, head.status());
         let status = if (100..1000).contains(&head.status()) { head.status() } else { 502 };
 
-        // The end of a success waits for the end of the upload: see `early_response`. That applies only to an upload
-        // with a length, because one without may be a stream that ends only after its response.
+        // curl stalls if a successful response ends before the upload does, so we withhold the end of the response (see
+        // `early_response`). We do that only for an upload with a declared length. An upload without a length may be a
+        // stream that the client ends only after it has the whole response.
         let is_upload_unfinished = self.bytes_transferred < self.upload_bytes;
         let defers_end = is_upload_unfinished && is_success(status) && self.stream.is_receiving();
         if defers_end {
@@ -225,6 +240,7 @@ impl Downstream for Http2<'_> {
                 Some(if ended { DeferredEnd::for_head(head) } else { DeferredEnd::for_body(body) });
         }
 
+        // Without a body, the head itself is the end of the response.
         let defers_head = defers_end && ended;
         if !defers_head {
             let fields = http2::forwarded(&head.fields, KnownSet::EMPTY);
@@ -237,6 +253,7 @@ impl Downstream for Http2<'_> {
 
     fn poll_capacity(&mut self, cx: &mut Context<'_>) -> Poll<Result<usize, ProxyError>> {
         if self.ended {
+            // `data` discards whatever follows the end of the response, so there is always room.
             return Poll::Ready(Ok(READ_BUFFER_BYTES));
         }
         let capacity = self.stream.poll_capacity(cx);

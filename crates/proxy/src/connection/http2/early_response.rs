@@ -1,8 +1,12 @@
-//! A response that is complete before its request's upload.
+//! Ends an HTTP/2 stream whose response is complete while the client is still uploading the request body.
 //!
-//! Dropping the stream resets it with NO_ERROR (RFC 9113 §8.1), and curl 7.88 discards a response that arrives together
-//! with that reset. So the rest of the upload is discarded first. After a success curl goes on sending, but ignores
-//! window updates once it has the whole response. So the end of a success waits for the end of the upload.
+//! We could simply drop the stream, which resets it with NO_ERROR (RFC 9113 §8.1). But curl has two problems with such
+//! early responses:
+//!
+//! - curl 7.88 discards a response that arrives together with that reset. So we first read and discard the rest of the
+//!   upload.
+//! - After a 2xx, curl goes on uploading, but ignores window updates once it has the whole response. The upload would
+//!   stall. So we withhold the end of a 2xx response until the upload has ended.
 
 use std::future::poll_fn;
 use std::rc::Rc;
@@ -16,7 +20,7 @@ use crate::http2;
 use crate::timer::{Timer, with_timeout};
 use crate::worker::Worker;
 
-/// The part of a response by which its client would know that it is complete.
+/// The withheld end of a response: whatever would tell the client that the response is complete.
 #[derive(Default)]
 pub(super) struct DeferredEnd {
     /// The head of a response without a body.
@@ -42,7 +46,8 @@ impl DeferredEnd {
         Box::new(DeferredEnd { remaining, ..DeferredEnd::default() })
     }
 
-    /// Keeps the body's last byte, if `data` has it, and returns the rest.
+    /// Returns the part of `data` that may be sent now. If the body has a declared length, its last byte is withheld,
+    /// because the client would know from that byte that the response is complete.
     pub(super) fn keep_last_byte<'d>(&mut self, data: &'d [u8]) -> &'d [u8] {
         let Some(remaining) = &mut self.remaining else { return data };
         *remaining = remaining.saturating_sub(data.len() as u64);
@@ -55,8 +60,8 @@ impl DeferredEnd {
         rest
     }
 
-    /// Sends the deferred end. Without room for the last byte the response does not end, so dropping the stream reports
-    /// it as truncated.
+    /// Sends the deferred end. If flow control leaves no room for the last byte, the response is not ended. Dropping the
+    /// stream then tells the client that the response is truncated.
     fn send(&self, stream: &mut Stream) -> Result<(), StreamError> {
         if let Some(head) = &self.head {
             let fields = http2::forwarded(&head.fields, KnownSet::EMPTY);
@@ -78,8 +83,9 @@ impl DeferredEnd {
 
 /// Discards the rest of the upload, and then sends `end`.
 ///
-/// The stream holds no overload permit any more. It therefore moves to a small task, so that the request's large task
-/// is freed, and it does not wait for the upload while memory is short.
+/// The request is over, so the stream's memory is no longer charged to any route, and must stay small. The stream
+/// therefore moves to a small task of its own, which frees the request's large task. While the proxy is short of memory,
+/// that task does not wait for the upload.
 #[cold]
 pub(super) fn finish(worker: &Rc<Worker>, mut stream: Stream, end: Option<Box<DeferredEnd>>, timer: Timer) {
     if end.is_none() && worker.overload.is_short_of_memory() {
@@ -101,6 +107,8 @@ pub(super) fn finish(worker: &Rc<Worker>, mut stream: Stream, end: Option<Box<De
         linger::discard_body(&task_worker, &timer, linger::UPLOAD_TIME, read).await;
 
         let Some(end) = end else { return };
+
+        // The last byte needs room in the flow-control window, so we wait briefly for that.
         if end.last_byte.is_some() {
             timer.set(UPLOAD_PAUSE);
             with_timeout(&timer, poll_fn(|cx| stream.poll_capacity(cx))).await;

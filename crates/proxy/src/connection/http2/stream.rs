@@ -27,7 +27,8 @@ pub(super) async fn serve(
     request: IncomingRequest,
     unrouted: UnroutedRequest,
 ) {
-    drop(unrouted); // the request no longer waits for its task to start
+    // `unrouted` has counted this request while it waited for its task to start, to bound how many such requests pile up.
+    drop(unrouted);
     let worker = &shared.worker;
     let mut scratch = worker.scratches.take();
     let mut record = Record::new(shared.client.address, Version::Http2);
@@ -43,7 +44,9 @@ pub(super) async fn serve(
     let outcome = run(&ctx, &mut scratch, &mut http2, &mut record).await;
     drop(ctx);
 
-    // A gRPC client need not end its side of a call, and expects the reset.
+    // If the client is still uploading after a rejection, we read the rest of the upload before we reset the stream,
+    // because some clients would lose the response. gRPC is exempt: its clients need not end their side of a call, and
+    // expect the reset.
     let awaits_upload = http2.is_uploading_after_rejection()
         && !scratch.request.fields.known_value(Known::ContentType).is_some_and(is_grpc);
     match outcome {
@@ -55,8 +58,9 @@ pub(super) async fn serve(
             }
         }
         Err(error) => {
-            // A reset that the client has provoked counts towards its limit of resets. If `abort` does nothing, the
-            // codec has already counted the stream, because the client has reset it or it was malformed.
+            // A client can make us reset streams by violating the protocol, so such a reset counts towards its limit of
+            // resets. `abort` returns false if the client has reset the stream or the stream was malformed. The codec
+            // has already counted those cases.
             if http2.abort(error.code) && error.is_client_violation() {
                 shared.connection.count_reset(Instant::now());
             }
@@ -77,6 +81,7 @@ fn read_head(
     is_ended: bool,
     head: &mut RequestHead,
 ) -> Result<(), Rejection> {
+    // WebSocket is the only protocol that is supported in an extended CONNECT (RFC 8441).
     if block.protocol().is_some_and(|protocol| protocol != WEBSOCKET.as_bytes()) {
         return Err(Rejection::UNKNOWN_PROTOCOL);
     }
@@ -86,6 +91,8 @@ fn read_head(
     block.into_request(head, limits, is_ended)?;
 
     encode_target(head);
+
+    // An HTTP/2 client sends no `Sec-WebSocket-Key`, but an HTTP/1 endpoint requires one.
     if head.upgrade().is_some() {
         websocket::add_key(head, shared.worker.nonce());
     }
@@ -108,7 +115,7 @@ fn reject(shared: &SharedConnectionState, http2: &mut Http2<'_>, rejection: Reje
     record.log(&shared.worker);
 }
 
-/// Serves a tunnel to its end.
+/// Relays bytes between the stream and the endpoint after a WebSocket handshake, until that tunnel ends.
 async fn run_tunnel(
     worker: &Worker,
     http2: Http2<'_>,
