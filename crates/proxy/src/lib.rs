@@ -1,10 +1,10 @@
 //! The native data plane: serves a [`portcullis_model::Model`] over HTTP/1, HTTP/2, HTTP/3, TLS, TCP and UDP.
 //!
 //! There is one worker thread per core, each with its own runtime, sockets and upstream connections. The request path
-//! competes for no locks, except briefly: to queue a log line, to count a connection, an unmatched request or a request
-//! that makes no progress, to borrow an upstream connection from another worker, and for limits that count over all
-//! workers. A configuration is compiled once, outside the request path, and swapped in without affecting open
-//! connections.
+//! competes for no locks, except briefly: to queue a log line, to count a connection, to count a request that matches no
+//! route or belongs to a low-traffic metric series, to borrow an upstream connection from another worker, and for limits
+//! that count over all workers. A configuration is compiled once, outside the request path, and swapped in without
+//! affecting open connections.
 //!
 //! In mesh mode ([`ProxyOptions::is_mesh`]) it binds no port, and serves the sockets of client pods ([`MeshPod`]).
 //!

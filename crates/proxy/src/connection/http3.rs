@@ -1,10 +1,14 @@
 //! Downstream HTTP/3: one task per connection and one per request.
 //!
-//! Read in this order: [`handshake`], [`driver`] (a connection's life cycle), [`stream`] (a request), [`receive`]
-//! (frame parsing), [`section`] (field sections to and from heads, with [`qpack`]), [`downstream`] (the client's
-//! side of an exchange), [`control`] and [`unidirectional`] (our control stream and the client's),
-//! [`send_queue`] (which response is next), [`send_window`] (how much may be unacknowledged), [`receive_window`] (how
-//! much may be unread).
+//! quinn provides QUIC. HTTP/3 itself is implemented here. Read in this order:
+//!
+//! 1. [`handshake`], and then [`driver`] for a connection's life cycle.
+//! 2. [`stream`] for one request. [`receive`] parses its frames. [`section`] converts between field sections (the blocks
+//!    of headers or trailers) and message heads, with [`qpack`]. [`downstream`] is how the version-independent code reads
+//!    the request body and writes the response.
+//! 3. [`control`] for our control stream, and [`unidirectional`] for the streams that the client opens.
+//! 4. [`send_queue`] (which response is next), [`send_window`] (how much may be unacknowledged) and [`receive_window`]
+//!    (how much may be unread).
 
 mod control;
 mod downstream;
@@ -71,11 +75,13 @@ struct SharedConnectionState {
     /// Replaced when the client migrates to another address.
     client: RefCell<Rc<Client>>,
     policy: ConnectionPolicy,
-    /// The TLS settings that Ingresses had for the connection's server name at the handshake.
+    /// The per-host TLS settings from Ingress resources that applied to the connection's server name at the handshake. If
+    /// a new configuration changes them, the connection is drained.
     host_settings: Vec<HostTls>,
     /// The number of open request streams.
     streams: Cell<usize>,
-    /// The connection's own cost, for which its requests hold overload permits.
+    /// The memory that the connection itself uses. Overload protection charges resources to routes, so the connection's
+    /// requests hold the permits for it.
     permits: Rc<SharedConnection>,
     /// Notified when a stream ends.
     changed: Notify,
@@ -98,6 +104,7 @@ impl SharedConnectionState {
 
     /// Closes the connection for a protocol violation by the client.
     fn fail(&self, code: Code) {
+        // The connection has already ended, and must not be counted or logged twice.
         if self.quic.close_reason().is_some() {
             return;
         }
@@ -131,10 +138,12 @@ impl SharedConnectionState {
         .closed(error, || cause);
     }
 
-    /// Logs why the driver has ended. The connection is still open if it has drained, or is closed for a limit.
+    /// Logs why the connection's main loop has ended.
     #[cold]
     fn log_end(&self, close_code: Code) {
         let Some(error) = self.quic.close_reason() else {
+            // The connection is still open, so ending it was our decision: it has finished a graceful shutdown, or the
+            // client has reset too many streams.
             let cause =
                 if close_code == Code::NoError { Cause::Drained } else { Cause::Code(Reason::StreamResets) };
             return self.log_close(None, cause);
@@ -169,7 +178,8 @@ impl SharedConnectionState {
     }
 }
 
-/// Serves a connection until it ends. `handshake_permit` is held while the client's address is not validated.
+/// Serves a connection until it ends. `handshake_permit` counts the handshake against the limit for clients whose
+/// address is not validated, and so may be spoofed. It is released when the handshake ends.
 pub(crate) async fn serve(
     worker: &Rc<Worker>,
     address: BindAddress,
@@ -182,7 +192,8 @@ pub(crate) async fn serve(
     timer.identify_client(client.ip(), &address);
     timer.set_for_client(ClientWait::Head, worker.shared.options.limits.head_timeout);
 
-    // Accepting computes the handshake's signature, so it waits for its turn like other handshakes.
+    // Accepting computes the handshake's signature, which is expensive. `turns` limits the time that all handshakes get
+    // between two polls for I/O, so that they do not hold up requests.
     let accepted = worker.turns.handshake(pin!(async { incoming.accept_with(config) })).await;
     let established = match accepted {
         Ok(connecting) => with_timeout(&timer, establish(connecting, &timer))
@@ -223,7 +234,8 @@ async fn run(
 
     worker.count_outcome(OutcomeSource::Connection(address), Reason::Ok);
     let limits = &worker.shared.options.limits;
-    // A client must allow three unidirectional streams (RFC 9114 §6.2). One that allows none times out.
+    // Our control stream is unidirectional, and a client must allow three such streams (RFC 9114 §6.2). If it allows none,
+    // `open_uni` would wait forever, so it gets a timeout.
     timer.set(limits.head_timeout);
     let control = match with_timeout(&timer, quic.open_uni()).await {
         Some(Ok(control)) => control,
@@ -260,7 +272,7 @@ async fn run(
     drop((selection.tls, selection.config)); // a connection must not keep an old configuration alive
 
     tokio::select! {
-        biased; // so that the connection sees a revocation in the same poll
+        biased; // the revocation check runs first, so that the driver sees its result in the same poll
         () = revoked(client_auth.as_deref(), worker, &address) => {}
         () = driver.serve() => {}
     }

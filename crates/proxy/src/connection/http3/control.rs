@@ -11,7 +11,8 @@ use super::settings;
 use super::unidirectional::CONTROL;
 use crate::limits::Limits;
 
-/// The GOAWAY ID that excludes no stream yet (RFC 9114 §5.2).
+/// The highest possible request stream ID. A GOAWAY with this ID announces a shutdown without rejecting any request that
+/// is already in flight (RFC 9114 §5.2).
 pub(super) const NO_STREAM: u64 = (1 << 62) - 4;
 
 /// Resolves when the peer has stopped a stream, has acknowledged all of it, or is gone.
@@ -46,16 +47,17 @@ impl Control {
         self.out.extend_from_slice(&payload);
     }
 
-    /// Queues a reserved frame (RFC 9114 §7.2.8), which the client ignores. Unlike QUIC's own pings, it lets a
-    /// connection be kept alive only while it has open requests.
+    /// Queues a frame of a reserved type (RFC 9114 §7.2.8), which the client ignores, to keep the connection alive.
+    /// QUIC's own keep-alive is not used for that, because a connection must be kept alive only while it has open requests.
     pub(super) fn ping(&mut self) {
+        // Any frame that is already queued has the same effect.
         if self.out.is_empty() {
             write_header(&mut self.out, kind::RESERVED, 0);
         }
     }
 
-    /// Sends what is buffered. With an empty buffer, it stays pending until the client stops the stream. That is an
-    /// error, because the control stream must stay open.
+    /// Sends what is buffered, and completes with `Ok` once all of it is sent. If nothing is buffered, it stays pending.
+    /// In both cases it fails if the client stops the stream, because the control stream must stay open.
     pub(super) async fn send(&mut self) -> Result<(), Code> {
         poll_fn(|cx| {
             while !self.out.is_empty() {

@@ -1,4 +1,10 @@
-//! The client's side of an exchange over an HTTP/3 stream.
+//! The client's side of an exchange (one request and its response) over an HTTP/3 stream.
+//!
+//! This is the HTTP/3 implementation of `Downstream`, through which the code for all HTTP versions reaches the client.
+//!
+//! To protect against overload, each request holds a *permit* for the memory that it uses, charged to its route. That
+//! includes what quinn buffers for the stream: request bytes that we have not read, and response bytes that the client
+//! has not acknowledged. quinn reports neither amount, so this file works with upper bounds.
 
 mod tunnel;
 
@@ -62,10 +68,10 @@ pub(super) struct Http3<'s> {
     connection_error: Option<Code>,
     /// Body bytes in both directions. Idle timeouts watch it for progress.
     bytes_transferred: u64,
-    /// The request's share of the connection's receive window, while its body may be read. It bounds the unread bytes,
-    /// which quinn does not report.
+    /// The part of the connection's receive window that is set aside for this request while its body may be read. The
+    /// client cannot send more than that ahead of our reads, which gives the upper bound on the unread bytes.
     window_claim: Option<WindowClaim<'s>>,
-    /// The last read of the request body found no more data, or its end.
+    /// The last read of the request body found no more data, or its end. So quinn held no unread bytes at that time.
     is_drained: bool,
     /// The overload permit for a request body that is not read, and later for a complete response that has not been
     /// acknowledged.
@@ -129,7 +135,7 @@ impl<'s> Http3<'s> {
         }
     }
 
-    /// Whether the response was sent completely.
+    /// Whether nothing more will be added to the response, because it is complete or was reset.
     pub(super) fn ended(&self) -> bool {
         self.ended
     }
@@ -143,7 +149,7 @@ impl<'s> Http3<'s> {
     /// response is truncated.
     pub(super) fn abort(&mut self, error: &ProxyError) {
         if self.ended {
-            return; // the error has its own complete response
+            return; // a complete response, such as an error page, has already been produced, so nothing is truncated
         }
         let code = match (error.reason, error.code) {
             (Reason::BadRequest, _) => Code::Message,
@@ -195,7 +201,8 @@ impl<'s> Http3<'s> {
         self.receiver.stop(Code::NoError);
         self.window_claim = None;
 
-        // quinn keeps the response until it is acknowledged. A small one needs no permit for that.
+        // quinn keeps the response in memory until it is acknowledged, so the permit must cover it. Small responses are
+        // exempt. If the route cannot get that much memory, the response is reset.
         let unacknowledged = self.most_unacknowledged_bytes();
         let held_bytes = if unacknowledged > READ_BUFFER_BYTES { unacknowledged } else { 0 };
         if self.hold(held_bytes).is_err() {
@@ -205,7 +212,7 @@ impl<'s> Http3<'s> {
 
         let written = std::future::poll_fn(|cx| self.poll_flush(cx)).await;
         if written.is_ok() && !self.client_closed && !self.was_reset {
-            // Either way the stream has ended.
+            // Whether the client acknowledges the response or stops it, the stream has ended, so the result is ignored.
             let _ = self.stopped.as_mut().await;
         }
     }
@@ -218,8 +225,8 @@ impl<'s> Http3<'s> {
         }
     }
 
-    /// Resizes the permit to the body bytes that the client may have sent ahead. The stream's window allowed the
-    /// client to send them before the request had a route.
+    /// Resizes the permit to the body bytes that the client may have sent ahead of our reads. The permit cannot be taken
+    /// before the bytes arrive, because the stream's window lets the client send them before the request has a route.
     fn hold_unread_body(&mut self) -> Result<(), ProxyError> {
         self.hold(self.most_unread_bytes())
     }
@@ -257,7 +264,7 @@ impl<'s> Http3<'s> {
         }
 
         let section = section::write(status, fields);
-        let mut frame = Vec::with_capacity(section.len() + 16);
+        let mut frame = Vec::with_capacity(section.len() + 16); // a frame header has at most 16 bytes
         write_header(&mut frame, kind::HEADERS, section.len());
         frame.extend_from_slice(&section);
         self.writer.push(frame.into());
@@ -338,6 +345,9 @@ impl Downstream for Http3<'_> {
         if let Err(overloaded) = self.hold_unread_body() {
             return Poll::Ready(overloaded);
         }
+
+        // `stopped` also resolves when a finished response has been acknowledged. So it means that the client has left
+        // only while the response is unfinished.
         if !self.client_closed && !self.finished {
             let _ = ready!(self.stopped.as_mut().poll(cx));
             self.client_closed = true;
@@ -371,13 +381,15 @@ impl Downstream for Http3<'_> {
     }
 
     fn send_head(&mut self, head: &ResponseHead, body: Framing, _: bool) -> Result<(), ProxyError> {
+        // Both abuse limits are more lenient with a client whose requests get responses.
         self.shared.resets.borrow_mut().note_response(head.status());
         self.shared.flood.note_response();
 
         if body == Framing::Tunnel {
             return self.begin_tunnel(head);
         }
-        // The client would take any 2xx as an established tunnel.
+        // The endpoint has not accepted the tunnel. The client would take any 2xx as an established tunnel, so such a
+        // response must not be passed on.
         if self.connect && (200..300).contains(&head.status()) {
             return Err(ProxyError::upstream(
                 Stage::ReceiveResponse,
@@ -405,6 +417,8 @@ impl Downstream for Http3<'_> {
     fn shared_data(&mut self, data: Bytes) -> Result<(), ProxyError> {
         if !self.ended && !data.is_empty() {
             self.bytes_transferred += data.len() as u64;
+
+            // Only a large response can show that the send window is too small, so only then is the window tuned.
             if self.bytes_transferred > UNMEASURED_BYTES {
                 self.shared.send_window.tune(&self.shared.quic, &self.shared.worker);
             }

@@ -1,7 +1,8 @@
 //! The main loop of an established HTTP/3 connection: it accepts streams, applies timeouts and shuts down gracefully.
 //!
-//! Shutdown takes two GOAWAY frames (RFC 9114 §5.2). The first tells the client to start no more requests. The second,
-//! a few round trips later, tells it which were accepted. The connection ends when those have finished.
+//! Shutdown, or *draining*, takes two GOAWAY frames (RFC 9114 §5.2). The first tells the client to start no more
+//! requests. The second, a few round trips later, tells it which requests were accepted. The connection ends when the
+//! accepted requests have finished.
 
 use std::future::poll_fn;
 use std::ops::ControlFlow;
@@ -55,7 +56,8 @@ pub(super) struct Driver {
     next_stream_id: u64,
     /// What the timer was set for. `None` if it must be set again.
     timer_state: Option<TimerState>,
-    /// A grown send window that was reset, and may still hold unacknowledged data.
+    /// The growth of a send window that has been shrunk back. It stays reserved in the worker's budget while quinn may
+    /// still hold that much unacknowledged data.
     former_window: Option<Box<GrowingWindow>>,
     /// What the connection is closed with once it has drained.
     pub(super) close_code: Code,
@@ -68,6 +70,7 @@ struct TimerState {
     /// No request stream is open.
     is_idle: bool,
 }
+
 /// What wakes a connection.
 enum Event {
     Opened(SendStream, RecvStream),
@@ -155,7 +158,7 @@ impl Driver {
             return true;
         }
 
-        // The TLS settings are compared only once for each configuration.
+        // Comparing the TLS settings is needed only once for each new configuration.
         let config = worker.config();
         if std::ptr::eq(Rc::as_ptr(&config), self.checked_config.as_ptr()) {
             return false;
@@ -163,6 +166,8 @@ impl Driver {
         self.checked_config = Rc::downgrade(&config);
 
         let client = client.borrow();
+
+        // If the connection's port is gone, the connection drains too.
         let Some(served) = config.port(address) else { return true };
         let Some(listener) = &client.tls_listener else { return true };
         let host_settings = served.tls.host_settings(&listener.id, client.server_name.as_deref());
@@ -189,7 +194,7 @@ impl Driver {
         self.control.goaway(self.next_stream_id);
     }
 
-    /// Stops accepting requests once the client has reset too many. The open ones finish.
+    /// Stops accepting requests once the client has reset too many streams. The open requests finish.
     fn enforce_limits(&mut self) {
         let SharedConnectionState { resets, quic, worker, .. } = &*self.shared;
         let is_limit_enforced = self.close_code != Code::NoError;
@@ -200,8 +205,11 @@ impl Driver {
         }
     }
 
-    /// Resets a grown send window when the last stream ends. Its growth stays reserved until the control stream takes
-    /// another frame, which shows that less than the initial window is unacknowledged.
+    /// Shrinks a grown send window when the last stream ends, and later returns its growth to the worker's budget.
+    ///
+    /// The growth cannot be returned at once, because quinn may still hold that much unacknowledged data, and does not
+    /// report how much. So we queue a ping on the control stream. quinn accepts that write only when less than the initial
+    /// window is unacknowledged. Once the ping is sent, dropping `former_window` returns the growth.
     fn return_window_growth(&mut self) {
         if self.control.is_sent() {
             self.former_window = None;
@@ -246,7 +254,8 @@ impl Driver {
 
         let limits = self.shared.limits();
         let timeout = match self.phase {
-            // An extended receive window holds a reservation, so the shorter of the two idle timeouts applies.
+            // An extended receive window takes from the worker's budget until the connection closes. So the idle
+            // timeout for windows applies too, if it is shorter. A timeout of zero is disabled.
             Phase::Open if is_idle && self.shared.receive_window.is_extended() => {
                 let timeouts = [limits.idle_timeout, limits.window_idle_timeout];
                 timeouts.into_iter().filter(|timeout| !timeout.is_zero()).min().unwrap_or_default()
@@ -258,9 +267,11 @@ impl Driver {
             Phase::Closing => limits.h3_ping,
         };
 
-        // The timer is never cleared, because a drain wakes connections through the timer wheel.
+        // A disabled timeout still sets the timer. When the proxy starts to drain, it wakes the tasks whose timers are
+        // set, and this task must be among them.
         let timeout = if timeout.is_zero() { NO_TIMEOUT } else { timeout };
         if is_idle && self.phase == Phase::Open {
+            // Unlike `set`, this lets overload protection evict the connection, by expiring its timer early.
             self.timer.set_for_client(ClientWait::NextRequest, timeout);
         } else {
             self.timer.set(timeout);
@@ -285,7 +296,8 @@ impl Driver {
     }
 }
 
-/// Resolves when the timer expires, or when the proxy drains and the connection is to react to that.
+/// Resolves when the timer expires. With `heeds_drain`, it also resolves when the proxy is draining. Nothing is
+/// registered for that: the start of a drain wakes every task whose timer is set.
 async fn timeout_or_drain(timer: &Timer, worker: &Worker, heeds_drain: bool) {
     poll_fn(|cx| if heeds_drain && worker.draining() { Poll::Ready(()) } else { timer.poll_expired(cx) })
         .await;

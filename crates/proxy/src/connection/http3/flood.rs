@@ -1,4 +1,5 @@
-//! The limit on frames and streams that carry no request.
+//! The limit on frames and streams that carry no request. They cost us work, but no limit on requests applies to them,
+//! so a client could otherwise flood a connection with them.
 
 use std::cell::{Cell, RefCell};
 use std::time::Instant;
@@ -6,7 +7,7 @@ use std::time::Instant;
 use portcullis_http2::FloodCounter;
 
 /// How many frames are exempt from the limit for each response. Browsers send a PRIORITY_UPDATE or a reserved frame
-/// with a request.
+/// with a request, so without an exemption a busy but legitimate client could reach the limit.
 const FREE_PER_RESPONSE: u64 = 2;
 
 /// Counts a connection's frames and streams that carry no request.

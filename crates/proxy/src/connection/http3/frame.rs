@@ -88,6 +88,7 @@ pub(super) fn write_header(into: &mut Vec<u8>, kind: u64, length: usize) {
 /// An incremental parser of a frame header: type and length.
 #[derive(Default)]
 pub(super) struct Header {
+    /// The bytes received so far. A header is two variable-length integers of at most 8 bytes each.
     bytes: [u8; 16],
     len: usize,
 }

@@ -48,7 +48,8 @@ pub fn http3_head(section: &[u8], ended: bool) -> Option<RequestHead> {
     let limits = Limits::default();
     let mut head = RequestHead::new();
     section::read(&mut head, section, &limits).ok()?;
-    section::finish(&mut head, ended, &limits, || [0; 16]).ok()?;
+    let websocket_nonce = || [0; 16];
+    section::finish(&mut head, ended, &limits, websocket_nonce).ok()?;
     Some(head)
 }
 

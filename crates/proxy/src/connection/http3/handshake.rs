@@ -12,8 +12,9 @@ use crate::reason::Reason;
 use crate::timer::Timer;
 use crate::tls::{ClientAuth, Selection};
 
-/// TLS alerts that are about a client's certificate (RFC 8446 §6.2): from `bad_certificate` to `decrypt_error`, and
-/// `certificate_required`.
+/// TLS alerts that are about a client's certificate (RFC 8446 §6.2): `bad_certificate` (42), `unsupported_certificate`,
+/// `certificate_revoked`, `certificate_expired`, `certificate_unknown`, `unknown_ca` (48), `access_denied`,
+/// `decrypt_error` (51) and `certificate_required` (116).
 const CERTIFICATE_ALERTS: [u8; 9] = [42, 43, 44, 45, 46, 48, 49, 51, 116];
 
 /// A connection whose handshake has succeeded.
@@ -21,12 +22,13 @@ pub(super) struct Established {
     pub(super) quic: Connection,
     /// The listener and TLS settings that the client's server name has selected.
     pub(super) selection: Selection,
-    /// The client's admission, if the listener validates client certificates.
+    /// The result of validating the client's certificate, if the listener uses mTLS.
     pub(super) client_auth: Option<Rc<ClientAuth>>,
 }
 
-/// Completes the handshake, and moves `timer` to the listener's handshake timeout once the listener is known. The error
-/// is `None` if its reason has already been counted.
+/// Completes the handshake, and moves `timer` to the listener's handshake timeout once the listener is known.
+///
+/// The error is the reason that the caller must count in the metrics, or `None` if the TLS layer has already counted it.
 pub(super) async fn establish(
     mut connecting: Connecting,
     timer: &Timer,
@@ -63,6 +65,7 @@ pub(super) fn failure_reason(error: &ConnectionError) -> Option<Reason> {
         |code| CERTIFICATE_ALERTS.iter().any(|alert| TransportErrorCode::crypto(*alert) == code);
     match error {
         ConnectionError::TransportError(TransportError { code, .. }) => match *code {
+            // Our own TLS layer refuses a handshake with this code, and counts the reason itself.
             TransportErrorCode::CONNECTION_REFUSED => None,
             code if is_about_certificate(code) => Some(Reason::ClientCertificate),
             _ => Some(Reason::TlsHandshake),

@@ -1,7 +1,7 @@
 //! QPACK without a dynamic table (RFC 9204), in both directions.
 //!
-//! The existing QPACK crates are not used, because they only expose a processed result, in which repeated
-//! pseudo-headers are merged and can no longer be rejected.
+//! A *section* is the encoded block of headers or trailers in a HEADERS frame. The existing QPACK crates are not used,
+//! because they only expose a processed result, in which repeated pseudo-headers are merged and can no longer be rejected.
 
 pub(super) mod instructions;
 mod table;
@@ -34,7 +34,7 @@ pub(super) const OVERHEAD: usize = 32;
 pub(super) struct Section {
     /// All names and values, one after another.
     text: Vec<u8>,
-    /// Where each field's name and value end.
+    /// For each field, the offsets in `text` at which its name and its value end.
     ends: Vec<(usize, usize)>,
 }
 
@@ -42,6 +42,7 @@ impl Section {
     /// Decodes a section whose fields may have `limit` bytes in all.
     pub(super) fn decode(section: &[u8], limit: usize) -> Result<Section, Error> {
         // The prefix must not require any entries of a dynamic table (RFC 9204 §4.5.1).
+        // The argument of `integer` and `string` is the number of bits that the integer or length has in its first byte.
         let mut reader = Reader::new(section);
         let (_, required_inserts) = reader.integer(8)?;
         let (_, _base) = reader.integer(7)?;

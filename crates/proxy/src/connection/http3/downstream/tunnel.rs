@@ -1,4 +1,6 @@
-//! A stream that has become a tunnel (RFC 9220).
+//! An HTTP/3 request stream that has become a WebSocket tunnel (RFC 9220).
+//!
+//! The code that relays tunnels works on byte streams. This adapter unwraps and wraps the DATA frames for it.
 
 use std::io;
 use std::pin::Pin;
@@ -29,10 +31,11 @@ impl<'h, 's> Tunnel<'h, 's> {
     pub(in super::super) fn new(http3: &'h mut Http3<'s>) -> Option<Tunnel<'h, 's>> {
         match http3.receiver.become_tunnel() {
             Ok(()) => {
-                http3.permit = None; // the tunnel's own permit covers what it holds
+                http3.permit = None; // from now on, the relay holds an overload permit for the stream's memory
                 Some(Tunnel { http3, buffered: Bytes::new() })
             }
             Err(error) => {
+                // This records the protocol violation, so that the connection is closed.
                 http3.on_receive_error(error);
                 None
             }
@@ -91,7 +94,7 @@ impl AsyncWrite for Tunnel<'_, '_> {
     fn poll_flush(self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
         let http3 = &mut self.get_mut().http3;
         ready!(http3.poll_out(cx)).map_err(|_| connection_reset())?;
-        // Nothing else would report that the client has stopped reading.
+        // With nothing to write, no write can fail. So we check here whether the client has stopped reading.
         match http3.poll_disconnected(cx) {
             Poll::Ready(_) => Poll::Ready(Err(connection_reset())),
             Poll::Pending => Poll::Ready(Ok(())),

@@ -1,14 +1,17 @@
-//! The QPACK instructions that are valid without a dynamic table (RFC 9204 §4.3, §4.4).
+//! Validates the QPACK encoder and decoder streams that a client opens (RFC 9204 §4.3, §4.4).
+//!
+//! These streams exist to maintain the dynamic table. We allow no dynamic table, so only one instruction is valid on
+//! each stream, and it has no effect.
 
 use super::Error;
 
-/// Set Dynamic Table Capacity to 0, which it already is (RFC 9204 §4.3.1).
+/// The instruction "Set Dynamic Table Capacity" with a capacity of 0, which changes nothing (RFC 9204 §4.3.1).
 const NO_CAPACITY: u8 = 0x20;
 
-/// The most continuation bytes of an integer.
+/// The most bytes that may follow the first byte of an integer. Nine bytes of seven bits hold any 62-bit stream ID.
 const MAX_CONTINUATION_BYTES: u8 = 9;
 
-/// Validates the client's encoder stream, which has nothing else to send without a table.
+/// Validates the client's encoder stream. Without a dynamic table, `NO_CAPACITY` is all that it may contain.
 pub(in super::super) fn read_encoder_stream(bytes: &[u8]) -> Result<(), Error> {
     if bytes.iter().all(|byte| *byte == NO_CAPACITY) { Ok(()) } else { Err(Error::Malformed) }
 }

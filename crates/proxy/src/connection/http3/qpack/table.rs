@@ -117,7 +117,7 @@ pub(super) fn field(index: u64) -> Option<(&'static [u8], &'static [u8])> {
 
 type Map<K, V> = HashMap<K, V, foldhash::fast::RandomState>;
 
-/// The indexes of each name.
+/// For each name, the indexes of the table's entries that have this name.
 static NAMES: LazyLock<Map<&'static [u8], Vec<usize>>> = LazyLock::new(|| {
     let mut names: Map<&[u8], Vec<usize>> = Map::default();
     for (index, (name, _)) in TABLE.iter().enumerate() {
@@ -128,6 +128,7 @@ static NAMES: LazyLock<Map<&'static [u8], Vec<usize>>> = LazyLock::new(|| {
 
 /// Writes a field line (RFC 9204 §4.5.2, §4.5.4, §4.5.6), in its shortest form without Huffman coding. Names are lower case.
 pub(in super::super) fn write_field(into: &mut Vec<u8>, name: &[u8], value: &[u8]) {
+    // `write_integer` takes the flag bits of the first byte, then how many bits of that byte are left for the integer.
     let indexes = NAMES.get(name).map(Vec::as_slice).unwrap_or_default();
     let has_value = |index: usize| TABLE.get(index).is_some_and(|(_, listed)| listed.as_bytes() == value);
     if let Some(index) = indexes.iter().copied().find(|index| has_value(*index)) {
