@@ -1,4 +1,7 @@
-//! Incremental parsing of a request stream. Nothing is read until it is needed.
+//! Incremental parsing of an HTTP/3 request stream into its head, body data and trailers.
+//!
+//! Nothing is read from quinn until it is needed, so that QUIC's flow control slows down a client whose body we cannot
+//! forward yet.
 
 use std::future::Future as _;
 use std::pin::pin;
@@ -64,6 +67,7 @@ pub(super) struct Frames {
     position: Position,
     /// The largest field section, in bytes.
     limit: usize,
+    /// The connection's limit on frames that carry nothing, such as empty or unknown ones.
     flood: Rc<FloodLimit>,
 }
 
@@ -221,8 +225,11 @@ impl RequestReceiver {
         }
     }
 
-    /// Copies small data, together with any that follows, into one buffer. A slice would keep its whole datagram
-    /// alive, and a body may arrive in frames of one byte.
+    /// Returns a large piece of body data as it is. A small piece is copied into a buffer of its own, together with any
+    /// data that has already been read after it.
+    ///
+    /// A body may arrive in frames of one byte. Each piece is a slice of its datagram, so without the copy each byte
+    /// would keep a whole datagram in memory.
     pub(super) fn gather(&mut self, data: Bytes) -> Result<Bytes, ReceiveError> {
         if data.len() >= SMALL_DATA_BYTES {
             return Ok(data);
@@ -257,7 +264,8 @@ impl RequestReceiver {
     /// Ready when bytes are available. False at the end of the stream.
     fn poll_bytes(&mut self, cx: &mut Context<'_>) -> Poll<Result<bool, ReceiveError>> {
         if self.bytes.is_empty() && !self.ended {
-            match ready!(pin!(self.stream.read_chunk(READ_BUFFER_BYTES, true)).poll(cx)) {
+            let in_order = true;
+            match ready!(pin!(self.stream.read_chunk(READ_BUFFER_BYTES, in_order)).poll(cx)) {
                 Ok(Some(chunk)) => {
                     self.read_bytes = self.read_bytes.saturating_add(chunk.bytes.len());
                     self.bytes = chunk.bytes;

@@ -1,9 +1,12 @@
 //! Extends the receive window of an HTTP/3 connection, so that request bodies which are not read leave room for others.
 //!
-//! quinn does not say how much is unread, so the window covers what the open requests could hold. Credit cannot be
-//! taken back (RFC 9000 §4.1), so the extension lasts as long as the connection.
+//! All streams share the connection's window. If some endpoints are slow to read their request bodies, those bodies could
+//! fill the window and block every other request. quinn does not say how much is unread. So each request with a body
+//! makes a *claim* for the most that it could leave unread, and the window is extended to cover all claims. Flow-control
+//! credit cannot be taken back (RFC 9000 §4.1), so the extension lasts as long as the connection.
 //!
-//! The window of a stream grows once, when most of its initial size has been read. `quic/stream_window.rs` explains how.
+//! The window of a stream grows once, when most of its initial size has been read (`quic/stream_window.rs` explains how).
+//! The request's claim then grows with it.
 
 use std::cell::{Cell, RefCell};
 
@@ -17,8 +20,9 @@ use crate::window::WindowExtension;
 /// The state of a connection's receive window.
 pub(super) struct ReceiveWindow {
     grows_stream_windows: bool,
-    /// The bytes that the open requests could hold unread.
+    /// The sum of all claims, in bytes.
     claimed: Cell<usize>,
+    /// The bytes beyond the initial window, reserved in the worker's budget. Created when they are first needed.
     extension: RefCell<Option<Box<WindowExtension>>>,
 }
 
@@ -40,12 +44,13 @@ impl ReceiveWindow {
         self.extension.borrow().as_ref().is_some_and(|extension| extension.size() > 0)
     }
 
-    /// Extends the window to what is claimed plus a quarter of its initial size, as far as the budget allows. A window
-    /// whose size the user has changed is not extended.
+    /// Extends the window, as far as the worker's budget allows, to cover all claims and leave a quarter of its initial
+    /// size free for new requests. A window whose size the user has configured is not extended.
     fn cover_claims(&self, shared: &SharedConnectionState) {
         let initial = shared.limits().h3_connection_window_bytes;
         let needed = self.claimed.get().saturating_add(initial.0 / 4);
-        // quinn holds back credit until it is an eighth of the window, so only seven eighths can be relied on.
+        // quinn tells the client of freed room only once that room amounts to an eighth of the window. So the client can
+        // rely on only seven eighths, and the window must be 8/7 of what is needed.
         let wanted = (needed / 7).saturating_mul(8);
         if wanted <= initial.0 || initial != H3_CONNECTION_WINDOW {
             return;
@@ -76,7 +81,7 @@ impl WindowClaim<'_> {
         Some(claim)
     }
 
-    /// How much of the request's body quinn may hold.
+    /// The most bytes of the request's body that can be waiting in quinn, unread.
     pub(super) fn most_unread_bytes(&self) -> usize {
         self.bytes
     }

@@ -1,6 +1,7 @@
-//! Converts field sections (QPACK, RFC 9204) to and from heads, with the validation that all versions share.
+//! Converts HTTP/3 field sections to and from message heads, with the validation that all HTTP versions share.
 //!
-//! No dynamic table is used or allowed: it would be memory that clients control, and one more thing to flood.
+//! A *field section* is the block of headers or trailers in a HEADERS frame, encoded with QPACK (RFC 9204). No dynamic
+//! table is used or allowed: it would be memory that clients control, and one more thing to flood.
 
 use portcullis_http1::{
     Fields, HeadError, HeadLimits, KnownSet, PseudoFields, RequestHead, Version, check_multiplexed_field,
@@ -28,7 +29,8 @@ impl From<HeadError> for SectionError {
     }
 }
 
-/// The largest section that is decoded, in bytes. Sections between the head limit and this get a regular 431.
+/// The largest section that is decoded, in bytes. It is twice the head limit, because QPACK counts 32 more bytes for each
+/// field. The exact head limit is checked after decoding, and a section that exceeds it gets a regular 431.
 pub(super) fn max_decoded_bytes(limits: &Limits) -> usize {
     limits.head_bytes.0.saturating_mul(2)
 }
@@ -51,13 +53,15 @@ pub(super) fn read(head: &mut RequestHead, section: &[u8], limits: &Limits) -> R
         (_, Some(_)) => return Err(SectionError::Rejected(Rejection::UNKNOWN_PROTOCOL)),
     }
 
+    // A pseudo-header after a regular field is added like any field, and `finish` then rejects its name.
     for (name, value) in fields.iter().skip_while(|(name, _)| is_pseudo(name)) {
         head.fields.push(name, value);
     }
     Ok(())
 }
 
-/// Validates a head. `ended` says that no body follows; `nonce` supplies the WebSocket key.
+/// Validates a head that `read` has filled. This is a separate step, because it needs to know whether a body follows:
+/// `ended` says that none does. `nonce` supplies the `Sec-WebSocket-Key` that an HTTP/1 endpoint requires.
 pub(super) fn finish(
     head: &mut RequestHead,
     ended: bool,
@@ -90,7 +94,8 @@ fn pseudo_fields(fields: &Section) -> Result<(PseudoFields<'_>, Option<&[u8]>), 
             b":protocol" => &mut protocol,
             _ => return Err(HeadError::PseudoField),
         };
-        if slot.replace(value).is_some() || value.is_empty() {
+        let is_repeated = slot.replace(value).is_some();
+        if is_repeated || value.is_empty() {
             return Err(HeadError::PseudoField);
         }
     }
@@ -133,6 +138,7 @@ pub(super) fn write(status: Option<u16>, fields: &Fields) -> Vec<u8> {
         write_field(&mut section, b":status", status.to_string().as_bytes());
     }
     for (name, value, _) in forwarded(fields, KnownSet::of(&[])) {
+        // HTTP/3 requires lowercase names, but a response from an HTTP/1 endpoint may have others.
         if name.iter().any(u8::is_ascii_uppercase) {
             write_field(&mut section, &name.to_ascii_lowercase(), value);
         } else {

@@ -1,8 +1,12 @@
 //! The order in which a connection's responses are given to quinn.
 //!
-//! quinn has one send window for all streams, and gives free room to whichever stream asks first. So the streams that
-//! find no room wait in a queue, and one task writes for them. It writes in the order of their *precedence*, a number
-//! derived from a response's priority (RFC 9218). Responses of equal precedence take turns.
+//! quinn has one send window for all streams, and gives free room to whichever stream asks first. That would ignore the
+//! client's priorities (RFC 9218). So the streams that find no room wait in a queue, and one *writing task* writes for
+//! all of them. It writes in the order of their *precedence*, a number derived from a response's priority: the highest
+//! goes first. Responses of equal precedence take turns.
+//!
+//! A response that only waits for its turn must not hit an idle timeout, but a response that the client does not read
+//! must. So the queue also tells these two cases apart.
 
 use std::cell::RefCell;
 use std::cmp::Reverse;
@@ -37,9 +41,10 @@ struct Response {
     /// The precedence that was last set on quinn's stream. quinn also sends the data that it has taken in this order.
     precedence: Precedence,
     written_bytes: u64,
-    /// How often another response was written while this one waited for the connection.
+    /// How often the connection has made progress while this response waited for its turn.
     turns_waited: u64,
-    /// The connection has had room since this response last took any, so the client does not read this stream.
+    /// The client does not read this stream: the connection had room at this response's turn, and the response still
+    /// could not be written. Cleared by the next successful write.
     is_unread: bool,
     /// The client has stopped the stream, or the connection has ended.
     is_closed: bool,
@@ -83,8 +88,8 @@ impl ResponseWriter {
         self.0.borrow().frames.iter().map(Bytes::len).sum()
     }
 
-    /// A counter that idle timeouts watch. It changes whenever the client reads from the connection, unless the client
-    /// reads only other streams although this one has its turn.
+    /// A counter that idle timeouts watch for changes. It advances when this response is written, and also while this
+    /// response waits for its turn behind others. It stands still if the client reads other streams but not this one.
     pub(super) fn progress(&self) -> u64 {
         let response = self.0.borrow();
         response.written_bytes + response.turns_waited
@@ -104,6 +109,8 @@ impl ResponseWriter {
         if response.frames.is_empty() {
             return Poll::Ready(Ok(()));
         }
+
+        // If the response is already in the queue, the writing task writes it and wakes us.
         if let Some(task) = &mut response.waiting_task {
             task.clone_from(cx.waker());
             return Poll::Pending;
@@ -206,7 +213,8 @@ impl SendQueue {
         for response in &responses {
             response.borrow_mut().update_precedence(self);
         }
-        // The sort is stable, and a response that has had its turn joins the queue at its end.
+        // The sort is stable, and a response whose frames were written joins the queue again at its end. That is how
+        // responses of equal precedence take turns.
         responses.sort_by_key(|response| Reverse(response.borrow().precedence));
 
         if let Some(last_to_write) = write_in_order(&responses, cx) {
@@ -224,15 +232,17 @@ impl SendQueue {
     }
 }
 
-/// Gives quinn what it takes of each response. Returns the index of the last response of which it has taken something.
+/// Offers each response to quinn, in order. Returns the index of the last response of which quinn has taken something.
 ///
-/// quinn does not say why it takes nothing. So every response is tried, which also makes quinn wake this task for each.
+/// If quinn takes nothing, it does not say whether the connection's window is full or only the stream's. So the later
+/// responses are tried too. Trying a response also makes quinn wake this task when that response gets room.
 fn write_in_order(responses: &[Rc<RefCell<Response>>], cx: &mut Context<'_>) -> Option<usize> {
     let mut last_to_write = None;
     let mut completed_precedence = None;
     for (index, response) in responses.iter().enumerate() {
         let mut response = response.borrow_mut();
-        // The task of a more urgent response was just woken, and may have more for the room that is left.
+        // A more urgent response has just been written completely, and its request's task was woken. That task may have
+        // more data, which should get the remaining room. So we stop here, and continue after that task has run.
         if completed_precedence.is_some_and(|completed_precedence| completed_precedence > response.precedence)
         {
             cx.waker().wake_by_ref();

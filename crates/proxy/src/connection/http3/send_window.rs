@@ -1,6 +1,7 @@
 //! Grows the send window of an HTTP/3 connection that carries large responses.
 //!
-//! The receive windows of streams do not grow, because quinn cannot change them on an open connection.
+//! The send window is how many unacknowledged bytes quinn keeps for a connection. A small window saves memory, but limits
+//! the throughput to a distant client. So the window starts small, and grows only when it is what limits the responses.
 
 use std::cell::RefCell;
 
@@ -9,7 +10,7 @@ use quinn::Connection;
 use crate::window::{GrowingWindow, Progress};
 use crate::worker::Worker;
 
-/// A connection's limit on unacknowledged response bytes. Empty until a large response.
+/// A connection's limit on unacknowledged response bytes. It holds no state until the first large response.
 #[derive(Default)]
 pub(super) struct SendWindow(RefCell<Option<Box<GrowingWindow>>>);
 
@@ -22,8 +23,8 @@ impl SendWindow {
             return;
         }
 
-        // Progress is what was transmitted, not what was written: a larger window takes more writes at once, whatever
-        // the client does.
+        // Progress is measured by what was transmitted, not by what we wrote to quinn. A larger window accepts more writes
+        // at once even if the client is no faster, so measuring writes would make every growth look useful.
         let stats = quic.stats();
         let progress = Progress::now(stats.udp_tx.bytes.saturating_sub(stats.path.lost_bytes));
 
@@ -34,7 +35,7 @@ impl SendWindow {
         let buffers = 1; // all streams share the send window
         window.update(progress, stats.path.min_rtt, buffers, |size| {
             quic.set_send_window(size as u64);
-            true
+            true // the new size is in effect
         });
     }
 
@@ -43,7 +44,8 @@ impl SendWindow {
         self.0.borrow().as_ref().map_or(worker.shared.options.limits.h3_send_bytes.0, |window| window.size())
     }
 
-    /// Restores the initial window. Returns the grown one, which must be kept while unacknowledged data may fill it.
+    /// Restores the initial size, if the window has grown. Returns the grown window, which holds its memory in the
+    /// worker's budget. The caller must keep it for as long as quinn may still hold that much unacknowledged data.
     pub(super) fn reset(&self, quic: &Connection, worker: &Worker) -> Option<Box<GrowingWindow>> {
         let window = self.0.take().filter(|window| window.has_grown())?;
         quic.set_send_window(worker.shared.options.limits.h3_send_bytes.0 as u64);

@@ -15,8 +15,8 @@ const RESERVED_FROM_HTTP2: [u64; 5] = [0x0, 0x2, 0x3, 0x4, 0x5];
 pub(super) fn encode(limits: &Limits) -> Vec<u8> {
     let mut settings = Vec::new();
     write_varint(&mut settings, MAX_FIELD_SECTION_SIZE);
-    // Clients count 32 more bytes per field (RFC 9114 §4.2.2) than our limit does. Advertise the decoding limit, so
-    // that they do not hold back requests that would be served.
+    // Clients count 32 more bytes per field (RFC 9114 §4.2.2) than our head limit does. If we advertised the head limit,
+    // they would hold back requests that we would serve. So we advertise the larger limit up to which we decode.
     write_varint(&mut settings, section::max_decoded_bytes(limits) as u64);
     write_varint(&mut settings, ENABLE_CONNECT_PROTOCOL);
     write_varint(&mut settings, 1);

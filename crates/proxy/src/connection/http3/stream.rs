@@ -25,7 +25,7 @@ use crate::timer::{Timer, with_timeout};
 use crate::tunnel;
 use crate::upstream::UpstreamStream;
 
-/// A stream, counted while it is open.
+/// Counts a request stream among its connection's open streams, until it is dropped.
 struct OpenStream(Rc<SharedConnectionState>);
 
 impl OpenStream {
@@ -39,7 +39,8 @@ impl Drop for OpenStream {
     fn drop(&mut self) {
         self.0.streams.set(self.0.streams.get().saturating_sub(1));
         self.0.changed.notify_one();
-        self.0.send_queue.wake(); // the stream's response may have been the last one in the queue
+        // If this response was the last one in the send queue, the queue's writing task must wake up in order to end.
+        self.0.send_queue.wake();
     }
 }
 
@@ -91,6 +92,7 @@ async fn serve(shared: &Rc<SharedConnectionState>, send: SendStream, receive: Re
             worker.count_unrouted(shared.address, reason.into());
         }
         Some(Err(HeadFailure::Cancelled)) => {
+            // Streams that the client cancels or leaves incomplete count towards its limit of resets.
             shared.resets.borrow_mut().count_cancel(opened, Instant::now());
             return http3.reset(Code::RequestCancelled);
         }
@@ -113,14 +115,14 @@ async fn serve(shared: &Rc<SharedConnectionState>, send: SendStream, receive: Re
     deliver(&timer, limits.body_timeout, &mut http3).await;
 }
 
-/// Whether the client may finish its upload after an early response. The client of a gRPC call or a tunnel need not
-/// end its side of the stream, and expects to be stopped.
+/// Whether we let the client finish its upload after an early response, because some clients lose the response if their
+/// upload is stopped. The client of a gRPC call or a tunnel need not end its side of the stream, and expects to be stopped.
 fn awaits_upload(head: &RequestHead) -> bool {
     head.upgrade().is_none() && !head.fields.known_value(Known::ContentType).is_some_and(is_grpc)
 }
 
-/// Waits until the response is acknowledged, and resets the stream after `timeout`. The stream must count as open until
-/// then, because closing the connection discards unacknowledged data.
+/// Waits until the response is acknowledged, and gives up after `timeout`. The stream must count as open during that
+/// wait. Otherwise the connection could close, which would discard the unacknowledged data.
 async fn deliver(timer: &Timer, timeout: Duration, http3: &mut Http3<'_>) {
     timer.set(timeout);
     if with_timeout(timer, http3.delivered()).await.is_none() {
@@ -128,8 +130,10 @@ async fn deliver(timer: &Timer, timeout: Duration, http3: &mut Http3<'_>) {
     }
 }
 
-/// Serves a tunnel until it ends. One that does not end cleanly is reset (RFC 9220 §3), as is one with misplaced
-/// frames.
+/// Relays bytes between the stream and the endpoint after a WebSocket handshake, until that tunnel ends.
+///
+/// Frames that a tunnel does not allow close the connection. Otherwise the stream is reset (RFC 9220 §3), which has no
+/// effect on a tunnel that has ended cleanly.
 async fn run_tunnel(
     shared: &SharedConnectionState,
     http3: &mut Http3<'_>,
@@ -227,8 +231,10 @@ async fn read_head(
     Ok(section::finish(&mut scratch.request, ended, limits, nonce)?)
 }
 
-/// Whether no body follows. The stream's FIN may arrive separately, after the head. Requests whose method normally
-/// has no body wait for it, so that backends see them as bodiless.
+/// Whether no body follows the head. Only the stream's FIN tells that, and the FIN may arrive later than the head.
+///
+/// For methods that normally have no body, we wait for the FIN or for data, so that backends see such requests as
+/// bodiless. For other methods we do not wait, and assume a body unless the FIN has already arrived.
 async fn has_no_body(receiver: &mut RequestReceiver, head: &RequestHead) -> Result<bool, ReceiveError> {
     let method = head.method();
     let waits_for_fin = matches!(method, Method::Get | Method::Head | Method::Delete | Method::Options)

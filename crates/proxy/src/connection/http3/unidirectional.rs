@@ -22,6 +22,7 @@ const MAX_CONTROL_FRAME_BYTES: u64 = 4096;
 
 /// Reads a stream that the client has opened, until it ends.
 pub(super) async fn receive(shared: Rc<SharedConnectionState>, mut stream: RecvStream) {
+    // These streams carry no request, so they count towards the connection's flood limit.
     if !shared.flood.count() {
         return shared.fail(Code::ExcessiveLoad);
     }
@@ -29,6 +30,7 @@ pub(super) async fn receive(shared: Rc<SharedConnectionState>, mut stream: RecvS
     let mut bytes = Bytes::new();
     let Some(stream_type) = read_stream_type(&mut stream, &mut bytes).await else { return };
     let result = match stream_type {
+        // Each of these streams may be opened only once. `record_stream_type` returns false the second time.
         CONTROL | QPACK_ENCODER | QPACK_DECODER if !shared.record_stream_type(stream_type) => {
             Err(Code::StreamCreation)
         }
@@ -42,7 +44,7 @@ pub(super) async fn receive(shared: Rc<SharedConnectionState>, mut stream: RecvS
             let read = |bytes: &[u8]| decoder.read(bytes);
             read_instructions(&mut stream, bytes, read).await.map_err(|_| Code::QpackDecoderStream)
         }
-        PUSH => Err(Code::StreamCreation),
+        PUSH => Err(Code::StreamCreation), // only a server may open a push stream
         _ => {
             // A stream of an unknown type is stopped, which is not an error (RFC 9114 §6.2).
             // Stopping only fails if the client has already ended the stream.
@@ -51,13 +53,15 @@ pub(super) async fn receive(shared: Rc<SharedConnectionState>, mut stream: RecvS
         }
     };
 
-    // These streams are critical: closing one is a connection error.
+    // The control and QPACK streams must stay open for the life of the connection. So even a clean end of one of them is
+    // a connection error.
     shared.fail(result.err().unwrap_or(Code::ClosedCriticalStream));
 }
 
 /// The next bytes of a stream. `None` if it has ended or failed.
 async fn read_chunk(stream: &mut RecvStream) -> Option<Bytes> {
-    stream.read_chunk(READ_BUFFER_BYTES, true).await.ok().flatten().map(|chunk| chunk.bytes)
+    let in_order = true;
+    stream.read_chunk(READ_BUFFER_BYTES, in_order).await.ok().flatten().map(|chunk| chunk.bytes)
 }
 
 /// Reads the stream type, and leaves the bytes that follow it in `rest`. `None` if the stream ends first.
@@ -107,6 +111,7 @@ async fn read_control_stream(
             }
             other if kind::RESERVED_FROM_HTTP2.contains(&other) => return Err(Code::FrameUnexpected),
             _ => {
+                // Frames of unknown types are ignored.
                 if !skip(stream, &mut bytes, length).await {
                     return Ok(());
                 }
@@ -178,7 +183,7 @@ async fn skip(stream: &mut RecvStream, bytes: &mut Bytes, mut left: u64) -> bool
     }
 }
 
-/// Parses the payload of GOAWAY or MAX_PUSH_ID, which is one push ID. The proxy never pushes, and only validates it.
+/// Parses the payload of GOAWAY or MAX_PUSH_ID, which is one push ID.
 fn push_id(payload: &[u8]) -> Result<u64, Code> {
     match varint(payload) {
         Some((push_id, length)) if length == payload.len() => Ok(push_id),
@@ -186,7 +191,7 @@ fn push_id(payload: &[u8]) -> Result<u64, Code> {
     }
 }
 
-/// The client's limits on push IDs.
+/// The client's limits on push IDs. The proxy never pushes, and keeps these only to detect a protocol violation.
 #[derive(Default)]
 struct Pushes {
     /// The last MAX_PUSH_ID.

@@ -1,4 +1,7 @@
-//! The QUIC handshakes in progress whose client has not proven its address.
+//! Counts the QUIC handshakes in progress whose client has not proven its address.
+//!
+//! The source address of a UDP datagram can be spoofed, so anyone can start such handshakes at no cost to themselves. The
+//! count lets the QUIC endpoint limit them.
 
 use std::cell::Cell;
 use std::rc::Rc;
