@@ -1,4 +1,4 @@
-//! Errors of an exchange: whose fault it is, where it happened, and whether a retry is safe.
+//! Errors of an exchange (one request and its response): whose fault it is, where it happened, and whether a retry is safe.
 
 use std::fmt;
 
@@ -63,7 +63,8 @@ impl ProxyError {
     /// The namespace's share of the memory for bodies is used up.
     pub(crate) const BUFFER_OVERFLOW: ProxyError = ProxyError::configuration(Reason::BufferOverflow);
 
-    /// The route was refused a permit for memory, a descriptor or a port's connection.
+    /// Overload protection has refused the request, because its route may take no more memory, file descriptors or
+    /// connections of the port.
     pub(crate) const OVERLOADED: ProxyError = ProxyError::configuration(Reason::Overloaded);
 
     pub(crate) const fn downstream(stage: Stage, reason: Reason) -> ProxyError {
@@ -107,8 +108,9 @@ impl ProxyError {
     /// Whether the error counts against the endpoint's health: connecting failed, or the connection ended without a
     /// response.
     ///
-    /// Any response, even a refusal, shows that the endpoint is alive. A timeout may just be a slow request, and a
-    /// reused connection may be closed at any time.
+    /// Any response, even an HTTP/2 stream reset, shows that the endpoint is alive. A timeout does not count, because the
+    /// request may just be slow. The close of a reused connection does not count, because an endpoint may close an idle
+    /// connection at any time.
     pub(crate) const fn is_endpoint_failure(&self) -> bool {
         match self.stage {
             Stage::Connect => matches!(
@@ -122,6 +124,8 @@ impl ProxyError {
                     | Reason::UpstreamProtocol
             ),
             Stage::ReceiveResponse => {
+                // Any other `replay` means that the endpoint has declined the request, or has closed a reused
+                // connection. A `code` means that the endpoint has reset the stream.
                 let no_response = matches!(self.replay, Replay::Never) && self.code.is_none();
                 no_response && matches!(self.reason, Reason::UpstreamReset)
             }
@@ -129,8 +133,8 @@ impl ProxyError {
         }
     }
 
-    /// Whether the error is a reset, timeout or protocol error after connecting, which Envoy calls a locally
-    /// originated error. Only a policy's outlier detection counts those.
+    /// Whether the error is a reset, timeout or protocol error after connecting, which Envoy calls a locally originated
+    /// error. Such errors count against an endpoint only if a policy configures outlier detection.
     pub(crate) const fn is_local_origin(&self) -> bool {
         use Reason::{BackendTimeout, RequestTimeout, SendTimeout, UpstreamProtocol, UpstreamReset};
         matches!((self.source_of_fault, self.replay), (Source::Upstream, Replay::Never))

@@ -1,7 +1,8 @@
 //! The debug events that say why a connection was refused, drained or closed, downstream and upstream.
 //!
-//! `docs/reference/observability.md` lists them. There is none for a request that succeeds. Each is a cold function of its
-//! own, so that no future and no hot function holds the code or the fields of an event.
+//! `docs/reference/observability.md` lists them. A request that succeeds logs no event. Each event is logged by a
+//! `#[cold]` function of its own. Written inline, its code and its fields would enlarge the hot functions and the futures
+//! that log it.
 
 use std::fmt::Display;
 use std::net::SocketAddr;
@@ -13,13 +14,13 @@ use crate::reason::Reason;
 /// Why a connection is drained or closed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Cause {
-    /// What a reason code says, such as `client_closed`, or how an L4 session has ended.
+    /// A cause that has a `Reason` of its own, such as `client_closed` or the way in which an L4 session has ended.
     Code(Reason),
     IdleTimeout,
     KeepaliveTimeout,
     MaxDuration,
     MaxRequests,
-    /// The connection had no request, and its room was needed for others.
+    /// The connection had no request, and was closed under overload to free its resources for others.
     Evicted,
     /// The proxy is shutting down, or has handed over to a new process.
     Drain,
@@ -28,15 +29,15 @@ pub(crate) enum Cause {
     /// The peer has sent a GOAWAY.
     Goaway,
     ProtocolError,
-    /// A grown flow-control window is no longer used, and only closing returns it to the budget.
+    /// An enlarged flow-control window is no longer used. It cannot shrink, so only closing frees its reserved memory.
     WindowIdle,
     /// The port or the TLS settings of the connection have changed.
     ConfigurationChanged,
     /// The client's certificate is no longer trusted.
     CertificateRevoked,
-    /// An HTTP/1 client has asked for the close, or only the close can end its response.
+    /// An HTTP/1 client has asked us to close, or the response has no length and ends with the connection.
     NoKeepAlive,
-    /// The response was complete before its HTTP/1 request's body.
+    /// An HTTP/1 response was complete before the whole request body had been read.
     UnreadRequestBody,
     /// The tunnel of an upgraded HTTP/1 connection has ended.
     TunnelClosed,
@@ -50,7 +51,7 @@ pub(crate) enum Cause {
     DnsChanged,
     /// The pool has its maximum of idle connections.
     PoolFull,
-    /// Requests wait at a circuit breaker's limit on connections.
+    /// The connection was given up because other requests wait at a circuit breaker's limit on connections.
     CircuitBreaker,
 }
 
@@ -185,7 +186,7 @@ pub(crate) fn upstream_closed(endpoint: &str, cause: impl FnOnce() -> Cause) {
     tracing::debug!(%endpoint, reason = %cause().as_str(), "upstream connection closed");
 }
 
-/// Logs that a worker gives up its connections to an endpoint that has left its backend.
+/// Logs that a worker gives up its connections to an endpoint, because the backend no longer has that endpoint.
 #[cold]
 pub(crate) fn upstream_pool_removed(endpoint: &str) {
     tracing::debug!(%endpoint, "upstream connection pool removed");

@@ -1,4 +1,5 @@
-//! Sends a worker's OTLP batches to their collectors, through the ordinary upstream path.
+//! Exports telemetry over OTLP: sends a worker's batches of access logs, spans and metrics to their collectors. They take
+//! the same path to a backend as proxied requests do.
 
 use std::rc::Rc;
 use std::sync::Arc;
@@ -23,12 +24,14 @@ pub(crate) async fn export(worker: Rc<Worker>) {
     let mut metric_reader = (worker.index == 0).then(MetricReader::start);
     let mut in_flight = JoinSet::new();
     while !queue.is_closed() {
-        let _ = timeout(LINGER, queue.ready()).await; // send in either case
+        // Wait until a batch is full, but at most `LINGER`. What has been queued is sent in either case.
+        let _ = timeout(LINGER, queue.ready()).await;
 
         if let Some(metric_reader) = &mut metric_reader
             && (metric_reader.is_due() || queue.is_closed())
         {
-            // The last export asks for no recount, because the other workers may have stopped before it.
+            // Some metrics, such as the open requests, are only counted when all workers are asked to recount them. The
+            // last export skips that, because the other workers may already have stopped.
             if worker.config().sinks().exports_metrics() && !queue.is_closed() {
                 worker.shared.surveys.recount().await;
             }
@@ -45,7 +48,9 @@ pub(crate) async fn export(worker: Rc<Worker>) {
             }
         }
     }
-    let _ = timeout(LINGER, in_flight.join_all()).await; // losses can no longer be reported
+    // The worker is stopping. Exports that do not finish in time are not counted as lost, because no later export would
+    // report that count.
+    let _ = timeout(LINGER, in_flight.join_all()).await;
 }
 
 /// Sends one batch to its collector, and counts the items that were lost.
@@ -55,6 +60,7 @@ async fn send(worker: Rc<Worker>, batch: Batch<ExportChannel>) {
     let request = (collector.channel.head.clone(), grpc::frame(&batch.encode()));
     let timeout = worker.shared.options.limits.telemetry_timeout;
     match exchange::call(&worker, None, &collector.channel.backend, request, timeout).await {
+        // A collector may reject some items of a batch that it accepts. `report_response` returns their number.
         Ok(response) => worker.metrics.telemetry_lost.add(collector.report_response(&response)),
         Err(cause) => {
             worker.metrics.telemetry_lost.add(count);

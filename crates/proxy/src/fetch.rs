@@ -1,7 +1,7 @@
-//! Runs the background fetches of filters, such as those of key sets.
+//! Periodically fetches the documents that filters need, such as the key sets (JWKS) that verify tokens.
 //!
-//! They use the ordinary upstream path, so TLS, load balancing, retries and the rules for addresses apply. The first
-//! worker runs all of them, so a document is fetched once per proxy.
+//! A fetch takes the same path to a backend as a proxied request, so TLS, load balancing, retries and the restrictions on
+//! backend addresses apply. The first worker runs all fetches, so that a document is fetched once per proxy.
 
 use std::pin::pin;
 use std::rc::Rc;
@@ -35,12 +35,14 @@ pub(crate) fn start_new(worker: &Rc<Worker>) {
     }
 }
 
-/// Fetches forever. A failure is logged only if its cause differs from the last one's.
+/// Fetches a document again and again. To keep a lasting failure from flooding the log, a failure is logged only if its
+/// cause differs from that of the previous fetch.
 async fn repeat(worker: &Rc<Worker>, fetch: &Arc<dyn BackgroundFetch>, route: (&RoutePolicy, &Backend)) {
     let settings = fetch.settings();
     let document = settings.description.as_str();
     let mut last_failure = None;
     loop {
+        // `fetches` limits the rate and concurrency of the fetches of each Kubernetes namespace.
         let failure = worker.fetches.run(fetch.namespace(), || fetch_once(worker, fetch, route)).await.err();
         match &failure {
             Some(cause) if failure != last_failure => tracing::warn!(document, cause, "a fetch failed"),
@@ -56,7 +58,7 @@ async fn repeat(worker: &Rc<Worker>, fetch: &Arc<dyn BackgroundFetch>, route: (&
         };
         last_failure = failure;
 
-        // A filter that wants the document ends the pause early.
+        // A filter that needs a fresh document now ends the pause early.
         let _ = timeout(pause, fetch.wanted().notified()).await;
     }
 }
@@ -69,11 +71,14 @@ async fn fetch_once(
 ) -> Result<(), String> {
     let settings = fetch.settings();
     let request = (settings.head.clone(), Bytes::new());
+
+    // The fetch is charged to its namespace's share of the worker's CPU time, so that it cannot hold up requests.
     let cpu = worker.filter_budgets.cpu.share(fetch.namespace());
     let response =
         cpu.in_turns(pin!(exchange::send(worker, None, route, request, settings.max_bytes))).await?;
 
     match response.head.status() {
+        // A body that exceeds `max_bytes` also arrives here as an empty one.
         200 if response.body.is_empty() => {
             Err(format!("the body is empty or over {} bytes", settings.max_bytes))
         }

@@ -25,8 +25,8 @@ pub(crate) fn forwarded(fields: &Fields, without: KnownSet) -> impl Iterator<Ite
     fields.iter().filter(move |(.., known)| known.is_none_or(|known| !skipped.contains(known)))
 }
 
-/// The error code for resetting a stream whose counterpart was reset with `code`. Codes that concern only the other
-/// connection become `INTERNAL_ERROR`.
+/// The error code for resetting a stream, when the stream on the other side of the proxy was reset with `code`. Only
+/// codes that are about the request are passed on. Codes about the other side's connection become `INTERNAL_ERROR`.
 pub(crate) fn forwarded_reset_code(code: ErrorCode) -> ErrorCode {
     match code {
         ErrorCode::CANCEL | ErrorCode::REFUSED_STREAM | ErrorCode::ENHANCE_YOUR_CALM => code,

@@ -1,4 +1,8 @@
-//! Lingering close: closing without losing the last response.
+//! Lingering close: closing a client's connection without losing the last response.
+//!
+//! Closing a socket that has unread input sends a TCP reset, and a reset can destroy a response that the client has not
+//! read yet (RFC 9112 §9.6). So before we close, we *linger*: for a limited time, we read and discard what the client
+//! still sends.
 
 use std::future::poll_fn;
 use std::pin::Pin;
@@ -16,7 +20,7 @@ use crate::worker::Worker;
 /// How long a client that is still sending gets to read the last response.
 pub(super) const LINGER: Duration = Duration::from_secs(1);
 
-/// The linger time after shedding a request, or while the proxy is short of connections.
+/// Replaces `LINGER` under overload, when the connection's resources are needed for other clients.
 const SHORT_LINGER: Duration = Duration::from_millis(20);
 
 /// How long a client may go on with its upload after its response. Many clients read the response only after their
@@ -26,13 +30,13 @@ pub(super) const UPLOAD_TIME: Duration = Duration::from_secs(30);
 /// The longest pause in an upload that goes on after its response. This is nginx's `lingering_timeout`.
 pub(super) const UPLOAD_PAUSE: Duration = Duration::from_secs(5);
 
-/// The most bytes that are discarded of an upload that goes on after its response.
+/// The most bytes that we discard of an upload that goes on after its response.
 const UPLOAD_BYTES: usize = 1 << 30;
 
 /// What became of the last request of an HTTP/1 connection.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(super) enum LastRequest {
-    /// The request was shed under overload.
+    /// The request was shed: rejected or ended because the proxy is overloaded.
     Shed,
     /// The request has its response, but its body has not ended.
     Uploading,
@@ -40,8 +44,8 @@ pub(super) enum LastRequest {
     Other,
 }
 
-/// Half-closes, and lets the client finish. Closing a socket with unread bytes sends a reset, which destroys the
-/// response in flight (RFC 9112 §9.6).
+/// Closes an HTTP/1 connection: closes our sending side, and then lingers. A client that is still uploading gets longer
+/// than others, unless the proxy is overloaded.
 pub(super) async fn close(mut stream: Stream, connection: &Connection, last_request: LastRequest) {
     let is_short = last_request == LastRequest::Shed || connection.worker.overload.is_short_of_connections();
     connection.timer.set_for_client(ClientWait::NextRequest, if is_short { SHORT_LINGER } else { LINGER });
@@ -96,9 +100,11 @@ pub(super) async fn discard_input(mut stream: impl AsyncRead + Unpin, worker: &W
     with_timeout(timer, drained).await;
 }
 
-/// Waits for an HTTP/2 client to close. It sends window updates as it reads, so closing first would cause a reset
-/// and lose what the kernel still buffers for it, possibly megabytes. The wait lasts while the client is active, up
-/// to the body timeout.
+/// Waits for an HTTP/2 client to close the connection.
+///
+/// Such a client sends window updates while it reads. If we closed first, the next update would cause a TCP reset. That
+/// would lose the response bytes that the kernel still buffers, possibly megabytes. The wait lasts while the client keeps
+/// sending, up to the body timeout.
 pub(super) async fn wait_for_close(mut stream: impl AsyncRead + Unpin, worker: &Worker, timer: &Timer) {
     let limits = &worker.shared.options.limits;
     let mut discarded = InBuf::new(&worker.buffers);

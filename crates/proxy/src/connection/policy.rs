@@ -1,7 +1,8 @@
-//! One connection's limits under its listener's ClientTrafficPolicy. A reload does not change them.
+//! One connection's limits under its listener's ClientTrafficPolicy, such as its maximum duration and number of requests.
+//! They are fixed when the connection is accepted, and a reload does not change them.
 //!
 //! In mesh mode there is no such policy. A connection then lasts only as long as its *frontend*, the Service address and
-//! port that the client pod connected to.
+//! port that the client pod connected to. When a new configuration *retires* the frontend, the connection is drained.
 
 use std::cell::Cell;
 use std::rc::Rc;
@@ -46,6 +47,7 @@ impl ConnectionPolicy {
         port: &PortClients,
         settings: Option<&Arc<ClientSettings>>,
     ) -> Result<ConnectionPolicy, Reason> {
+        // No listener of the port has options, so the connection needs no state.
         if port.is_empty() {
             return Ok(ConnectionPolicy(None));
         }
@@ -75,7 +77,8 @@ impl ConnectionPolicy {
         ConnectionPolicy(Some(Rc::new(PolicyState { frontend: Some(frontend), ..PolicyState::default() })))
     }
 
-    /// The port that serves the connection while it drains, if its frontend was retired.
+    /// If the connection's frontend was retired, the last configuration of the frontend's port. The requests that still
+    /// arrive while the connection drains are served with that configuration.
     #[inline]
     pub(crate) fn retired_port(&self) -> Option<&Arc<ServedPort>> {
         self.0.as_ref()?.frontend.as_ref()?.last_port()
@@ -155,7 +158,9 @@ fn start_expiry(
     timer.set_at(expires_at);
     Some((expires_at, timer))
 }
-/// Extends a duration by less than `percent` of it, chosen by `random`.
+
+/// Extends a duration by a random amount below `percent` of it, so that connections that were opened together do not all
+/// expire together. `random` is any random number.
 fn with_jitter(duration: Duration, percent: u32, random: u64) -> Duration {
     let span = duration.as_millis() * u128::from(percent) / 100;
     let jitter = u128::from(random).checked_rem(span).and_then(|millis| u64::try_from(millis).ok());

@@ -1,5 +1,7 @@
-//! The connections of a client pod in mesh mode, which are redirected to the proxy. Their original destination selects
-//! the frontend: the Service address and port whose routes apply.
+//! Serves the connections of a client pod in mesh mode.
+//!
+//! When such a pod connects to a Service, the connection is redirected to the proxy. Its original destination selects the
+//! *frontend*: the Service address and port whose routes apply.
 
 use std::net::SocketAddr;
 use std::rc::Rc;
@@ -24,9 +26,10 @@ pub(crate) fn serve(
     destination: SocketAddr,
 ) -> Serving {
     let address = BindAddress::tcp(destination.ip(), destination.port());
+    let is_trusted_proxy = false;
     let mut connection = Connection {
         worker: Rc::clone(worker),
-        client: Client { destination, ..Client::new(peer, false) },
+        client: Client { destination, ..Client::new(peer, is_trusted_proxy) },
         address,
         timer: worker.timer(),
         policy: ConnectionPolicy::default(),
@@ -34,9 +37,12 @@ pub(crate) fn serve(
     let stream = Stream::Plaintext(stream);
     let input = InBuf::new(&worker.buffers);
     let Some(frontend) = worker.connect_frontend(address) else {
-        // The redirect and the configuration change at slightly different times.
+        // The redirect rules and our configuration are updated at slightly different times, so a connection can arrive
+        // for an address that has no frontend. It is relayed to that address, as if it had not been redirected.
         return Box::pin(tcp_route::pass_through(connection, stream, input));
     };
+
+    // A frontend with a TCP listener is proxied at L4. Any other frontend is served as HTTP.
     if let Some(listener) = worker.config().port(&address).and_then(|served| served.l4.catch_all()) {
         return Box::pin(tcp_route::serve(connection, stream, input, Arc::clone(listener)));
     }

@@ -1,7 +1,8 @@
 //! The task of a client's TCP connection.
 //!
-//! Tokio rounds the size of a task up to a multiple of 128 bytes, and the smallest has room for a future of 24 bytes.
-//! An `async` block would be larger, so this future is written by hand.
+//! Every open connection has such a task, so its size matters. Tokio rounds the size of a task up to a multiple of 128
+//! bytes, and the smallest task has room for a future of 24 bytes. An `async` block would be larger, so this future is
+//! written by hand.
 
 use std::net::SocketAddr;
 use std::pin::Pin;
@@ -18,11 +19,15 @@ use crate::reason::Reason;
 use crate::shared::outcomes::OutcomeSource;
 use crate::worker::{OpenConnection, Worker};
 
-/// Where a connection is counted for as long as it is open.
+/// The guards that count a connection for as long as it is open. Dropping them releases the counts.
 pub(crate) struct Counts {
+    /// Counts towards the port's connection limit.
     pub(crate) slot: ConnectionSlot,
+    /// Counts towards the worker's load, by which new connections are balanced.
     pub(crate) _assignment: Assignment,
+    /// Counts among the worker's open connections.
     pub(crate) _open: OpenConnection,
+    /// Counts towards the file descriptors of the process.
     pub(crate) _socket: CountedSocket,
 }
 

@@ -1,4 +1,4 @@
-//! Relaying of TCP connections.
+//! Proxies TCP connections at L4: selects a backend, connects, and relays bytes in both directions.
 
 use std::future::{pending, poll_fn};
 use std::sync::Arc;
@@ -25,7 +25,8 @@ pub(super) async fn serve(
     let mut record = client.session_record(L4Protocol::Tcp, Arc::clone(&listener.listener));
 
     let l4_client = L4Client::Tcp { address, is_tls: false };
-    let cluster = match select::backend(&listener, None, worker, l4_client, &mut record) {
+    let server_name = None; // plain TCP has no SNI
+    let cluster = match select::backend(&listener, server_name, worker, l4_client, &mut record) {
         Ok(cluster) => cluster,
         Err(reason) => {
             record.reason = reason;
@@ -43,14 +44,16 @@ pub(super) async fn serve(
     record.end(worker);
 }
 
-/// Relays a client pod's connection to the address that it connected to. It has no listener, and so no log line.
+/// In mesh mode, relays a client pod's connection to the address that the pod connected to, when the configuration has
+/// nothing for that address. No listener is involved, so the connection is counted but gets no access log line.
 pub(super) async fn pass_through(connection: Connection, mut stream: Stream, input: InBuf) {
     let Connection { worker, client, timer, .. } = &connection;
     let mut endpoint = match worker.pools.dial_address(client.destination, timer).await {
         Ok(endpoint) => endpoint,
         Err(reason) => {
             stream.reset();
-            return worker.metrics.session(L4Protocol::Tcp, reason, 0, 0);
+            let (received, sent) = (0, 0);
+            return worker.metrics.session(L4Protocol::Tcp, reason, received, sent);
         }
     };
 
@@ -66,8 +69,8 @@ pub(super) async fn pass_through(connection: Connection, mut stream: Stream, inp
 /// Relays in both directions, and returns why the connection ended. If one side breaks, the other is reset, so that a
 /// failure does not look like a clean close.
 ///
-/// Relaying ends early at the connection's maximum duration, or when `revoked` completes. That happens after a new
-/// configuration has stopped accepting the client's certificate.
+/// Relaying ends early at the connection's maximum duration, or when `revoked` completes. `revoked` completes after a
+/// new configuration has stopped accepting the client's certificate.
 pub(super) async fn relay(
     connection: &Connection,
     stream: &mut Stream,

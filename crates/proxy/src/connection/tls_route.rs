@@ -1,4 +1,7 @@
-//! TLS listeners at L4: passthrough and termination.
+//! Serves the listeners of protocol TLS, whose TLSRoutes select a backend by the client's server name (SNI).
+//!
+//! The connection is relayed at L4. In passthrough mode the encrypted bytes are relayed as they are. Otherwise the proxy
+//! terminates TLS, and relays the decrypted bytes.
 
 use std::future::{pending, poll_fn};
 use std::rc::Rc;
@@ -21,7 +24,8 @@ use crate::timer::with_timeout;
 use crate::tls;
 use crate::view::ConfigSnapshot;
 
-/// Waits for the ClientHello and returns its server name and the reader that holds it, without consuming the input.
+/// Waits for the ClientHello. Returns its server name, and the reader that has parsed it, for its other fields. The bytes
+/// stay in `input`, because the TLS handshake or the backend still needs them.
 pub(super) async fn read_hello(
     connection: &Connection,
     stream: &mut TcpStream,
@@ -109,7 +113,8 @@ async fn forward(
 
     drop((config, listener)); // do not keep the configuration alive for the whole connection
 
-    // Only passthrough hands the server name on, for a backend that dials the requested host.
+    // Some backends are not a fixed address: we dial the host that the client has asked for. Only passthrough supports
+    // that, so only passthrough hands the server name on.
     let requested_host = if terminates_tls { None } else { server_name };
     let endpoint =
         select::connect(worker, &cluster, requested_host, (&connection.client, timer), record).await?;

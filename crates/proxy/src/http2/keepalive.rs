@@ -16,7 +16,7 @@ pub(crate) struct Keepalive {
     timer: Timer,
     /// A PING is unacknowledged.
     ping_pending: bool,
-    /// [`Connection::resumed_writes`] when it was last read.
+    /// The last value that we saw of [`Connection::resumed_writes`], the number of blocked writes that have continued.
     resumed_writes: u32,
 }
 
@@ -55,8 +55,8 @@ impl Keepalive {
             }
             ready!(self.timer.poll_expired(cx));
 
-            // A write that was blocked and has resumed shows that the peer reads. One that reads a large body slowly is
-            // alive, and would find a PING only behind megabytes of that body.
+            // If a blocked write has continued, the peer is reading, and so is alive. It must not be judged by a PING: a
+            // peer that reads a large body slowly would find the PING only behind megabytes of that body.
             let resumed_writes = connection.resumed_writes();
             if self.resumed_writes != resumed_writes {
                 self.resumed_writes = resumed_writes;
@@ -68,6 +68,8 @@ impl Keepalive {
             }
 
             let is_checked = checks_idle || connection.has_streams();
+
+            // A connection that is not checked counts as never silent, so its timer is just set again.
             let silent_for = if is_checked { connection.last_received().elapsed() } else { Duration::ZERO };
             if silent_for < self.interval {
                 self.timer.set(self.interval.saturating_sub(silent_for));

@@ -1,4 +1,5 @@
-//! An HTTP/2 stream used as a tunnel (RFC 8441).
+//! An HTTP/2 stream used as a WebSocket tunnel (RFC 8441). The code that relays tunnels works on byte streams, and this
+//! adapter makes an HTTP/2 stream look like one.
 
 use std::io;
 use std::pin::Pin;
@@ -18,7 +19,8 @@ impl StreamTunnel {
         self.0.reset(ErrorCode::CANCEL);
     }
 
-    /// Whether the peer has ended its side and then stopped reading (RFC 9113 §8.1). What it has sent is still delivered.
+    /// Whether the peer has finished sending and reads no more, without an error. It may say so with a reset whose code is
+    /// NO_ERROR (RFC 9113 §8.1). What the peer has sent before must still be delivered.
     fn is_closed_cleanly(&self) -> bool {
         matches!(self.0.error(), Some(StreamError::Reset(ErrorCode::NO_ERROR) | StreamError::Closed))
             && !self.0.is_receiving()
@@ -64,7 +66,7 @@ impl AsyncWrite for StreamTunnel {
     }
 
     fn poll_flush(self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
-        // This is the only place that notices a reset by the peer.
+        // With nothing to write, no write can fail. So we check here whether the peer has reset the stream.
         let tunnel = self.get_mut();
         match tunnel.0.poll_error(cx) {
             Poll::Ready(error) if !tunnel.is_closed_cleanly() => Poll::Ready(Err(connection_reset(error))),

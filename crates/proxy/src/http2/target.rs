@@ -1,5 +1,7 @@
-//! Percent-encodes the bytes of a target that clients send raw and that some HTTP/2 servers reject. Browsers encode the
-//! same ones (WHATWG URL §1.3).
+//! Percent-encodes a few bytes in a request's path and query.
+//!
+//! Some clients send these bytes unencoded, and some HTTP/2 servers reject a request that has them. The sets of bytes
+//! follow what browsers encode (WHATWG URL §1.3).
 
 use std::borrow::Cow;
 

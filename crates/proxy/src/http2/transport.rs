@@ -19,8 +19,8 @@ thread_local! {
 
 /// A connection and its socket. Dropping it fails the open streams.
 ///
-/// Each poll of its task calls [`Self::poll_receive`] first and [`Self::poll_send`] last, so that one write carries the
-/// frames of all streams that have run since, and the replies to what was read.
+/// Each poll of the connection's task must call [`Self::poll_receive`] first and [`Self::poll_send`] last. One write then
+/// carries both the frames that the streams have produced since the last poll, and the replies to what was just read.
 pub(crate) struct Transport<S> {
     pub(crate) connection: Connection,
     pub(crate) stream: S,
@@ -38,14 +38,17 @@ impl<S: AsyncRead + AsyncWrite + Unpin> Transport<S> {
         self.poll_read(cx, usize::MAX)
     }
 
-    /// Like [`Self::poll_receive`], but lets other tasks run after each large read. The windows of a few connections can
-    /// hold more than the memory that is left, and only the streams' tasks take permits for that.
+    /// Like [`Self::poll_receive`], but lets other tasks run after every `READ_BYTES`.
+    ///
+    /// A few connections' windows can let in more data than there is memory left. That memory is accounted for only when
+    /// the streams' tasks run, so they must get a turn between two large reads.
     pub(crate) fn poll_receive_in_turns(&mut self, cx: &mut Context<'_>) -> Poll<()> {
         self.poll_read(cx, READ_BYTES)
     }
 
     /// Feeds the codec until the socket has no more data, the codec pauses, or `bytes_per_turn` have been read.
     fn poll_read(&mut self, cx: &mut Context<'_>, bytes_per_turn: usize) -> Poll<()> {
+        // Between `resume` here and `suspend` in `poll_send`, the codec knows that this task is running, and does not wake it.
         self.connection.resume();
         let mut received = 0;
         READ_BUFFER.with_borrow_mut(|buffer| {

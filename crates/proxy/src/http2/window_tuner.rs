@@ -1,8 +1,10 @@
 //! Grows the receive windows of an HTTP/2 connection that carries large bodies.
 //!
-//! Streams count the bytes that they pass on, not those that arrive, so a slow next hop grows nothing. Credit that a
-//! peer was given cannot be taken back (RFC 9113 §6.9), so windows never shrink: the connection is closed when it is
-//! idle, and only that returns the growth to the budget.
+//! A larger window helps only if the window is what slows a body down, and not the next hop. So streams count the bytes
+//! that they pass on to the next hop, not the bytes that arrive. With a slow next hop, nothing grows.
+//!
+//! The growth is reserved in a memory budget of the worker. Flow-control credit cannot be taken back (RFC 9113 §6.9), so a
+//! window never shrinks. To return the growth to the budget, the connection is closed once it is idle.
 
 use std::cell::Cell;
 use std::task::Context;
@@ -13,25 +15,27 @@ use portcullis_http2::Connection;
 use crate::timer::Timer;
 use crate::window::{BurstEstimator, GrowingWindow, Progress};
 
-/// The PINGs that measure a connection's round trip. gRPC servers take more than two without data as abuse.
+/// How many PINGs measure a connection's round-trip time. gRPC servers treat more than two PINGs without data as abuse.
 const RTT_SAMPLES: u8 = 2;
 
 /// The bytes of large bodies that a connection's streams have passed on.
 #[derive(Default)]
 pub(crate) struct BodyMeter {
     total: Cell<u64>,
-    /// A body has been passed on beyond what the buffers towards the next hop hold, which shows that the next hop reads.
+    /// Whether the next hop is known to read. The first bytes of a body only fill the buffers towards it, so this is set
+    /// once a body has been passed on beyond those. Until then, no window grows.
     has_reader: Cell<bool>,
 }
 
 impl BodyMeter {
-    /// Counts a part of a body that lies beyond what the buffers towards the next hop hold.
+    /// Counts bytes of a body that come after the first ones, which only fill the buffers towards the next hop.
     pub(crate) fn count(&self, bytes: usize) {
         self.has_reader.set(true);
         self.count_early(bytes);
     }
 
-    /// Counts an earlier part of a body that is declared to be large. It is measured, and grows nothing yet.
+    /// Counts some of the first bytes of a body that is declared to be large. This starts the measurement early, but does
+    /// not allow a window to grow yet.
     pub(crate) fn count_early(&self, bytes: usize) {
         self.total.set(self.total.get() + bytes as u64);
     }
@@ -41,10 +45,11 @@ impl BodyMeter {
     }
 }
 
-/// Measures a connection and grows its stream window. A connection has none until its first large body.
+/// Measures a connection and grows its stream window. A connection gets a tuner only with its first large body.
 pub(crate) struct WindowTuner {
     window: GrowingWindow,
     rtt: RttProbe,
+    /// Estimates the needed window from how the data arrives in bursts, so that the window can grow in larger steps.
     bursts: BurstEstimator,
     /// The meter's total when it was last read.
     metered: u64,
@@ -59,8 +64,8 @@ impl WindowTuner {
         WindowTuner { window, rtt, bursts, metered: 0, idle_timeout, idle_timer }
     }
 
-    /// Measures, and returns the new size of the stream window in bytes if it grows. The growth is reserved once for
-    /// each of `buffers` that can fill independently.
+    /// Measures, and returns the new size of the stream window in bytes if it grows. `buffers` is how many buffers can
+    /// each fill up to the window's size. The growth is reserved in the budget that many times.
     pub(crate) fn tune(
         &mut self,
         connection: &Connection,
@@ -90,7 +95,8 @@ impl WindowTuner {
         (size > size_before).then_some(size)
     }
 
-    /// Whether the window has grown, and no large body has used it for the idle timeout. The task is woken for that.
+    /// Whether the window has grown, and no large body has used it for the idle timeout. If the window has grown and is
+    /// not idle yet, the task is woken when it is.
     pub(crate) fn is_idle(&self, cx: &mut Context<'_>) -> bool {
         self.window.has_grown() && self.idle_timer.poll_expired(cx).is_ready()
     }

@@ -190,9 +190,9 @@ impl HeadReader<'_> {
             return Poll::Ready(Next::End(Cause::MaxDuration));
         }
 
-        // The connection must drain if the proxy is draining, the client's certificate was revoked, or a configuration
-        // change has retired the connection's listener. We shorten the wait instead of closing at once, because a request
-        // may be on its way.
+        // The connection must drain if the proxy is draining, the client's certificate was revoked, or (in mesh mode)
+        // the configuration of its Service port was retired. We shorten the wait instead of closing at once, because a
+        // request may be on its way.
         let must_drain = worker.draining() || client.is_revoked() || policy.retired_port().is_some();
         if must_drain && !wait.head_started && !wait.noticed_drain {
             wait.noticed_drain = true;
