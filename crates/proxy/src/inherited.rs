@@ -12,8 +12,8 @@ use socket2::{SockRef, Type};
 use crate::platform;
 use crate::quic::{Identity, SecretFile};
 
-/// Sockets passed to a proxy at startup. It uses them instead of binding; unused ones wait for a configuration with
-/// their address.
+/// Sockets passed to a proxy at startup. The proxy uses them instead of binding. A socket whose address is not configured
+/// yet is kept until a later configuration has that address.
 #[derive(Debug, Default)]
 pub struct InheritedFds {
     listeners: BySocket<TcpListener>,
@@ -25,10 +25,10 @@ pub struct InheritedFds {
 type BySocket<S> = HashMap<SocketAddr, Vec<S>, foldhash::fast::RandomState>;
 
 impl InheritedFds {
-    /// Adopts listening TCP sockets and bound UDP sockets. Duplicates, as from both a service manager and the
-    /// previous process, are ignored.
+    /// Adopts listening TCP sockets and bound UDP sockets. The same socket may arrive twice, from both a service manager
+    /// and the previous process. The second copy is ignored.
     ///
-    /// Fails if a descriptor is neither.
+    /// Fails if a descriptor is neither a stream socket nor a datagram socket.
     pub fn new(sockets: impl IntoIterator<Item = OwnedFd>) -> io::Result<InheritedFds> {
         let mut inherited = InheritedFds::default();
         let mut seen = HashSet::new();
@@ -55,16 +55,17 @@ impl InheritedFds {
         Ok(inherited)
     }
 
-    /// Sets the QUIC identity, which has the secret that both processes need to validate each other's connection IDs
-    /// and tokens. The previous process keeps receiving QUIC packets until
-    /// [`crate::ProxyHandle::take_over_quic`].
+    /// Sets the QUIC identity that the previous process has passed on in a hot restart. It has the secret that both
+    /// processes need to validate each other's connection IDs and tokens. The previous process keeps receiving QUIC
+    /// packets until [`crate::ProxyHandle::take_over_quic`].
     #[must_use]
     pub fn with_quic_identity(self, identity: Identity) -> InheritedFds {
         InheritedFds { identity: Some(identity), ..self }
     }
 
-    /// Keeps the QUIC secret in a state directory, once a port serves QUIC. The clients of an earlier process with that
-    /// directory then learn at once that their connections are gone.
+    /// Keeps the QUIC secret in a state directory, once a port serves QUIC. With the same secret, a restarted process can
+    /// send valid stateless resets to the clients of the earlier process. They then learn at once that their connections
+    /// are gone, instead of timing out.
     #[doc(hidden)]
     #[must_use]
     pub fn with_state_dir(self, directory: &Path) -> InheritedFds {
@@ -91,8 +92,8 @@ impl InheritedFds {
     }
 }
 
-/// Pairs worker indices with sockets so that every worker has a socket and every socket a worker. Connections to a
-/// socket without a worker would hang.
+/// Pairs worker indices with the inherited sockets of one address, so that every worker has a socket and every socket
+/// has a worker. The kernel sends connections to each of the sockets, so those to a socket without a worker would hang.
 pub(crate) fn distribute(sockets: Vec<TcpListener>, workers: usize) -> io::Result<Vec<(usize, TcpListener)>> {
     // If there are fewer sockets than workers, the sockets are duplicated in turn.
     let mut duplicates = Vec::new();

@@ -1,7 +1,7 @@
 //! L4 proxying: TCP, TLS and UDP traffic is relayed unchanged to the backends of one route.
 //!
-//! [`select`] selects the route and the endpoint, for TLS by the SNI name in the [`client_hello`]. Connections are relayed in
-//! [`crate::connection`]. [`udp`] tracks flows.
+//! [`select`] selects the route and the endpoint. For TLS it uses the server name (SNI), which [`client_hello`] extracts.
+//! TCP and TLS connections are relayed in [`crate::connection`]. [`udp`] relays the datagrams of UDP listeners.
 
 mod client_hello;
 pub(crate) mod select;

@@ -1,5 +1,7 @@
-//! Extracts the SNI name from a ClientHello without consuming it. The message may span several records (RFC 8446
-//! §4.1.2, §5.1; RFC 6066 §3). With Encrypted ClientHello this is the outer name.
+//! Extracts the server name (SNI) from a TLS ClientHello, so that a connection can be routed before any TLS handshake.
+//!
+//! The input is not consumed, because the handshake or the backend still needs it. The message may span several records
+//! (RFC 8446 §4.1.2, §5.1; RFC 6066 §3). With Encrypted ClientHello, the result is the outer name.
 
 mod fingerprint;
 
@@ -39,7 +41,8 @@ pub struct ClientHelloReader {
 /// The result of parsing the bytes so far.
 #[derive(Debug, PartialEq, Eq)]
 pub enum ClientHello {
-    /// A complete ClientHello, with its canonical server name. An IP address does not count as a name.
+    /// A complete ClientHello, with its server name in lowercase and without a trailing dot. An IP address does not count
+    /// as a name.
     Whole(Option<String>),
     /// More bytes are needed.
     Part,
@@ -64,6 +67,8 @@ impl ClientHelloReader {
             let Some((head, content)) = rest.split_at_checked(RECORD_HEADER_BYTES) else { break };
             let &[_, major_version, _, length_high, length_low] = head else { break };
             let length = usize::from(u16::from_be_bytes([length_high, length_low]));
+
+            // Every version of TLS has 3 as the major version of its records.
             if major_version != 3 || length == 0 || length > MAX_RECORD_BYTES {
                 return Err(NoClientHello);
             }

@@ -1,4 +1,7 @@
-//! Route, backend and endpoint selection at L4.
+//! Selects the route, backend and endpoint of an L4 *session*: a TCP connection, a TLS connection or a UDP flow.
+//!
+//! To protect against overload, a session must first be *admitted*: it takes permits for the memory and the file
+//! descriptors that it needs, from the account of its route.
 
 use std::net::SocketAddr;
 use std::rc::Rc;
@@ -41,8 +44,12 @@ fn admit(worker: &Worker, route: &Origin, client: L4Client<'_>) -> Result<Admiss
     };
 
     match client {
-        // A flow's only socket is that to its endpoint. The proxy always reads it, so its buffer stays empty.
-        L4Client::Udp => Admission::new(account, &cost(false, None), Priority::Required),
+        // A UDP flow has no socket to its client, only one to its endpoint, so it is charged for one socket. The proxy
+        // always reads that socket, so nothing is charged for its receive buffer.
+        L4Client::Udp => {
+            let (is_tls, limited_port) = (false, None);
+            Admission::new(account, &cost(is_tls, limited_port), Priority::Required)
+        }
         L4Client::Tcp { address, is_tls } => {
             let port = worker.limited_port(address);
             let mut admission = Admission::new(account, &cost(is_tls, port.as_ref()), Priority::Required)?;
@@ -53,15 +60,18 @@ fn admit(worker: &Worker, route: &Origin, client: L4Client<'_>) -> Result<Admiss
     }
 }
 
-/// Whether [`backend`] would refuse a client's UDP flow only because its route has no room for another flow.
+/// Whether [`backend`] would refuse a client's UDP flow only because its route has no room for another flow. If so, the
+/// caller can make room by ending an idle flow.
 pub(crate) fn lacks_room_for_flow(listener: &L4Listener, client: SocketAddr, worker: &Worker) -> bool {
     let Some(entry) = listener.route(None) else { return false };
-    let cost = costs::tcp_connection(false) + Amount::memory(costs::SESSION_BYTES);
+    // The same cost as in `admit`: one plain socket, and the session's memory.
+    let is_tls = false;
+    let cost = costs::tcp_connection(is_tls) + Amount::memory(costs::SESSION_BYTES);
     !worker.overload.account(&entry.route.origin).can_admit(cost) && entry.route.allows(client.ip())
 }
 
-/// Selects the route by server name and, if it allows the client and has room for it, a weighted backend. Stores both in
-/// the record.
+/// Selects the route by server name, checks that the route allows the client, admits the session, and selects one of the
+/// route's backends by weight. The route, the permits and the backend are stored in `record`.
 pub(crate) fn backend(
     listener: &L4Listener,
     server_name: Option<&str>,
@@ -89,7 +99,8 @@ pub(crate) fn backend(
     }
 }
 
-/// Records an endpoint. For least request balancing, the session counts as active there until it ends.
+/// Records that the session tries this endpoint. For least-request balancing, the session counts as active on the
+/// endpoint until the session ends.
 fn start_attempt(picker: &EndpointPicker, endpoint: &Rc<LocalTarget>, record: &mut SessionRecord) {
     record.endpoint = Some(Rc::clone(endpoint));
     record.attempts += 1;
@@ -120,7 +131,8 @@ pub(crate) async fn datagrams(
 
 /// Connects to an endpoint of the backend. As for HTTP, other endpoints are tried after a failure.
 ///
-/// A dynamic resolver connects to `server_name`, the SNI of TLS that is passed through, and fails without one.
+/// A backend may be a *dynamic resolver*, which has no fixed endpoints and connects to the host that the client has asked
+/// for. That host is `server_name`, the SNI of TLS that is passed through. Without it, such a backend fails.
 pub(crate) async fn connect(
     worker: &Rc<Worker>,
     cluster: &Cluster,
@@ -144,6 +156,8 @@ pub(crate) async fn connect(
         let endpoint = host_pool.as_ref().unwrap_or(endpoint);
 
         start_attempt(&picker, endpoint, record);
+
+        // TLS to the endpoint takes more memory than `admit` has charged.
         if endpoint.target.is_secure()
             && let Some(admission) = &mut record.admission
         {
@@ -157,6 +171,8 @@ pub(crate) async fn connect(
         match worker.pools.dial(&picker, endpoint, (client.address, client.destination), timer).await {
             Ok(stream) => {
                 endpoint.target.health.connected();
+
+                // Opens spare connections for later sessions, if the backend's policy asks for that.
                 if host_pool.is_none() {
                     worker.preconnect(&picker, endpoint, ProtocolRequirement::Any);
                 }

@@ -1,8 +1,12 @@
-//! UDP listeners. Each client's datagrams form a flow, with its own socket to one endpoint.
+//! UDP listeners. The datagrams of one client address form a *flow*, which has its own socket to one endpoint.
 //!
-//! Every worker has one socket of the port, and the kernel sends a client's datagrams to the same one. [`Flows`]
-//! holds a worker's flows in a bounded [`table`]; [`flow`] is one of them, and [`idle`] finds those that can end early;
-//! [`socket`] is the listener's socket.
+//! Every worker has its own socket on the listener's port, and the kernel always sends a client's datagrams to the same
+//! socket. So each worker has its own flows:
+//!
+//! - [`Flows`] holds them, in a bounded [`table`].
+//! - [`flow`] serves one flow.
+//! - [`idle`] finds the flows that can be ended early to make room.
+//! - [`socket`] is the listener's socket.
 
 mod batch;
 mod flow;
@@ -89,7 +93,8 @@ pub(crate) async fn serve(
 
     let handed_over = *handed_over.borrow();
     if handed_over {
-        let _ = closing.wait_for(|closing| *closing).await; // only existing flows continue
+        // The new process reads this socket now. We read no more, but our flows still relay replies until we close.
+        let _ = closing.wait_for(|closing| *closing).await;
     }
 
     // During a drain, the existing flows are served until they end.
@@ -117,6 +122,8 @@ pub(crate) async fn serve(
 impl Flows {
     /// Reads a burst of datagrams from clients, and dispatches them.
     fn receive(self: &Rc<Flows>) {
+        // We have waited for the socket, so the next datagrams do not belong to the same burst as the previous ones.
+        // Bursts decide whether the socket enables receive offload (GRO).
         self.socket.end_burst();
         for _ in 0..READS_PER_YIELD {
             let mut buffer = self.buffer.borrow_mut();
@@ -125,8 +132,8 @@ impl Flows {
         }
     }
 
-    /// Forwards a client's datagrams through its flow. A flow that has ended is replaced, unless the proxy has stopped
-    /// accepting.
+    /// Forwards a client's datagrams through its flow. If the client has no flow, or its flow has ended, a new flow is
+    /// created, unless the proxy has stopped accepting.
     fn dispatch(self: &Rc<Flows>, peer: Peer, batch: Batch<'_>) {
         let existing = self.flows.borrow().get(&peer).cloned();
         if let Some(flow) = existing {
@@ -146,6 +153,7 @@ impl Flows {
 
     /// Whether the current configuration still allows the flow's client and endpoint. If not, the flow is ended.
     fn still_serves(&self, flow: &Flow, peer: &Peer) -> bool {
+        // A flow is checked only once for each version of the configuration.
         let generation = self.worker.shared.generation();
         if flow.generation.replace(generation) == generation {
             return true;
@@ -175,6 +183,7 @@ impl Flows {
             self.evict_idle();
         }
 
+        // If the table is still full, the new flow may displace a flow that has never had a reply.
         let make = || Rc::new(Flow::new(&self.worker, peer, &listener));
         let inserted = self.flows.borrow_mut().begin(peer, make, |flow| flow.has_reply());
         let Ok(inserted) = inserted else {
@@ -191,7 +200,7 @@ impl Flows {
         Some(inserted.flow)
     }
 
-    /// Ends the flow that has been idle longest, as its timeout would. Returns false if all may be in use.
+    /// Ends the flow that has been idle longest, as its timeout would. Returns false if every flow may still be in use.
     fn evict_idle(&self) -> bool {
         let idle = self.idle.borrow_mut().take(self.flows.borrow().iter());
         let Some(flow) = idle else { return false };
@@ -207,8 +216,8 @@ impl Flows {
         }
     }
 
-    /// Waits for a drain and then shortens the timeouts, because idle flows must not hold up a drain that leaves the
-    /// port open.
+    /// Waits for the proxy to start draining, and then shortens the idle timeouts. A drain may leave the port open, so that
+    /// `serve` does not notice it. Without this, idle flows would then delay the end of the drain.
     async fn shorten_timeouts_on_drain(self: Rc<Flows>) {
         self.worker.drain_begun().await;
         self.shorten_timeouts();
@@ -217,6 +226,7 @@ impl Flows {
     /// Applies the shorter idle timeout of draining to all flows.
     fn shorten_timeouts(&self) {
         for flow in self.flows.borrow().iter() {
+            // `touch` restarts the flow's timeout, and uses the shorter one while the proxy is draining.
             flow.touch(&self.worker);
         }
     }

@@ -1,6 +1,7 @@
-//! The JA3 and JA4 fingerprints of a ClientHello.
+//! The JA3 and JA4 fingerprints of a ClientHello. They identify the client's TLS library by what it offers.
 //!
-//! Sources: Salesforce's JA3 and FoxIO's JA4 specifications. Both ignore GREASE values (RFC 8701).
+//! Sources: Salesforce's JA3 and FoxIO's JA4 specifications. Both ignore GREASE values (RFC 8701), the meaningless
+//! values that clients add at random to keep servers tolerant of unknown ones.
 
 use md5::{Digest, Md5};
 use portcullis_model::{ClientTlsOptions, Transport};
@@ -93,13 +94,16 @@ impl<'h> HelloFields<'h> {
         let transport = if transport == Transport::Udp { 'q' } else { 't' }; // QUIC or TCP
         let version = self.ja4_version();
         let destination = if extensions.contains(&SERVER_NAME) { 'd' } else { 'i' }; // domain or IP address
+
+        // The numbers of cipher suites and extensions have two digits each.
         let counts = format!("{:02}{:02}", suites.len().min(99), extensions.len().min(99));
         let alpn = self.ja4_alpn();
 
         suites.sort_unstable();
         let suites_hash = ja4_hash(&[&suites]);
 
-        // SNI and ALPN are counted above, but not hashed. The signature algorithms keep their order.
+        // SNI and ALPN are included in `counts`, but not in the hash. Unlike the other lists, the signature algorithms are
+        // not sorted.
         extensions.retain(|kind| ![SERVER_NAME, ALPN].contains(kind));
         extensions.sort_unstable();
         let algorithms = code_points(self.extension(SIGNATURE_ALGORITHMS).u16_prefixed());
@@ -141,6 +145,7 @@ fn code_points(list: Option<&[u8]>) -> Vec<u16> {
     pairs.iter().copied().map(u16::from_be_bytes).filter(|value| !is_grease(*value)).collect()
 }
 
+/// Whether a value is one of 0x0a0a, 0x1a1a, …, 0xfafa.
 fn is_grease(value: u16) -> bool {
     let [high, low] = value.to_be_bytes();
     high == low && low & 0xf == 0xa

@@ -1,5 +1,9 @@
-//! GRO and GSO batches (`UDP_GRO`, `UDP_SEGMENT` in udp(7)). Datagrams that are received as one batch are forwarded
-//! as one, and are still separate datagrams on the wire.
+//! Receives and sends UDP datagrams in batches, to save system calls.
+//!
+//! With generic receive offload (GRO), the kernel delivers several equal-sized datagrams of one sender in a single read.
+//! With generic segmentation offload (GSO), it splits a single write into several datagrams. See `UDP_GRO` and
+//! `UDP_SEGMENT` in udp(7). Datagrams that are received as one batch are forwarded as one batch, and are still separate
+//! datagrams on the wire.
 
 use std::cell::Cell;
 use std::io::{self, IoSlice, IoSliceMut};
@@ -62,8 +66,8 @@ impl<'a> Batch<'a> {
     }
 }
 
-/// Enables GRO on a socket only once it sees a burst of equal-sized datagrams from one sender, because GRO makes
-/// each read slightly more expensive.
+/// Enables GRO on a socket only once the socket has received a burst of equal-sized datagrams from one sender, because
+/// GRO makes each read slightly more expensive. `S` identifies a sender.
 pub(super) struct GroDetector<S> {
     enabled: Cell<bool>,
     /// The sender and the length of the previous datagram.
@@ -84,7 +88,8 @@ impl<S: Copy + PartialEq> GroDetector<S> {
         self.enabled.get()
     }
 
-    /// Marks the end of a burst.
+    /// Ends the current burst. Called between two rounds of reads, because GRO helps only with datagrams that arrive
+    /// together.
     pub(super) fn end_burst(&self) {
         self.last.set(None);
     }
@@ -165,10 +170,11 @@ pub(super) fn try_receive<'b>(socket: &UdpSocket, buffer: &'b mut Buffer) -> io:
     })
 }
 
-/// Sends a batch, with GSO while `use_gso` is set. If the path rejects GSO, clears `use_gso` and sends the datagrams
-/// singly. Returns how many were lost. `to` is `None` for a connected socket.
+/// Sends a batch, and returns how many of its datagrams were lost. Fails only if nothing was sent. `to` is `None` for a
+/// connected socket.
 ///
-/// Fails only if nothing was sent.
+/// GSO is used while `use_gso` is set. If the network path rejects GSO, this clears `use_gso` and sends the datagrams
+/// singly.
 pub(super) fn try_send(
     socket: &UdpSocket,
     batch: Batch<'_>,
@@ -223,8 +229,7 @@ fn send_with_cmsgs(socket: &UdpSocket, bytes: &[u8], to: Option<Peer>, size: Opt
         (None, None) => None,
     };
     let size_message = size.as_ref().map(offload::gso_message).transpose()?;
-
-    // The slice of up to two messages is built on the stack.
+    // There are up to two control messages. These two variables let their slice be built without allocating.
     let (two_messages, at_most_one);
     let control: &[ControlMessage<'_>] = if let (Some(source), Some(size)) = (source_message, size_message) {
         two_messages = [source, size];
@@ -246,15 +251,16 @@ fn socket_address(storage: &SockaddrStorage) -> Option<SocketAddr> {
     v4.or_else(|| storage.as_sockaddr_in6().map(|address| SocketAddrV6::from(*address).into()))
 }
 
-/// The source address of an IPv4 reply: the address to which the client has sent.
+/// The source address of an IPv4 reply: the address to which the client has sent. On a wildcard socket the kernel might
+/// choose another local address, and the client would ignore the reply.
 fn source_info_v4(peer: Peer) -> Option<in_pktinfo> {
     let IpAddr::V4(destination) = peer.destination? else { return None };
     let source = in_addr { s_addr: u32::from_ne_bytes(destination.octets()) };
     Some(in_pktinfo { ipi_ifindex: 0, ipi_spec_dst: source, ipi_addr: source })
 }
 
-/// The source address of an IPv6 reply. It names the interface too, because a link-local client is reachable only
-/// through its own.
+/// The source address of an IPv6 reply. It names the network interface too, because a client with a link-local address
+/// is reachable only through the interface on which it has arrived.
 fn source_info_v6(peer: Peer) -> Option<in6_pktinfo> {
     let IpAddr::V6(destination) = peer.destination? else { return None };
     let link = match peer.client {

@@ -28,8 +28,8 @@ use crate::timer::Timer;
 use crate::upstream::{Alternatives, Cluster, DatagramSocket};
 use crate::worker::Worker;
 
-/// The most datagrams of a flow that looks like a DNS query. A resolver sends its queries for both address families
-/// from one port.
+/// A flow looks like a DNS query only if its client has sent at most this many datagrams. It is two because a resolver
+/// sends its A and AAAA queries from one port.
 const MAX_QUERIES: u64 = 2;
 
 /// The state that a flow's task shares with the listener's task, which forwards the client's datagrams.
@@ -49,9 +49,9 @@ pub(super) struct Flow {
     replies: Cell<u64>,
     /// When the last datagram passed, in either direction.
     last_active: Cell<Instant>,
-    /// Whether GSO works towards the endpoint.
+    /// Whether the path to the endpoint supports sending several datagrams in one write (GSO). Assumed until it fails.
     gso_upstream: Cell<bool>,
-    /// Whether GSO works towards the client.
+    /// The same for the path to the client.
     gso_downstream: Cell<bool>,
     /// Why the flow was ended from outside its task, if it was.
     end: Cell<Option<Reason>>,
@@ -63,7 +63,7 @@ pub(super) struct Flow {
 enum State {
     /// The socket to the endpoint is not open yet.
     Waiting(DatagramQueue),
-    /// The endpoint has several addresses, and none has replied yet.
+    /// The endpoint is a DNS name with several addresses. They are tried in turn, and none has replied yet.
     Probing {
         probe: Rc<Probe>,
         cluster: Arc<Cluster>,
@@ -82,6 +82,7 @@ enum State {
 
 impl Flow {
     pub(super) fn new(worker: &Rc<Worker>, peer: Peer, listener: &L4Listener) -> Flow {
+        // The queue's memory is charged to the route. UDP has no server name to select a route by, hence `None`.
         let account = listener.route(None).map(|entry| worker.overload.account(&entry.route.origin));
         let flow = Flow {
             peer,
@@ -127,11 +128,11 @@ impl Flow {
         self.ended.notify_one();
     }
 
-    /// Whether the listener's current route still includes the flow's endpoint.
+    /// Whether the listener's current route still includes the flow's endpoint. If not, a new configuration ends the flow.
     pub(super) fn is_routed_by(&self, listener: &L4Listener) -> bool {
         match &*self.state.borrow() {
-            State::Waiting(_) => true,
-            State::Dropped => false,
+            State::Waiting(_) => true, // no endpoint is selected yet
+            State::Dropped => false, // the new configuration may have a usable backend, so a new flow should try again
             State::Probing { cluster, target, .. } | State::Open { cluster, target, .. } => {
                 let route = listener.route(None);
                 route.is_some_and(|entry| entry.compiled.routes_to(cluster))
@@ -247,7 +248,7 @@ pub(super) async fn run(flows: Rc<Flows>, peer: Peer, flow: Rc<Flow>, listener: 
     let served = serve(&flows, peer, &flow, listener, &mut record);
     let reason = tokio::select! {
         biased;
-        () = flow.ended.notified() => Reason::Shutdown, // unless `flow.end` has a reason
+        () = flow.ended.notified() => Reason::Shutdown, // replaced below by the reason in `flow.end`
         reason = served => reason,
         () = poll_fn(|cx| flow.timer.poll_expired(cx)) => Reason::Idle,
     };
@@ -287,8 +288,10 @@ async fn serve(
     record: &mut SessionRecord,
 ) -> Reason {
     let worker = &flows.worker;
+
+    // If the route is at its limit of memory or descriptors, idle flows are ended to make room.
     while select::lacks_room_for_flow(&listener, peer.client, worker) && flows.evict_idle() {
-        tokio::task::yield_now().await; // the evicted flow returns its permit
+        tokio::task::yield_now().await; // lets the evicted flow's task end and release its resources
     }
 
     let selected = select::backend(&listener, None, worker, select::L4Client::Udp, record);
@@ -309,7 +312,7 @@ async fn serve(
     let _counted = CountedSocket::new();
     worker.overload.on_new_connection();
     let mut socket = Rc::new(socket);
-    // The runtime must first learn that the new socket is writable.
+    // Tokio's `try_send` fails with `WouldBlock` until the runtime has seen that the new socket is writable.
     if socket.writable().await.is_err() {
         return Reason::UpstreamReset;
     }
@@ -325,8 +328,9 @@ async fn serve(
 
 /// Drops the datagrams of a flow that has got no endpoint, until it times out, and then returns `reason`.
 ///
-/// Ending the flow at once would skew the weights, because a new flow would select another backend. Only an overloaded
-/// flow ends at once, because the client's next datagram may find room.
+/// If the flow ended at once, the client's next datagram would start a new flow and select a backend again. The working
+/// backends would then get more than their weights. Only a flow that was refused for overload ends at once, because the
+/// client's next datagram may find room.
 async fn drop_datagrams(
     worker: &Rc<Worker>,
     flow: &Flow,
@@ -337,7 +341,7 @@ async fn drop_datagrams(
         return reason;
     }
 
-    record.admission = None; // the flow holds no socket
+    record.admission = None; // the flow holds no socket, so it gives back what it had reserved for one
     record.log_failure(reason, worker);
     if let State::Waiting(queued) = flow.state.replace(State::Dropped) {
         worker.metrics.datagrams_dropped.add(queued.len() as u64);
@@ -351,8 +355,8 @@ async fn relay_replies(flows: &Flows, peer: Peer, flow: &Flow, socket: &UdpSocke
     let gro = GroDetector::new();
     loop {
         gro.end_burst();
-        // Errors are awaited too: an ICMP error does not make the socket readable, and the client may send no further
-        // datagram that would find it.
+        // We wait for errors too. An ICMP error does not make the socket readable. Otherwise only our next send would
+        // find the error, and the client may never send another datagram.
         let Ok(ready) = socket.ready(Interest::READABLE | Interest::ERROR).await else {
             return Reason::UpstreamReset;
         };
@@ -384,14 +388,16 @@ async fn relay_replies(flows: &Flows, peer: Peer, flow: &Flow, socket: &UdpSocke
     }
 }
 
-/// Takes the socket's error. Without one, the socket is no longer ready for errors.
+/// Takes the socket's pending error. If there is none, `WouldBlock` makes Tokio clear the socket's error readiness, so
+/// that the caller does not spin.
 #[cold]
 fn pending_error(socket: &UdpSocket) -> Option<io::ErrorKind> {
     let take = || socket.take_error()?.ok_or_else(|| io::Error::from(io::ErrorKind::WouldBlock));
     socket.try_io(Interest::ERROR, take).ok().map(|error| error.kind())
 }
 
-/// A copy of a batch for which the listener's socket had no room. The shared buffer cannot be held while waiting.
+/// A copy of a batch for which the listener's socket had no room. It is copied because all flows share one receive
+/// buffer, which no flow may hold while it waits.
 struct BlockedBatch {
     bytes: Vec<u8>,
     /// The size of each datagram except possibly the last, in bytes.

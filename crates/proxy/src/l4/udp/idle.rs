@@ -1,5 +1,7 @@
-//! Finds the idle flows that can be evicted to make room for new ones. UDP has no close, so most flows of a DNS server
-//! only wait for their timeout.
+//! Finds the idle UDP flows that can be evicted, that is, ended early to make room for new flows.
+//!
+//! A flow is the proxy's state for one client address. UDP has no close, so we cannot know when a client is done. In front
+//! of a DNS server, for example, most flows are finished and only wait for their idle timeout.
 
 use std::cmp::Reverse;
 use std::rc::{Rc, Weak};
@@ -10,10 +12,11 @@ use super::flow::Flow;
 /// A flow that may still be in use is not evicted before it has been idle for this long.
 const MIN_IDLE_TIME: Duration = Duration::from_secs(1);
 
-/// A search that finds nothing is followed by a pause that is this many times as long.
+/// After a search that finds nothing, the next search waits this many times as long as the search took. That bounds the
+/// share of CPU time that futile searches take.
 const SEARCH_REST_FACTOR: u32 = 20;
 
-/// The result of the last search, which visits every flow and so serves many evictions.
+/// The candidates that the last search has found. A search visits every flow, so its result is kept for many evictions.
 #[derive(Default)]
 pub(super) struct IdleFlows {
     /// The candidates for eviction, with the time of their last datagram. The one that has been idle longest is last.
@@ -54,14 +57,18 @@ impl IdleFlows {
 
     /// Replaces the candidates with the flows that may be evicted now.
     fn search<'f>(&mut self, all: impl Iterator<Item = &'f Rc<Flow>>, now: Instant) {
+        // Only a flow that has its socket to the endpoint is a candidate.
         let mut flows: Vec<_> = all.filter(|flow| flow.has_socket()).collect();
 
-        // A flood from spoofed addresses gets no replies, and must not end the flows that do. So if at least half of the
-        // flows have no reply, only those are candidates.
+        // A flood from spoofed addresses creates many flows that get no reply. It must not push out the flows of real
+        // clients, which do get replies. So if at least half of the flows have no reply, only the flows without a reply
+        // are candidates.
         let unreplied = flows.iter().filter(|flow| !flow.has_reply()).count();
         if 2 * unreplied >= flows.len() {
             flows.retain(|flow| !flow.has_reply());
         }
+
+        // A DNS query that has its answer is finished, so it need not have been idle for long.
         flows.retain(|flow| {
             flow.is_answered_query() || now.duration_since(flow.last_active()) >= MIN_IDLE_TIME
         });

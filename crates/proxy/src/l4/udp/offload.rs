@@ -1,4 +1,5 @@
-//! Linux's UDP segmentation offloads: `UDP_GRO` and `UDP_SEGMENT` in udp(7).
+//! Linux's UDP segmentation offloads, with which one system call moves a *batch* of equal-sized datagrams: `UDP_GRO` for
+//! receiving and `UDP_SEGMENT` (GSO) for sending. See udp(7).
 
 use std::io;
 use std::os::fd::AsFd;

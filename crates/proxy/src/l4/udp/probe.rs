@@ -1,8 +1,11 @@
-//! Happy Eyeballs for UDP: finds the address of a name that replies to a flow.
+//! Happy Eyeballs for UDP: when an endpoint's DNS name has several addresses, finds one that replies.
 //!
-//! UDP has no handshake, so the flow's own datagrams are the probes. After an ICMP error they are resent to the next
-//! address. Silence is ambiguous, because syslog or StatsD never reply and must not get duplicates: datagrams are
-//! resent only if the endpoint has replied before, and otherwise just the later ones go to the next address.
+//! UDP has no handshake, so the client's own datagrams are the probes. An address can fail in two ways:
+//!
+//! - It is unreachable, as an ICMP error shows. The datagrams so far are resent to the next address.
+//! - It is silent. That is ambiguous, because services such as syslog or StatsD never reply, and must not get duplicates.
+//!   So the datagrams are resent only if this endpoint has replied to an earlier flow. Otherwise only the client's later
+//!   datagrams go to the next address.
 
 use std::cell::{Cell, RefCell};
 use std::future::pending;
@@ -22,10 +25,10 @@ use crate::upstream::{ATTEMPT_DELAY, Alternatives};
 
 /// The most datagrams that are kept for the next address.
 const MAX_BACKLOG_DATAGRAMS: usize = 256;
-/// No further datagram is kept for the next address once this many bytes are.
+/// Once the kept datagrams have this many bytes, no further datagram is kept.
 const MAX_BACKLOG_BYTES: usize = 256 << 10;
 
-/// A flow to a name with several addresses, until the first reply.
+/// The state of one client's flow to a name with several addresses, until the first reply.
 pub(super) struct Probe {
     /// Where the client's datagrams go.
     current: RefCell<Rc<UdpSocket>>,
@@ -33,7 +36,8 @@ pub(super) struct Probe {
     backlog: RefCell<Vec<Vec<u8>>>,
     /// Whether a datagram was sent to the current address.
     has_sent: Cell<bool>,
-    /// Whether a send has consumed an ICMP error of the current address.
+    /// Whether a send to the current address has failed with an ICMP error. The kernel reports such an error only once,
+    /// so the wait for a reply will not see it too.
     is_unreachable: Cell<bool>,
     /// Notified after each send, which may have set `has_sent` or `is_unreachable`.
     sent: Notify,
@@ -45,6 +49,7 @@ struct Attempt {
     address: SocketAddr,
     socket: Rc<UdpSocket>,
 }
+
 /// Why the next address is tried.
 enum Failure {
     Silent,
@@ -101,6 +106,8 @@ impl Probe {
         // The attempts without an ICMP error. A silent one may still reply late.
         let mut open = vec![current.clone()];
         let mut replies = FuturesUnordered::from_iter([reply(current.clone())]);
+
+        // Set once every address has been tried.
         let mut is_exhausted = false;
 
         loop {
@@ -112,6 +119,7 @@ impl Probe {
                         return Some(attempt.socket);
                     }
                     if attempt.address != current.address {
+                        // An address that we have already left has turned out to be unreachable.
                         open.retain(|other| other.address != attempt.address);
                         continue;
                     }
@@ -121,7 +129,8 @@ impl Probe {
                 () = self.silence(is_exhausted) => Failure::Silent,
             };
 
-            alternatives.name.record(current.address, false);
+            let has_worked = false;
+            alternatives.name.record(current.address, has_worked);
             let is_unreachable = matches!(failure, Failure::Unreachable);
             if is_unreachable {
                 open.retain(|attempt| attempt.address != current.address);
@@ -136,6 +145,7 @@ impl Probe {
                     self.resend_backlog();
                 }
             } else {
+                // No address is left to try, so we stay with the first one that was only silent.
                 is_exhausted = true;
                 current = open.first()?.clone();
                 self.switch(&current.socket);
@@ -156,7 +166,8 @@ impl Probe {
         }
     }
 
-    /// Completes when the current address has had time to reply, unless no other is left.
+    /// Completes when the current address has had time to reply to a datagram. Never completes if `is_exhausted`, because
+    /// there is then no other address to move on to.
     async fn silence(&self, is_exhausted: bool) {
         if is_exhausted {
             return pending().await;

@@ -1,4 +1,4 @@
-//! The datagrams that a new flow receives before the socket to its endpoint is open.
+//! Queues the datagrams that a new UDP client sends before the proxy's socket to the endpoint is open.
 
 use std::collections::VecDeque;
 use std::rc::Rc;
@@ -10,12 +10,13 @@ const MAX_QUEUE_BYTES: usize = 1 << 20;
 /// The memory of a queued datagram beyond its length, in bytes.
 const DATAGRAM_OVERHEAD_BYTES: usize = 64;
 
-/// A queue whose memory counts against the flow's route.
+/// A queue whose memory is charged to the flow's route, so that overload protection can limit it.
 pub(super) struct DatagramQueue {
     datagrams: VecDeque<Box<[u8]>>,
-    /// The memory of all datagrams so far. The queue lasts so briefly that it returns none before it is dropped.
+    /// The memory of all datagrams that were ever queued. `pop` does not lower it: the queue lasts so briefly that all of
+    /// its memory is released at once, when it is dropped.
     bytes: usize,
-    /// `None` if the listener has no route, so that nothing is queued.
+    /// The route's permit for `bytes`. `None` if the listener has no route, in which case nothing is queued.
     permit: Option<Permit>,
 }
 
