@@ -90,7 +90,7 @@ impl fmt::Display for Bytes {
     }
 }
 
-/// The time that the filters of one namespace get in each iteration of a worker's event loop.
+/// The CPU time that the filters of one Kubernetes namespace get in each iteration of a worker's event loop.
 pub const FILTER_TIME_SLICE: Duration = portcullis_filters::budget::CpuScheduler::TIME_SLICE;
 
 /// How many background operations of one kind a namespace may run.
@@ -105,17 +105,18 @@ pub struct TaskLimit {
 impl TaskLimit {
     /// The limit of active health checks. It is enough for 6,000 endpoints at the default interval.
     pub const HEALTH_CHECKS: TaskLimit = TaskLimit { count: 200, period: Duration::from_millis(100) };
-    /// The limit of fetches of key sets. It is enough for 19,000 key sets at the default interval.
+    /// The limit of fetches of key sets (JWKS). It is enough for 19,000 key sets at the default interval.
     pub const FETCHES: TaskLimit = TaskLimit { count: 64, period: Duration::from_secs(1) };
-    /// The limit of parsing what was fetched, which takes a thread and up to a hundred times the document's size.
+    /// The limit of parsing fetched documents. Each parse takes a thread, and memory of up to a hundred times the
+    /// document's size.
     pub(crate) const PARSERS: TaskLimit = TaskLimit { count: 1, period: Duration::ZERO };
 }
 
 /// The range of head size limits: from the smallest that common clients need to the largest worth buffering.
 pub(crate) const HEAD_SIZE_RANGE: (Bytes, Bytes) = (Bytes(1 << 10), Bytes(16 << 20));
-/// The range of log queue sizes; they are never unbounded.
+/// The range of log queue sizes. It excludes zero, which would mean an unbounded queue.
 const QUEUE_SIZE_RANGE: (Bytes, Bytes) = (Bytes(1 << 10), Bytes(1 << 30));
-/// The range of the filters' memory budgets; they are never unbounded.
+/// The range of the filters' memory budgets. It excludes zero, which would mean an unbounded budget.
 const BUDGET_SIZE_RANGE: (Bytes, Bytes) = (Bytes(1 << 10), Bytes(4095 << 20));
 /// The range of flow-control windows. The maximum is RFC 9113's 2^31 - 1, rounded down to KiB.
 pub(crate) const WINDOW_SIZE_RANGE: (Bytes, Bytes) = (Bytes(1 << 10), Bytes((1 << 31) - (1 << 10)));
@@ -123,7 +124,8 @@ pub(crate) const WINDOW_SIZE_RANGE: (Bytes, Bytes) = (Bytes(1 << 10), Bytes((1 <
 pub(crate) const H3_STREAM_WINDOW: Bytes = Bytes(256 << 10);
 /// The size that the stream window of HTTP/3 grows to, in bytes. That fills a link of 150 Mbit/s with a round trip of 80 ms.
 pub(crate) const H3_GROWN_STREAM_WINDOW: usize = 7 * H3_STREAM_WINDOW.0;
-/// quinn grows a stream's window when this many of its bytes have been read. The initial window must be larger.
+/// quinn announces the grown window of a stream once an eighth of it has been read. The initial window must be larger
+/// than this, or the client could never send enough to get there.
 pub(crate) const H3_STREAM_GROWTH_THRESHOLD: usize = H3_GROWN_STREAM_WINDOW / 8;
 /// The default connection window of HTTP/3. A connection window that is set to another size is not extended for request
 /// bodies that are not read.

@@ -1,4 +1,5 @@
-//! Listening sockets: each address and port has one socket per worker.
+//! Listening sockets. Each address and port has one socket per worker. This file has the state that those sockets share,
+//! which enforces the port's connection limit.
 
 pub(crate) mod acceptor;
 pub(crate) mod balance;
@@ -16,16 +17,16 @@ use portcullis_model::BindAddress;
 
 use crate::overload::CountedSocket;
 
-/// Connections without a request are evicted once no more than this fraction of a port's limit is free. New connections
-/// take that room while the evicted ones close.
+/// Once no more than 1/16 of a port's connection limit is free, each new connection evicts (closes) an old one that has no
+/// request. Starting before the port is full leaves room for new connections while the evicted ones close.
 const PORT_HEADROOM_DIVISOR: usize = 16;
 
 /// An address and port that is bound, shared by all workers.
 #[derive(Debug)]
 pub(crate) struct OpenPort {
-    /// The address in the model.
+    /// The address as it is configured.
     pub(crate) address: BindAddress,
-    /// The address that is bound.
+    /// The address that is really bound. It differs if, for example, the process adds an offset to all ports.
     pub(crate) local: SocketAddr,
     /// Connections start with a PROXY protocol header, unless the port's socket options say otherwise.
     pub(crate) proxy_protocol: bool,
@@ -35,7 +36,8 @@ pub(crate) struct OpenPort {
 /// One connection's share of a port's connection limit.
 pub(crate) struct ConnectionSlot(std::sync::Arc<OpenPort>);
 
-/// An accepted connection's peer, and its share of the port's limit and of a worker's load.
+/// An accepted connection's peer, with the guards that count the connection: towards the port's limit, towards a
+/// worker's load, and towards the file descriptors of the process.
 pub(crate) struct AcceptedConnection {
     pub(crate) peer: SocketAddr,
     pub(crate) slot: ConnectionSlot,
@@ -57,7 +59,7 @@ impl OpenPort {
         has_room.then_some(slot)
     }
 
-    /// Whether a new connection should replace one without a request. A `limit` of zero means no limit.
+    /// Whether the port is so full that a new connection should evict an old one. A `limit` of zero means no limit.
     pub(crate) fn is_nearly_full(&self, limit: usize) -> bool {
         limit > 0 && self.connections.load(Ordering::Relaxed) >= limit - limit / PORT_HEADROOM_DIVISOR
     }

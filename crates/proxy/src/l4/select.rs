@@ -186,7 +186,8 @@ pub(crate) async fn connect(
         }
 
         worker.metrics.upstream_connect_failures.add(1);
-        picker.next(true);
+        let was_unreachable = true;
+        picker.next(was_unreachable);
     }
     Err(last_failure)
 }

@@ -1,7 +1,8 @@
 //! Takes connections from a listening socket's backlog.
 //!
-//! Linux builds a whole socket before `accept` finds the backlog empty, which costs five times as much as a `poll`.
-//! So the end of a short burst of connections is found with `poll`.
+//! After a connection arrives, the usual loop calls `accept` until it fails, to learn that the backlog is empty. But Linux
+//! builds a whole socket before `accept` finds the backlog empty, which costs five times as much as a `poll`. So after
+//! each of the first few connections of a burst, we ask with `poll` whether another is waiting.
 
 use std::future::poll_fn;
 use std::io;
@@ -14,13 +15,15 @@ use tokio::io::Interest;
 use super::socket_options;
 use crate::platform::tcp;
 
-/// How many connections of a burst are each followed by a `poll`. More would cost more than one failed `accept`.
+/// How many connections of a burst are each followed by a `poll`. In a longer burst, further polls would together cost
+/// more than the one failed `accept` that they save.
 const POLLED_ACCEPTS: u32 = 4;
 
-/// A listening socket on a worker's reactor. Its connections are on no reactor yet, so any worker can take them.
+/// A listening socket that is registered with a worker's Tokio runtime. The connections that it returns are registered
+/// with no runtime yet, so any worker can take them.
 pub(crate) struct Acceptor {
-    /// The listening socket, registered as a stream: Tokio's `TcpListener` offers no way to clear its readiness other
-    /// than a failed `accept`.
+    /// The listening socket. It is wrapped in a `TcpStream` only for `try_io`, with which we can tell Tokio that the socket
+    /// is no longer ready. Tokio's `TcpListener` offers no way to do that other than a failed `accept`.
     socket: tokio::net::TcpStream,
     /// The connections accepted since the backlog was last empty.
     burst: u32,

@@ -1,7 +1,8 @@
 //! Balancing of new connections across workers.
 //!
-//! The kernel picks a socket by hash. That evens out over thousands of connections, but not over the few long-lived
-//! ones of a load balancer or gRPC client: with two workers, two connections land on the same one half the time.
+//! Each worker has its own listening socket, and the kernel picks a socket by hash. That evens out over thousands of
+//! connections, but not over the few long-lived connections of a load balancer or gRPC client: with two workers, two
+//! connections land on the same worker half the time. So a worker passes a new connection on if another worker has fewer.
 
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::sync::{Arc, OnceLock};
@@ -44,8 +45,8 @@ impl WorkerBalancer {
         }
     }
 
-    /// Assigns a connection to the worker that accepted it, unless one of the following workers has clearly fewer.
-    /// `None` if there is no such `worker`.
+    /// Assigns a connection to the `worker` that accepted it, unless another worker has clearly fewer connections. Only the
+    /// next `WORKERS_COMPARED` workers by index are considered, wrapping around. `None` if there is no such `worker`.
     pub(crate) fn assign(&self, worker: usize) -> Option<Assignment> {
         let (before, rest) = self.0.split_at_checked(worker)?;
         let (acceptor, following) = rest.split_first()?;
@@ -85,7 +86,7 @@ impl Drop for Assignment {
     }
 }
 
-/// Sends a connection to its assigned worker. If that has stopped, the proxy is exiting and the connection is
+/// Sends a connection to its assigned worker. If that worker has stopped, the proxy is exiting and the connection is
 /// dropped.
 pub(crate) fn hand_over(stream: std::net::TcpStream, accepted: AcceptedConnection) {
     let load = Arc::clone(&accepted.assignment.0);

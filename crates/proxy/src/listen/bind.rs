@@ -36,7 +36,8 @@ pub enum BindFailure {
 
 /// Whether `is_taken` holds for all of the addresses. False if there are none.
 ///
-/// A wildcard address also counts as taken if the wildcard of the other IP family is, as in its listener's status.
+/// A wildcard address also counts as taken if the wildcard of the other IP family is taken on the same port. That agrees
+/// with how the status of a listener is reported.
 pub fn are_all_ports_taken<'a>(
     addresses: impl IntoIterator<Item = &'a BindAddress>,
     is_taken: impl Fn(BindAddress) -> bool,
@@ -65,8 +66,8 @@ impl From<io::Error> for BindFailure {
     }
 }
 
-/// Binds one listening socket per worker. `overlapped` means that one of our own sockets overlaps the address, as a
-/// wildcard and a specific address on one port do.
+/// Binds one listening socket per worker. `overlapped` means that one of our own sockets already overlaps the address.
+/// For example, `0.0.0.0:80` and `10.0.0.1:80` overlap.
 pub(crate) fn bind_set(
     address: SocketAddr,
     workers: usize,
@@ -93,9 +94,11 @@ pub(crate) fn bind_datagrams(
 
 /// Binds the sockets of one address, which `open` creates. Fails if another process holds the port.
 ///
-/// Processes that both set `SO_REUSEPORT` share a port silently, and for port 0 the kernel may even pick such a
-/// port. So the first socket sets the option only after binding, which fails exactly when the port is taken. That is
-/// not possible if the address is `overlapped` by one of our own sockets.
+/// Two processes that both set `SO_REUSEPORT` share a port without any error. For port 0, the kernel may even pick a port
+/// that is shared in this way. To detect the other process, our first socket binds without the option, which fails if
+/// the port is taken. It sets the option afterwards, so that our other sockets can join it.
+///
+/// If the address is `overlapped`, that bind would fail because of our own socket. The check is then skipped.
 fn bind_all(
     mut address: SocketAddr,
     workers: usize,
@@ -106,9 +109,9 @@ fn bind_all(
     let mut sockets = Vec::new();
     for _ in 0..platform::sockets_per_port(workers) {
         let socket = open(address)?;
-        socket.set_reuse_port(reuse_port)?;
+        socket.set_reuse_port(reuse_port)?; // false only for the first socket
         socket.bind(&address.into())?;
-        socket.set_reuse_port(true)?;
+        socket.set_reuse_port(true)?; // lets the later sockets join the first
 
         // The other sockets join the first, on the port that the kernel has picked if it was 0.
         address = socket.local_addr()?.as_socket().unwrap_or(address);
@@ -137,7 +140,7 @@ fn open_stream(address: SocketAddr) -> io::Result<Socket> {
     socket.set_reuse_address(true)?; // restarts do not wait for TIME_WAIT
     socket.set_tcp_nodelay(true)?; // accepted connections inherit it
     if address.is_ipv6() {
-        socket.set_only_v6(true)?; // the model lists each address family separately
+        socket.set_only_v6(true)?; // the configuration lists IPv4 separately, and it gets sockets of its own
     }
     Ok(socket)
 }

@@ -1,4 +1,4 @@
-//! The open connections of listeners that limit them.
+//! Counts the open connections of each Gateway listener that has a connection limit, in order to enforce that limit.
 
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 

@@ -4,7 +4,7 @@
 use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
 
-/// A period ends after this many pause intervals without a failure.
+/// A period has ended when accepting has not failed for this many times the length of one pause.
 const QUIET_INTERVALS: u32 = 20;
 
 /// The current period of exhaustion, if any. All workers and ports share it.
@@ -32,7 +32,8 @@ impl FdExhaustion {
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Records a pause. Returns true if it starts a period, whose end the caller must then watch for.
+    /// Records that accepting has failed, and pauses. Returns true if that starts a period. The caller must then watch for
+    /// the period's end with `take_if_ended`.
     pub(crate) fn record_pause(&self, now: Instant) -> bool {
         let mut period = self.period();
         let is_first = period.is_none();
@@ -42,8 +43,8 @@ impl FdExhaustion {
         is_first
     }
 
-    /// Takes the period if it has ended. `pause` is the length of one pause in accepting. While the period lasts, the
-    /// error is the time to check again.
+    /// Removes and returns the period if it has ended. If the period still lasts, returns `Err` with the time at which to
+    /// check again. `pause` is the length of one pause in accepting.
     pub(crate) fn take_if_ended(
         &self,
         now: Instant,

@@ -1,7 +1,8 @@
 //! The PROXY protocol, versions 1 and 2, with which a load balancer passes on the client's address.
 //!
-//! Source: the PROXY protocol specification (HAProxy, 2020/03/05). Ports that require the header refuse connections
-//! without it, as the specification demands: where it is optional, any client can claim any address.
+//! Source: the PROXY protocol specification (HAProxy, 2020/03/05). A port that requires the header refuses connections
+//! without it. The specification demands that, because on a port where the header is optional, any client that connects
+//! directly can send a header and claim any address.
 
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};
 
@@ -9,7 +10,7 @@ const V1_SIGNATURE: &[u8; 6] = b"PROXY ";
 const V2_SIGNATURE: &[u8; 12] = b"\r\n\r\n\0\r\nQUIT\n";
 /// The longest line of version 1, CRLF included.
 const V1_MAX: usize = 107;
-/// The longest version 2 header that we accept: addresses and a kilobyte or so of TLVs.
+/// The longest version 2 header that we accept: the addresses, and a kilobyte or so of optional extensions (TLVs).
 const V2_MAX: usize = 2048;
 
 /// The result of parsing the bytes so far.
@@ -32,6 +33,7 @@ pub(crate) struct Addresses {
 
 /// Reads a header from the beginning of a connection.
 pub(crate) fn parse(input: &[u8]) -> Header {
+    // Empty input agrees with any signature. `parse_v1` reports it as partial.
     if !input.is_empty() && agrees_with(input, V2_SIGNATURE) {
         return parse_v2(input);
     }
@@ -65,7 +67,8 @@ fn parse_v1(input: &[u8]) -> Header {
     }
 }
 
-/// Parses what follows `PROXY `. The outer `None` is an error, the inner one an unknown client.
+/// Parses what follows `PROXY `. Returns `None` if it is invalid, and `Some(None)` if the header is valid but names no
+/// client (`UNKNOWN`).
 fn v1_addresses(line: &str) -> Option<Option<Addresses>> {
     let mut words = line.split(' ');
     let family = words.next()?;
@@ -100,7 +103,8 @@ fn parse_v2(input: &[u8]) -> Header {
         return Header::Partial;
     };
     let body_len = usize::from(u16::from_be_bytes([*len_high, *len_low]));
-    if body_len > V2_MAX || version_command >> 4 != 2 {
+    let version = version_command >> 4;
+    if body_len > V2_MAX || version != 2 {
         return Header::Invalid;
     }
     let Some(body) = rest.get(..body_len) else { return Header::Partial };
@@ -112,6 +116,7 @@ fn parse_v2(input: &[u8]) -> Header {
         (0, _) => Header::Complete { len, addresses: None },
         (1, 0x11) => v2_addresses::<4>(body).map_or(Header::Invalid, complete),
         (1, 0x21) => v2_addresses::<16>(body).map_or(Header::Invalid, complete),
+        // Any other family, such as a Unix socket, has no address that we can use.
         (1, _) => Header::Complete { len, addresses: None },
         _ => Header::Invalid,
     }

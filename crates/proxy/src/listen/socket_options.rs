@@ -1,4 +1,7 @@
-//! Applying a port's socket options to an accepted connection.
+//! The socket options of client connections: TCP keepalive and buffer sizes.
+//!
+//! Our defaults are set on the listening socket, from which connections inherit them without a system call. The options
+//! that a port configures are set on each accepted connection.
 
 use std::io;
 use std::time::Duration;
@@ -13,19 +16,21 @@ const MIN_KEEPALIVE_TIME: Duration = Duration::from_secs(1);
 const MAX_KEEPALIVE_TIME: Duration = Duration::from_secs(32_767);
 const MAX_KEEPALIVE_PROBES: u32 = 127;
 
-/// The default keepalive, which finds a client that has vanished within five minutes. The first probe precedes the idle
-/// timeouts of clouds' load balancers, which are a few minutes.
+/// The default keepalive. It detects a vanished client within five minutes. Cloud load balancers drop a connection after a
+/// few idle minutes, and the first probe is sent early enough to prevent that.
 const DEFAULT_KEEPALIVE: TcpKeepalive = TcpKeepalive {
     idle_time: Some(Duration::from_secs(120)),
     interval: Some(Duration::from_secs(30)),
     probes: Some(6),
 };
 
-/// What the kernel may buffer for a client beyond the data in flight, in bytes. By default that is megabytes, and a socket
-/// becomes writable only when a third of them has left, so a slow client would seem stalled for minutes.
+/// What the kernel may buffer for a client beyond the data in flight, in bytes.
+///
+/// By default the kernel buffers megabytes, and a socket becomes writable again only when a third of them has been sent.
+/// For a slow client that takes minutes, in which we would see no progress and take the client for stalled.
 const MAX_UNSENT_BYTES: u32 = 128 << 10;
 
-/// Sets the options that connections inherit from a listening socket. Those already in its backlog do not get them.
+/// Sets our defaults on a listening socket. Connections that are already in its backlog do not inherit them.
 pub(super) fn set_inherited_defaults(listener: &SockRef<'_>) {
     if let Err(error) = set_default_keepalive(listener) {
         tracing::warn!(%error, "cannot set TCP keepalive on a listening socket");

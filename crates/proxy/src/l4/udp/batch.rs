@@ -229,6 +229,7 @@ fn send_with_cmsgs(socket: &UdpSocket, bytes: &[u8], to: Option<Peer>, size: Opt
         (None, None) => None,
     };
     let size_message = size.as_ref().map(offload::gso_message).transpose()?;
+
     // There are up to two control messages. These two variables let their slice be built without allocating.
     let (two_messages, at_most_one);
     let control: &[ControlMessage<'_>] = if let (Some(source), Some(size)) = (source_message, size_message) {

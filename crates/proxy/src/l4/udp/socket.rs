@@ -1,4 +1,7 @@
-//! The socket of a UDP listener. Replies are sent from the address that the client used, even on a wildcard socket.
+//! The socket of a UDP listener, on which the datagrams of all clients arrive.
+//!
+//! A client accepts a reply only from the address to which it has sent. On a wildcard socket the kernel might choose
+//! another local address, so we record each datagram's destination, and send the replies from there.
 
 use std::cell::Cell;
 use std::io;
@@ -9,7 +12,7 @@ use tokio::net::UdpSocket;
 
 use super::batch::{self, Batch, Buffer, GroDetector};
 
-/// The key of a flow.
+/// Identifies a client's flow: its datagrams and the replies to them.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub(super) struct Peer {
     pub(super) client: SocketAddr,
@@ -21,6 +24,7 @@ pub(super) struct Socket {
     socket: UdpSocket,
     /// The socket is bound to a wildcard address, and reports each datagram's destination.
     is_wildcard: bool,
+    /// Turns on receive offload (GRO), which reads several datagrams at once, when a client sends bursts.
     gro: GroDetector<SocketAddr>,
 }
 
@@ -43,14 +47,15 @@ impl Socket {
         self.socket.readable().await
     }
 
-    /// Marks the end of a burst, for GRO detection.
+    /// Tells `gro` that the next datagrams do not arrive together with the previous ones.
     pub(super) fn end_burst(&self) {
         self.gro.end_burst();
     }
 
     /// Receives datagrams from a client.
     pub(super) fn try_receive<'b>(&self, buffer: &'b mut Buffer) -> io::Result<(Batch<'b>, Peer)> {
-        // Control messages are only asked for when they can hold something, because that costs more.
+        // The kernel reports the destination and the GRO segment size in control messages. Reading those costs more, so
+        // we do it only if one of the two is needed.
         let (batch, peer) = if self.is_wildcard || self.gro.is_enabled() {
             let received = batch::try_receive(&self.socket, buffer)?;
             let client = received.from.ok_or(io::ErrorKind::InvalidData)?;

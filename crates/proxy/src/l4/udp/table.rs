@@ -1,4 +1,4 @@
-//! The bounded table of UDP flows, and its eviction policy.
+//! The bounded table of UDP flows, and its eviction policy. A *flow* is the proxy's state for one client address.
 
 use std::collections::VecDeque;
 use std::hash::Hash;
@@ -7,8 +7,8 @@ use hashbrown::HashMap;
 
 /// The flows of a socket by client, up to a limit.
 ///
-/// When it is full, the oldest flow without a reply is evicted. A flood of spoofed addresses must neither keep new
-/// clients out nor end established flows.
+/// A flood from spoofed addresses must neither keep new clients out nor end established flows. Such a flood's flows
+/// typically get no reply from the endpoint. So when the table is full, the oldest flow without a reply is evicted.
 #[derive(Debug)]
 pub struct FlowTable<K, F> {
     limit: usize,
@@ -71,8 +71,8 @@ impl<K: Copy + Eq + Hash, F: Clone> FlowTable<K, F> {
         self.flows.is_empty()
     }
 
-    /// Inserts a client's flow, replacing any that it has. `has_reply` tells whether a flow has had a reply, and
-    /// must not revert to false.
+    /// Inserts the flow that `make` creates for a client, replacing the client's previous flow if there is one.
+    /// `has_reply` tells whether a flow has had a reply. Once it is true for a flow, it must stay true.
     ///
     /// Fails if the table is full and no flow can be evicted.
     pub fn begin(
@@ -89,7 +89,8 @@ impl<K: Copy + Eq + Hash, F: Clone> FlowTable<K, F> {
         self.flows.insert(client, NumberedFlow { number: self.inserted, flow: flow.clone() });
         self.unreplied.push_back((client, self.inserted));
 
-        // Stale candidates are otherwise only removed when the table is full.
+        // `unreplied` keeps the entries of flows that have ended or got a reply. `evict_if_full` removes those, but only
+        // when the table is full. So we also clean up here, or the queue would grow without bound.
         if self.unreplied.len() > self.limit.saturating_mul(2) {
             self.unreplied.retain(|(client, number)| is_unreplied(&self.flows, client, *number, &has_reply));
         }
