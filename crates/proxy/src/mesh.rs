@@ -1,8 +1,9 @@
 //! Mesh mode: serving the connections that client pods make to Services, on sockets inside those pods.
 //!
-//! A pod belongs to one worker thread, where it has a [`Worker`] of its own: its own configuration, connection pools
-//! and tasks. Everything that a request causes goes through the `Worker` of its connection, so it can only use that
-//! pod's pools and sockets. The thread's own `Worker` belongs to no pod, and cannot connect at all.
+//! The proxy serves all pods of a node, and one pod's requests must never use another pod's connections. So each pod gets
+//! a [`Worker`] of its own on one worker thread, with its own configuration, connection pools and tasks. Everything that a
+//! request causes goes through the `Worker` of its connection, so it can only use that pod's pools and sockets. The
+//! thread's own `Worker` belongs to no pod, and cannot connect at all.
 
 mod accept;
 
@@ -23,7 +24,7 @@ use crate::worker::{ClientPod, Worker};
 pub struct MeshPod {
     /// The pod's UID, which identifies it.
     pub uid: Arc<str>,
-    /// The pod's namespace, which selects consumer routes.
+    /// The pod's namespace. It selects the consumer routes: the routes that apply only to clients in their own namespace.
     pub namespace: Arc<str>,
     /// The pod's name, for logs.
     pub name: Arc<str>,
@@ -54,6 +55,7 @@ pub(crate) struct Pods {
 struct EnrolledPod {
     worker: Rc<Worker>,
     network: Arc<PodNetwork>,
+    /// Limits the pod's open connections to the proxy.
     connections: Rc<ConcurrencyLimit>,
     /// Closes the listeners. Sending `true` lets them serve their backlogs first; dropping the sender closes them at once.
     closing: Option<watch::Sender<bool>>,
@@ -82,14 +84,15 @@ impl Pods {
         }
     }
 
-    /// Applies a new configuration without waiting for a request.
+    /// Applies a new configuration to every pod now. Otherwise a pod would notice it only with its next request.
     pub(crate) fn refresh(&self) {
         let mut has_retired_frontend = false;
         for pod in self.by_uid.borrow().values() {
             has_retired_frontend |= pod.worker.refresh_pod();
         }
 
-        // The idle connections of a retired frontend must wake up to drain.
+        // A frontend is a Service address and port that a pod connects to. If the new configuration has retired one, its
+        // connections must drain. Idle connections would not notice that, so we wake every task that has a timer.
         if has_retired_frontend {
             self.thread.wheel.wake_all();
         }
@@ -120,7 +123,7 @@ impl EnrolledPod {
         }
     }
 
-    /// Replaces the listeners. The old ones close when their `closing` sender is replaced.
+    /// Replaces the listeners. Replacing `self.closing` drops the old sender, which closes the old listeners.
     fn listen(&mut self, thread: &Rc<Worker>, listeners: Vec<TcpListener>) {
         let closing = self.closing.insert(watch::Sender::new(false));
         for listener in listeners {
@@ -139,6 +142,7 @@ impl EnrolledPod {
 impl Drop for EnrolledPod {
     fn drop(&mut self) {
         self.network.mark_unenrolled();
-        self.worker.tasks.cancel(); // the pools close with the last task that holds the worker
+        // This also closes the pooled connections: the pools are dropped with the last task that holds the pod's worker.
+        self.worker.tasks.cancel();
     }
 }

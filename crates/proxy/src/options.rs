@@ -19,7 +19,7 @@ use crate::limits::Limits;
 pub struct ProxyOptions {
     /// Worker threads; each has its own sockets and upstream connections. At least 1.
     pub workers: usize,
-    /// Added to every port in the model, so that a developer needs no privileges. Redirects include it.
+    /// Added to every configured port, so that a developer needs no privileges. The URLs of HTTP redirects include it.
     pub port_offset: u16,
     /// The address of `/metrics`, `/readyz` and `/livez`; `None` turns them off. It is never allowed as a backend.
     pub admin: Option<SocketAddr>,
@@ -32,8 +32,8 @@ pub struct ProxyOptions {
     /// If the list is not empty, only these peers may send PROXY protocol headers. After a PROXY header, the client
     /// address in that header is matched against the list, instead of the peer's.
     pub trusted_proxies: Vec<IpNet>,
-    /// Ports of the model that require the PROXY protocol. Any peer can claim any client address there, unless
-    /// `trusted_proxies` restricts it.
+    /// The configured ports (before `port_offset`) that require the PROXY protocol. Any peer can claim any client address
+    /// on these ports, unless `trusted_proxies` restricts who may send the header.
     pub proxy_protocol_ports: Vec<u16>,
     /// The built-in access log.
     pub access_log: Option<AccessLogOptions>,
@@ -50,9 +50,9 @@ pub struct ProxyOptions {
     pub clock: Clock,
     /// The key of session persistence. `None` uses a random one, so that sessions end with the process.
     pub session_key: Option<SessionKey>,
-    /// Mesh mode: the model's ports are the frontends of Services, and are not bound. The proxy serves the pods of
-    /// [`ProxyHandle::enroll`], and connects only from inside them. Whatever `upstreams` says, backends must be IP
-    /// addresses that are neither loopback nor link-local.
+    /// Mesh mode. The configured ports are then the addresses of Services, and are not bound. The proxy serves the client
+    /// pods that were added with [`ProxyHandle::enroll`], and opens upstream connections only from inside those pods.
+    /// Whatever `upstreams` says, backends must be IP addresses that are neither loopback nor link-local.
     ///
     /// [`ProxyHandle::enroll`]: crate::ProxyHandle::enroll
     pub is_mesh: bool,

@@ -24,8 +24,10 @@ pub(crate) fn sockets_per_port(workers: usize) -> usize {
     if PORTABLE { workers.min(1) } else { workers }
 }
 
-/// A value that is equal for two descriptors of one bound socket. On macOS, IP sockets have no inode number, but
-/// there is only one for each address and type ([`sockets_per_port`]).
+/// A value that is equal for two descriptors of the same bound socket, for finding duplicates.
+///
+/// On Linux, several sockets share an address, and the inode number tells them apart. On macOS, IP sockets have no inode
+/// number. But there we bind only one socket for each address and type ([`sockets_per_port`]), so those identify it.
 pub(crate) fn socket_identity(socket: &OwnedFd) -> io::Result<impl Eq + Hash + use<>> {
     let inode = if PORTABLE { None } else { Some(rustix::fs::fstat(socket)?.st_ino) };
     let socket = SockRef::from(socket);
@@ -48,8 +50,8 @@ pub(crate) fn original_destination(_: &TcpStream, _: SocketAddr) -> io::Result<S
     Err(io::ErrorKind::Unsupported.into())
 }
 
-/// Sets a socket buffer to `bytes`, or as near as the system allows. Linux caps the size silently; macOS rejects one
-/// above `kern.ipc.maxsockbuf`.
+/// Sets a socket buffer to `bytes`, or as near as the system allows. Linux caps the size silently. macOS rejects a size
+/// above `kern.ipc.maxsockbuf`, so we halve the size until it is accepted.
 pub(crate) fn set_buffer_size(mut bytes: usize, set: impl Fn(usize) -> io::Result<()>) -> io::Result<()> {
     loop {
         match set(bytes) {
@@ -59,8 +61,8 @@ pub(crate) fn set_buffer_size(mut bytes: usize, set: impl Fn(usize) -> io::Resul
     }
 }
 
-/// Raises the soft limit to the hard one. Every connection needs a descriptor, and the usual soft limit exists only
-/// for programs that use `select`.
+/// Raises the soft limit on file descriptors to the hard limit. Every connection needs a descriptor, and the usual low
+/// soft limit exists only for programs that use `select`.
 pub(crate) fn raise_descriptor_limit() {
     let limit = getrlimit(Resource::Nofile);
     if let Err(error) = setrlimit(Resource::Nofile, raised(limit)) {

@@ -26,7 +26,8 @@ use crate::telemetry::{report, traffic};
 
 /// How often a draining proxy checks for open connections.
 const DRAIN_POLL: Duration = Duration::from_millis(20);
-/// How long the clients of taps get to read their last lines. A client that does not read delays a shutdown this long.
+/// How long the clients of `/tap`, which streams live requests, get to read their last lines at shutdown. A client that
+/// does not read delays the shutdown this long.
 const TAP_FLUSH_TIMEOUT: Duration = Duration::from_millis(100);
 
 /// The native data plane.
@@ -45,8 +46,8 @@ pub struct ProxyHandle {
 impl Proxy {
     /// Starts the threads of a proxy; it serves nothing until [`ProxyHandle::apply`].
     ///
-    /// The channel reports bind results in order, and closes when the proxy stops. Addresses with inherited sockets
-    /// are not bound again.
+    /// The returned channel reports the result of binding each configured address, in order, and closes when the proxy
+    /// stops. Addresses with inherited sockets are not bound again.
     ///
     /// Fails if the admin address cannot be bound, the access log cannot be opened, or a thread cannot be started.
     pub fn start(
@@ -81,9 +82,11 @@ impl ProxyHandle {
 
     /// Starts serving a client pod, in mesh mode. Its connections wait in the backlog until there is a model.
     ///
-    /// For a known UID, this replaces the listeners and the source of sockets, and keeps connections and state. So
-    /// if the pod has a new network namespace, call [`ProxyHandle::unenroll`] first. A proxy that has stopped
-    /// accepting in [`ProxyHandle::drain`] closes the listeners instead.
+    /// If a pod with this UID is already enrolled, this replaces its listeners and its `sockets`, and keeps its open
+    /// connections and its state. Those belong to the old network namespace, so if the pod has a new one, call
+    /// [`ProxyHandle::unenroll`] first.
+    ///
+    /// If the proxy has already stopped accepting in [`ProxyHandle::drain`], it just closes the listeners.
     ///
     /// Calls for one pod take effect in their order, shortly after they return.
     pub fn enroll(&self, pod: MeshPod) {
@@ -96,7 +99,8 @@ impl ProxyHandle {
         self.control.stop_accepting(uid);
     }
 
-    /// Closes a pod's listeners, connections and pooled sockets, which would keep its network namespace alive.
+    /// Closes a pod's listeners, connections and pooled sockets. Any socket left open would keep the pod's network
+    /// namespace alive.
     pub fn unenroll(&self, uid: &str) {
         self.control.unenroll(uid);
     }
@@ -122,7 +126,8 @@ impl ProxyHandle {
         self.shared.xds.add(bytes, resources, refused);
     }
 
-    /// Makes `/readyz` and `/metrics` report on a controller's watches. Only the first call has an effect.
+    /// Makes `/readyz` and `/metrics` report whether a controller's Kubernetes watches are in sync. Only the first call
+    /// has an effect.
     pub fn report_cluster_sync(&self, read: impl Fn() -> ClusterSync + Send + Sync + 'static) {
         self.shared.cluster_sync.get_or_init(|| Box::new(read));
     }
@@ -180,8 +185,9 @@ impl ProxyHandle {
         self.admin
     }
 
-    /// Prepares a handover to a new process. Both processes may use the sockets, except those of QUIC, on which
-    /// only this one receives until [`ProxyHandle::complete_handover`].
+    /// Prepares a handover to a new process, and returns the sockets to pass to it. From then on both processes may use
+    /// the sockets. QUIC sockets are the exception: only this process receives on them, until
+    /// [`ProxyHandle::complete_handover`].
     ///
     /// Fails if file descriptors cannot be allocated.
     pub fn prepare_handover(&self) -> io::Result<HandoverState> {
@@ -199,7 +205,8 @@ impl ProxyHandle {
         self.control.quic_addresses()
     }
 
-    /// Starts receiving on the QUIC ports, and forwards packets of existing connections to the previous processes.
+    /// Called in the new process of a hot restart. Starts receiving on the QUIC ports, and forwards the packets of older
+    /// connections through `relays` to the previous processes, which still serve them.
     pub fn take_over_quic(&self, relays: DrainingRelays) {
         self.control.take_over_quic(relays);
     }
@@ -209,11 +216,12 @@ impl ProxyHandle {
         self.control.close_unclaimed();
     }
 
-    /// Completes a handover once the new process is serving. Gives up what the two cannot share: the admin address,
-    /// UDP traffic, and the QUIC ports listed in `quic`.
+    /// Called in the old process once the new process is serving. Gives up what the two cannot share: the admin address,
+    /// incoming UDP datagrams, and the QUIC ports listed in `quic`.
     ///
-    /// UDP flows continue as long as their endpoints send; further client datagrams start new flows in the new
-    /// process. QUIC connections continue until they close, with their packets forwarded by the new process.
+    /// Our UDP flows still relay replies for as long as their endpoints send any. Further datagrams from their clients
+    /// start new flows in the new process. Our QUIC connections continue until they close, because the new process
+    /// forwards their packets to us.
     pub fn complete_handover(&self, handover: HandoverState, quic: &[SocketAddr]) -> DrainingRelays {
         let relays = self.control.hand_over_quic(handover, quic);
         self.shared.mark_handed_over();
@@ -259,7 +267,7 @@ impl ProxyHandle {
         self.control.begin_accepting_drain();
         self.wait_for_connections(deadline);
 
-        // A connection may have arrived since the last one ended.
+        // A connection may have arrived since the wait ended, so we close the ports and wait once more.
         self.close_ports_and_finish(deadline)
     }
 
@@ -291,6 +299,8 @@ impl ProxyHandle {
     fn wait_for_connections(&self, deadline: Instant) -> bool {
         loop {
             std::thread::sleep(DRAIN_POLL); // lets the workers first accept what is in their backlogs
+
+            // The balancer also counts the connections that are on their way from one worker to another.
             if self.shared.open_connections() == 0 && self.shared.balance.is_empty() {
                 return true;
             }

@@ -8,11 +8,15 @@
 //! process: a number that grows by one with each hot restart. The receiver forwards a packet to that owner, which sends
 //! its own packets directly.
 //!
-//! Read in this order: [`connection_id`] (the encoding), [`identity`] (the secret shared by successive processes),
-//! [`port_state`] (a port's shared state), [`socket`] (forwarding between workers), [`predecessors`] and [`relay`]
-//! (forwarding to old processes), [`initial_ids`] (connection IDs that clients choose), [`handover`] (the steps of a
-//! hot restart), [`crypto`] (TLS settings by SNI), [`endpoint`] (accepting connections), [`congestion`] and
-//! [`stream_window`] (how fast they send and receive), [`secret_file`] (the secret across restarts).
+//! Read in this order:
+//!
+//! 1. [`connection_id`] (the encoding) and [`identity`] (the secret that successive processes share).
+//! 2. [`port_state`] (what the workers of a port share) and [`socket`] (forwarding between workers).
+//! 3. [`predecessors`] and [`relay`] (forwarding to old processes), [`initial_ids`] (connection IDs that clients choose)
+//!    and [`handover`] (the steps of a hot restart).
+//! 4. [`crypto`] (TLS settings by SNI) and [`endpoint`] (accepting connections).
+//! 5. [`congestion`] and [`stream_window`] (how fast connections send and receive), and [`secret_file`] (keeping the
+//!    secret across restarts).
 
 mod congestion;
 mod connection_id;

@@ -1,4 +1,5 @@
-//! The accept loop of a listener in a pod.
+//! The accept loop of mesh mode. It runs on a socket inside a client pod's network namespace, to which that pod's
+//! connections to Services are redirected.
 
 use std::io;
 use std::net::{SocketAddr, TcpListener, TcpStream};
@@ -23,6 +24,7 @@ pub(super) struct PodAcceptor {
     local: SocketAddr,
     /// The pod's worker.
     worker: Rc<Worker>,
+    /// Limits the pod's open connections to the proxy.
     connections: Rc<ConcurrencyLimit>,
 }
 
@@ -42,8 +44,10 @@ impl PodAcceptor {
         })
     }
 
-    /// Accepts until `closing` is set or dropped. Only in the first case is the backlog served; otherwise it is left
-    /// to whoever else has the socket.
+    /// Accepts until `closing` is set, or its sender is dropped.
+    ///
+    /// If it was set, the proxy is draining, and the connections in the backlog are still served. If the sender was
+    /// dropped, they are left in the backlog for whoever else has the socket, such as the next proxy process.
     pub(super) async fn run(mut self, thread: Rc<Worker>, mut closing: watch::Receiver<bool>) {
         let mut closed = pin!(closing.wait_for(|closing| *closing));
         let serves_backlog = loop {
@@ -65,9 +69,10 @@ impl PodAcceptor {
         }
     }
 
-    /// Accepts the next connection. Connections stay in the backlog until the first configuration has arrived, because
-    /// without it they would bypass their routes.
+    /// Accepts the next connection. Connections stay in the backlog until the first configuration has arrived. Without a
+    /// configuration they would be passed straight to their destination, and would bypass their routes.
     async fn accept(&mut self) -> io::Result<(TcpStream, SocketAddr)> {
+        // The generation counts the configurations so far.
         while self.worker.shared.generation() == 0 {
             self.worker.refreshed.notified().await;
         }
@@ -100,8 +105,8 @@ impl PodAcceptor {
         });
     }
 
-    /// The address that the pod connected to before the redirect. `None` for a connection to the listener itself, which
-    /// has no other destination.
+    /// The address that the pod connected to before the redirect. `None` if the pod has connected to the listener
+    /// directly, because there is then no destination to proxy to.
     fn redirected_from(&self, stream: &TcpStream, peer: SocketAddr) -> Option<SocketAddr> {
         let destination = platform::original_destination(stream, peer).ok()?;
         let is_redirected = !destination.ip().is_loopback() && destination != self.local;

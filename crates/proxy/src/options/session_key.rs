@@ -13,7 +13,8 @@ impl SessionKey {
     /// The fewest bytes that a secret may have.
     pub const MIN_SECRET_BYTES: usize = 32;
 
-    /// Derives a key from a secret, which may have other uses too. `None` if the secret is too short.
+    /// Derives a key from a secret. The derivation is specific to session persistence, so the same secret can safely
+    /// serve other purposes too. `None` if the secret is too short.
     #[must_use]
     pub fn derive(secret: &[u8]) -> Option<SessionKey> {
         if secret.len() < SessionKey::MIN_SECRET_BYTES {
@@ -29,7 +30,7 @@ impl SessionKey {
         SessionKey::derive(&secret)
     }
 
-    /// Encrypts a token that is valid only under this name.
+    /// Encrypts a token. `name` is authenticated with it, so that the token cannot be used under another name.
     pub(crate) fn seal(&self, name: &str, plaintext: Vec<u8>) -> Option<Vec<u8>> {
         self.0.seal(name, plaintext)
     }

@@ -18,8 +18,10 @@ pub(crate) fn accept(listener: impl AsFd) -> io::Result<(std::net::TcpStream, So
     Ok((socket.into(), peer.ok_or(Errno::CONNABORTED)?.try_into()?))
 }
 
-/// Like [`TcpStream::connect`], but reads `SO_ERROR` only if the reactor has seen the socket fail.
-/// `receive_buffer` is for `SO_RCVBUF`, which must be set before the handshake announces a window.
+/// Like [`TcpStream::connect`], but saves a system call: it reads `SO_ERROR` only if the socket is reported as failed.
+///
+/// `receive_buffer` sets `SO_RCVBUF`. It is a parameter here because it must be set before the TCP handshake announces
+/// a window.
 pub(crate) async fn connect(address: SocketAddr, receive_buffer: Option<usize>) -> io::Result<TcpStream> {
     let family = if address.is_ipv4() { AddressFamily::INET } else { AddressFamily::INET6 };
     let socket = rustix::net::socket_with(family, SocketType::STREAM, SOCKET_FLAGS, None)?;
@@ -40,8 +42,10 @@ pub(crate) async fn connect(address: SocketAddr, receive_buffer: Option<usize>) 
     Ok(stream)
 }
 
-/// Queues a stream's last bytes, so that they leave in one packet with its FIN, and returns how many it took. The
-/// caller must write the rest, which also reports any error, and then shut down or close at once.
+/// Queues a stream's last bytes without sending them yet (`MSG_MORE`), so that they leave in one packet with the FIN.
+///
+/// Returns how many bytes were queued, which is 0 on any error. The caller must write the rest normally, which also
+/// reports such an error. It must then shut down or close at once, because the queued bytes wait for that.
 pub(crate) fn queue_before_fin(stream: &TcpStream, bytes: &[u8]) -> usize {
     rustix::net::send(stream, bytes, SendFlags::MORE | SendFlags::NOSIGNAL).unwrap_or(0)
 }

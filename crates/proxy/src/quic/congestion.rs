@@ -1,6 +1,8 @@
 //! The congestion controller of QUIC connections: quinn's CUBIC, with a [`floor`] for its window.
 //!
-//! quinn's own BBR is no alternative. It is experimental, and overflows a link's queue with up to half of its packets.
+//! CUBIC slows down at every lost packet, so it is very slow on a link with random loss. The floor is a lower bound for the
+//! window, derived from the rate that the path has been seen to deliver. quinn's own BBR is no alternative. It is
+//! experimental, and sends so fast that up to half of its packets overflow a link's queue.
 
 mod floor;
 
@@ -14,8 +16,8 @@ use quinn_proto::RttEstimator;
 
 use self::floor::WindowFloor;
 
-/// What a connection may send in its first round trip, in bytes: 32 packets, as Chromium, Envoy and Caddy do. The 10 of
-/// RFC 9002 §7.2 cost a page about two more round trips.
+/// What a connection may send in its first round trip, in bytes: 32 packets, as in Chromium, Envoy and Caddy. With the 10
+/// packets of RFC 9002 §7.2, loading a web page takes about two more round trips.
 const INITIAL_WINDOW: u64 = 32 * 1200;
 
 /// The congestion controller that all proxies of the process use.
@@ -48,7 +50,7 @@ impl CongestionControl {
     }
 }
 
-/// Builds the controllers of one endpoint's connections.
+/// Builds the congestion controllers for the connections of one quinn endpoint (one worker's socket on a port).
 #[derive(Default)]
 pub(super) struct Controllers {
     /// Set when the endpoint closes all of its connections.
@@ -56,8 +58,10 @@ pub(super) struct Controllers {
 }
 
 impl Controllers {
-    /// Lifts the congestion windows of connections that are being closed. quinn holds back CONNECTION_CLOSE while the window
-    /// is full, and a closed connection takes no acknowledgement that would open it.
+    /// Makes the congestion windows of all connections unlimited, when the endpoint closes them.
+    ///
+    /// quinn holds back a CONNECTION_CLOSE frame while the window is full. A closed connection no longer processes
+    /// acknowledgements, so its window would never open, and the client would not learn of the close.
     pub(super) fn allow_close(&self) {
         self.is_closing.store(true, Ordering::Relaxed);
     }
@@ -108,7 +112,7 @@ impl Controller for ConnectionController {
         if is_persistent {
             *floor = WindowFloor::new(now); // nothing has arrived for several round trips (RFC 9002 §7.6)
         } else if lost_bytes == 0 {
-            floor.on_congestion(); // a router has said so with ECN
+            floor.on_congestion(); // nothing was lost, so a router has signalled congestion with ECN
         } else {
             floor.on_loss(lost_bytes, window);
         }

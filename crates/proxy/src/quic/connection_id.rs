@@ -74,8 +74,10 @@ pub(super) enum Destination<'a> {
     Unknown,
 }
 
-/// The AES key that encrypts owners and authenticates the IDs that we issue. QUIC's header protection serves as a keyed
-/// pseudorandom function: it returns the first five bytes of an encrypted block.
+/// The AES key that encrypts owners and authenticates the IDs that we issue.
+///
+/// We need a keyed pseudorandom function, and borrow the primitive of QUIC's header protection for that: it encrypts one
+/// AES block and returns the first five bytes. No packet header is protected with this key.
 #[derive(Clone)]
 pub(crate) struct Key(Arc<HeaderProtectionKey>);
 
@@ -85,7 +87,8 @@ impl Key {
         HeaderProtectionKey::new(&AES_128, key).map(|key| Key(Arc::new(key)))
     }
 
-    /// The keyed pseudorandom function, over a domain separator, a nonce and an owner.
+    /// The keyed pseudorandom function. `purpose` is a domain separator: it makes the mask and the tag of one ID
+    /// independent of each other.
     fn prf(&self, purpose: u8, nonce: &[u8], owner: [u8; OWNER]) -> [u8; 5] {
         let mut block = [0; 16];
         let input = std::iter::once(purpose).chain(nonce.iter().copied()).chain(owner);
@@ -135,7 +138,8 @@ impl Key {
     fn parse_destination<'a>(&self, datagram: &'a [u8]) -> Option<Destination<'a>> {
         let first = datagram.first()?;
         if first & LONG_HEADER == 0 {
-            // A short header has no length field, so only an ID of our length can be in it.
+            // A short header does not say how long its ID is. It is only used with IDs that we have issued, so we assume
+            // our length.
             return self.issuer(datagram.get(1..=LENGTH)?).map(Destination::Owner);
         }
 
@@ -154,9 +158,12 @@ impl Key {
         Some(Destination::ClientChosen { id, is_initial: kind == INITIAL })
     }
 
-    /// Hashes an ID to one of `workers` workers.
+    /// Maps an ID that a client has chosen to one of `workers` workers. All workers compute the same result, so all
+    /// packets with that ID can go to one of them.
     pub(super) fn hash_to_worker(&self, id: &[u8], workers: u16) -> u16 {
         let mut hash = 0_u16;
+
+        // `prf` takes at most `NONCE` bytes, so the ID is hashed in parts. The owner argument is only a fixed filler.
         for part in id.chunks(NONCE) {
             let [high, low, ..] = self.prf(AUTHENTICATION, part, [u8::MAX; OWNER]);
             hash ^= u16::from_be_bytes([high, low]);

@@ -1,7 +1,8 @@
 //! Selects a QUIC handshake's TLS settings by SNI.
 //!
-//! quinn needs the settings before it has read anything. So a session starts with placeholder settings, buffers the
-//! ClientHello until it is complete, and then restarts with the listener's.
+//! quinn asks for a TLS session before it has read the ClientHello, but the right certificate and settings depend on the
+//! server name in that message. So our session starts with placeholder settings, and buffers the ClientHello until it is
+//! complete. It then starts again with the settings of the listener that the name selects.
 
 use std::any::Any;
 use std::sync::{Arc, Mutex};
@@ -46,7 +47,8 @@ pub(super) struct Crypto {
     shared: Arc<ProxyState>,
     metrics: Arc<WorkerMetrics>,
     address: BindAddress,
-    /// quinn is configured with the grown [`stream_window`], so clients must be told the initial one instead.
+    /// Whether the receive windows of streams start small and grow. If so, quinn is configured with the grown size, and
+    /// the handshake must announce the smaller initial size to the client instead. [`stream_window`] explains why.
     grows_stream_windows: bool,
     suite: Suite,
     /// Placeholder settings, for operations that are the same for all listeners.
@@ -102,7 +104,7 @@ impl Crypto {
 /// QUIC has no TLS records, but rustls's acceptor reads only those, so the message is wrapped in one.
 fn parse_hello(hello: &[u8]) -> Option<Accepted> {
     let length = u16::try_from(hello.len()).ok()?.to_be_bytes();
-    let record = [&[HANDSHAKE_RECORD, 3, 3], &length[..], hello].concat();
+    let record = [&[HANDSHAKE_RECORD, 3, 3], &length[..], hello].concat(); // 3, 3 is the legacy record version
 
     let mut acceptor = Acceptor::default();
     let mut rest = record.as_slice();
@@ -205,7 +207,8 @@ impl crypto::Session for Session {
         self.inner.initial_keys(id, side)
     }
 
-    /// Returns the [`Selection`], once: it has the certificates of all hosts, which a connection must not keep.
+    /// Returns the [`Selection`] once the ClientHello has been processed. The value is moved out, so only the first such
+    /// call gets it. It refers to the certificates of all hosts, which a long-lived connection must not keep in memory.
     fn handshake_data(&self) -> Option<Box<dyn Any>> {
         self.inner.handshake_data()?;
         Some(Box::new(self.selection.lock().ok()?.take()?))
@@ -228,6 +231,7 @@ impl crypto::Session for Session {
     }
 
     fn read_handshake(&mut self, bytes: &[u8]) -> Result<bool, TransportError> {
+        // Once the ClientHello is complete, `self.hello` is `None` and everything goes straight to the real session.
         let Some(mut hello) = self.hello.take() else { return self.inner.read_handshake(bytes) };
         hello.extend_from_slice(bytes);
         if !is_complete(&hello).map_err(|reason| self.refuse(reason))? {

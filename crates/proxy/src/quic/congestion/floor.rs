@@ -1,11 +1,15 @@
 //! A lower bound for the congestion window, from what the path has been seen to deliver.
 //!
-//! CUBIC takes every loss for congestion, so 0.5 % of random loss leaves it a few Mbit/s on a distant link. The floor is a
-//! multiple of the bytes that were acknowledged within one round trip without queueing. While the path has room, those grow
-//! with the window, and so the floor grows. Once a queue builds up, they stay at the path's bandwidth-delay product.
+//! CUBIC takes every loss for congestion, so 0.5 % of random loss leaves it a few Mbit/s on a distant link. The floor keeps
+//! the window from collapsing like that.
 //!
-//! Heavy loss is congestion, and takes the floor down to what the path delivers at that time. This is the model of BBR, with
-//! the loss threshold of its later versions. It only ever adds to CUBIC, so it needs none of BBR's probing phases.
+//! We measure the *delivery*: the bytes that were acknowledged within the last minimum round-trip time. The floor is a
+//! multiple of the highest recent delivery. While the path has room, a larger window raises the delivery, and so the floor
+//! keeps growing. Once the path is full, more data only waits in a queue, and the delivery stays at the path's
+//! bandwidth-delay product.
+//!
+//! Heavy loss does mean congestion, and takes the floor down to the current delivery. This is the model of BBR, with the
+//! loss threshold of its later versions. The floor can only raise CUBIC's window, so it needs none of BBR's probing phases.
 
 use std::collections::VecDeque;
 use std::time::{Duration, Instant};
@@ -21,10 +25,11 @@ const CONGESTED_LOSS_PERCENT: u64 = 3;
 /// The loss that a round trip may always have without being congested: about three packets.
 const CONGESTED_LOSS_BYTES: u64 = 4500;
 
-/// The highest delivery counts for between one and two periods of this many round trips.
+/// The length of a *period*, in round trips. We keep the highest delivery of the current period and of the previous one,
+/// so a peak is forgotten after one to two periods.
 const ROUNDS_PER_PERIOD: u32 = 4;
 
-/// Acknowledgements within this fraction of a round trip are recorded together.
+/// Acknowledgements within 1/16 of a round trip share one entry of `acknowledged`, which bounds its length.
 const SAMPLES_PER_ROUND_TRIP: u32 = 16;
 
 /// The floor of one connection.
@@ -88,7 +93,8 @@ impl WindowFloor {
             _ => self.acknowledged.push_back((now, bytes)),
         }
         self.delivered += bytes;
-        self.highest[0] = self.highest[0].max(self.delivered);
+        let [highest_of_period, _] = &mut self.highest;
+        *highest_of_period = (*highest_of_period).max(self.delivered);
     }
 
     /// Starts the next round trip. The gain recovers by a step after each round without congestion.
@@ -96,7 +102,8 @@ impl WindowFloor {
         self.round_start = now;
         self.lost_in_round = 0;
         let was_congested = std::mem::take(&mut self.is_round_congested);
-        // A round that has not used the window shows neither that the path has less room, nor that it has more.
+        // If the connection had too little to send to fill its window, the round says nothing about the path's capacity.
+        // So it neither raises the gain nor ages the highest delivery.
         if is_app_limited {
             return;
         }
@@ -107,6 +114,8 @@ impl WindowFloor {
         self.rounds_in_period += 1;
         if self.rounds_in_period == ROUNDS_PER_PERIOD {
             self.rounds_in_period = 0;
+
+            // A new period starts, and the current one becomes the previous one.
             self.highest = [0, self.highest[0]];
         }
     }
