@@ -1,4 +1,5 @@
-//! A worker's QUIC endpoint on one port. It runs until the port is removed and its last connection has closed.
+//! A worker's QUIC endpoint on one port: it configures quinn, accepts connections within the limits, and shuts them down.
+//! It runs until the port is removed and its last connection has closed.
 
 use std::io;
 use std::rc::Rc;
@@ -36,14 +37,15 @@ const MAX_UNIDIRECTIONAL_STREAMS: u32 = 8;
 /// The error code of a connection that closes without an error (RFC 9114 §8.1).
 const H3_NO_ERROR: VarInt = VarInt::from_u32(0x100);
 
-/// How long a worker that stops lets its connections send their close.
+/// How long a stopping worker waits for its connections to send their CONNECTION_CLOSE frames.
 const CLOSE_TIME: Duration = Duration::from_millis(50);
 
-/// The least time between two stateless resets of a worker. After a restart, every client of the old process needs one.
+/// The least time between two stateless resets of a worker. It is short because, after a restart, every client of the old
+/// process needs a reset to learn that its connection is gone.
 const MIN_RESET_INTERVAL: Duration = Duration::from_micros(100);
 
-/// Stream windows grow only in a process whose memory pool has this many bytes. An upload that a backend does not read
-/// then takes about 1 % of the pool.
+/// The receive windows of streams may grow only if the process has at least this much memory to share among requests. A
+/// grown window fills up if its backend does not read the upload, and at this size that takes about 1 % of the memory.
 const MIN_POOL_FOR_GROWTH: usize = 512 << 20;
 
 /// What a worker needs to serve QUIC on a port.
@@ -54,8 +56,9 @@ pub(crate) struct EndpointSetup {
     pub(crate) port_state: PortState,
 }
 
-/// Serves a port until `closing` is set, then drains its connections. It resumes if `closing` is cleared first. When the
-/// sender of `closing` is dropped, the worker is stopping, and the connections are closed.
+/// Serves a port until `closing` is set, and then waits for its connections to end. If `closing` is cleared again during
+/// that wait, serving resumes. If the sender of `closing` is dropped, the worker is stopping, and the connections are
+/// closed at once.
 pub(crate) async fn serve(
     worker: Rc<Worker>,
     setup: EndpointSetup,
@@ -85,11 +88,13 @@ pub(crate) async fn serve(
     Ok(())
 }
 
-/// Tells the clients that their connections have ended. Unlike with TCP, the kernel does not when the process exits.
+/// Tells the clients that their connections have ended. With TCP the kernel does that when a process exits, but with QUIC
+/// the clients would wait for a timeout.
 async fn close_connections(endpoint: &Endpoint, controllers: &Controllers) {
     controllers.allow_close();
     endpoint.close(H3_NO_ERROR, b"");
-    // The connections' own tasks send the close. They then wait for late packets, which is not worth delaying the exit.
+    // Each connection's own task sends the close, so we must wait for those tasks. Afterwards they stay around for late
+    // packets, which is not worth delaying the exit for. Hence the short timeout.
     let _ = tokio::time::timeout(CLOSE_TIME, endpoint.wait_idle()).await;
 }
 
@@ -126,7 +131,9 @@ fn server_config(
     let mut server = ServerConfig::with_crypto(Arc::new(crypto.map_err(io::Error::other)?));
     server.transport_config(Arc::new(transport));
     server.token_key(Arc::<hkdf::Prk>::clone(&setup.keys.tokens));
-    server.validation_token.sent(0); // workers cannot detect token reuse across each other
+    // No tokens for later connections (NEW_TOKEN) are issued. Each may be used only once, and one worker cannot know
+    // whether a token was already used at another worker.
+    server.validation_token.sent(0);
     Ok(server)
 }
 
@@ -143,7 +150,7 @@ fn transport(limits: &Limits) -> TransportConfig {
         .receive_window(varint(limits.h3_connection_window_bytes.0))
         .send_window(limits.h3_send_bytes.0 as u64)
         .max_idle_timeout(idle_timeout)
-        .datagram_receive_buffer_size(None);
+        .datagram_receive_buffer_size(None); // disables QUIC's datagram extension
     transport
 }
 
@@ -178,7 +185,8 @@ impl Acceptor {
         }
     }
 
-    /// The settings of a new connection. Whether its stream windows grow cannot change after its handshake.
+    /// The settings for a new connection: with growing stream windows if there is memory to spare and the user has not
+    /// configured the windows. This must be decided now, because it cannot change after the handshake.
     fn config(&self) -> &Arc<ServerConfig> {
         let limits = &self.worker.shared.options.limits;
         let has_default_windows = limits.h3_window_bytes == H3_STREAM_WINDOW
@@ -188,9 +196,11 @@ impl Acceptor {
         if has_default_windows && has_room { &self.with_growing_windows } else { &self.with_fixed_windows }
     }
 
-    /// Waits for the connections to close, which they do by themselves. Returns true if the port is served again.
+    /// Waits for the connections to close, which they do by themselves. Returns true if `closing` was cleared, so that the
+    /// port is served again.
     ///
-    /// The wait for a removed port is limited by `revoked-client-time`. A draining proxy enforces its own deadline.
+    /// If the port was removed from the configuration, we wait for at most the limit `revoked-client-time`. If the whole
+    /// proxy is draining, we wait without a limit here, because the drain has its own deadline.
     async fn drain(&self, endpoint: &Endpoint, closing: &mut watch::Receiver<bool>) -> bool {
         let limit = self.worker.shared.options.limits.revoked_client_time;
         let deadline = async {
@@ -199,6 +209,8 @@ impl Acceptor {
             }
             tokio::time::sleep(limit).await;
         };
+
+        // New clients are still taken from quinn's queue, so that `start` can refuse them or finish their handshakes.
         let accepting = async {
             while let Some(incoming) = endpoint.accept().await {
                 self.start(incoming);
@@ -214,10 +226,12 @@ impl Acceptor {
         }
     }
 
-    /// Whether to accept connections. After a handover the only new ones are those that this process had already
-    /// received or sent a Retry to, which no other process knows.
+    /// Whether to accept connections.
+    ///
+    /// After a hot restart has handed the port over, we still accept. The only new clients that reach us then are those
+    /// whose first packet we had already received, or to which we had sent a Retry. No other process knows of them.
     fn is_open(&self) -> bool {
-        // The configuration is published before the command to close arrives.
+        // A new configuration is visible before `closing` is set, so we check here that it still has the port.
         let serves = self.worker.config().port(&self.port.address).is_some_and(|served| served.quic);
         serves && (self.worker.is_accepting() || self.port_state.is_handed_over())
     }
@@ -236,7 +250,8 @@ impl Acceptor {
             return self.refuse(incoming, reason);
         }
 
-        // Under many handshakes, a Retry makes the client prove its address before it costs anything.
+        // A client's address may be spoofed. If there are many such handshakes, a Retry packet makes the client prove its
+        // address before we spend anything on it.
         let worker = &self.worker;
         let limits = &worker.shared.options.limits;
         let is_validated = incoming.remote_address_validated();
@@ -253,11 +268,12 @@ impl Acceptor {
             return self.refuse(incoming, Reason::Overloaded);
         }
 
+        // Near the port's limit, an old connection without a request is closed to make room for this one.
         if self.port.is_nearly_full(limits.connections_per_port) {
             worker.overload.replace_oldest_on(&self.port.address);
         }
         let Some(slot) = self.port.admit(limits.connections_per_port) else {
-            // QUIC has no backlog to wait in, so the room is for the next client.
+            // QUIC has no backlog in which this client could wait, so it is refused. The room is made for the next client.
             worker.overload.make_room_on(&self.port.address, limits.connections_per_port);
             worker.count_outcome(OutcomeSource::Connection(self.port.address), Reason::ConnectionLimit);
             worker.report_limit(ClosingLimit::ConnectionsPerPort, incoming.remote_address());

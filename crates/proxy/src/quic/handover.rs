@@ -14,7 +14,8 @@ use super::port_state::PortState;
 use super::predecessors::{Predecessors, RelayInfo, Relays};
 use super::relay::RelayPair;
 
-/// What a new process needs to start serving. Nothing is lost if it fails to start.
+/// What a new process needs to start serving. The old process has given nothing up yet, so nothing is lost if the new
+/// process fails to start.
 pub struct HandoverState {
     /// Duplicates of all listener sockets and of the admin socket.
     pub sockets: Vec<OwnedFd>,
@@ -23,7 +24,8 @@ pub struct HandoverState {
     pub(crate) ports_to_hand_over: Vec<PreparedPort>,
 }
 
-/// A QUIC port that is prepared for a handover.
+/// A QUIC port that is prepared for a handover. Its relay sockets, one pair for each worker, are opened ahead, so that the
+/// second step cannot fail.
 pub(crate) struct PreparedPort {
     address: SocketAddr,
     port_state: PortState,
@@ -52,7 +54,8 @@ pub enum HandoverError {
 }
 
 impl DrainingRelays {
-    /// Hands over the ports in `served`, and keeps receiving on the others.
+    /// Stops reading the prepared ports that the new process serves, which are listed in `served`, and returns their
+    /// relays. This process keeps receiving on the other ports.
     pub(crate) fn hand_over(
         ports_to_hand_over: Vec<PreparedPort>,
         keys: &Keys,
@@ -67,7 +70,8 @@ impl DrainingRelays {
         DrainingRelays(relays)
     }
 
-    /// Splits the relays into a description and their sockets, whose order matters.
+    /// Splits the relays into a description and their sockets, for sending to the new process. The sockets must stay in
+    /// this order, because the description refers to them by position.
     ///
     /// Fails if the description cannot be serialized.
     pub fn into_parts(self) -> Result<(Vec<u8>, Vec<OwnedFd>), HandoverError> {
@@ -96,7 +100,7 @@ impl DrainingRelays {
         Ok(DrainingRelays(relays))
     }
 
-    /// Groups the relays by port.
+    /// Groups the relays by port. A port may have relays to several old processes, if these are still draining.
     pub(crate) fn by_port(self) -> HashMap<SocketAddr, Predecessors> {
         let mut ports: HashMap<SocketAddr, Vec<Relays>> = HashMap::new();
         for relays in self.0 {

@@ -16,8 +16,8 @@ use crate::tls::TicketSecrets;
 #[derive(Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Identity {
     secret: [u8; 32],
-    /// Counts hot restarts, and so tells the processes apart. It wraps around after 255; no connection survives that
-    /// many.
+    /// Counts hot restarts, and so tells the processes apart. It wraps around after 255, which is harmless because no
+    /// connection survives that many restarts.
     generation: u8,
     /// The keys of the previous process's TLS session tickets. Releases before 0.5 send none.
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -38,7 +38,8 @@ impl Identity {
         Ok(Identity::with_secret(secret))
     }
 
-    /// The identity of a process that has the secret of an earlier one, but has not taken over from it.
+    /// The identity of a process that has the secret of an earlier process, but does not take over its connections. That
+    /// is the case after an ordinary restart with a stored secret.
     pub(super) fn with_secret(secret: [u8; 32]) -> Identity {
         Identity { secret, generation: 0, ticket_secrets: None }
     }
@@ -79,8 +80,10 @@ impl Keys {
         })
     }
 
-    /// The key for the stateless resets of one address (RFC 9000 §10.3). With a common key, one port would give anybody the
-    /// token that ends a connection of another (§21.11).
+    /// The key for the stateless resets of one local address (RFC 9000 §10.3).
+    ///
+    /// Each address needs its own key. Otherwise an attacker could send a connection's ID to another of our ports. That
+    /// port would not know the connection, and would answer with the reset token that ends it (§21.11).
     pub(super) fn resets(&self, local: SocketAddr) -> Result<Arc<hmac::Key>, Unspecified> {
         let key = self.identity.derive(&format!("stateless resets of {local}"))?;
         Ok(Arc::new(hmac::Key::new(hmac::HMAC_SHA256, &key)))

@@ -1,15 +1,17 @@
 //! Client-chosen QUIC connection IDs, remembered for a hot restart.
 //!
-//! Until our first reply arrives, a client uses an ID of its own choice (RFC 9000 §7.2), which does not encode the
-//! owning process and worker as the IDs that we issue do. The old process passes its recent ones to the new process,
-//! which can then forward the packets of handshakes in progress.
+//! In a hot restart, the new process receives all packets, and forwards those of the old process's connections. It
+//! recognizes them by their connection IDs, because the IDs that we issue encode the owning process and worker. But until
+//! our first reply arrives, a client uses an ID of its own choice (RFC 9000 §7.2). So the old process remembers its recent
+//! client-chosen IDs and passes them on, and the new process can forward the packets of handshakes in progress.
 
 use std::collections::VecDeque;
 use std::time::{Duration, Instant};
 
 use quinn::ConnectionId;
 
-/// The number of IDs kept. Under a flood some are dropped early, and those handshakes wait for a retransmission.
+/// The number of IDs kept. Under a flood, some IDs are forgotten early. If a hot restart happens just then, those
+/// handshakes are delayed until the client retransmits.
 const CAPACITY: usize = 2048;
 /// How long a client may use its ID.
 const LIFETIME: Duration = Duration::from_secs(10);

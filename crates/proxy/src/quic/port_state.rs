@@ -1,8 +1,10 @@
 //! The state that the workers of a QUIC port share.
 //!
-//! Each worker has a queue, over which the others forward the packets of its connections, and a [`Source`] for all
-//! other packets. A hot restart changes the source: the old process switches from the UDP sockets to relays (Unix
-//! sockets that the new process forwards to), and then the new process starts reading the UDP sockets.
+//! The kernel may deliver a packet to a worker that does not own its connection. So each worker has a queue, over which
+//! the other workers forward such packets to it. It reads all other packets from its [`Source`].
+//!
+//! A hot restart changes the source. The old process switches from the UDP sockets to *relays*: Unix sockets over which
+//! the new process forwards the packets of the old connections. Then the new process starts reading the UDP sockets.
 
 use std::io;
 use std::net::SocketAddr;
@@ -59,9 +61,10 @@ impl ForwardQueue {
     }
 }
 
-/// Where a worker receives from, apart from the other workers.
+/// The state of a worker's reading from its `Source`.
 pub(super) struct Reader {
     pub(super) source: Source,
+    /// The connection IDs that new clients have chosen lately. A hot restart passes them to the new process.
     pub(super) initial_ids: InitialIds,
     /// The worker's task that receives, to be woken when `source` changes.
     waker: Option<Waker>,
@@ -71,7 +74,7 @@ pub(super) struct Reader {
 pub(super) enum Source {
     /// The previous process is still receiving, or the worker has finished.
     Nothing,
-    /// The port's UDP sockets. Packets for these previous processes are forwarded to them.
+    /// The port's UDP sockets. Packets that belong to the previous processes in `Predecessors` are forwarded to them.
     Network(Arc<Predecessors>),
     /// A relay from the new process that the worker has not registered yet.
     PendingRelay(UnixDatagram),
@@ -113,7 +116,8 @@ impl WorkerState {
 }
 
 impl PortState {
-    /// With `awaits_handover`, the workers receive nothing until [`PortState::start_receiving`].
+    /// `awaits_handover` means that a previous process still reads the port. The workers then receive nothing until
+    /// [`PortState::start_receiving`].
     pub(crate) fn new(workers: usize, awaits_handover: bool) -> PortState {
         let workers = (0..workers).map(|_| WorkerState::new(awaits_handover)).collect();
         PortState(Arc::new(SharedPortState { workers, handed_over: AtomicBool::new(false) }))
@@ -128,7 +132,8 @@ impl PortState {
         self.0.workers.len()
     }
 
-    /// The receiving end of a worker's queue. A worker that serves the port again gets a new queue.
+    /// Takes the receiving end of a worker's queue. If it was taken before, the worker is serving the port for a second
+    /// time, and gets a new queue.
     pub(super) fn take_receiver(&self, worker: u16) -> Option<mpsc::Receiver<ForwardedDatagram>> {
         let mut queue = self.worker_state(worker)?.queue();
         if queue.receiver.is_none() {
@@ -140,6 +145,8 @@ impl PortState {
     /// Forwards a datagram to a worker. Returns false if it was dropped.
     pub(super) fn forward(&self, worker: u16, meta: &RecvMeta, datagram: &[u8]) -> bool {
         let Some(worker_state) = self.worker_state(worker) else { return false };
+
+        // The datagram may have been one of several in a receive buffer. It is forwarded alone, so its metadata says so.
         let meta = RecvMeta { len: datagram.len(), stride: datagram.len(), ..*meta };
         let forwarded = ForwardedDatagram { meta, bytes: datagram.into() };
         worker_state.queue().sender.try_send(forwarded).is_ok()
@@ -150,7 +157,7 @@ impl PortState {
         self.worker_state(worker).map(WorkerState::reader)
     }
 
-    /// Closes the relay of a worker that has no connections left.
+    /// Closes the relay of a worker that has no connections left. That tells the new process to stop forwarding to it.
     pub(super) fn close_relay(&self, worker: u16) {
         if let Some(mut reader) = self.reader(worker)
             && matches!(reader.source, Source::PendingRelay(_) | Source::Successor(_))
@@ -177,8 +184,10 @@ impl PortState {
         self.0.workers.iter().map(|_| RelayPair::open()).collect()
     }
 
-    /// Switches every worker from the network to its relay; no network packet is read after this returns. Returns
-    /// the relays to this process, of `generation`, and to its predecessors.
+    /// Switches every worker from the UDP sockets to its relay. No UDP socket is read after this returns.
+    ///
+    /// Returns the relays that the new process must forward to: first those to this process, whose number in the sequence
+    /// of hot restarts is `generation`, and then those to older processes that are still draining.
     pub(super) fn hand_over(
         &self,
         pairs: Vec<RelayPair>,
@@ -189,7 +198,7 @@ impl PortState {
 
         let mut initial_ids = Vec::new();
         let mut senders = Vec::new();
-        let mut predecessors = None; // all workers share the same ones
+        let mut predecessors = None; // all workers have the same `Predecessors`, so any worker's value will do
         for (worker_state, pair) in self.0.workers.iter().zip(pairs) {
             let mut reader = worker_state.reader();
             if let Source::Network(shared) = reader.change(Source::PendingRelay(pair.receiver)) {

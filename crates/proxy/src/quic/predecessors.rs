@@ -3,9 +3,9 @@
 //! The new process receives all packets of a port, while previous ones still drain their connections. It forwards
 //! their packets over relays: Unix sockets, one for each worker of each previous process.
 //!
-//! A process's generation is a number that grows by one with each restart. A connection ID that we issued encodes
-//! the generation and worker ([`Owner`]). A client's first packets have an ID of its own choice, so each process also
-//! passes on a table of those.
+//! A process's *generation* is a number that grows by one with each restart. A connection ID that we issued encodes the
+//! generation and the worker ([`Owner`]), which is all we need. But a client's first packets have an ID of the client's
+//! own choice. So each process also passes on a table of those IDs, with the worker that owns each.
 
 use std::collections::HashMap;
 use std::io;
@@ -27,7 +27,8 @@ pub(crate) struct Relays {
     pub(crate) senders: Vec<OwnedFd>,
 }
 
-/// The description of a process's relays. It is exchanged as JSON between releases.
+/// The description of a process's relays. It is sent as JSON to the new process, which may be of another release, so the
+/// format must stay compatible.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub(crate) struct RelayInfo {
     /// The port's address.
@@ -59,7 +60,8 @@ pub(super) struct RelayIndex {
 }
 
 impl Predecessors {
-    /// `relays` lists the newest process first. If two have the same generation, after wraparound, the newer wins.
+    /// `relays` must list the newest process first. Generations wrap around, so two processes could have the same one. Only
+    /// the newer of the two is kept.
     pub(crate) fn new(relays: impl IntoIterator<Item = Relays>) -> Predecessors {
         let mut processes: Vec<Process> = Vec::new();
         for Relays { info, senders } in relays {
@@ -78,6 +80,7 @@ impl Predecessors {
 
     /// The worker that owns a client-chosen ID, which has at most 20 bytes.
     pub(super) fn find_by_client_id(&self, id: &[u8]) -> Option<RelayIndex> {
+        // The usual case: there has been no hot restart.
         if self.0.is_empty() {
             return None;
         }
@@ -104,7 +107,8 @@ impl Predecessors {
         self.relay(at).map_or(Sent::Ended, |relay| relay.send(meta, datagrams))
     }
 
-    /// Duplicates the open relays for the next process.
+    /// Duplicates the relays for the next hot restart, so that the next process can reach these older processes too.
+    /// Processes whose relays have all closed are left out.
     pub(super) fn relays(&self, address: SocketAddr) -> Vec<Relays> {
         let mut duplicates = Vec::new();
         for process in &self.0 {
@@ -125,6 +129,7 @@ impl Predecessors {
 
 impl Process {
     fn new(info: RelayInfo, senders: Vec<OwnedFd>) -> Process {
+        // The IDs come from another process, and `ConnectionId::new` must not be given one that is too long.
         let initial_ids = info.initial_ids.into_iter().filter(|(id, _)| id.len() <= MAX_ID_BYTES);
         Process {
             generation: info.generation,

@@ -18,14 +18,14 @@ use tokio::io::Interest;
 
 use crate::platform::set_buffer_size;
 
-/// The relay's send buffer, in bytes. More is dropped, as on a full socket. The kernel caps it at
-/// `net.core.wmem_max`.
+/// The relay's send buffer, in bytes. When it is full, packets are dropped, as on a full UDP socket. The kernel caps it
+/// at `net.core.wmem_max`.
 const BUFFER_BYTES: usize = 4 << 20;
 
 /// The size of an encoded address: its family and 16 bytes.
 const ADDRESS_BYTES: usize = 1 + 16;
-/// The size of a message header: the client's address, port and scope, the destination address, ECN, and the
-/// segment size.
+/// The size of a message header. Its fields are: the client's address, port (2) and IPv6 scope ID (4), the destination
+/// address, the ECN bits (1), and the *stride* (4). A message may hold several datagrams, and the stride is their size.
 const HEADER_BYTES: usize = ADDRESS_BYTES + 2 + 4 + ADDRESS_BYTES + 1 + 4;
 
 /// The two ends of a relay to this process.
@@ -89,6 +89,7 @@ impl Relay {
         let mut no_ancillary = SendAncillaryBuffer::default();
         match sendmsg(&self.sender_end, &parts, &mut no_ancillary, SendFlags::DONTWAIT) {
             Ok(_) => Sent::Forwarded,
+            // These errors affect only this message. Any other error means that the receiver is gone.
             Err(Errno::AGAIN | Errno::NOBUFS | Errno::NOMEM | Errno::MSGSIZE | Errno::INTR) => Sent::Dropped,
             Err(_) => {
                 self.ended.store(true, Ordering::Relaxed);
@@ -120,9 +121,9 @@ pub(super) fn poll_receive(
     }
 }
 
-/// Receives one message. A malformed one yields an empty datagram.
+/// Receives one message. A malformed message yields an empty datagram, which quinn ignores.
 ///
-/// Any failure is reported as `WouldBlock`, so that relay errors do not close connections.
+/// Any failure is reported as `WouldBlock`, because quinn would treat another error as fatal for all its connections.
 fn receive(socket: &tokio::net::UnixDatagram, buf: &mut [u8]) -> io::Result<RecvMeta> {
     let mut header = [0; HEADER_BYTES];
     let mut parts = [IoSliceMut::new(&mut header), IoSliceMut::new(buf)];

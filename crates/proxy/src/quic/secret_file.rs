@@ -1,5 +1,7 @@
-//! The QUIC secret in a state directory. A process that restarts with it can send stateless resets for the connections
-//! that it has lost, so that their clients reconnect at once.
+//! Stores the QUIC secret in a state directory, so that it survives a restart.
+//!
+//! When the process restarts, its QUIC connections are lost, and their clients would wait for a timeout. A stateless reset
+//! tells a client at once, but is valid only if it is derived from the same secret as the lost connection.
 
 use std::fs::{self, DirBuilder};
 use std::io::{self, ErrorKind};
@@ -46,13 +48,15 @@ impl SecretFile {
         }
     }
 
-    /// Stores the secret, unless the file exists. An existing file is never replaced, because a later release may have
-    /// written it.
+    /// Stores the secret, unless the file exists. An existing file is never replaced, even if we cannot read it: a later
+    /// release may have written it in a newer format.
     pub(crate) fn store(&self, keys: &Keys) {
         let path = self.directory.join(NAME);
         if path.exists() {
             return;
         }
+
+        // `AlreadyExists` means that another process has just created the file, which is no failure.
         if let Err(error) = self.create(&path, keys)
             && error.kind() != ErrorKind::AlreadyExists
         {

@@ -1,8 +1,9 @@
 //! The UDP socket that a worker gives to quinn. It passes on only the QUIC packets of this worker's connections.
 //!
-//! Other packets arrive when a client migrates to a new address, or after a hot restart. Their connection ID names the
-//! owner: a worker, and the generation of its process (a count of hot restarts). They are forwarded to another worker
-//! over its queue, or to a previous process over a relay (a Unix socket).
+//! The kernel also delivers packets of other connections here, when a client migrates to a new address, or after a hot
+//! restart. A packet's connection ID names the connection's *owner*: a worker, and the generation of its process (a count
+//! of hot restarts). We forward such a packet to its owner: to another worker over that worker's queue, or to a previous
+//! process over a *relay* (a Unix socket).
 
 use std::fmt;
 use std::io::{self, IoSliceMut};
@@ -25,19 +26,20 @@ use super::port_state::{ForwardedDatagram, PortState, Reader, Source};
 use super::predecessors::{Predecessors, RelayIndex};
 use super::relay::{self, Sent};
 
-/// How many of quinn's 32 receive buffers one system call fills. A page of each stays resident once it has been used, so
-/// with all of them, memory would rise with every larger burst for hours.
+/// How many of quinn's 32 receive buffers one system call may fill. Once a buffer has been used, a page of it stays in
+/// memory. If we used all 32, the process's memory would keep rising for hours, whenever a burst was larger than any before.
 const RECEIVE_BATCH: usize = 8;
 
-/// A worker's sockets on a port. Two workers never receive on the same one, because that would split a client's
-/// datagrams.
+/// A worker's sockets on a port. Usually it has exactly one, but the number of sockets can differ from the number of
+/// workers, for example if the sockets were inherited. Two workers never receive on the same socket, because each would
+/// get only some of a client's datagrams.
 pub(crate) struct Sockets {
     /// The worker's sockets, of which there is at least one. The worker sends with the first.
     pub(crate) worker_sockets: Vec<UdpSocket>,
     /// Whether another worker receives on that socket, so that this one only sends.
     pub(crate) send_only: bool,
-    /// Whether there are fewer sockets than workers. New connections are then assigned by their ID, not by the
-    /// receiving socket.
+    /// Whether the port has fewer sockets than workers. Some workers would then get no connections from the kernel. So new
+    /// connections are spread over all workers by a hash of their ID, instead of staying where they were received.
     pub(crate) has_fewer_sockets: bool,
 }
 
@@ -68,7 +70,7 @@ pub(super) struct Socket {
     owner: Owner,
     key: Key,
     port_state: PortState,
-    /// The number of workers to hash new connections over, if they are assigned by ID.
+    /// If new connections are spread by a hash of their ID (see `Sockets::has_fewer_sockets`), the number of workers.
     hash_over: Option<u16>,
     /// The queue of datagrams from other workers. Only this worker locks it.
     forwarded: Mutex<mpsc::Receiver<ForwardedDatagram>>,
@@ -158,7 +160,8 @@ impl Socket {
         Poll::Pending
     }
 
-    /// Where a datagram belongs. The client-chosen ID of a new connection is recorded, for a later hot restart.
+    /// Where a datagram belongs. A new connection has an ID that its client has chosen, which names no owner. Such an ID is
+    /// recorded in `initial_ids`, so that after a hot restart the next process can forward the rest of the handshake.
     fn target(&self, predecessors: &Predecessors, initial_ids: &mut InitialIds, datagram: &[u8]) -> Target {
         match self.key.destination(datagram) {
             Destination::Owner(owner) => self.target_of_owner(predecessors, owner),
@@ -186,7 +189,8 @@ impl Socket {
         if owner.generation != self.owner.generation {
             return predecessors.find_by_owner(owner).map_or(Target::Here, Target::Predecessors);
         }
-        // A restart begins with the first generation again, and may have fewer workers.
+        // After an ordinary restart, generations count from zero again, and the secret may be the same. So the ID may be
+        // from an earlier process that had more workers than we have.
         if usize::from(owner.worker) >= self.port_state.workers() {
             return Target::Here;
         }
@@ -197,7 +201,8 @@ impl Socket {
         if worker == self.owner.worker { Target::Here } else { Target::Worker(worker) }
     }
 
-    /// Forwards the datagrams that belong elsewhere and compacts the rest. With GRO, one buffer holds several.
+    /// Forwards the datagrams in `buf` that belong elsewhere, and moves the remaining ones to the front for quinn. With
+    /// receive offload (GRO), one buffer holds several datagrams of `meta.stride` bytes each.
     fn demultiplex(
         &self,
         predecessors: &Predecessors,
@@ -254,6 +259,7 @@ impl Socket {
             Target::Predecessors(at) => match predecessors.send(at, meta, datagrams) {
                 Sent::Forwarded => count,
                 Sent::Dropped => 0,
+                // The previous process has exited. quinn does not know the connection, and sends a stateless reset.
                 Sent::Ended => return false,
             },
         };
@@ -264,8 +270,8 @@ impl Socket {
     }
 }
 
-/// Receives from the relay of the new process, after a hot restart. Everything on that relay is for this worker,
-/// whatever its ID.
+/// Used once this process has handed the port over in a hot restart: receives from the relay over which the new process
+/// forwards our packets. Everything on that relay is for this worker, whatever its ID.
 fn poll_successor(
     source: &mut Source,
     cx: &mut Context<'_>,

@@ -1,9 +1,12 @@
 //! Lets the receive window of a stream grow, although quinn has one size for all streams of a connection.
 //!
-//! quinn is given [the grown size](crate::limits::H3_GROWN_STREAM_WINDOW), and the client is told the initial one in
-//! the handshake. quinn raises a stream's limit once an eighth of its window has been read, which is a little less than
-//! the initial size. So the window of a stream that is not read stays small, and that of a large upload grows. The
-//! connection's window bounds a client that ignores this.
+//! We want a small window for a request body that is not being read, and a large window for a fast upload. The trick is to
+//! configure quinn with [the grown size](crate::limits::H3_GROWN_STREAM_WINDOW), but to announce the small initial size
+//! to the client in the handshake.
+//!
+//! quinn sends a stream's next limit only after an eighth of its configured window has been read, which is a little less
+//! than the initial size. So a stream that is not read keeps the initial window, and a stream that is read gets the grown
+//! one. quinn would not notice a client that exceeds the initial size, but the connection's window still bounds that client.
 
 use quinn::{Side, VarInt};
 use quinn_proto::coding::Codec as _;
@@ -39,5 +42,7 @@ pub(super) fn with_initial_window(parameters: &TransportParameters) -> Option<Tr
     REQUEST_STREAM_WINDOW.encode(&mut edited);
     VarInt::try_from(window.len()).ok()?.encode(&mut edited);
     edited.extend_from_slice(&window);
+
+    // These are a server's parameters, so they are parsed as a client would parse them.
     TransportParameters::read(Side::Client, &mut edited.as_slice()).ok()
 }
