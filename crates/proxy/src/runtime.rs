@@ -30,11 +30,12 @@ const POOL_CLEANUP_INTERVAL: Duration = Duration::from_secs(1);
 /// One in this many cleanups frees all spare memory.
 const FULL_CLEANUP_PERIOD: u64 = 10;
 
-/// The pause between two runs of [`close_wanted`]. A notification missed meanwhile is harmless, because waiting
-/// requests repeat it.
+/// The pause between two runs of [`close_wanted`]. A notification that arrives during the pause is missed. That is
+/// harmless, because a request that still waits sends it again.
 const CLOSE_WANTED_PAUSE: Duration = Duration::from_millis(5);
 
-/// The idle timeout of pooled connections while the proxy is short of connections. A busy backend keeps those it needs.
+/// The idle timeout of pooled upstream connections while the proxy is short of connections. A busy backend reuses its
+/// connections faster than this, and so keeps those that it needs.
 const SHORT_UPSTREAM_IDLE_TIMEOUT: Duration = Duration::from_millis(100);
 
 /// A command from the control thread, or from another worker.
@@ -49,8 +50,8 @@ pub(crate) enum Command {
     Quic(Box<quic::EndpointSetup>),
     /// Stop accepting on a port, after serving the connections in its backlog.
     Close(BindAddress),
-    /// The configuration changed: release the old one, and the removed endpoints of these clusters, without waiting
-    /// for a request.
+    /// The configuration has changed, and these clusters have lost endpoints or changed otherwise. A worker would notice
+    /// only with its next request, so this makes an idle worker release the old configuration and those endpoints too.
     Refresh(Arc<[Arc<Cluster>]>),
     /// Change the client pods, in mesh mode.
     Pod(PodCommand),
@@ -128,7 +129,7 @@ fn build_runtime() -> io::Result<LocalRuntime> {
         .build_local(LocalOptions::default())
 }
 
-/// The main task of a worker: starts its background tasks, runs its commands, and at the end exports what is left.
+/// The main task of a worker: starts its background tasks, runs its commands, and finally exports the remaining telemetry.
 async fn run(index: usize, shared: Arc<ProxyState>, commands: mpsc::UnboundedReceiver<Command>) {
     let worker = Rc::new(Worker::new(index, shared));
     let pods = Rc::new(Pods::new(&worker));
@@ -138,12 +139,14 @@ async fn run(index: usize, shared: Arc<ProxyState>, commands: mpsc::UnboundedRec
     tokio::task::spawn_local(close_wanted(Rc::clone(&worker), Rc::clone(&pods)));
     tokio::task::spawn_local(manage_overload(Rc::clone(&worker), Rc::clone(&pods)));
     tokio::task::spawn_local(Rc::clone(&worker).schedule_filters());
+
+    // Answers other threads' questions about this worker's open requests.
     tokio::task::spawn_local(answer_surveys(Rc::clone(&worker)));
     let exporting = tokio::task::spawn_local(export(Rc::clone(&worker)));
 
     run_commands(Rc::clone(&worker), &pods, commands).await;
     worker.exports.close();
-    let _ = exporting.await; // it stops by itself and returns nothing
+    let _ = exporting.await; // closing the queue makes the task send its last batches and end
 }
 
 /// Runs commands until their sender is dropped, and then closes the QUIC connections that are left.
@@ -184,6 +187,8 @@ async fn run_commands(worker: Rc<Worker>, pods: &Pods, mut commands: mpsc::Unbou
             }
             Command::Pod(command) => pods.run(command),
             Command::AcceptingDrain => {
+                // Idle connections and UDP flows must wake up to see that the proxy is draining. They wait for one of
+                // these two events.
                 worker.refreshed.notify_waiters();
                 worker.wheel.wake_all();
             }
@@ -200,7 +205,7 @@ async fn run_commands(worker: Rc<Worker>, pods: &Pods, mut commands: mpsc::Unbou
     quic_ports.stop().await;
 }
 
-/// A worker's QUIC endpoints. They outlive their ports while connections drain.
+/// A worker's QUIC endpoints. An endpoint keeps running after its port is closed, until its connections have drained.
 #[derive(Default)]
 struct QuicPorts {
     closing: HashMap<BindAddress, watch::Sender<bool>>,
@@ -213,7 +218,8 @@ impl QuicPorts {
         while self.endpoints.try_join_next().is_some() {} // forget the endpoints that have ended
 
         let close = self.closing.entry(setup.port.address).or_insert_with(|| watch::channel(false).0);
-        // Reopens an endpoint that is still draining its last connections.
+        // If the port's previous endpoint is still draining, `false` makes it accept again. If that endpoint has ended, or
+        // there never was one, the channel has no receiver, and we start a new endpoint.
         let _ = close.send(false);
         if close.is_closed() {
             self.endpoints.spawn_local(serve_quic(Rc::clone(worker), setup, close.subscribe()));
@@ -234,7 +240,7 @@ impl QuicPorts {
 
     /// Ends the connections that are left, and lets them tell their clients.
     async fn stop(mut self) {
-        self.closing.clear();
+        self.closing.clear(); // dropping a sender tells its endpoint to close all connections
         while self.endpoints.join_next().await.is_some() {}
     }
 }
@@ -259,8 +265,11 @@ async fn serve_quic(worker: Rc<Worker>, setup: quic::EndpointSetup, closes: watc
     }
 }
 
-/// Closes this worker's idle connections to a cluster when a request, on any worker, waits at that cluster's circuit
-/// breaker limit. The limit counts the connections of all workers, so this makes room.
+/// Closes idle upstream connections whose place another request wants.
+///
+/// A cluster's circuit breaker limits its connections across all workers. So a request on one worker can be stuck at that
+/// limit while another worker holds idle connections. The stuck request notifies all workers, and each closes its idle
+/// connections to that cluster.
 async fn close_wanted(worker: Rc<Worker>, pods: Rc<Pods>) {
     loop {
         worker.shared.upstream.connection_wanted.notified().await;
@@ -270,11 +279,13 @@ async fn close_wanted(worker: Rc<Worker>, pods: Rc<Pods>) {
     }
 }
 
-/// Runs the overload manager whenever the process is near a limit, and then gives up spare buffers and idle upstream
-/// connections.
+/// Whenever the process is near a limit of memory or descriptors, lets the overload manager evict client connections, and
+/// then gives up spare buffers and idle upstream connections.
 async fn manage_overload(worker: Rc<Worker>, pods: Rc<Pods>) {
     loop {
         worker.overload.wait().await;
+
+        // `evaluate` returns false if it has run too recently.
         if !worker.overload.evaluate() {
             continue;
         }
@@ -293,11 +304,13 @@ async fn clean_up_pools(worker: Rc<Worker>, pods: Rc<Pods>) {
         tokio::time::sleep(POOL_CLEANUP_INTERVAL).await;
         worker.pools.sweep();
         worker.overload.sweep();
+
+        // These caches hold references to parts of configurations, and must not keep old ones alive.
         worker.locals().clear();
 
         if cleanup % FULL_CLEANUP_PERIOD == 0 {
             worker.free_spare_memory();
-            crate::spool::expire_problem();
+            crate::spool::expire_problem(); // stops reporting an old failure to buffer an upload on disk
         } else {
             worker.trim_spare_buffers();
         }

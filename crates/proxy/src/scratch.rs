@@ -1,5 +1,5 @@
-//! The buffers of an exchange: one HTTP request and its response. The worker pools them, so that an exchange allocates
-//! nothing.
+//! The working memory of an exchange (one HTTP request and its response), bundled as a `Scratch`. The worker pools these,
+//! so that an exchange allocates nothing, and a connection without a request holds none of this memory.
 
 use std::cell::RefCell;
 use std::rc::Rc;
@@ -19,12 +19,17 @@ const POOL_SIZE: usize = 256;
 /// The heads, parsers and buffers of one exchange.
 pub(crate) struct Scratch {
     pub(crate) request: RequestHead,
-    /// The request's forwarding headers, as they were before the listener replaced them.
+    /// The request's forwarding headers, such as `X-Forwarded-For`, as the client sent them. In `request`, the proxy
+    /// replaces them with its own.
     pub(crate) received: Fields,
+    /// The request's bytes on their way to the endpoint.
     pub(crate) outgoing: Outgoing,
+    /// Parses the endpoint's response head into `response`.
     pub(crate) parser: ResponseParser,
     pub(crate) response: ResponseHead,
+    /// Decodes the endpoint's response body.
     pub(crate) decoder: BodyDecoder,
+    /// What has been read from the endpoint.
     pub(crate) input: InBuf,
 }
 
@@ -71,7 +76,7 @@ impl Scratches {
         buffers::truncate(&self.free, kept);
     }
 
-    /// Returns a scratch to the pool after a clean exchange. After a failed one it is simply dropped.
+    /// Returns a scratch to the pool. A caller that does not want to reuse one, as after a failed exchange, just drops it.
     pub(crate) fn give_back(&self, mut scratch: Box<Scratch>) {
         let mut free = self.free.borrow_mut();
         if free.len() < POOL_SIZE {

@@ -32,7 +32,7 @@ use crate::tables::Config;
 use crate::tap::Taps;
 use crate::upstream::{EndpointSets, UpstreamServices};
 
-/// How up to date a controller's view of its cluster is.
+/// How up to date a controller's view of its Kubernetes cluster is.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct ClusterSync {
     /// The value of the metric `portcullis_cluster_staleness_seconds`.
@@ -53,7 +53,9 @@ pub(crate) struct ProxyState {
     pub(crate) traffic: TrafficRegistry,
     /// The hosts of requests that no route matched.
     pub(crate) unmatched: UnmatchedCounts,
+    /// Counts the outcomes that belong to no HTTP route, such as those of connections and TLS handshakes.
     pub(crate) outcomes: outcomes::OutcomeCounts,
+    /// Lets other threads ask the workers about their open requests.
     pub(crate) surveys: Surveys,
     /// The cap on the series of the `nginx_ingress_controller_*` metrics.
     pub(crate) nginx_series: NginxSeriesLimit,
@@ -69,12 +71,17 @@ pub(crate) struct ProxyState {
     /// Reads the state of the node's pods, in mesh mode.
     pub(crate) mesh_report: OnceLock<Box<dyn Fn() -> MeshReport + Send + Sync>>,
     pub(crate) ui: OnceLock<UiHandler>,
+    /// The clients of `/tap`, to which live requests are streamed.
     pub(crate) taps: Arc<Taps>,
     /// Set if a control loop runs in this process: reads its metrics.
     pub(crate) controller_metrics: OnceLock<Box<dyn Fn() -> Vec<MetricFamily> + Send + Sync>>,
+    /// Spreads new TCP connections over the workers.
     pub(crate) balance: WorkerBalancer,
+    /// The open connections of listeners that have a connection limit.
     pub(crate) connection_counts: ConnectionCounts,
+    /// Rate-limits the log lines about connections that are closed for exceeding a limit.
     pub(crate) limit_log: LimitLog,
+    /// Tracks periods in which accepting fails for lack of file descriptors.
     pub(crate) exhaustion: FdExhaustion,
     pub(crate) overload: Arc<OverloadState>,
     /// The health of endpoints.
@@ -84,7 +91,7 @@ pub(crate) struct ProxyState {
     pub(crate) session_keys: ArcSwap<Vec<SessionKey>>,
     pub(crate) mesh: MeshState,
     config: ArcSwap<Config>,
-    /// Incremented for each configuration. Connections check it once per request.
+    /// Incremented for each new configuration. Checking it for each request is cheaper than loading `config`.
     generation: AtomicU64,
     phase: AtomicU8,
     /// Whether no port of the configuration can be bound.
@@ -162,6 +169,7 @@ impl ProxyState {
 
     /// Makes a configuration current for all new requests.
     pub(crate) fn publish(&self, config: Arc<Config>) {
+        // In this order, so that whoever sees the new generation also finds the new configuration.
         self.config.store(config);
         self.generation.fetch_add(1, Ordering::Release);
     }

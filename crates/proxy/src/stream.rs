@@ -1,4 +1,4 @@
-//! A downstream connection, plaintext or TLS.
+//! A client's TCP connection, plaintext or TLS, behind one type, so that the code for HTTP/1, HTTP/2 and L4 handles both.
 
 use std::io;
 use std::pin::Pin;
@@ -15,13 +15,14 @@ use crate::tunnel::{self, TunnelStream};
 /// The size to which `Stream::shrink_receive_buffer` reduces a socket's receive buffer.
 const SMALL_RECEIVE_BUFFER_BYTES: usize = 64 << 10;
 
-/// A stream preceded by bytes that were read ahead to detect its protocol.
+/// A stream preceded by bytes that were read ahead to detect its protocol. It gives those bytes to the TLS library, which
+/// needs to read the connection from its start.
 pub(crate) struct PrefixedStream<S> {
     prefix: Vec<u8>,
     stream: S,
 }
 
-/// A plaintext connection.
+/// The TCP stream underneath a TLS connection.
 pub(crate) type Plaintext = PrefixedStream<TcpStream>;
 /// A TLS connection.
 pub(crate) type Tls = tokio_rustls::server::TlsStream<Plaintext>;
@@ -46,17 +47,19 @@ impl Stream {
         }
     }
 
-    /// Shrinks a receive buffer that the kernel has grown back to about its initial size. It does not grow again.
+    /// Saves memory by shrinking the socket's receive buffer to about its initial size, if the kernel has grown it. Once a
+    /// size is set, the kernel does not grow the buffer again.
     #[cold]
     pub(crate) fn shrink_receive_buffer(&self) {
         let socket = socket2::SockRef::from(self.socket());
-        // Linux doubles the size that is set. On failure the kernel only buffers more.
+        // Linux doubles the size that is set, and reports the doubled size. So only a buffer of more than twice the
+        // resulting size is shrunk. On failure the kernel only buffers more.
         if socket.recv_buffer_size().is_ok_and(|bytes| bytes > 4 * SMALL_RECEIVE_BUFFER_BYTES) {
             let _ = socket.set_recv_buffer_size(SMALL_RECEIVE_BUFFER_BYTES);
         }
     }
 
-    /// Whether the kernel has data from the client, even if the reactor has not seen that yet.
+    /// Whether the kernel has data from the client, even if Tokio has not seen that yet.
     #[cold]
     pub(crate) fn has_unread_data(&self) -> bool {
         let flags = RecvFlags::PEEK | RecvFlags::DONTWAIT;
@@ -88,6 +91,7 @@ impl TunnelStream for Stream {
 
     fn held_bytes(&self) -> usize {
         match self {
+            // rustls does not say how many encrypted bytes it still has to write, so we assume the most that it can hold.
             Stream::Tls(stream) if stream.get_ref().1.wants_write() => TLS_BACKLOG_BYTES,
             Stream::Tls(_) | Stream::Plaintext(_) => 0,
         }

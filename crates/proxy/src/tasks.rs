@@ -1,4 +1,5 @@
-//! Tasks that can be cancelled together.
+//! Tasks that can be cancelled together. In mesh mode, this ends everything that runs for a client pod when the pod is
+//! removed.
 
 use std::cell::{Cell, RefCell};
 use std::rc::Rc;
@@ -15,7 +16,8 @@ pub(crate) struct Tasks(Option<Rc<TaskGroup>>);
 #[derive(Default)]
 struct TaskGroup {
     handles: RefCell<Vec<AbortHandle>>,
-    /// The number of handles after the last sweep. The next is due at twice as many, for amortized constant cost.
+    /// The number of handles left after the last *sweep*, which removes the handles of finished tasks. The next sweep is
+    /// due at twice as many handles, so that sweeping costs a constant amount per task.
     swept: Cell<usize>,
     is_cancelled: Cell<bool>,
 }
@@ -27,7 +29,7 @@ impl Tasks {
     }
 
     /// Spawns a task, which a cancellable group tracks.
-    #[inline(always)] // or a large future is copied once more
+    #[inline(always)] // otherwise a large future would be copied once more, into this function
     pub(crate) fn spawn(&self, task: impl Future<Output = ()> + 'static) -> JoinHandle<()> {
         let handle = tokio::task::spawn_local(task);
         if let Some(group) = &self.0 {
@@ -44,7 +46,7 @@ impl Tasks {
         }
     }
 
-    /// Frees the memory of finished tasks, which their handles hold.
+    /// Drops the handles of finished tasks. A handle keeps its task's memory allocated.
     pub(crate) fn sweep(&self) {
         if let Some(group) = &self.0 {
             group.sweep();

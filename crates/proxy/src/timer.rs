@@ -1,8 +1,9 @@
 //! A coarse timer wheel per worker, in which postponing a deadline costs one store.
 //!
-//! A connection has one [`Timer`] for its lifetime. The wheel schedules it no later than its deadline, checks it
-//! then, and reschedules it if the deadline has moved. Setting and clearing timeouts therefore touches the wheel
-//! only when the new deadline is earlier than the scheduled check.
+//! Timeouts are moved or cleared several times in each request, and almost never expire. So moving them must be cheap. A
+//! connection has one [`Timer`] for its lifetime. The wheel schedules a *check* of that timer no later than its deadline.
+//! If the deadline has been postponed by then, the check just schedules another. Changing a timeout therefore touches the
+//! wheel only when the new deadline is earlier than the scheduled check.
 
 mod clients;
 
@@ -27,7 +28,7 @@ const HORIZON: u64 = 12_000;
 
 /// No deadline.
 const NEVER: u64 = u64::MAX;
-/// A deadline that is never reached.
+/// A deadline that is never reached. Unlike `NEVER`, it keeps the timer scheduled, so that `wake_all` wakes its task.
 const DISTANT: u64 = NEVER - 1;
 
 /// The wheel of one worker.
@@ -37,12 +38,12 @@ pub(crate) struct Wheel {
     now: Cell<u64>,
     /// The entries, by the tick at which they are next checked.
     buckets: RefCell<BTreeMap<u64, Vec<Rc<Entry>>>>,
-    /// Entries of dropped timers, for reuse. Buckets keep an entry for up to a minute, so one per stream would add
-    /// up to millions.
+    /// The entries of dropped timers, for reuse. An entry stays in its bucket for up to a minute after its timer is dropped.
+    /// If every HTTP/2 stream allocated a new entry, a busy worker would hold millions.
     spare: RefCell<Vec<Rc<Entry>>>,
     /// Notified when the earliest bucket changes.
     changed: Notify,
-    /// For [`ClientHash`].
+    /// Hashes client addresses, for [`ClientHash`].
     hasher: foldhash::fast::RandomState,
 }
 
@@ -59,10 +60,12 @@ struct Entry {
     /// The tick at which the wheel next checks this entry; [`NEVER`] if it is not scheduled.
     scheduled: Cell<u64>,
     waker: RefCell<Option<Waker>>,
-    /// Set if the deadline is that of a client connection without a request.
+    /// Set if the timer is that of a client connection without a request. Under overload, such a timer may be made to
+    /// expire early, to close the connection.
     wait: Cell<Option<ClientWait>>,
-    /// The length of that wait, in ticks.
+    /// The full length of that wait, in ticks. With the deadline, it tells how long the connection has waited so far.
     wait_ticks: Cell<u32>,
+    /// The client and the port of that connection.
     client: Cell<ClientMark>,
 }
 
@@ -137,7 +140,8 @@ impl Wheel {
     /// it again, unless it was cleared.
     fn check(&self, entry: &Rc<Entry>, tick: u64, now: u64) {
         if entry.scheduled.get() != tick {
-            return; // it was rescheduled for an earlier tick
+            // The entry was rescheduled for an earlier tick, and is not removed from its old bucket when that happens.
+            return;
         }
 
         entry.scheduled.set(NEVER);
@@ -180,6 +184,7 @@ impl Entry {
             client: Cell::default(),
         }
     }
+
     fn wake(&self) {
         if let Some(waker) = self.waker.borrow().as_ref() {
             waker.wake_by_ref();
@@ -203,7 +208,7 @@ impl Timer {
 
     /// Moves the deadline to an instant.
     pub(crate) fn set_at(&self, at: Instant) {
-        let tick = self.wheel.tick(at).saturating_add(1); // never early
+        let tick = self.wheel.tick(at).saturating_add(1); // rounded up, so that the timer never fires early
         self.entry.deadline.set(tick);
         self.entry.wait.set(None);
         if tick < self.entry.scheduled.get() {
@@ -243,7 +248,7 @@ impl Timer {
     }
 }
 
-/// The wheel may keep the entry for a while, so drop the waker, which would keep the task's memory alive.
+/// The wheel may keep the entry for up to a minute. The waker is dropped now, because it would keep the task's memory alive.
 impl Drop for Timer {
     fn drop(&mut self) {
         self.clear();

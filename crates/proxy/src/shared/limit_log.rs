@@ -1,4 +1,5 @@
-//! Rate-limited logging of the limits that close whole connections: one line per limit and interval.
+//! Logs that a connection was closed because it exceeded a limit. An attack can cause that very often, so each limit is
+//! logged at most once per interval, with the number of lines that were suppressed.
 
 use std::net::SocketAddr;
 
@@ -20,7 +21,8 @@ pub(crate) enum ClosingLimit {
     H3ControlFrames,
 }
 
-/// The rate limiters of a proxy, one for each [`ClosingLimit`].
+/// The rate limiters of a proxy, one for each [`ClosingLimit`] and indexed by it. `H3ControlFrames` must remain the last
+/// variant, because it gives the length.
 #[derive(Default)]
 pub(crate) struct LimitLog([FailureLog; ClosingLimit::H3ControlFrames as usize + 1]);
 

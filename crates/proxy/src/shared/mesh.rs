@@ -1,4 +1,7 @@
-//! What all threads share in mesh mode.
+//! What all threads share in mesh mode, in which the proxy serves the client pods of one node.
+//!
+//! Each pod is served by one worker thread, and has a configuration of its own. This file has what those configurations
+//! are built from, and records which worker serves which pod.
 
 use std::collections::{HashMap, HashSet};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
@@ -6,9 +9,10 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use arc_swap::ArcSwap;
 use portcullis_model::{Locality, Model};
 
-/// The inputs of the pods' configurations, and the worker of each pod.
+/// The state of mesh mode. A pod is *enrolled* from when the proxy starts serving it until it is removed.
 pub(crate) struct MeshState {
-    /// The current model. It is stored before its generation is published.
+    /// The current model. It is stored before the configuration's generation is raised, so that a worker that sees the
+    /// new generation finds the new model.
     pub(crate) model: ArcSwap<Model>,
     pub(crate) locality: ArcSwap<Locality>,
     /// The enrolled pods, by UID.
@@ -32,7 +36,8 @@ impl MeshState {
         self.pods.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// The worker of a pod. A new pod is assigned to the worker with the fewest pods.
+    /// Enrolls a pod, and returns its worker. A new pod is assigned to the worker with the fewest pods. A pod that is
+    /// already enrolled keeps its worker.
     pub(crate) fn place(&self, uid: &Arc<str>, namespace: &Arc<str>) -> usize {
         let mut pods = self.pods();
         let pod_count = |worker: &usize| pods.values().filter(|pod| pod.worker == *worker).count();

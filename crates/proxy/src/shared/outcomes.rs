@@ -1,4 +1,5 @@
-//! The outcomes that belong to no HTTP route: those of connections, handshakes, L4 routes, and requests without a rule.
+//! Counts how things have ended that belong to no HTTP route: connections, TLS handshakes, L4 sessions, and requests that
+//! matched no rule. The traffic report needs them to show failures that per-route metrics cannot.
 
 use std::sync::{Mutex, MutexGuard, PoisonError};
 
@@ -6,9 +7,11 @@ use hashbrown::HashMap;
 use portcullis_model::{BindAddress, Origin};
 use portcullis_telemetry::{Outcome, OutcomeClass};
 
-/// Workers share this many tables, so that few compete for one, and memory does not grow with their number.
+/// The number of tables. Several tables keep the workers from all competing for one lock, and a fixed number keeps memory
+/// from growing with the number of workers.
 const SHARDS: usize = 8;
-/// The most hosts and L4 routes of a table. The second half of that room is reserved for sources with a failure.
+/// The most sources in a table. Once a table is half full, it takes a new source only for a failure, so that healthy
+/// sources cannot crowd out failing ones.
 const MAX_SOURCES: usize = 1_024;
 
 /// What outcomes are counted for.
@@ -32,11 +35,12 @@ type Table = HashMap<OutcomeSource, Counts, foldhash::fast::RandomState>;
 pub(crate) struct OutcomeCounts([Mutex<Table>; SHARDS]);
 
 impl OutcomeCounts {
-    /// Counts an outcome in the table of `worker`. It is dropped if its source is new and the table has no room.
+    /// Counts an outcome in the table that `worker` uses. The outcome is not counted if its source is new and the table has
+    /// no room.
     pub(crate) fn count(&self, worker: usize, source: OutcomeSource, outcome: Outcome) {
         let Some(mut table) = self.0.get(worker % SHARDS).map(lock) else { return };
         let limit = match source {
-            // These are bounded by the number of ports.
+            // These sources need no limit, because there is at most one of each per port.
             OutcomeSource::Connection(_) | OutcomeSource::Request(_) => usize::MAX,
             _ if outcome.class() == OutcomeClass::Failed => MAX_SOURCES,
             _ => MAX_SOURCES / 2,
@@ -57,7 +61,7 @@ impl OutcomeCounts {
         self.0.iter().flat_map(|table| lock(table).clone()).collect()
     }
 
-    /// Whether a table has no room for another source that fails.
+    /// Whether some table is so full that even a new source with a failure would not be counted.
     pub(crate) fn is_full(&self) -> bool {
         self.0.iter().any(|table| lock(table).len() >= MAX_SOURCES)
     }

@@ -1,6 +1,10 @@
-//! How other threads learn about the workers' open requests: they ask each worker, which then walks its own.
+//! Lets other threads ask the workers about their open requests, for metrics and the admin endpoint.
 //!
-//! Nobody waits long for a worker that is stuck, and questions do not pile up for it.
+//! Open requests are private to their worker, so that serving them needs no locks. A thread that wants to know about them,
+//! the *reader*, therefore runs a *survey*: it wakes each worker, and the worker goes through its own requests and
+//! publishes the result. There are two kinds of question: counts of the open requests, and a list of the waiting ones.
+//!
+//! A worker may be stuck. A reader does not wait long for such a worker, and questions do not pile up for it.
 
 use std::collections::HashMap;
 use std::sync::{Arc, Mutex, PoisonError};
@@ -34,14 +38,14 @@ pub(crate) struct OpenCounts {
     /// When the worker began to count.
     pub(crate) taken: Instant,
     pub(crate) requests: Vec<(OpenKey, OpenRequests)>,
-    /// The responses whose backend has been silent for [`OpenRequests::OVERDUE_AFTER`].
+    /// For each metric series, the number of responses whose backend has been silent for [`OpenRequests::OVERDUE_AFTER`].
     pub(crate) stalled: HashMap<SeriesId, u64>,
 }
 
 /// Which waiting requests to list.
 pub(crate) struct WaitingQuery {
     pub(crate) filter: TapFilter,
-    /// What each series counts.
+    /// The Gateway, route and backend of each metric series. An open request knows only the ID of its series.
     pub(crate) series: HashMap<SeriesId, SeriesKey>,
 }
 
@@ -97,7 +101,7 @@ impl Surveys {
         }
     }
 
-    /// Wakes all workers, and returns the time of the question. Counts that were taken from then on are new.
+    /// Wakes all workers, and returns the current time. A worker has answered once its counts are from that time or later.
     fn ask(&self) -> Instant {
         let asked_at = Instant::now();
         for mailbox in &self.0 {
@@ -106,8 +110,8 @@ impl Surveys {
         asked_at
     }
 
-    /// The last counts of each worker. Their age is added to the longest wait, because the requests of a worker that is
-    /// stuck go on waiting.
+    /// The last counts of each worker. A stuck worker's counts are old, and its requests have kept waiting since. So the age
+    /// of the counts is added to the longest wait.
     pub(crate) fn counts(&self) -> Vec<(OpenKey, OpenRequests)> {
         let mut all = Vec::new();
         for mailbox in &self.0 {

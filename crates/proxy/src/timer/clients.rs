@@ -1,4 +1,7 @@
-//! The timeouts of client connections that have no request. An overloaded proxy lets these expire early.
+//! The timeouts of client connections that have no request, and their eviction.
+//!
+//! Under overload, the proxy *evicts* such connections to make room for others. Each of them already waits under a timeout,
+//! so the timer wheel knows them all, and no separate list is needed. To evict one, we let its timer expire early.
 
 use std::hash::BuildHasher;
 use std::net::IpAddr;
@@ -21,7 +24,8 @@ pub(crate) enum ClientWait {
     NextRequest,
 }
 
-/// Stands for a client's IPv4 address or IPv6 network. It is short, because every connection has one.
+/// A hash of a client's IPv4 address or IPv6 network, by which eviction recognizes a client that holds many connections.
+/// It is short, because every connection has one.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash)]
 pub(crate) struct ClientHash([u8; 2]);
 
@@ -37,7 +41,7 @@ pub(super) struct ClientMark {
 pub(crate) struct WaitingClient {
     pub(crate) client: ClientHash,
     pub(crate) transport: Transport,
-    /// The port that the client connected to, as the model has it.
+    /// The port that the client connected to, as it is configured.
     pub(crate) port: u16,
     pub(crate) wait: ClientWait,
     pub(crate) waited: Duration,
@@ -60,7 +64,9 @@ impl WaitingClient {
         let ClientMark { hash, transport, port } = entry.client.get();
         Some(WaitingClient { client: hash, transport, port, wait, waited, deadline, entry: Rc::clone(entry) })
     }
-    /// Ends the connection's timeout now. Returns false if the wait has ended since the connection was found.
+
+    /// Evicts the connection by expiring its timer now. Returns false, and does nothing, if the wait has ended since the
+    /// connection was found, for example because a request has arrived.
     pub(crate) fn evict(&self) -> bool {
         if self.entry.deadline.get() != self.deadline || self.entry.wait.get().is_none() {
             return false;
@@ -88,7 +94,7 @@ impl Wheel {
         let now = self.tick(Instant::now());
         let mut clients = Vec::new();
         for (tick, entries) in self.buckets.borrow().iter() {
-            // An entry that was rescheduled for an earlier tick is in two buckets.
+            // An entry that was rescheduled for an earlier tick is also still in its old bucket. It must count only once.
             let scheduled = entries.iter().filter(|entry| entry.scheduled.get() == *tick);
             clients.extend(scheduled.filter_map(|entry| WaitingClient::from_entry(entry, now)));
         }
@@ -103,13 +109,13 @@ impl Timer {
         self.entry.client.set(ClientMark { hash, transport: address.transport, port: address.port });
     }
 
-    /// Like [`Timer::set`], for a connection that has no request. It may expire early.
+    /// Like [`Timer::set`], for a connection that has no request. This makes the connection eligible for eviction.
     #[inline]
     pub(crate) fn set_for_client(&self, wait: ClientWait, after: Duration) {
         self.continue_for_client(wait, Duration::ZERO, after);
     }
 
-    /// Like [`Timer::set_for_client`], for a connection that has `waited` already.
+    /// Like [`Timer::set_for_client`], for a connection that has `waited` already. Eviction takes that time into account.
     #[inline]
     pub(crate) fn continue_for_client(&self, wait: ClientWait, waited: Duration, after: Duration) {
         self.set(after);
