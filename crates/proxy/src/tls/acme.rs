@@ -1,4 +1,7 @@
 //! Responds to the TLS-ALPN-01 challenge of ACME (RFC 8737).
+//!
+//! Before a CA issues a certificate for a host, it checks that we control that host. It connects with the ALPN protocol
+//! `acme-tls/1`, and expects a special certificate that proves the control.
 
 use std::sync::Arc;
 
@@ -8,7 +11,8 @@ use rustls::crypto::aws_lc_rs::default_provider;
 use rustls::server::{ClientHello, ServerConfig};
 use rustls::sign::SingleCertAndKey;
 
-/// The configuration for a ClientHello that validates a pending challenge; `None` for any other.
+/// If this ClientHello is a CA's validation of a pending challenge, the TLS configuration that answers it. `None` for any
+/// other ClientHello.
 ///
 /// The listener's TLS options and client validation do not apply: the CA has no client certificate, and the connection
 /// carries no data.

@@ -1,4 +1,4 @@
-//! Choosing among the certificates of a listener.
+//! Chooses the certificate for a handshake among those of a listener, by the client's server name and signature schemes.
 
 use std::cmp::Reverse;
 use std::collections::BTreeMap;
@@ -16,8 +16,9 @@ use rustls::{SignatureAlgorithm, SignatureScheme};
 pub(super) struct Certificates {
     /// The listener's own certificates, in the order of its `certificateRefs`.
     own: Vec<Candidate>,
-    /// The TLS settings that Ingresses have for single hosts. This is the model's own map: a handshake prepares the one
-    /// certificate that it needs, so that a new host does not cause all the others' to be copied.
+    /// The per-host TLS settings that come from Ingress resources. There may be very many, so their certificates are not
+    /// converted to `Candidate`s ahead of time: adding one host would then convert all of them again. Each handshake
+    /// converts the one certificate that it needs.
     by_host: Arc<BTreeMap<HostPattern, HostTls>>,
     /// The signature schemes that the listener allows, in its order of preference.
     schemes: Arc<[SignatureScheme]>,
@@ -42,7 +43,7 @@ impl Certificates {
     }
 }
 
-/// The settings of Ingresses that cover a server name, the most specific first.
+/// The per-host TLS settings whose host pattern matches a server name, the most specific first.
 pub(super) fn settings_of_host<'m>(
     by_host: &'m BTreeMap<HostPattern, HostTls>,
     name: &str,
@@ -64,8 +65,9 @@ fn restricted(certificate: &Certificate, schemes: &Arc<[SignatureScheme]>) -> Ar
 }
 
 impl ResolvesServerCert for Certificates {
-    /// Prefers the certificate that an Ingress has for the host. Otherwise, of the listener's certificates that the
-    /// client can verify, takes the first with the closest name. If it can verify none, takes the first.
+    /// Prefers the certificate that an Ingress has for the host. Otherwise it considers the listener's certificates whose
+    /// signature the client can verify, and takes the one whose name matches the host most closely. If the client can
+    /// verify none of them, it takes the listener's first certificate.
     ///
     /// Source: `Listener.tls` field documentation, "the longest matching SNI out of all available certificates".
     fn resolve(&self, hello: ClientHello<'_>) -> Option<Arc<CertifiedKey>> {
@@ -78,7 +80,7 @@ impl ResolvesServerCert for Certificates {
         let offered = hello.signature_schemes();
         let verifiable =
             self.own.iter().filter(|candidate| candidate.key.key.choose_scheme(offered).is_some());
-        // `max_by_key` would return the last of equals.
+        // A higher rank is a closer match. Among equal matches the first must win, and `max_by_key` would return the last.
         let closest = verifiable.min_by_key(|candidate| Reverse(candidate.certificate.rank_for(host)));
         let chosen = closest.or_else(|| self.own.first())?;
         Some(Arc::clone(&chosen.key))
@@ -91,7 +93,8 @@ impl fmt::Debug for Certificates {
     }
 }
 
-/// A key that signs only with the listener's schemes, in the listener's order: rustls has no such setting.
+/// A key that signs only with the listener's schemes, and prefers them in the listener's order. rustls has no setting for
+/// that, so we wrap the key.
 struct RestrictedKey {
     key: Arc<dyn SigningKey>,
     schemes: Arc<[SignatureScheme]>,

@@ -1,4 +1,5 @@
-//! The checks of a client certificate beyond its chain: pinned hashes and subject alternative names.
+//! The optional checks of a client certificate beyond its chain, with which a listener accepts only certain certificates
+//! of its trusted CAs. They are *pins* (hashes of allowed certificates or public keys) and subject alternative names.
 
 use std::net::IpAddr;
 
@@ -9,8 +10,8 @@ use x509_parser::asn1_rs::{Any, Tag};
 use x509_parser::extensions::GeneralName;
 use x509_parser::prelude::{FromDer, X509Certificate};
 
-/// Checks a leaf certificate, given in DER. If there are pins, one of them must match. If there are subject alternative
-/// names, one of those must match too.
+/// Checks a leaf certificate, given in DER. If pins are configured, the certificate must match one of them. If subject
+/// alternative names are configured, it must also match one of those.
 pub(super) fn check_leaf(checks: &CertificateChecks, der: &[u8]) -> Result<(), CertificateError> {
     let CertificateChecks { subject_alt_names, certificate_hashes, spki_hashes, .. } = checks;
     let has_pins = !certificate_hashes.is_empty() || !spki_hashes.is_empty();
@@ -33,7 +34,7 @@ fn has_hash(hashes: &[[u8; 32]], bytes: &[u8]) -> bool {
     hashes.contains(&Sha256::digest(bytes).into())
 }
 
-/// Whether any subject alternative name of a certificate is allowed. An invalid extension counts as none.
+/// Whether any subject alternative name of a certificate is allowed. False if the extension is missing or invalid.
 fn has_allowed_name(leaf: &X509Certificate<'_>, allowed: &[SanMatch]) -> bool {
     let Ok(Some(extension)) = leaf.subject_alternative_name() else { return false };
     extension.value.general_names.iter().any(|name| allowed.iter().any(|matcher| matches(matcher, name)))
@@ -43,6 +44,7 @@ fn has_allowed_name(leaf: &X509Certificate<'_>, allowed: &[SanMatch]) -> bool {
 fn matches(SanMatch { kind, value }: &SanMatch, name: &GeneralName<'_>) -> bool {
     match (kind, name) {
         (SanKind::Dns, GeneralName::DNSName(name)) => match value {
+            // An exact match also accepts a wildcard certificate that covers the host.
             StringMatch::Exact(host) => covers(name, host),
             _ => value.matches(name.as_bytes()),
         },

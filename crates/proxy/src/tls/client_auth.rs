@@ -1,4 +1,9 @@
-//! The result of client certificate validation, and whether it still holds after a configuration change.
+//! The result of client certificate validation (mTLS), and whether it still holds after a configuration change.
+//!
+//! A connection can outlive the configuration that accepted its certificate. So it keeps the client's chain, and checks it
+//! again when the settings change. If the chain is no longer accepted, the client is *revoked*, and its connection closes.
+//!
+//! mTLS is configured either for a whole listener, or by an Ingress for a single host of a listener.
 
 use std::cell::{Cell, RefCell};
 use std::rc::Rc;
@@ -18,15 +23,17 @@ pub(crate) struct ClientAuth {
     listener: ListenerId,
     /// The certificate chain that the client presented; empty if there is none.
     chain: Vec<CertificateDer<'static>>,
-    /// The default `x-forwarded-client-cert` element, if the chain was verified.
+    /// This client's entry (*element*) for the `x-forwarded-client-cert` header, in the default format. It is set exactly
+    /// if the listener's own mTLS has verified the chain, so it also records that fact.
     forwarded: Option<Vec<u8>>,
-    /// The element with the listener's details, kept for the connection's next requests.
+    /// The element with the certificate details that the listener configures, cached for the connection's next requests.
     detailed: RefCell<Option<DetailedElement>>,
+    /// The certificate's identity, such as its URI name, for authorization services.
     principal: CachedPrincipal,
     /// Set if the mTLS settings of a single host asked for the certificate, and not those of the listener. The
     /// certificate then counts as verified for that host only.
     host_auth: Option<HostAuth>,
-    /// The settings that the client was last admitted with.
+    /// The validation settings that the chain was last checked against.
     admitted_by: RefCell<Arc<ClientValidation>>,
     revoked: Cell<bool>,
 }
@@ -36,6 +43,7 @@ struct HostAuth {
     host: HostPattern,
     presented: Rc<PresentedCertificate>,
 }
+
 /// An `x-forwarded-client-cert` element, and the certificate details that it was written with.
 struct DetailedElement {
     details: Vec<CertificateDetail>,
@@ -43,8 +51,11 @@ struct DetailedElement {
 }
 
 impl ClientAuth {
-    /// Validates the chain that a client presented. The chain of a resumed session is verified again,
-    /// because it may have expired or its CA may no longer be trusted.
+    /// Validates the chain that a client presented. Fails if the client must not be served.
+    ///
+    /// The chain is not verified a second time if the TLS handshake has just done that. A resumed handshake verifies
+    /// nothing, and since the original handshake the chain may have expired, or its CA may no longer be trusted. A
+    /// handshake in a mode that accepts invalid certificates verifies nothing either.
     pub(super) fn new(
         listener: &ListenerId,
         host: Option<&HostPattern>,
@@ -78,13 +89,15 @@ impl ClientAuth {
         })
     }
 
-    /// Whether the client presented a valid certificate.
+    /// Whether the client presented a valid certificate to the listener's own mTLS. False for the mTLS of a single host:
+    /// see `presented_to_host`.
     pub(crate) fn is_verified(&self) -> bool {
         self.forwarded.is_some()
     }
 
-    /// What the client presented to a host that validates with the CAs of this Secret. `None` if the client was
-    /// validated with other CAs, or is no longer trusted.
+    /// For the mTLS of a single host: what the client has presented, provided that it was validated against exactly the
+    /// CAs in `secret`. The request may be for another host than the handshake, and that host may trust other CAs. `None`
+    /// in that case, and if the client is revoked.
     pub(crate) fn presented_to_host(&self, secret: &Origin) -> Option<Rc<PresentedCertificate>> {
         let host_auth = self.host_auth.as_ref()?;
         let is_current = !self.is_revoked() && self.admitted_by.borrow().authorities.origins().eq([secret]);
@@ -126,8 +139,8 @@ impl ClientAuth {
         Some(Rc::clone(&element.text))
     }
 
-    /// Whether a request may be served now that the listener has the settings `current`. The chain is verified again
-    /// only if they have changed.
+    /// Whether a request may be served now that the listener has the settings `current`. If those differ from the settings
+    /// of the last check, the chain is verified again, and the client is revoked if that fails.
     pub(crate) fn is_admitted_by(&self, current: &Arc<ClientValidation>, port: &TlsPort) -> bool {
         let mut admitted_by = self.admitted_by.borrow_mut();
         if !self.is_revoked() && !Arc::ptr_eq(&admitted_by, current) {
@@ -161,7 +174,8 @@ impl ClientAuth {
         let is_verified = self.is_verified() || is_verified_for_host;
         match tls.validator_of(host) {
             None => true,
-            // A verified certificate must stay valid in every mode, because backends are told that it is.
+            // A client that was admitted without a valid certificate may stay while the mode allows that. A client that
+            // was verified must remain valid even in such a mode, because backends are told that its certificate is valid.
             Some(validator) if !is_verified && validator.admits_unverified(&self.chain) => true,
             Some(validator) => validator.verifies(&self.chain),
         }

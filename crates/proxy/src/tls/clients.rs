@@ -1,4 +1,7 @@
-//! Client certificate validation (mTLS).
+//! Client certificate validation (mTLS): verifies a client's chain against a listener's CAs, CRLs and other checks.
+//!
+//! A listener's *mode* decides what happens to a client without a valid certificate. It answers two separate questions:
+//! is a certificate required at all, and is an invalid certificate rejected?
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -69,7 +72,7 @@ impl ClientValidator {
         rejects_invalid(self.0.validation.mode)
     }
 
-    /// Whether a client is served although this chain, which may be empty, is not valid.
+    /// Whether a client is served although its chain is not valid. An empty chain means that it presented no certificate.
     pub(super) fn admits_unverified(&self, chain: &[CertificateDer<'_>]) -> bool {
         let mode = self.0.validation.mode;
         if chain.is_empty() { !requires_certificate(mode) } else { !rejects_invalid(mode) }
@@ -98,7 +101,7 @@ fn rejects_invalid(mode: ClientMode) -> bool {
     }
 }
 
-/// `now`, or the time when the first of the certificates expired if that is earlier.
+/// The latest time, up to `now`, at which none of the certificates had expired.
 fn before_expiry(leaf: &CertificateDer<'_>, intermediates: &[CertificateDer<'_>], now: UnixTime) -> UnixTime {
     let chain = std::iter::once(&**leaf).chain(intermediates.iter().map(|der| &**der));
     let first_expiry = chain.filter_map(not_after).min().unwrap_or(u64::MAX);
@@ -121,7 +124,8 @@ impl Verifier {
     ) -> Result<(), Error> {
         let ClientValidation { authorities, checks, .. } = &*self.validation;
 
-        // A configured certificate is trusted as it is. With CRLs it needs a chain, because they are checked along one.
+        // A client certificate that is itself listed among the trusted certificates is *pinned*, and needs no chain to a
+        // CA. That shortcut is not taken if there are CRLs, because they are checked only while a chain is verified.
         let is_pinned = i64::try_from(now.as_secs()).is_ok_and(|now| authorities.is_pinned(leaf, now));
         if is_pinned && checks.crls.is_empty() {
             return Ok(check_leaf(checks, leaf)?);
@@ -151,8 +155,8 @@ impl ClientCertVerifier for Verifier {
         requires_certificate(self.validation.mode)
     }
 
-    /// Sends no CA names when any certificate is accepted, because clients would withhold certificates of other
-    /// CAs.
+    /// The CA names that tell a client which certificate to send. In a mode that accepts invalid certificates we send
+    /// none, because a client would then withhold a certificate from another CA.
     fn root_hint_subjects(&self) -> &[DistinguishedName] {
         match &self.chain {
             Some(chain) if rejects_invalid(self.validation.mode) => chain.root_hint_subjects(),
@@ -166,6 +170,7 @@ impl ClientCertVerifier for Verifier {
         intermediates: &[CertificateDer<'_>],
         now: UnixTime,
     ) -> Result<ClientCertVerified, Error> {
+        // In the other modes the handshake succeeds with any certificate. Whether it is valid is determined afterwards.
         if rejects_invalid(self.validation.mode) {
             self.verify(leaf, intermediates, now).map_err(|error| clarify(error, leaf, intermediates))?;
         }

@@ -1,4 +1,7 @@
 //! A listener's TLS settings, converted for rustls.
+//!
+//! An Ingress can configure mTLS for a single host of a listener. Such a host gets a *variant*: a copy of the listener's
+//! settings with that host's client validation. The server name of a handshake selects the variant.
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, LazyLock};
@@ -27,18 +30,18 @@ const HTTP3: &[u8] = b"h3";
 /// How a listener terminates TLS, over TCP or QUIC.
 #[derive(Debug)]
 pub(crate) struct TlsListener {
-    /// One configuration per key exchange group, in our order of preference. rustls follows the client's order, so
-    /// each has a single group and we select among them.
+    /// One rustls configuration per key exchange group, in our order of preference. If one configuration had all groups,
+    /// rustls would follow the client's order of preference. So each has a single group, and `config` selects among them.
     by_group: Vec<(NamedGroup, Arc<ServerConfig>)>,
     /// The ALPN protocol, if the listener has only one. It also applies to clients that offer none.
     pub(crate) sole_alpn: Option<Alpn>,
     /// Client certificate validation; `None` accepts everyone.
     pub(super) validator: Option<ClientValidator>,
-    /// The principal of the listener's first certificate, which its connections share.
+    /// The identity of the listener's first certificate, for authorization services. All its connections share it.
     pub(crate) principal: Arc<CachedPrincipal>,
     /// The variants for the server names that have mTLS of their own.
     by_host: BTreeMap<HostPattern, Arc<TlsListener>>,
-    /// The server name that this is the variant for.
+    /// If this is a variant, the host that it is for.
     pub(super) host: Option<HostPattern>,
 }
 
@@ -58,7 +61,7 @@ impl TlsListener {
             return Ok(listener); // the listener's own mTLS applies to all of its hosts
         }
 
-        // A session from before the host had mTLS would resume without a certificate.
+        // Variants do not resume sessions. A session from before the host had mTLS would resume without a certificate.
         let no_resumption = ResumptionState::default();
         for (host, clients) in server.host_validations() {
             match build(Some(clients), &no_resumption) {
@@ -126,8 +129,8 @@ impl TlsListener {
         }
     }
 
-    /// Validates the chain of a QUIC client; `None` without mTLS. quinn does not report resumption, so the chain is
-    /// always verified again.
+    /// Validates the chain of a QUIC client; `None` without mTLS. A resumed handshake has not verified the chain, and quinn
+    /// does not say whether a handshake was resumed. So we assume that it was, and always verify the chain.
     pub(crate) fn admit(
         &self,
         id: &ListenerId,
@@ -175,12 +178,12 @@ fn config(
         Transport::Tcp => alpn.iter().map(|name| name.as_bytes().to_vec()).collect(),
         Transport::Udp => vec![HTTP3.to_vec()], // the ALPN option applies only to TCP
     };
-    config.max_early_data_size = 0; // 0-RTT data can be replayed
+    config.max_early_data_size = 0; // 0-RTT is off, because an attacker can replay its data
     resumption.install(&mut config);
     Ok(Arc::new(config))
 }
 
-/// The algorithms for one key exchange group. Listeners with the default ones share them.
+/// rustls's algorithms for one key exchange group. To save memory, all listeners with the default cipher suites share them.
 fn provider(options: &TlsOptions, curve: Curve) -> Arc<CryptoProvider> {
     static DEFAULTS: LazyLock<TlsOptions> = LazyLock::new(TlsOptions::default);
     static SHARED: LazyLock<Vec<(Curve, Arc<CryptoProvider>)>> = LazyLock::new(|| {
@@ -236,8 +239,8 @@ pub(crate) fn suite_name(suite: rustls::CipherSuite) -> Option<&'static str> {
     }
 }
 
-/// The rustls equivalent of a TLS 1.2 suite. `None` for suites with CBC or RSA key exchange, which rustls lacks and
-/// resolution therefore drops.
+/// The rustls equivalent of a TLS 1.2 suite. `None` for suites with CBC or RSA key exchange, which rustls lacks. The
+/// controller already removes those from the configuration of this proxy.
 fn suite_of(suite: CipherSuite) -> Option<SupportedCipherSuite> {
     Some(match suite {
         CipherSuite::EcdheEcdsaAes128GcmSha256 => cipher_suite::TLS_ECDHE_ECDSA_WITH_AES_128_GCM_SHA256,

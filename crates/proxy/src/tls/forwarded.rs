@@ -1,4 +1,8 @@
-//! What backends and authorization services are told about certificates: the `x-forwarded-client-cert` header, and principals.
+//! What backends and authorization services are told about certificates.
+//!
+//! Backends get the `x-forwarded-client-cert` header, in Envoy's format. Each proxy on the way adds one *element* to it: a
+//! list of `key=value` pairs that describe its client's certificate. Authorization services get a *principal*: the one name
+//! that identifies a certificate's owner.
 
 use std::fmt::Write;
 use std::sync::OnceLock;
@@ -16,7 +20,8 @@ use super::subject::distinguished_name;
 /// The bytes that one line of PEM encodes (RFC 7468 §2).
 const PEM_LINE_BYTES: usize = 48;
 
-/// Describes the first certificate of a chain, for a host with mTLS of its own. Empty if the chain is.
+/// Describes the first certificate of a chain, for a host on which an Ingress configures mTLS. If the client has presented
+/// no certificate, the description is empty.
 pub(super) fn presented(chain: &[CertificateDer<'_>], is_verified: bool) -> PresentedCertificate {
     let Some(leaf) = chain.first() else { return PresentedCertificate::default() };
     let (subject, issuer) = match X509Certificate::from_der(leaf) {
@@ -37,15 +42,15 @@ pub(super) fn element(leaf: &[u8]) -> Vec<u8> {
     pairs.join(";").into_bytes()
 }
 
-/// The `x-forwarded-client-cert` element with these details, in Envoy's order. `By` names the URIs of the server's
-/// certificate.
+/// The `x-forwarded-client-cert` element with the configured `details`, in Envoy's order. It always starts with `By`, the
+/// URI names of our own certificate `server`, and `Hash`.
 pub(super) fn element_with(
     server: &[u8],
     chain: &[CertificateDer<'_>],
     details: &[CertificateDetail],
 ) -> Vec<u8> {
     let Some(leaf) = chain.first() else { return Vec::new() };
-    let mut pairs = name_pairs(server, "URI", "By");
+    let mut pairs = name_pairs(server, "URI", "By"); // the server's URI names, under the key `By`
     pairs.push(hash(leaf));
     if details.contains(&CertificateDetail::Cert) {
         pairs.push(format!("Cert=\"{}\"", url_encoded_pem(leaf)));
@@ -59,7 +64,7 @@ pub(super) fn element_with(
         pairs.push(format!("Subject=\"{}\"", distinguished_name(parsed.subject())));
     }
     if details.contains(&CertificateDetail::Uri) {
-        pairs.extend(name_pairs(leaf, "URI", "URI"));
+        pairs.extend(name_pairs(leaf, "URI", "URI")); // the kind of name is also the key
     }
     if details.contains(&CertificateDetail::Dns) {
         pairs.extend(name_pairs(leaf, "DNS", "DNS"));
@@ -77,6 +82,7 @@ fn name_pairs(der: &[u8], kind: &str, key: &str) -> Vec<String> {
     let names = alternative_names(der).into_iter().filter(|(name_kind, _)| *name_kind == kind);
     names.map(|(_, name)| pair(key, &name)).collect()
 }
+
 /// A listener's first certificate, in DER.
 pub(crate) fn server_certificate(listener: &Listener) -> Option<&[u8]> {
     listener.protocol.tls()?.certificates.first()?.certified_key().cert.first().map(AsRef::as_ref)
@@ -120,7 +126,7 @@ fn hash(der: &[u8]) -> String {
     format!("Hash={}", hex(&Sha256::digest(der)))
 }
 
-/// A certificate's URI and DNS names, each after its kind: `URI` or `DNS`.
+/// A certificate's URI and DNS names, as pairs of the kind (`URI` or `DNS`) and the name.
 fn alternative_names(der: &[u8]) -> Vec<(&'static str, String)> {
     let Ok((_, parsed)) = X509Certificate::from_der(der) else { return Vec::new() };
     let Ok(Some(extension)) = parsed.subject_alternative_name() else { return Vec::new() };

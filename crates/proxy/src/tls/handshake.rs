@@ -1,4 +1,5 @@
-//! The handshake: the listener by server name, then its certificate and settings.
+//! The TLS handshake with a client. Its server name (SNI) selects the listener, and the listener then supplies the
+//! certificate and the settings.
 
 use std::pin::Pin;
 use std::sync::Arc;
@@ -26,9 +27,9 @@ use crate::stream::{Plaintext, Tls};
 /// A connection after its handshake.
 pub(crate) struct TlsConnection {
     pub(crate) stream: Box<Tls>,
-    /// The listener that SNI selected. Requests for another listener's hosts are misdirected.
+    /// The listener that SNI selected. A request on this connection for another listener's host is misdirected (421).
     pub(crate) listener: Arc<Listener>,
-    /// The principal of that listener's certificate.
+    /// The identity of that listener's certificate, for authorization services.
     pub(crate) server_principal: Arc<CachedPrincipal>,
     /// The negotiated protocol. `None` if the client offered none and the listener allows several.
     pub(crate) alpn: Option<Alpn>,
@@ -41,8 +42,9 @@ pub(crate) struct TlsConnection {
 
 /// Terminates TLS. On error the caller drops the connection.
 ///
-/// `on_unknown_name` is called with an SNI that no listener has. `on_end` is called with the outcome of a handshake for
-/// a [`configured_name`](super::configured_name).
+/// The callbacks are for metrics. `on_unknown_name` is called with a server name that no listener has. `on_end` is called
+/// with the [`configured_name`](super::configured_name) that covers the server name, if there is one, and with the
+/// handshake's outcome.
 pub(crate) async fn accept<R>(
     table: &PortTable<R>,
     port: &TlsPort,
@@ -53,7 +55,7 @@ pub(crate) async fn accept<R>(
     let start = LazyConfigAcceptor::new(Acceptor::default(), stream).await;
     let mut start = start.map_err(|_| Reason::TlsHandshake)?;
 
-    // An ACME validation only needs the handshake, and carries no data.
+    // A CA that validates an ACME challenge only needs the handshake, and sends no data. The error makes the caller close.
     if let Some(config) = acme::challenge_config(table, &start.client_hello()) {
         // Boxed, so that the future of every other handshake does not grow.
         Box::pin(start.into_stream(config)).await.map_err(|_| Reason::TlsHandshake)?;
@@ -89,7 +91,7 @@ pub(crate) async fn accept<R>(
         reason(&error)
     })?;
 
-    let session = stream.get_ref().1;
+    let (_, session) = stream.get_ref();
     let client_auth = match &tls.validator {
         Some(validator) => {
             let chain = session.peer_certificates().unwrap_or_default();
@@ -118,18 +120,21 @@ pub(crate) async fn accept<R>(
     })
 }
 
-/// The listener and settings that a ClientHello selects. The last four fields are only filled in for QUIC.
+/// The listener and settings that a ClientHello selects.
+///
+/// `choose` leaves `server_name`, `host_settings`, `fingerprints` and `grows_stream_windows` empty. They are for QUIC, whose
+/// code fills them in to carry them from the handshake to the connection.
 pub(crate) struct Selection {
     /// The listener's settings, without its routes.
     pub(crate) listener: Arc<Listener>,
     pub(crate) tls: Arc<TlsListener>,
-    /// The listener's configuration for the negotiated group.
+    /// The listener's rustls configuration for the key exchange group that was chosen for this client.
     pub(crate) config: Arc<ServerConfig>,
     /// The SNI name. Over TCP it is read from the finished session instead.
     pub(crate) server_name: Option<Arc<str>>,
     /// The TLS settings that Ingresses have for that name.
     pub(crate) host_settings: Vec<HostTls>,
-    /// The fingerprints of the ClientHello, which only the caller has in its raw form.
+    /// The JA3 and JA4 fingerprints of the ClientHello. They need its raw bytes, which `choose` does not have.
     pub(crate) fingerprints: Option<Arc<TlsFingerprints>>,
     /// Whether the receive windows of the connection's streams grow, which QUIC settles in its handshake.
     pub(crate) grows_stream_windows: bool,

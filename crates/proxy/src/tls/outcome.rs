@@ -1,4 +1,7 @@
-//! How a handshake has ended, and for which host that counts.
+//! Classifies how a TLS handshake has ended, and finds the hostname under which it is counted.
+//!
+//! Handshakes are counted per host, so that a host with a bad certificate shows up although it gets no requests. Only
+//! configured hostnames are used, because clients can send any number of other names.
 
 use std::io;
 
@@ -26,7 +29,8 @@ pub(super) fn reason(error: &io::Error) -> Reason {
 /// The outcome under which a failed handshake is counted for its host. It tells which side's certificate was at fault.
 pub(super) fn outcome(error: &io::Error) -> Outcome {
     match tls_error(error) {
-        // A client that trusts another CA of the same name finds a bad signature, which is `DecryptError`.
+        // The client has rejected our certificate. `DecryptError` belongs here too: a client that trusts another CA with
+        // the same name as ours finds a bad signature, and reports it with that alert.
         Some(rustls::Error::AlertReceived(
             BadCertificate
             | CertificateExpired
@@ -36,7 +40,8 @@ pub(super) fn outcome(error: &io::Error) -> Outcome {
             | UnknownCA
             | UnsupportedCertificate,
         )) => Outcome::CertificateRejected,
-        // A missing certificate does not count as an invalid one, because scanners present none.
+        // We have rejected the client's certificate. A missing certificate is not counted here, because scanners present
+        // none, and that says nothing about real clients.
         Some(rustls::Error::InvalidCertificate(_)) => Outcome::ClientCertificateInvalid,
         _ => reason(error).into(),
     }
@@ -53,7 +58,9 @@ pub(super) fn counted_name<R>(table: &PortTable<R>, hello: &ClientHello<'_>) -> 
     configured_name(table.listener_for_sni(Some(&name))?, &name)
 }
 
-/// The hostname of a route, of the listener or of its certificates that covers a server name.
+/// The configured hostname that covers a server name. That is the name itself if a route or the listener names it exactly.
+/// Otherwise it is the first matching pattern, such as `*.example.com`, of the listener or of its certificates. A listener
+/// that accepts any host does not make a name configured.
 pub(crate) fn configured_name<R>(table: &ListenerTable<R>, name: &str) -> Option<String> {
     if table.names_host(name) {
         return Some(name.to_owned());

@@ -1,4 +1,5 @@
-//! ECDH on P-521, which aws-lc-rs has and rustls does not list among its groups.
+//! Key exchange (ECDH) on the curve P-521. aws-lc-rs implements it, but rustls does not offer it as a group, so this adapts
+//! the one to the other.
 
 use aws_lc_rs::agreement::{ECDH_P521, EphemeralPrivateKey, PublicKey, UnparsedPublicKey, agree_ephemeral};
 use aws_lc_rs::rand::SystemRandom;

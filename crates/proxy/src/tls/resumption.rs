@@ -1,4 +1,7 @@
 //! What a listener keeps so that TLS sessions can resume: a ticket issuer, a session cache, both or neither.
+//!
+//! With *stateless* resumption, the client keeps the session in an encrypted ticket. With *stateful* resumption, we keep it
+//! in a cache.
 
 use std::sync::Arc;
 
@@ -39,7 +42,7 @@ impl ResumptionState {
         match &self.tickets {
             Some(issuer) => config.ticketer = Arc::clone(issuer),
             None if self.cache.is_none() => config.send_tls13_tickets = 0,
-            // With only a cache, TLS 1.3 still sends tickets, which are keys of that cache.
+            // With only a cache, TLS 1.3 still sends tickets. Each is then just the lookup key of a session in that cache.
             None => {}
         }
     }

@@ -1,6 +1,7 @@
 //! A listener's certificate revocation lists (CRLs).
 //!
-//! As in Envoy, a certificate is rejected if its issuer has no list, or only one that has expired.
+//! As in Envoy, once any list is configured, a client certificate is rejected if its issuer has no list, or only a list that
+//! has expired.
 
 use portcullis_model::CertificateChecks;
 use rustls::Error;
@@ -12,7 +13,8 @@ use webpki::{
     RevocationOptionsBuilder,
 };
 
-/// The lists and how they are applied, for rustls's verifier and for ours of X.509 v1 certificates.
+/// The lists and how they are applied. They are kept in two forms: `encoded` for rustls's verifier, and `parsed` for our
+/// own verifier of X.509 v1 certificates, which rustls does not accept.
 #[derive(Debug)]
 pub(super) struct RevocationLists {
     encoded: Vec<CertificateRevocationListDer<'static>>,
@@ -22,7 +24,7 @@ pub(super) struct RevocationLists {
 }
 
 impl RevocationLists {
-    /// Parses the lists. Fails if one is malformed or unsupported, so that no revoked certificate passes.
+    /// Parses the lists. Fails if one is malformed or unsupported, because skipping it would let revoked certificates pass.
     pub(super) fn parse(checks: &CertificateChecks) -> Result<RevocationLists, Error> {
         let invalid = |cause: &dyn std::fmt::Display| Error::General(format!("invalid CRL: {cause}"));
         let mut encoded = Vec::new();

@@ -1,4 +1,4 @@
-//! The signature schemes that peers may use.
+//! Verifies a TLS peer's handshake signature, and allows only the configured signature schemes for it.
 
 use std::sync::Arc;
 
@@ -13,8 +13,8 @@ use super::certificates::scheme_of;
 use super::unsupported::clarify;
 use super::x509_v1::V1Certificate;
 
-/// The handshake signature schemes offered to a peer. rustls accepts any that it can verify, so a narrower list is
-/// enforced here.
+/// The handshake signature schemes that we offer to a peer. rustls would accept any scheme that it can verify, even one
+/// that was not offered. So this type enforces the list.
 #[derive(Clone, Debug)]
 pub(crate) struct Schemes {
     offered: Arc<[SignatureScheme]>,
@@ -46,8 +46,10 @@ impl Schemes {
         Ok(())
     }
 
-    /// Verifies a peer's TLS 1.2 handshake signature. webpki cannot parse X.509 v1, so it gets a v3 copy of such a
-    /// certificate.
+    /// Verifies a peer's TLS 1.2 handshake signature.
+    ///
+    /// webpki cannot parse X.509 v1 certificates. It needs only the public key here, so it is given a v3 copy of such a
+    /// certificate. `clarify` replaces a misleading error for an unsupported key.
     pub(crate) fn verify_tls12(
         &self,
         message: &[u8],

@@ -1,9 +1,11 @@
-//! The TLS state of a port's listeners. A session resumes only on the address, port and listener where it began,
-//! with the same options and client validation.
+//! The TLS state of a port's listeners: their prepared settings, and what they keep for session resumption. It is updated
+//! for each new configuration, and reuses whatever has not changed.
 //!
-//! A ticket that worked on another listener would bypass its client validation. So each listener has its own ticket
-//! issuer and session cache per address. They are shared by workers and kept across configurations, until the listener is
-//! removed or its options or client validation change. Without client validation, its tickets also outlast a hot restart.
+//! A session ticket that also worked on another listener would bypass that listener's client validation. So a session
+//! resumes only on the address, port and listener where it began, and only with the same options and client validation.
+//! To that end, each listener has its own ticket issuer and session cache per address. All workers share them, and they are
+//! kept across configurations until the listener is removed or its options or client validation change. The tickets of a
+//! listener without client validation also stay valid across a hot restart.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -40,13 +42,14 @@ struct ListenerTlsState {
     alpn: Vec<Arc<str>>,
     /// The `Alt-Svc` value, if the listener also serves HTTP/3.
     alt_svc: Option<Box<[u8]>>,
-    /// Set once browsers have sent this listener's requests over another listener's QUIC connections, which cannot
-    /// serve them.
+    /// Set once we have stopped advertising HTTP/3 for this listener. A browser reuses a QUIC connection for any host that
+    /// its certificate covers. If that connection belongs to another listener with other settings, it cannot serve this
+    /// listener's requests.
     is_http3_withdrawn: AtomicBool,
 }
 
 impl ListenerTlsState {
-    /// The resumption state, if its sessions may resume under the settings `server`.
+    /// The resumption state, if the existing sessions may still resume under the new settings `server`.
     fn resumption_for(&self, server: &TlsServer) -> Option<ResumptionState> {
         let old = self.server.as_deref()?;
         if old.options != server.options || old.clients != server.clients {
@@ -55,6 +58,7 @@ impl ListenerTlsState {
         self.resumption.clone()
     }
 }
+
 impl TlsPort {
     /// A listener's TLS settings. `None` if it has no usable certificate.
     pub(crate) fn listener(&self, id: &ListenerId) -> Option<&Arc<TlsListener>> {
@@ -68,7 +72,8 @@ impl TlsPort {
         settings_of_host(&server.by_host, name).into_iter().cloned().collect()
     }
 
-    /// Whether a listener has the TLS settings of an earlier version, apart from [`TlsPort::host_settings`].
+    /// Whether a listener still has the TLS settings of its `earlier` version, with which a connection was made. The
+    /// per-host settings are not compared: see [`TlsPort::host_settings`].
     pub(crate) fn is_unchanged(&self, earlier: &Listener) -> bool {
         let Some(ListenerTlsState { server: Some(current), tls: Some(_), .. }) =
             self.listeners.get(&earlier.id)
@@ -84,6 +89,8 @@ impl TlsPort {
     pub(crate) fn alt_svc(&self, id: &ListenerId) -> Option<&[u8]> {
         let state = self.listeners.get(id)?;
         let alt_svc = state.alt_svc.as_deref()?;
+
+        // The value `clear` makes browsers forget an earlier advertisement.
         Some(if state.is_http3_withdrawn.load(Ordering::Relaxed) { b"clear" } else { alt_svc })
     }
 
@@ -110,7 +117,7 @@ impl TlsPort {
         self.listeners.is_empty()
     }
 
-    /// Applies changes. Listeners with unchanged TLS are shared with the previous version.
+    /// The state after these changes. Listeners with unchanged TLS settings share their state with `self`.
     pub(crate) fn update(
         &self,
         changes: &[ListenerChange],
@@ -141,14 +148,15 @@ impl TlsPort {
                 }
             };
 
-            // Nothing of the old state is reused if the kinds of resumption or the ALPN protocols have changed.
+            // Nothing of the old state is reused if the kinds of resumption or the ALPN protocols have changed. Otherwise
+            // all of it is reused if the TLS settings are the same object, and `prepare` may reuse the sessions if not.
             let old = self.listeners.get(id).filter(|old| old.kinds == kinds && old.alpn == alpn);
             let unchanged =
                 old.filter(|old| old.server.as_ref().map(Arc::as_ptr) == server.as_ref().map(Arc::as_ptr));
             let (tls, resumption) = match (unchanged, server) {
                 (Some(unchanged), _) if unchanged.alt_svc == alt_svc => continue,
                 (Some(unchanged), _) => (unchanged.tls.clone(), unchanged.resumption.clone()),
-                (None, None) => (None, None),
+                (None, None) => (None, None), // the listener has no usable certificate
                 (None, Some(server)) => match prepare(id, server, &alpn, kinds, address, old, ticket_keys) {
                     Ok((tls, resumption)) => (Some(tls), Some(resumption)),
                     Err(error) => {
@@ -220,8 +228,9 @@ fn prepare(
     old: Option<&ListenerTlsState>,
     ticket_keys: &TicketKeys,
 ) -> Result<(Arc<TlsListener>, ResumptionState), rustls::Error> {
-    // Only the model's own comparison tells whether client validation is the same. So the sessions of a listener with
-    // client validation get an issuer that ends with the process.
+    // A *named* issuer derives its key from the settings, so that after a hot restart the new process accepts its tickets
+    // if the settings are the same. Client validation cannot be part of that name, because it can only be compared in
+    // memory. So a listener with client validation gets a *unique* issuer, whose tickets end with the process.
     let new_issuer = || match server.clients {
         Some(_) => ticket_keys.unique_issuer(),
         None => Ok(ticket_keys.named_issuer((address, id, &server.options, alpn))),
