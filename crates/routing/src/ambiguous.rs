@@ -11,7 +11,7 @@ use portcullis_model::{Rule, TooManyVariants, many_path_variants};
 use crate::table::Table;
 use crate::{HeaderSource, ListenerTable, Request};
 
-/// Why a request must not be served by the rule that matches it. The response is 400.
+/// Why a request must not be served by the rule that matches it. The client gets a 400 response instead.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum AmbiguousPath {
     /// A variant of the path matches a rule with a protection that the request's rule lacks.
@@ -35,7 +35,9 @@ pub enum AmbiguousPath {
     TooManyVariants(#[from] TooManyVariants),
 }
 
-/// The path that a service reads from `//host/x` if it parses `X-Forwarded-Uri` as a URL (RFC 3986 §4.2): `/x`.
+/// The path that an external authorization service may read from `//host/x`: `/x`. Such a service is sent the path in
+/// `X-Forwarded-Uri`. If it parses that header as a URL, it takes `host` for the authority (RFC 3986 §4.2).
+///
 /// `None` if the path does not start with `//`.
 fn without_authority(path: &str) -> Option<&str> {
     let authority_and_path = path.strip_prefix("//")?;
@@ -48,8 +50,9 @@ impl<T> ListenerTable<T> {
     /// for it. Costs one comparison on a listener without protected rules.
     ///
     /// # Errors
-    /// When one of the [`many_path_variants`] matches a rule with a protection that `matched` lacks, or may be
-    /// denied by the authorization rules of `matched`, or there are too many and the host's protections differ by path.
+    /// - One of the [`many_path_variants`] matches a rule with a protection that `matched` lacks.
+    /// - The authorization rules of `matched` may deny a variant.
+    /// - The path has too many variants to check, and the rules of the host are not all protected alike.
     #[inline]
     pub fn check_path<H: HeaderSource + ?Sized>(
         &self,
@@ -66,7 +69,8 @@ impl<T> ListenerTable<T> {
         request: &Request<'_, H>,
         matched: &Rule,
     ) -> Result<(), AmbiguousPath> {
-        // An external authorization service that is sent `//host/x` may decide on `/x` instead.
+        // If the rule sends the path to an external authorization service, that service may allow `//host/x` because
+        // it reads `/x`. That is harmless only if the rule denies every request anyway.
         if let Some(variant) = without_authority(request.path)
             && !matched.denies_every_request()
             && matched.backends_authorized_by_path().is_some()
@@ -76,7 +80,8 @@ impl<T> ListenerTable<T> {
 
         let variants = match many_path_variants(request.path) {
             Ok(variants) => variants,
-            // The variants need no check if none of them could reach a rule with more protection.
+            // There are too many variants to check. That is harmless if the request is denied anyway, or if every rule
+            // that a variant could match is protected like `matched`.
             Err(_) if matched.denies_every_request() || self.is_protected_evenly(request.host, matched) => {
                 return Ok(());
             }
@@ -92,7 +97,8 @@ impl<T> ListenerTable<T> {
                 }
             }
 
-            // Whichever rule the variant matches, it is the backend of `matched` that would serve it.
+            // The request goes to the backend of `matched`, which may read the path as the variant. So the
+            // authorization rules of `matched` must not be stricter for the variant than for the path as it was sent.
             if matched
                 .authorization()
                 .is_some_and(|rules| rules.is_stricter_for(&variant, request.path, request.query))

@@ -33,8 +33,9 @@ impl<'a> Authority<'a> {
     /// # Errors
     /// When the text is not of this form.
     pub fn parse(text: &'a str) -> Result<Authority<'a>, AuthorityError> {
+        // The common case: the text is already a canonical host. It has no port, because `:` is not a host character.
         if !text.ends_with('.') && classes_in(text) == 0 {
-            return Ok(Authority { host: Cow::Borrowed(text), port: None }); // the common case, in one pass
+            return Ok(Authority { host: Cow::Borrowed(text), port: None });
         }
 
         let (host, port) = split_port(text)?;
@@ -63,7 +64,8 @@ fn split_port(text: &str) -> Result<(&str, Option<u16>), AuthorityError> {
         text.split_at_checked(text.len() - digit_count).ok_or(AuthorityError::Byte)?;
 
     let Some(host) = before_digits.strip_suffix(':') else {
-        // Any other colon outside brackets starts a port that is not a number.
+        // The text does not end in `:` and digits. If it still has a colon outside the brackets of an IPv6 address,
+        // what follows that colon is a port that is not a number.
         return match text.rsplit_once(':') {
             Some((_, after_colon)) if !after_colon.ends_with(']') => Err(AuthorityError::Port),
             _ => Ok((text, None)),
@@ -89,7 +91,8 @@ const UPPER: u8 = 1;
 /// The class of bytes that are not allowed in a host.
 const INVALID: u8 = 2;
 
-/// The classes of all bytes of `text`, as a bit set of `UPPER` and `INVALID`. 0 means that the text is canonical.
+/// Which classes of bytes occur in `text`, as a bit set of `UPPER` and `INVALID`. The result is 0 if every byte is
+/// allowed in a host and none is upper case.
 fn classes_in(text: &str) -> u8 {
     static CLASSES: LazyLock<[u8; 256]> = LazyLock::new(|| std::array::from_fn(|byte| class_of(byte as u8)));
     let classes = &*CLASSES;

@@ -1,4 +1,7 @@
-//! Indexes the matches of one path by exact header value, for cases such as one route per tenant.
+//! Indexes the route matches that share one path by the exact header values that they require.
+//!
+//! One path may have very many matches, for example one route per tenant, told apart by a header. The index spares a
+//! request from trying them all.
 
 use std::sync::Arc;
 
@@ -13,8 +16,8 @@ use crate::{HeaderSource, Request};
 pub(crate) struct ByHeader<T> {
     /// The first few matches, and those without an exact header value. They are scanned linearly.
     linear: Vec<Candidate<T>>,
-    /// The other matches, by header name and value. A match with several exact values is stored under the one that
-    /// had the fewest matches when it was inserted.
+    /// The other matches, by header name and value. A match that requires exact values of several headers is stored
+    /// under only one of them: the value that had the fewest matches when this match was inserted.
     headers: Vec<(HeaderName, Buckets<Candidate<T>>)>,
 }
 
@@ -25,7 +28,7 @@ impl<T> Clone for ByHeader<T> {
 }
 
 impl<T> ByHeader<T> {
-    /// An index of two matches. A single match needs none.
+    /// An index of two matches. A path with a single match needs no index, so there is no constructor for that.
     pub(crate) fn new(first: Candidate<T>, second: Candidate<T>) -> Self {
         let mut linear = vec![first];
         ranked::insert(&mut linear, second);
@@ -43,8 +46,8 @@ impl<T> ByHeader<T> {
         let mut best = ranked::best_match(None, &self.linear, is_match);
         for (name, values) in &self.headers {
             if request.announces(name.as_str()) {
-                // A CORS preflight names this header in `Access-Control-Request-Headers`, without a value. So any
-                // value may match.
+                // The request is a CORS preflight, and is routed like the real request that will follow. It lists this
+                // header in `Access-Control-Request-Headers`, which gives no value, so the lists of all values are tried.
                 for list in values.lists() {
                     best = ranked::best_match(best, list, is_match);
                 }
@@ -56,7 +59,8 @@ impl<T> ByHeader<T> {
         best
     }
 
-    /// Adds a match to the linear list, or once that is full, under its rarest exact header value if it has one.
+    /// Adds a match. It goes to the linear list while that list is short, or if it requires no exact header value.
+    /// Otherwise it is indexed under its rarest header value, which keeps the indexed lists short.
     pub(crate) fn insert(&mut self, candidate: Candidate<T>) {
         if self.linear.len() < MAX_LINEAR_SCAN {
             return ranked::insert(&mut self.linear, candidate);
@@ -72,7 +76,7 @@ impl<T> ByHeader<T> {
         }
     }
 
-    /// Removes a match of a route.
+    /// Removes a match of a route. Other matches of the same route that share a list with it are removed too.
     pub(crate) fn remove(&mut self, matched: &Match, route: &Arc<Route>) {
         self.linear.retain(|candidate| !candidate.belongs_to(route));
         for (name, value) in exact_values(matched) {

@@ -28,12 +28,14 @@ impl<V> ByListener<V> {
     /// The value of a listener.
     #[must_use]
     pub fn get(&self, id: &ListenerId) -> Option<&V> {
+        // The check for an empty map saves hashing the ID.
         if self.is_empty() { None } else { self.0.get(id).map(|entry| &entry.1) }
     }
 
     /// Sets or removes a listener's value.
     pub fn set(&mut self, id: &ListenerId, value: Option<V>) {
         let Some(value) = value else {
+            // Look first, so that removing an absent value does not copy a part that is shared with clones.
             if self.get(id).is_some() {
                 self.0.remove(id);
             }

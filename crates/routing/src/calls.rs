@@ -21,7 +21,7 @@ pub(crate) struct CallTable<T> {
     services: KeyedMap<Leaf<T>>,
     /// By method, for any service.
     methods: KeyedMap<Leaf<T>>,
-    /// Regular expressions and match-all matches, in order of precedence.
+    /// The matches that use a regular expression, or name neither a service nor a method. In order of precedence.
     others: Vec<Candidate<T>>,
 }
 
@@ -38,7 +38,7 @@ impl<T> Clone for CallTable<T> {
     }
 }
 
-/// The index that holds a match.
+/// Which field of `CallTable` holds a match, and under which key.
 enum Index<'m> {
     Call(String),
     Service(&'m str),
@@ -60,7 +60,8 @@ impl Index<'_> {
 }
 
 impl<T> CallTable<T> {
-    /// The best match among those with exact names, found with three probes.
+    /// The best match among those that name an exact service, an exact method, or both. `None` also if the path is not
+    /// of the form `/service/method`.
     fn find_exact<'t, H: HeaderSource + ?Sized>(
         &'t self,
         request: &Request<'_, H>,
@@ -125,6 +126,7 @@ impl<T> Table for CallTable<T> {
                 Index::Call(path) => remove_from_leaf(&mut self.calls, &path, matched, route),
                 Index::Service(service) => remove_from_leaf(&mut self.services, service, matched, route),
                 Index::Method(method) => remove_from_leaf(&mut self.methods, method, matched, route),
+                // The route's matches in `others` are removed all at once below.
                 Index::Other => continue,
             };
         }

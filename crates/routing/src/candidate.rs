@@ -1,4 +1,4 @@
-//! A match of a rule, as tables hold it.
+//! What the routing tables store: an `Entry` for each rule, and a `Candidate` for each of the rule's matches.
 
 use std::sync::Arc;
 
@@ -10,7 +10,7 @@ use crate::predicates::failed_predicate;
 use crate::ranked::Ranked;
 use crate::{HeaderSource, Mismatch, Request};
 
-/// A rule on one listener, with the engine's compiled form of it.
+/// A rule on one listener. `T` is whatever the user of the table, such as the proxy, compiles a rule to.
 #[derive(Debug)]
 pub struct Entry<T> {
     pub(crate) route: Arc<Route>,
@@ -44,7 +44,8 @@ pub(crate) struct Candidate<T> {
     pub(crate) entry: Arc<Entry<T>>,
     pub(crate) specificity: Specificity,
     pub(crate) match_index: u32,
-    /// The listener's rule order. It fits in padding here, and would make an [`Entry`] larger.
+    /// How the listener orders its rules. It is the same for all matches of an [`Entry`], but here it fits in the
+    /// struct's padding, whereas it would make `Entry` larger.
     pub(crate) order: RouteOrder,
 }
 
@@ -75,12 +76,13 @@ impl<T> Candidate<T> {
         &self.entry.route.origin.namespace
     }
 
-    /// Whether the rule can match far more than the paths that its author named, as `/(.*)` does.
+    /// Whether the rule is a *catch-all*: it can match far more than the paths that its author named, as `/(.*)` does.
     pub(crate) fn is_catch_all(&self) -> bool {
         self.entry.rule.catch_all().is_some()
     }
 
-    /// The precedence against the rules of other namespaces. It differs from `rank` only for a catch-all.
+    /// The precedence against the rules of other namespaces. A catch-all is demoted here, so that it cannot take the
+    /// paths that other namespaces have named. For any other match this equals `rank`.
     pub(crate) fn rank_between_namespaces(&self) -> Rank<'_> {
         self.rank().between_namespaces(&self.entry.rule, self.specificity)
     }
@@ -96,8 +98,8 @@ impl<T> Candidate<T> {
         self.entry.rule.matches.get(self.match_index as usize)
     }
 
-    /// Whether all predicates other than the path match. Most matches have none, which `specificity` shows without
-    /// reading the match.
+    /// Whether all predicates other than the path match. Most matches have no such predicate. `specificity` records
+    /// that, so the common case does not have to load the match from the rule.
     pub(crate) fn matches_predicates<H: HeaderSource + ?Sized>(&self, request: &Request<'_, H>) -> bool {
         self.specificity.is_path_only() || self.failed_predicate(request).is_none()
     }

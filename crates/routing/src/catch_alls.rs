@@ -1,8 +1,11 @@
 //! The [catch-alls](portcullis_model::CatchAll) of one hostname: rules that can match far more than the paths that
 //! their author named, such as `/(.*)`.
 //!
-//! A catch-all has two precedences. One applies against other namespaces, and decides which namespace gets a request.
-//! The other applies among the rules of its own namespace, and decides which of them gets the request.
+//! Routes of several namespaces can share a hostname, and one namespace's catch-all must not take the paths that another
+//! namespace has named. So a catch-all has two precedences, or *ranks*, of which the smaller wins:
+//!
+//! 1. `rank_between_namespaces` is demoted. The best match by this rank decides which namespace gets a request.
+//! 2. `rank` is the usual precedence. It decides which rule of that namespace gets the request.
 
 use std::sync::Arc;
 
@@ -13,8 +16,8 @@ use crate::ranked::Ranked;
 use crate::table::Table;
 use crate::{HeaderSource, Request};
 
-/// A table of ordinary matches, and beside it the catch-alls. They name no path, so the table's indexes would not help
-/// to find them.
+/// A table of the ordinary matches, and beside it the catch-alls. A catch-all is not tied to one path, so the table's
+/// indexes by path would not help to find it.
 pub(crate) struct WithCatchAlls<P: Table> {
     ordinary: P,
     catch_alls: Option<Arc<CatchAlls<P::Compiled>>>,
@@ -51,6 +54,7 @@ impl<T> Clone for CatchAlls<T> {
 
 impl<T> CatchAlls<T> {
     fn insert(&mut self, new: Candidate<T>) {
+        // Several catch-alls can be demoted to the same rank. Their usual rank breaks the tie.
         let key = (new.rank_between_namespaces(), new.rank());
         let at = self
             .between_namespaces

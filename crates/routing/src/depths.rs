@@ -1,8 +1,11 @@
-//! Tracks the depths of a table's keys, so that a lookup skips depths without keys.
+//! Tracks the *depths* of a table's keys: the number of segments of a path, or of labels of a hostname.
+//!
+//! A lookup probes the table once for each prefix of the request's path, or each suffix of its host. It can skip the
+//! probe if no key has that depth.
 
 use smallvec::SmallVec;
 
-/// The number of keys at each depth, in path segments or host labels.
+/// The number of keys at each depth. The index is the depth.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Depths(SmallVec<[u32; 4]>);
 

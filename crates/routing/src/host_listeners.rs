@@ -13,7 +13,7 @@ type Slot<T> = Option<Arc<ListenerTable<T>>>;
 pub(crate) struct HostListeners<T> {
     http: Slot<T>,
     https: Slot<T>,
-    /// The listener for TLS connections, whether HTTPS or TLS.
+    /// The listener that is chosen by SNI when a TLS connection arrives. Its protocol may be HTTPS or TLS.
     pub(crate) tls: Slot<T>,
 }
 
@@ -34,7 +34,8 @@ impl<T> HostListeners<T> {
         }
     }
 
-    /// The slots that a listener of this protocol occupies.
+    /// The slots that a listener of this protocol occupies. An HTTPS listener has two, because it is chosen once for the
+    /// TLS handshake and again for each request. TCP and UDP listeners are not chosen by hostname, so they have none.
     pub(crate) fn slots(&mut self, protocol: &ListenerProtocol) -> impl Iterator<Item = &mut Slot<T>> {
         let slots = match protocol {
             ListenerProtocol::Http => [Some(&mut self.http), None],

@@ -1,4 +1,5 @@
-//! A map keyed by host pattern.
+//! A map keyed by host pattern: an exact name, a wildcard such as `*.example.com`, or any host. It finds the patterns
+//! that match a request's host.
 
 use portcullis_model::{HostPattern, Hostname};
 
@@ -11,7 +12,7 @@ use crate::keyed::{Keyed, KeyedMap};
 pub(crate) struct HostMap<V> {
     exact: KeyedMap<HostEntry<V>>,
     suffixes: KeyedMap<HostEntry<V>>,
-    /// The depths of the suffixes, in labels.
+    /// How many labels the keys of `suffixes` have, so that a lookup probes only suffixes of these lengths.
     labels: Depths,
     any: Option<V>,
 }
@@ -60,9 +61,9 @@ impl<V: Clone> Clone for HostMap<V> {
 
 impl<V: Clone> HostMap<V> {
     /// The values whose pattern matches a canonical host, the most specific first: exact, then wildcards from the
-    /// longest, then any host. An IP address matches only the last.
+    /// longest, then any host. An IP address matches only the pattern for any host.
     pub(crate) fn matching<'t, 'h>(&'t self, host: &'h str) -> impl Iterator<Item = &'t V> + use<'t, 'h, V> {
-        // An iterator of at most one name, so that the suffixes are only probed when they are needed.
+        // The options below are used as iterators, so the suffixes are probed only if the caller iterates that far.
         let name = if is_ip_literal(host) { None } else { Some(host) };
         let name_for_wildcards = if self.suffixes.is_empty() { None } else { name };
 
@@ -71,8 +72,8 @@ impl<V: Clone> HostMap<V> {
         exact.into_iter().chain(wildcards).map(|entry| &entry.value).chain(&self.any)
     }
 
-    /// The first result of `find` over the values of [`HostMap::matching`]. This is the faster form, for the
-    /// request path.
+    /// The first `Some` that `find` returns for the values of [`HostMap::matching`]. It is faster than using that
+    /// iterator, which matters because it runs for every request.
     #[inline]
     pub(crate) fn find<'t, F>(&'t self, host: &str, find: impl Fn(&'t V) -> Option<F>) -> Option<F> {
         let has_names = !self.exact.is_empty() || !self.suffixes.is_empty();

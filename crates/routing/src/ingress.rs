@@ -1,4 +1,5 @@
-//! The two ways in which rules from an Ingress are matched as in ingress-nginx: merged slashes, and the probe path.
+//! Two behaviours of ingress-nginx that rules from an Ingress keep: repeated slashes in a path are merged for matching,
+//! and a cloud load balancer's health probe gets 200 without a rule for it.
 
 use std::sync::Arc;
 
@@ -9,9 +10,13 @@ use crate::{HeaderSource, ListenerTable, Request};
 impl<T> ListenerTable<T> {
     /// The normalised path with which a request must be routed again. `None` if the request keeps its path.
     ///
-    /// A path is replaced only if `matched` merges slashes, as the rule of an Ingress does, and its [`ingress_path`]
-    /// matches another rule or none. So `//admin` meets the rule for `/admin`, and `/fetch/https://a.test` stays as it
-    /// is.
+    /// `matched` is the rule that the path matches as it was sent. The path is replaced only if both of these hold:
+    ///
+    /// - `matched` merges slashes, as the rule of an Ingress does.
+    /// - The normalised path, its [`ingress_path`], matches a different rule, or no rule.
+    ///
+    /// So `//admin` is routed to the rule for `/admin`. But `/fetch/https://a.test` is forwarded unchanged if both of
+    /// its forms match the rule for `/fetch`.
     #[inline]
     #[must_use]
     pub fn normalized_path<H: HeaderSource + ?Sized>(

@@ -3,11 +3,11 @@
 use std::ops::Deref;
 use std::sync::Arc;
 
-/// The inline capacity: 32 bytes, less the length and the tag.
+/// The longest key that is stored inline. A `Key` takes 32 bytes, of which the length and the enum's tag take one each.
 const INLINE_CAPACITY: usize = 30;
 
 /// A key's bytes. Short keys are stored inline, so comparing them needs no extra memory access. Cloning never
-/// allocates, which matters because an update clones the keys of a whole shard.
+/// allocates. That matters because updating a table copies a whole part of it (a shard), with all of its keys.
 #[derive(Clone)]
 pub(crate) enum Key {
     /// The length, and the bytes padded with zeros.

@@ -1,4 +1,5 @@
-//! Persistent maps of values that contain their own keys. An updated copy costs only what changed.
+//! Maps of values that contain their own keys. A clone shares its storage with the original, so making an updated copy
+//! of a large map costs only as much as what changed.
 
 use std::hash::Hash;
 
@@ -16,7 +17,8 @@ pub(crate) trait Keyed {
     fn key(&self) -> &Self::Key;
 }
 
-/// A map of values by their keys. Most hosts have a handful of rules, some have ten thousand.
+/// A map of values by their keys. Most hosts have a handful of rules, and some have ten thousand. So a small map is a
+/// plain list, and a large map is a hash table.
 pub(crate) enum KeyedMap<V> {
     Few(SmallVec<[V; 1]>),
     Many(Shards<V>),
@@ -41,6 +43,7 @@ impl<V: Keyed<Key = [u8]> + Clone> KeyedMap<V> {
     pub(crate) fn is_empty(&self) -> bool {
         match self {
             KeyedMap::Few(values) => values.is_empty(),
+            // `remove` turns the map back into a list before it becomes empty.
             KeyedMap::Many(_) => false,
         }
     }

@@ -6,9 +6,9 @@ use portcullis_model::L4Route;
 
 use crate::hosts::HostMap;
 
-/// The routes of an L4 listener, by SNI. `T` is the engine's compiled form of a route.
+/// The routes of an L4 listener, by SNI. `T` is what the engine (the proxy that uses the table) compiles a route to.
 ///
-/// On TCP and UDP listeners every route matches any host, so the oldest wins.
+/// TCP and UDP have no SNI. On such a listener every route matches every connection, so the oldest route wins.
 pub struct L4Table<T> {
     routes: Vec<Arc<L4Entry<T>>>,
     hosts: HostMap<Arc<L4Entry<T>>>,

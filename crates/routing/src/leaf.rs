@@ -13,6 +13,7 @@ use crate::{HeaderSource, Request};
 
 /// The matches for one path, gRPC service or gRPC method.
 pub(crate) struct Leaf<T> {
+    /// The key of the leaf: the path, or the name of the gRPC service or method.
     path: Key,
     candidates: Candidates<T>,
 }

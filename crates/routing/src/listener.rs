@@ -1,4 +1,4 @@
-//! The rules of one listener.
+//! The routing table of one listener, which finds the rule for a request by its host, path and other predicates.
 
 use std::sync::{Arc, OnceLock};
 
@@ -11,9 +11,10 @@ use crate::paths::PathTable;
 use crate::table::{Table, TablesByHost};
 use crate::{HeaderSource, Request, Scheme};
 
-/// Compiles a rule on a listener to the form that an engine serves. The result may depend on the listener's
-/// identity, port, protocol, filter order and backend TLS settings, and on the route and rule. It is reused while
-/// these are unchanged.
+/// Compiles a rule on a listener to the form in which the engine (the proxy that uses the table) serves it.
+///
+/// The result is reused across updates. So it may depend only on the route, the rule, the listener's identity, and the
+/// listener settings that `compiles_rules_alike` compares, such as the port, protocol, filter order and backend TLS.
 pub(crate) type Compile<'c, T> = &'c dyn Fn(&Listener, &Arc<Route>, &Arc<Rule>) -> T;
 
 /// The rules of one listener, by hostname and path. `T` is what the engine compiles a rule to.
@@ -25,7 +26,8 @@ pub struct ListenerTable<T> {
     hosts: TablesByHost<WithCatchAlls<PathTable<T>>>,
     /// The matches of the GRPCRoutes.
     calls: TablesByHost<WithCatchAlls<CallTable<T>>>,
-    /// How many routes have a protected rule.
+    /// How many routes have a protected rule: one with authentication or a rate limit, for example. While there is none,
+    /// requests need no check for paths that could bypass such a rule.
     protected_routes: usize,
     /// How many routes make the listener respond to a load balancer's probes, as ingress-nginx does.
     routes_with_probes: usize,
@@ -98,6 +100,8 @@ impl<T> ListenerTable<T> {
         if !compiles_rules_alike(old, listener) {
             return ListenerTable::build(listener, compile);
         }
+
+        // The routes that differ between the two versions. A changed route is in both `gone` and `new`.
         let http = listener.routes.since(&old.routes);
         let grpc = listener.grpc_routes.since(&old.grpc_routes);
 
@@ -146,15 +150,16 @@ impl<T> ListenerTable<T> {
         &self.listener
     }
 
-    /// The listener [without its routes](Listener::without_routes), for whatever may outlast this table.
+    /// The listener [without its routes](Listener::without_routes). A connection can keep this after the table has been
+    /// replaced, without keeping the old routes in memory.
     #[inline]
     #[must_use]
     pub fn settings(&self) -> &Arc<Listener> {
         self.settings.get_or_init(|| Arc::new(self.listener.without_routes()))
     }
 
-    /// The rule for a request: the highest-precedence one under the most specific hostname that has any match. For
-    /// a gRPC call, GRPCRoutes are tried before HTTPRoutes.
+    /// The rule for a request. Hostnames are tried from the most specific, and the first hostname with a matching rule
+    /// supplies its highest-precedence match. For a gRPC call, GRPCRoutes are tried before HTTPRoutes.
     #[must_use]
     pub fn lookup<'t, H: HeaderSource + ?Sized>(
         &'t self,
@@ -197,7 +202,8 @@ impl<T> ListenerTable<T> {
     }
 }
 
-/// Whether two versions of a listener agree in all settings that a rule's compiled form or rank may depend on.
+/// Whether two versions of a listener agree in all settings that a rule's compiled form or precedence may depend on.
+/// If they do not, nothing of the old table can be reused.
 fn compiles_rules_alike(old: &Listener, new: &Listener) -> bool {
     let certificate = |listener: &Listener| listener.client_certificate.as_ref().map(Arc::as_ptr);
     old.port == new.port

@@ -1,4 +1,5 @@
-//! Tells which matches are equivalent.
+//! Tells which route matches are equivalent, that is, have the same conditions. The checks for unreachable and
+//! overlapping rules use this to find duplicates with a hash map.
 
 use std::sync::Arc;
 
@@ -41,6 +42,7 @@ impl MatchKey {
             PathKey::Pattern(pattern) => PathCondition::Pattern(pattern.as_str().to_owned()),
             PathKey::Prefix(path) => PathCondition::Prefix(path.into_owned()),
             PathKey::Call(call) => {
+                // The debug format quotes both names, so different pairs of service and method give different texts.
                 PathCondition::Call(format!("{:?}", (call_key(&call.service), call_key(&call.method))))
             }
         };

@@ -1,4 +1,10 @@
-//! The order of matches, for engines that scan them linearly.
+//! Lists route matches in order of precedence, for proxies such as Envoy that take the first match in a list.
+//!
+//! A match's *rank* is its precedence: the smaller rank wins. One order by rank is not always enough, because routes of
+//! several namespaces can share a hostname. A *catch-all* is a rule that can match far more than the paths that its author
+//! named, such as `/(.*)`. With its usual rank, it could take the paths that other namespaces have named. So it is
+//! demoted against other namespaces, but keeps its usual rank within its own. That makes two orders: `in_order` holds
+//! within a namespace, and `order_between_namespaces` decides which namespace gets a request.
 
 use std::sync::Arc;
 
@@ -23,7 +29,7 @@ pub struct Ordered<'r> {
 }
 
 impl<'r> Ordered<'r> {
-    /// The precedence against the matches of other namespaces. It differs from the usual one only for a catch-all.
+    /// The rank against the matches of other namespaces: demoted for a catch-all, and otherwise the usual rank.
     fn rank_between_namespaces(&self, order: RouteOrder) -> Rank<'r> {
         let specificity = Specificity::new(self.rule, self.matched, &PathKey::new(&self.matched.path));
         let rank = Rank::new(order, self.route, self.rule, self.match_index, specificity);
@@ -41,8 +47,10 @@ impl<'r> Ordered<'r> {
     }
 }
 
-/// Sorts the matches of routes that share a hostname. The first one that matches a request is the one that a table
-/// lookup finds under that hostname, unless it is a catch-all: see [`order_between_namespaces`].
+/// Sorts the matches of routes that share a hostname by their usual rank.
+///
+/// A request goes to the first match in the result that accepts it. The exception is when that match is a catch-all,
+/// which may lose to another namespace: see [`order_between_namespaces`].
 #[must_use]
 pub fn in_order<'r>(order: RouteOrder, routes: impl IntoIterator<Item = &'r Arc<Route>>) -> Vec<Ordered<'r>> {
     let matches = routes.into_iter().flat_map(|route| matches_of(order, route));
@@ -51,8 +59,8 @@ pub fn in_order<'r>(order: RouteOrder, routes: impl IntoIterator<Item = &'r Arc<
     ranked.into_iter().map(|(_, ordered)| ordered).collect()
 }
 
-/// The indexes of `matches`, a result of [`in_order`], in the order that holds between namespaces. The two orders
-/// differ only for catch-alls: rules that can match far more than their author named, such as `/(.*)`.
+/// The indexes of `matches`, a result of [`in_order`], in the order that holds between namespaces. The catch-alls move
+/// back to their demoted ranks, and the ordinary matches keep their order.
 ///
 /// In the returned order, the first match that accepts a request decides the request's namespace. The request then goes
 /// to the first match of that namespace in `matches` that accepts it.
@@ -70,8 +78,12 @@ pub fn order_between_namespaces(order: RouteOrder, matches: &[Ordered<'_>]) -> V
     }
     catch_alls.sort();
 
-    // Merge the two lists, starting at their ends. The ordinary matches are not sorted again: the caller may have
-    // widened some of them, and they must keep their order.
+    // Merge the catch-alls into the ordinary matches. Sorting everything by rank would be wrong, because the ordinary
+    // matches may no longer be in order of rank. When Envoy rejects a rule, the caller may remove the regular expressions
+    // from the rule's matches after `in_order` has run. That changes their ranks, but they must keep their places.
+    //
+    // The merge runs backwards, so that each catch-all lands after the last ordinary match that outranks it. A forward
+    // merge would put it before the first match that it outranks, and so possibly ahead of later, better matches.
     let mut reversed = Vec::with_capacity(matches.len());
     for (rank, position) in ordinary.into_iter().rev() {
         while let Some((_, later_position)) = catch_alls.pop_if(|(last_rank, _)| *last_rank > rank) {
