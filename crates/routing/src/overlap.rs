@@ -1,10 +1,15 @@
-//! Routes that lose traffic to other routes of their listener and host.
+//! Finds the routes that lose traffic to other routes of the same listener and host, so that their owners can be told.
 //!
-//! A route loses to any route that has the same match and precedes it, and to a route of another namespace that gets
-//! some of its requests. Routes are compared if they have the same hostname after its intersection with the
-//! listener's. So an exact host takes nothing from a wildcard: overriding it is what a wildcard is for.
+//! The route that gets the traffic is the *taker*. A route loses traffic in two cases:
 //!
-//! Read in this order: `claim` (a match and its precedence), `host` (equal matches), `paths` (the search among
+//! - Another route has the same match, and a higher precedence.
+//! - A route of another namespace gets some of the requests that this route matches.
+//!
+//! Two routes are compared only if their hostnames are equal after each is intersected with the listener's hostname.
+//! So a route for `a.example.com` is not reported for taking that host from a route for `*.example.com`: a wildcard is
+//! meant to be overridden.
+//!
+//! Read in this order: `claim` (one match with its precedence), `host` (equal matches), `paths` (the search among
 //! namespaces), `contender` (whether two matches share a request), `example` (paths of regular expressions).
 
 mod claim;
@@ -30,7 +35,7 @@ use host::{Host, Verdict};
 pub struct Overlap {
     /// The hosts that both routes serve on the listener.
     pub host: HostPattern,
-    /// `None` for the connections of an L4 route.
+    /// Which requests are lost. `None` for an L4 route, which loses whole connections.
     pub requests: Option<LostRequests>,
     /// The route that gets the traffic. If several do, one outside the Gateway's namespace is preferred.
     pub taker: Origin,
@@ -45,7 +50,7 @@ pub struct LostRequests {
     pub rule_index: usize,
     /// The index of the match within its rule.
     pub match_index: usize,
-    /// For a path of an Ingress, the text of its [`PathSource`](portcullis_model::PathSource).
+    /// If the match comes from a path of an Ingress, that path's text (see [`PathSource`](portcullis_model::PathSource)).
     pub ranked_path: Option<Arc<str>>,
     /// The path of one of the lost requests.
     pub example: String,
@@ -76,7 +81,7 @@ pub struct ListenerOverlaps {
     losses: HashMap<Origin, BTreeMap<Place, Overlap>, RandomState>,
 }
 
-/// The routes that leave and join a host.
+/// The routes that an update removes from a host and adds to it.
 #[derive(Default)]
 struct HostChange<'r> {
     gone: Vec<&'r Arc<Route>>,
@@ -121,13 +126,15 @@ impl ListenerOverlaps {
                 self.hosts.remove(host);
             }
 
+            // Each verdict says what one match (a claim) now loses, if anything.
             for Verdict { claim, overlap } in verdicts {
                 let place = (host.clone(), Some((claim.rule.id.index, claim.match_index)));
                 self.set(claim.origin(), place, overlap, &mut changed);
             }
         }
 
-        // A listener with L4 routes always starts afresh.
+        // L4 routes are compared only after a fresh start. That is enough, because `is_incremental` is false whenever the
+        // listener has any.
         if old.is_none() {
             self.compare_l4_routes(listener, &mut changed);
         }
@@ -144,8 +151,10 @@ impl ListenerOverlaps {
         self.losses.keys()
     }
 
-    /// Groups the removed and added routes by the hosts that they serve. Leaves out the edits that change no match,
-    /// which are the most frequent.
+    /// Groups the removed and added routes by the hosts that they serve.
+    ///
+    /// An edited route is both removed and added. Most edits change no match, only backends or filters, and cannot change
+    /// any overlap. Such a route is left out of the result.
     fn changes_by_host<'r>(
         &mut self,
         listener: &'r Listener,
@@ -167,7 +176,8 @@ impl ListenerOverlaps {
                     if !is_equivalent {
                         changes.entry(host).or_default().new.push(route);
                     } else if let Some(Host::Sole(sole)) = self.hosts.get_mut(host) {
-                        *sole = Arc::clone(route); // frees the old version
+                        // Nothing is judged again, but swap in the new version, so that the old one can be freed.
+                        *sole = Arc::clone(route);
                     }
                 }
             }
@@ -191,13 +201,15 @@ impl ListenerOverlaps {
             claims.sort_by(L4Claim::cmp_precedence);
             let Some(winner) = claims.first() else { continue };
 
-            // In reverse, so that the most specific of a route's hostnames has the last word.
+            // A route may lose this host under several of its hostnames, and each `set` overwrites the previous one. Go in
+            // reverse, so that the overlap of its most specific hostname is the one that remains.
             for loser in claims.iter().rev().filter(|claim| claim.route.origin != winner.route.origin) {
                 let kind = if loser.hostname == winner.hostname {
                     OverlapKind::Identical
                 } else if loser.route.origin.namespace != winner.route.origin.namespace {
                     OverlapKind::Hostname
                 } else {
+                    // Within one namespace, overriding a less specific hostname is deliberate.
                     continue;
                 };
                 let taker = winner.route.origin.clone();
@@ -208,7 +220,7 @@ impl ListenerOverlaps {
     }
 
     /// Records what a route loses at one place, or with `None` that it loses nothing there. Adds the route to `changed`
-    /// if that is news.
+    /// if that differs from what was recorded before.
     fn set(
         &mut self,
         route: &Origin,
@@ -232,7 +244,8 @@ impl ListenerOverlaps {
     }
 }
 
-/// Whether the difference between two versions of a listener is all in their lists of HTTP and gRPC routes.
+/// Whether the overlaps can be updated from the added and removed HTTP and gRPC routes alone. That requires the same
+/// hostname and route order in both versions of the listener, and no L4 routes in either.
 fn is_incremental(old: &Listener, new: &Listener) -> bool {
     old.hostname == new.hostname
         && old.route_order == new.route_order

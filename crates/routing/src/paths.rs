@@ -1,4 +1,5 @@
-//! The matches of one hostname, by path.
+//! Finds the best match for a request's path among the HTTP routes of one hostname. Exact paths, regular expressions
+//! and prefixes each have their own index.
 
 use std::borrow::Cow;
 use std::sync::Arc;
@@ -19,12 +20,12 @@ use crate::{HeaderSource, Request, canonical_path};
 pub(crate) struct PathTable<T> {
     hostname: HostPattern,
     order: RouteOrder,
-    /// This and `patterns` are behind pointers, because most hosts have neither, and with thousands of hosts every
-    /// extra cache line is a miss.
+    /// The exact paths. This and `patterns` are behind pointers to keep the struct small: most hosts have neither, and
+    /// with thousands of hosts, every extra cache line of a table is a cache miss.
     exact: Option<Box<KeyedMap<Leaf<T>>>>,
     patterns: Option<Arc<Patterns<T>>>,
     prefixes: KeyedMap<Leaf<T>>,
-    /// The depths of the prefixes, in path segments.
+    /// How many path segments the prefixes have, so that a lookup probes only prefixes of these lengths.
     depths: Depths,
 }
 
@@ -85,7 +86,8 @@ impl<T> PathTable<T> {
         }
     }
 
-    /// The first match in written order among those that the three indexes find.
+    /// The lookup for a listener whose routes apply in written order. No kind of path beats another there, so all three
+    /// indexes are searched, and the earliest of their results wins.
     fn find_as_written<'t, H: HeaderSource + ?Sized>(
         &'t self,
         request: &Request<'_, H>,
@@ -135,7 +137,8 @@ impl<T> Table for PathTable<T> {
             return exact;
         }
 
-        // A regular expression precedes all prefixes, except that of an Ingress, which is ranked among them.
+        // A regular expression normally precedes all prefixes, so they need no search. A regular expression from an
+        // Ingress (`is_ranked`) is the exception: it must be compared with the best prefix.
         let pattern = self.patterns.as_ref().and_then(|patterns| patterns.find(request));
         if pattern.is_some_and(|pattern| !pattern.specificity.is_ranked) {
             return pattern;
@@ -220,6 +223,8 @@ fn segment_ends(path: &str, deepest: usize) -> SmallVec<[usize; 16]> {
     for (at, _) in slashes.take(deepest) {
         ends.push(at);
     }
+
+    // If the slashes ran out before `deepest` segments, the last segment ends where the path does.
     if ends.len() <= deepest {
         ends.push(path.len());
     }

@@ -1,4 +1,8 @@
-//! The regular expression path matches of one hostname, indexed by their literals so that a lookup evaluates few.
+//! The regular expression path matches of one hostname.
+//!
+//! Running every expression on every request would be slow. Most expressions contain *literals*: fixed text that a path
+//! must contain to match. So matches are indexed by an *n-gram*, a 4-byte substring of their literals, and a lookup tries
+//! only the matches whose n-gram occurs in the path.
 
 use std::sync::Arc;
 
@@ -11,7 +15,7 @@ use crate::prefilter::{Prefilter, first_bytes, ngrams};
 use crate::ranked::{self, Buckets, MAX_LINEAR_SCAN, Ranked};
 use crate::{HeaderSource, Request};
 
-/// Regular expression matches, each stored in exactly one list. One is evaluated only if the path contains its
+/// Regular expression matches, each stored in exactly one list. An expression is run only if the path contains its
 /// literals.
 pub(crate) struct Patterns<T> {
     /// The first few matches, and those without a literal as long as an n-gram (4 bytes). They are scanned linearly.
@@ -73,7 +77,8 @@ impl<T> Patterns<T> {
         best.map(|entry| &entry.candidate)
     }
 
-    /// The lists for a path's n-grams, deduplicated so that a repetitive path does not take quadratic time.
+    /// The lists for a path's n-grams. Each list is returned once, so that a path that repeats an n-gram many times does
+    /// not cause as many scans of the same list.
     fn lists_for(&self, path: &[u8]) -> SmallVec<[&[Arc<PrefilteredMatch<T>>]; 32]> {
         let lists = ngrams(path).map(|ngram| self.by_ngram.get(&ngram));
         let mut lists: SmallVec<[_; 32]> = lists.filter(|list| !list.is_empty()).collect();

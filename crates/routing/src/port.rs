@@ -1,4 +1,4 @@
-//! The listeners of one port.
+//! The routing table of one port. It chooses the listener for a connection by its SNI, and for a request by its host.
 
 use std::sync::Arc;
 
@@ -60,7 +60,8 @@ pub struct PortTable<T> {
     tables: ByListener<Arc<ListenerTable<T>>>,
     hosts: HostMap<HostListeners<T>>,
     /// Whether two listeners have the same hostname and scheme. A proxy that receives its listeners one by one may
-    /// see that briefly. In the mesh it is usual, but there each pod is served from a table with only its own listener.
+    /// briefly have such a conflict. In a service mesh, conflicts are normal and harmless, because each pod is served
+    /// from a table that has only its own listener.
     has_conflict: bool,
 }
 
@@ -107,6 +108,7 @@ impl<T> PortTable<T> {
             next.remove_listener(old);
         }
 
+        // `change.new` is `None` for a listener that was removed.
         for change in &changes {
             let Some(id) = change.id() else { continue };
             let Some(listener) = &change.new else {
@@ -121,7 +123,8 @@ impl<T> PortTable<T> {
             next.tables.set(id, Some(table));
         }
 
-        // Removing one of two conflicting listeners empties the slot that the other needs, so index all again.
+        // Of two conflicting listeners, only the first is in the index. Removing either one empties their shared slot,
+        // although the other still needs it. So while there is a conflict, rebuild the whole index.
         if next.has_conflict {
             next.reindex_hosts();
         }
@@ -169,8 +172,8 @@ impl<T> PortTable<T> {
         self.port.listeners.iter().filter_map(|listener| self.tables.get(&listener.id)).collect()
     }
 
-    /// The listener for a canonical host: only the most specific one of its scheme (GatewayHTTPListenerIsolation).
-    /// If there is none, the response is 404.
+    /// The listener of this scheme whose hostname is the most specific match for a canonical host. Less specific
+    /// listeners are never tried (Gateway API's `GatewayHTTPListenerIsolation`). If there is none, the response is 404.
     #[must_use]
     pub fn listener_for_host<'t>(&'t self, scheme: Scheme, host: &str) -> Option<&'t Arc<ListenerTable<T>>> {
         self.hosts.find(host, |listeners| listeners.for_scheme(scheme))
@@ -192,7 +195,7 @@ impl<T> PortTable<T> {
         self.hosts.find(server_name.unwrap_or_default(), |listeners| listeners.tls.as_ref())
     }
 
-    /// The listener for a request over TLS, which must be the one that the connection was accepted for. L4
+    /// The listener for a request over TLS. It must be `connection`, the listener that the connection's SNI selected. L4
     /// listeners are not considered. If no listener matches the host, the response is 404.
     ///
     /// # Errors

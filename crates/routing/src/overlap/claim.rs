@@ -1,4 +1,5 @@
-//! A *claim*: one match of a route on one host, ordered by precedence.
+//! A *claim* is one match of a route on one host. The search for routes that lose traffic to other routes compares
+//! claims. They are ordered by precedence, so that sorting them shows which one gets a request that several match.
 
 use std::cmp::{Ordering, Reverse};
 use std::sync::Arc;
@@ -29,8 +30,8 @@ pub(super) struct Claim {
 }
 
 impl Claim {
-    /// The claims of a route, each with its match. Leaves out the rules that nobody wrote and that only complete an
-    /// Ingress's host, such as its 404.
+    /// The claims of a route, each with its match. Rules that were generated to complete an Ingress's host, such as its
+    /// 404, are left out: nobody wrote them, so they are not reported.
     pub(super) fn all<'r>(
         scope: Scope<'_>,
         route: &'r Arc<Route>,
@@ -88,8 +89,9 @@ impl Claim {
         }
     }
 
-    /// The overlap in which this claim loses requests such as `example` to `taker`. Its kind is `kind`, unless the
-    /// routes' hostnames decide.
+    /// The report that this claim loses requests to `taker`, for example those for the path `example`.
+    ///
+    /// The reported reason is `kind`, unless the two routes' hostnames differ in specificity. Then it is the hostname.
     pub(super) fn loss_to(
         &self,
         taker: &Claim,
@@ -111,8 +113,12 @@ impl Claim {
         }
     }
 
-    /// The sort key: gRPC before HTTP, then the more specific hostname, then the order by which
-    /// [`ListenerTable::lookup`](crate::ListenerTable::lookup) chooses a request's namespace, then the order within it.
+    /// The sort key, which mirrors [`ListenerTable::lookup`](crate::ListenerTable::lookup). The smaller key wins:
+    ///
+    /// 1. A gRPC match precedes an HTTP match.
+    /// 2. The more specific hostname.
+    /// 3. The precedence between namespaces, in which catch-all rules such as `/(.*)` are demoted.
+    /// 4. The usual precedence, which holds within a namespace.
     fn precedence(&self) -> (Reverse<bool>, Reverse<HostRank>, Rank<'_>, Rank<'_>) {
         let rank = Rank::new(self.order, &self.route, &self.rule, self.match_index, self.specificity);
         let between_namespaces = rank.between_namespaces(&self.rule, self.specificity);

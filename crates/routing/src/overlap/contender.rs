@@ -1,4 +1,8 @@
-//! Decides whether two matches share a request, by trying example paths on both.
+//! Decides whether some request is accepted by both of two route matches, in which case one takes traffic from the other.
+//!
+//! Instead of intersecting regular expressions, it makes up a few example paths and tries them on both matches.
+//!
+//! The *stem* of a match is the text that all of its paths start with. Only matches with related stems are compared.
 
 use std::sync::Arc;
 
@@ -7,7 +11,7 @@ use portcullis_model::{Match, ValueMatch};
 use super::claim::Claim;
 use super::example::{ANY, Example};
 
-/// The maximum length of a stem. It also bounds the number of shorter stems that a stem can start with.
+/// The maximum length of a stem. A search visits every shorter stem that a stem starts with, so this bounds its cost.
 const MAX_STEM_BYTES: usize = 64;
 
 /// The text that all paths of a match start with, in lower case. See [`Example::stem`].
@@ -18,7 +22,8 @@ pub(super) fn stem(text: &[u8]) -> Stem {
     text.iter().take(MAX_STEM_BYTES).map(u8::to_ascii_lowercase).collect()
 }
 
-/// A match that competes with other namespaces for requests. Among equal matches, only the first is a contender.
+/// A match that competes with other namespaces for requests. Of several equal matches only the one with the highest
+/// precedence is a contender, because the others get no requests at all.
 pub(super) struct Contender {
     pub(super) claim: Arc<Claim>,
     pub(super) stem: Stem,
@@ -32,7 +37,8 @@ impl Contender {
         Some(Contender { claim: Arc::clone(claim), stem: stem(&example.stem), example: example.path })
     }
 
-    /// Some paths of requests that both contenders match. Two literal paths that overlap always have one.
+    /// Some paths of requests that both contenders match. If neither path is a regular expression, the result is empty
+    /// only if they share no request. With a regular expression, a shared path can be missed.
     pub(super) fn shared_paths(&self, other: &Contender) -> Vec<String> {
         let (Some(this_match), Some(other_match)) = (self.claim.matched(), other.claim.matched()) else {
             return Vec::new();
@@ -41,7 +47,8 @@ impl Contender {
             return Vec::new();
         }
 
-        // Try each example, and paths below it that end like the other example. So `/app` and `.*\.css` meet.
+        // Try each contender's example, and paths below that example that end like the other contender's example. That
+        // finds `/app/.css` for the prefix `/app` and the regular expression `.*\.css`.
         let mut paths = Vec::new();
         for (first, second) in [(self, other), (other, self)] {
             paths.push(first.example.clone());
@@ -57,16 +64,20 @@ impl Contender {
         paths
     }
 
-    /// Whether the match accepts a path. The match's own example always counts, so that a regular expression cannot
-    /// escape the search with an assertion, such as `\b`, that its example fails.
+    /// Whether the match accepts a path.
+    ///
+    /// The example of a regular expression is made without regard to assertions such as `\b`, so the expression may
+    /// reject it. The example counts as accepted anyway. Otherwise adding an assertion would hide a match from the search.
     fn matches_path(&self, path: &str) -> bool {
         path == self.example || self.claim.matched().is_some_and(|matched| matched.path.matches(path))
     }
 
     /// Whether this contender matches every request for `path` that both of the `others` match. That is so if it
-    /// accepts the path, and one of the others has each of its remaining conditions.
+    /// accepts the path, and each of its method, header, cookie and query conditions is also required by one of `others`.
     pub(super) fn covers(&self, path: &str, others: [&Contender; 2]) -> bool {
         let Some(matched) = self.claim.matched() else { return false };
+
+        // A gRPC match accepts only gRPC requests. Unless one of `others` does too, they also share plain HTTP requests.
         if self.claim.is_call() && !others.iter().any(|other| other.claim.is_call()) {
             return false;
         }
@@ -107,8 +118,8 @@ fn all_agree<P>(predicates: &[P], others: &[P], parts: fn(&P) -> (&str, &ValueMa
     true
 }
 
-/// Whether some value can meet both conditions. Different regular expressions are taken to be disjoint, as their
-/// authors mean them to be.
+/// Whether some value can meet both conditions. Two different regular expressions are assumed to share no value,
+/// because that is what their authors usually intend.
 fn values_agree(one: &ValueMatch, other: &ValueMatch) -> bool {
     match (one, other) {
         (ValueMatch::Exact(text), condition) | (condition, ValueMatch::Exact(text)) => {

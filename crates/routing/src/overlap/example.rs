@@ -1,5 +1,7 @@
-//! Derives from a path match an example of a path that it accepts, and its *stem*: the text that all of its paths
-//! start with.
+//! Derives two things from a path match, for the search for routes that take traffic from each other:
+//!
+//! - An example of a path that the match accepts, which can be tried on another match.
+//! - The match's *stem*: the text that all of its paths start with. It narrows down which matches need to be compared.
 
 use std::fmt::Write;
 
@@ -28,6 +30,7 @@ impl Example {
         match PathKey::new(path) {
             PathKey::Exact(path) => Example::exact(path.into_owned()),
             PathKey::Prefix(prefix) => {
+                // A prefix matches whole segments. The `/` keeps `/application` from counting as below `/app`.
                 let stem = format!("{prefix}/").into_bytes();
                 let path = if prefix.is_empty() { "/".to_owned() } else { prefix.into_owned() };
                 Example { path, stem }
@@ -42,8 +45,10 @@ impl Example {
         }
     }
 
-    /// The example of an exact path. Its stem ends in `/` and a NUL, so that it starts with the stem of the same path
-    /// as a prefix, and no other stem starts with it.
+    /// The example of an exact path. The stem of `/a` is `/a/` and a NUL.
+    ///
+    /// The `/` makes it start with the stem of the prefix `/a`, which shares that path. The NUL keeps the stems of longer
+    /// paths, such as `/a/b`, from starting with it.
     fn exact(path: String) -> Example {
         Example { stem: format!("{path}/\0").into_bytes(), path }
     }
@@ -84,7 +89,7 @@ struct Shortest {
 impl Shortest {
     fn new(pattern: &Pattern) -> Shortest {
         let mut shortest = Shortest::default();
-        // The syntax that the pattern was compiled with.
+        // Parse with the options that the pattern was compiled with, so that it means the same here.
         if let Ok(hir) = ParserBuilder::new().unicode(false).utf8(false).build().parse(pattern.as_str()) {
             shortest.push(&hir);
         }
@@ -121,7 +126,7 @@ impl Shortest {
     fn push_repetition(&mut self, repetition: &Repetition) {
         self.mark_choice();
 
-        // Generate the repeated text once, and take it back out to copy it.
+        // Generate the text of one repetition at the end of `text`, then split it off and append copies of it.
         let start = self.text.len();
         if repetition.min > 0 {
             self.push(&repetition.sub);
@@ -141,7 +146,8 @@ impl Shortest {
             .or_else(|| members().find(u8::is_ascii_graphic))
             .or_else(|| members().next());
 
-        // After `(?i)`, a letter is a class of its two cases. That is no choice, because stems ignore case.
+        // After `(?i)`, a letter is parsed as a class of its two cases. Stems are compared without case, so such a class
+        // does not end the stem.
         let is_one_character =
             chosen.is_some_and(|chosen| members().all(|other| other.eq_ignore_ascii_case(&chosen)));
         if !is_one_character {

@@ -1,4 +1,7 @@
-//! The matches of one host, and which of them lose their requests to an equal match of another route.
+//! Tracks the route matches of one host, and finds those that lose their requests to an equal match of another route.
+//! Overlaps between matches that are not equal are left to `PathIndex`, which compares different namespaces.
+//!
+//! A *claim* is one match of a route, ordered by precedence. To *judge* a claim is to work out what it loses.
 //!
 //! Each index is built only once it is needed: most hosts have one route, and nearly all have one namespace.
 
@@ -50,6 +53,7 @@ impl Host {
     ) -> Vec<Verdict> {
         let kept = match self {
             Host::Several(matches) => return matches.update(scope, gone, new),
+            // If any route is gone, it can only be the sole one.
             Host::Sole(route) if gone.is_empty() => Some(&*route),
             Host::Sole(_) | Host::Empty => None,
         };
@@ -73,7 +77,7 @@ impl Host {
 pub(super) struct Matches {
     /// The number of routes.
     routes: usize,
-    /// Groups of equal matches. The first of each, its *winner*, gets all of their requests.
+    /// Groups of equal matches, each in order of precedence. The first of a group, its *winner*, gets all the requests.
     groups: HashMap<MatchKey, BTreeSet<Arc<Claim>>, RandomState>,
     /// The namespace of the first route, to notice when a second namespace arrives.
     first_namespace: Arc<str>,
@@ -116,6 +120,7 @@ impl Matches {
                     group.insert(Arc::clone(&claim));
                     change.added.push(claim);
                 } else if let Some(claim) = group.take(&claim) {
+                    // Withdraw whatever was reported about the removed match.
                     verdicts.push(Verdict { claim, overlap: None });
                 }
             }
@@ -148,6 +153,7 @@ impl Matches {
         winners: &mut PathChange,
         verdicts: &mut Vec<Verdict>,
     ) {
+        // If the group is missing or empty, all of its matches are gone, and so is its winner.
         let Some(group) = self.groups.get(key) else {
             winners.gone.extend(old_winner);
             return;
@@ -164,6 +170,9 @@ impl Matches {
         };
         if old_winner.as_ref() == Some(winner) {
             verdicts.extend(added.iter().map(judge));
+
+            // A new version of the winner compares equal to the old one, whose verdict was withdrawn on its removal. So
+            // `PathIndex` must judge it again.
             winners.kept.extend(added.into_iter().filter(|claim| claim == winner));
         } else {
             verdicts.extend(group.iter().map(judge));
@@ -173,12 +182,14 @@ impl Matches {
     }
 }
 
-/// What a match loses to the winner of its group. `None` if both are of one route, or the repetition is deliberate.
+/// What a match loses to the winner of its group. `None` if both belong to one route, or the duplicate is deliberate.
 fn loss_to_winner(scope: Scope<'_>, claim: &Claim, winner: &Claim) -> Option<Overlap> {
-    // The Ingresses of a namespace repeat their default backend and the settings of their host.
-    let may_repeat = claim.rule.path_rank().is_some() && claim.ranked_path().is_none();
-    let is_deliberate =
-        claim.namespace() == winner.namespace() && (may_repeat || !claim.has_hostname_of(winner));
+    // Two kinds of duplicate are deliberate within one namespace. Several Ingresses often have the same default backend
+    // or host-wide settings, which become rules that come from no path. And a route with a more specific hostname is
+    // meant to override the other route.
+    let is_pathless_ingress_rule = claim.rule.path_rank().is_some() && claim.ranked_path().is_none();
+    let is_deliberate = claim.namespace() == winner.namespace()
+        && (is_pathless_ingress_rule || !claim.has_hostname_of(winner));
     if claim.origin() == winner.origin() || is_deliberate {
         return None;
     }

@@ -6,10 +6,14 @@
 //! - *Below* it are the matches with the same stem, or a longer one that starts with it. They form one range.
 //! - *Above* it are the matches with a shorter stem that its own starts with. There are few such stems.
 //!
-//! A match *precedes* another if it has the higher precedence. The verdict on a match depends only on the matches below
-//! it, and on those above that precede it. Each verdict takes a bounded number of steps.
+//! A match *precedes* another if it has the higher precedence. To *judge* a match is to search for a match of another
+//! namespace that gets some of its requests, and the result is its *verdict*. The verdict depends only on the matches
+//! below it, and on those above that precede it. Each verdict takes a bounded number of steps.
 //!
-//! A *run* is a sequence of neighbours in the index that are all of one namespace.
+//! A *run* is a sequence of neighbours in the index that are all of one namespace. A search skips a whole run of the
+//! judged match's own namespace in one step.
+//!
+//! A match appears here as a `Claim`, which is ordered by precedence, and as a `Contender`, which adds its stem.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::iter::from_fn;
@@ -21,16 +25,17 @@ use super::contender::{Contender, Stem, stem};
 use super::host::Verdict;
 use super::{Overlap, OverlapKind};
 
-/// How many matches of one stem are judged: the last by precedence, which are the broadest.
+/// How many matches of one stem are judged. Those with the lowest precedence are chosen, because they are the broadest.
 const MAX_JUDGED_PER_STEM: usize = 16;
 /// How many matches above a match are compared with it. A run of its own namespace counts as one.
 const MAX_COMPARED_ABOVE: usize = 16;
 /// How many matches below a match are compared with it. A run of its own namespace counts as one.
 const MAX_COMPARED_BELOW: usize = 64;
-/// How many shared requests of a match are looked up, in case a third match gets them.
+/// How many times the judging of one match checks whether a third match gets a request that it shares with a rival.
+/// After that, the rival is assumed to get the request.
 const MAX_LOOKUPS: usize = 8;
 
-/// A place in the index. `None` is before all matches of the stem.
+/// A place in the index: a stem, and a match with that stem. With `None`, it is the place before all of the stem's matches.
 type Position = (Stem, Option<Arc<Claim>>);
 
 /// Matches that join and leave the index.
@@ -82,8 +87,9 @@ impl PathIndex {
             self.insert(contender);
         }
 
-        // A match that stays may no longer be among those that are judged, so its old verdict is withdrawn. If it is
-        // still among them, a later verdict replaces this one.
+        // Only some matches of a stem are judged, so an added match can push out one that was judged before. Withdraw
+        // the old verdicts of all matches that remain in the index. Those that are still judged get a new verdict further
+        // down, which replaces the withdrawal.
         let mut verdicts = Vec::new();
         for contender in &were_judged {
             let stays =
@@ -156,7 +162,8 @@ impl PathIndex {
                 above.push(earlier);
                 bound = Arc::clone(earlier);
             } else {
-                // The next stem above is no longer than the common start of these two, so skip back to that.
+                // `earlier` is not a prefix of `stem`. Any remaining prefix of `stem` is no longer than the text that the
+                // two have in common, so skip back to that text.
                 bound = successor(earlier.get(..common_len).unwrap_or_default());
             }
         }
@@ -170,8 +177,9 @@ impl PathIndex {
         let below = after_stem.take_while(|contender| contender.stem.starts_with(stem));
         let later = self.by_precedence.range::<Arc<Claim>, _>(claim..).map(|(_, contender)| contender);
 
-        // Each of the two lists has all wanted matches, so it is enough to read both until the shorter ends. For `/`,
-        // `below` is long and `later` is short. For a long path it is the reverse.
+        // The wanted matches are those in both lists, so filtering either list would find them all. For `/`, `below` is
+        // long and `later` is short. For a long path it is the reverse. We do not know which is shorter, so read both
+        // only as far as the shorter one goes.
         let shorter_len = below.clone().zip(later.clone()).count();
         let both = below.take(shorter_len).chain(later.take(shorter_len));
         let preceded = both.filter(|other| other.stem.starts_with(stem) && other.claim >= *claim);
@@ -210,7 +218,8 @@ impl PathIndex {
         let loser_namespace = loser.claim.namespace();
         let gateway_namespace = &*scope.listener.id.gateway.namespace;
 
-        // Search without the Gateway's namespace first, so that what it takes does not hide what a third one takes.
+        // If several namespaces take requests, prefer to report one other than the Gateway's own. So skip the Gateway's
+        // namespace in the first search, and include it only if that search finds nothing.
         let mut loss = self.find_taker(loser, &[loser_namespace, gateway_namespace]);
         if loss.is_none() && loser_namespace != gateway_namespace {
             loss = self.find_taker(loser, &[loser_namespace]);
@@ -236,6 +245,7 @@ impl PathIndex {
                     if lookups > MAX_LOOKUPS { None } else { self.third_match(&path, [rival, loser]) };
                 match third {
                     None => return Some((Arc::clone(&rival.claim), path)),
+                    // A third match in a skipped namespace gets the request, so this path shows no loss. Try the next.
                     Some(third) if !skipped.contains(&third.namespace()) => return Some((third, path)),
                     Some(_) => {}
                 }
@@ -248,13 +258,14 @@ impl PathIndex {
     fn third_match(&self, path: &str, pair: [&Contender; 2]) -> Option<Arc<Claim>> {
         let [rival, loser] = pair;
 
-        // The stems that can match the path: that of an exact match for it, and those above.
+        // Collect the stems of all matches that could accept the path. They are the stem that an exact match for the path
+        // would have, which ends in `/` and a NUL, and the stems above that one.
         let exact_stem = stem(format!("{path}/\0").as_bytes());
         let mut stems = self.stems_above(&exact_stem);
         stems.insert(0, &exact_stem);
 
-        // A verdict may depend only on the stems above and below the loser's. The example path of a regular expression
-        // can lie outside them.
+        // `update` judges the loser again only when a stem above or below the loser's changes. So the verdict must not
+        // depend on any other stem. The example path of a regular expression can lead to such stems, so drop them.
         stems.retain(|stem| stem.starts_with(&loser.stem) || loser.stem.starts_with(stem));
         let covering = self.preceding(stems, &rival.claim, &[]).filter(|third| third.covers(path, pair));
         covering.map(|third| &third.claim).min().cloned()
