@@ -101,6 +101,7 @@ impl L4Claim<'_> {
         by_hostname.then(self.route.seniority(other.route))
     }
 }
+
 impl ListenerOverlaps {
     /// Moves to a new version of the listener, and returns the routes whose overlaps may have changed. Routes for which
     /// `is_relevant` is false are ignored; it must be the same function in every call.

@@ -1,7 +1,10 @@
 //! Precedence: which of two matches gets a request that both accept.
 //!
-//! The rules of an Ingress are *ranked*: they carry a `PathRank`, which orders them by path alone, as ingress-nginx
-//! does.
+//! Each match gets a `Rank`, and the smaller rank wins. The main part of a rank is the match's `Specificity`: how
+//! narrow its path and other conditions are. The rest breaks ties, for example by the route's age.
+//!
+//! The rules of an Ingress follow ingress-nginx instead of the Gateway API: only their path counts. They carry a
+//! `PathRank` for that, and this file calls them *ranked* rules.
 
 use std::cmp::Reverse;
 use std::sync::{Arc, LazyLock};
@@ -14,11 +17,16 @@ use crate::paths::PathKey;
 
 /// The criteria, in order, that decide between two of a listener's matches that both match a request.
 ///
-/// Source: HTTPRouteRule.matches field documentation, with the route's own hostname first
-/// (GatewayRouteHostnameIntersectionPrecedence). Regular expressions rank between exact paths and prefixes, the
-/// longer pattern first; the API leaves that to implementations. For gRPC, GRPCRouteRule.matches applies: the
-/// length of the service, then of the method, where a regular expression counts with its own length. With
-/// `preserveRouteOrder`, the criteria between hostname and age are skipped.
+/// Sources:
+///
+/// - For HTTP, the documentation of the field `HTTPRouteRule.matches`. The route's own hostname is compared first
+///   (`GatewayRouteHostnameIntersectionPrecedence`).
+/// - The API leaves regular expressions to implementations. Here they rank between exact paths and prefixes, the longer
+///   pattern first.
+/// - For gRPC, `GRPCRouteRule.matches`: the length of the service, then of the method. For a regular expression, the
+///   length of its text counts.
+///
+/// With `preserveRouteOrder`, the criteria between hostname and age are skipped.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum Criterion {
     /// A GRPCRoute over an HTTPRoute, for a gRPC call.
@@ -51,7 +59,8 @@ pub enum Criterion {
     RuleOrder,
     /// The earlier match of a rule.
     MatchOrder,
-    /// Between namespaces, a [`CatchAll`] has the precedence of `/`. This comes directly after the hostname.
+    /// A [`CatchAll`] is a rule that can match far more than its author named, such as `/(.*)`. Against other namespaces
+    /// it has only the precedence of `/`. Although listed last, this criterion applies directly after the hostname.
     CatchAll,
 }
 
@@ -61,7 +70,7 @@ pub(crate) struct Specificity {
     kind: PathKind,
     /// The length of the path, or of the gRPC service.
     length: Reverse<u32>,
-    /// Whether there is a method, or the length of a gRPC method.
+    /// For HTTP, 1 if the match requires a method and 0 if not. For gRPC, the length of the gRPC method.
     method: Reverse<u32>,
     headers: Reverse<u16>,
     cookies: Reverse<u16>,
@@ -84,7 +93,8 @@ impl Specificity {
         let specificity = Specificity::from_match(matched, path);
         let Some(path_rank) = rule.path_rank() else { return specificity };
 
-        // A ranked regular expression competes with the prefixes, by the length that its rank gives.
+        // A regular expression from an Ingress does not precede all prefixes. It is sorted among them, as if it were a
+        // prefix of the length in its `PathRank`.
         match specificity.kind {
             PathKind::Pattern => Specificity::ranked(PathKind::Prefix, Reverse(path_rank.length)),
             kind => Specificity::ranked(kind, specificity.length),
@@ -130,7 +140,8 @@ impl Specificity {
         }
     }
 
-    /// The specificity that an Ingress's path `/` would have in this match's table, which is for HTTP or for gRPC.
+    /// The specificity that an Ingress's path `/` would have. HTTP and gRPC matches are kept in separate tables, so the
+    /// result is of the same sort as this match.
     fn root_of_same_table(self) -> Specificity {
         let kind = if self.is_call() { PathKind::Call } else { PathKind::Prefix };
         Specificity::ranked(kind, Reverse(0))
@@ -155,7 +166,8 @@ impl Specificity {
 
     /// Whether the match is known to have no predicate other than its path.
     pub(crate) fn is_path_only(self) -> bool {
-        // For gRPC, `method` is part of the path. A ranked rule does not count its predicates, so it may have some.
+        // For gRPC, `method` is part of the path. The counts of a ranked rule are always 0, even if it has predicates,
+        // so they prove nothing.
         let has_http_method = !self.is_call() && self.method != Reverse(0);
         !has_http_method && !self.is_ranked && [self.headers, self.cookies, self.query] == [Reverse(0); 3]
     }
@@ -175,6 +187,7 @@ impl Specificity {
 fn character_count(condition: Option<&ValueMatch>) -> usize {
     condition.map_or(0, |condition| condition.as_str().chars().count())
 }
+
 /// A match's precedence among all matches of its hostname. Smaller sorts first.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) struct Rank<'t> {
@@ -205,6 +218,7 @@ enum Source<'t> {
     Implied,
 }
 
+/// The source of an Ingress's path `/`. It is a static because `Source` only borrows it.
 static ROOT_PATH: LazyLock<PathSource> = LazyLock::new(|| PathSource::Path(Reverse(Arc::from("/"))));
 
 impl<'t> Rank<'t> {
@@ -234,7 +248,7 @@ impl<'t> Rank<'t> {
     /// The rank of a match against the matches of other namespaces.
     ///
     /// A catch-all is demoted to the rank of an Ingress's `/`, or below, so that it cannot take the paths that other
-    /// namespaces have named. No match is promoted. A route's catch-alls of one kind all get the same demoted rank.
+    /// namespaces have named. A route's catch-alls of one kind all get the same demoted rank.
     pub(crate) fn between_namespaces(self, rule: &Rule, specificity: Specificity) -> Rank<'t> {
         let source = match rule.catch_all() {
             None => return self,
@@ -249,6 +263,8 @@ impl<'t> Rank<'t> {
             matched: 0,
             ..self
         };
+
+        // The larger rank is the worse one. A catch-all that already ranks below `demoted` must not be promoted.
         self.max(demoted)
     }
 

@@ -6,7 +6,7 @@ use portcullis_model::{CookieMatch, HeaderMatch, HeaderName, Match, QueryMatch};
 
 use crate::{HeaderSource, Request, cookie};
 
-/// The first predicate of a match that a request fails, in order of precedence.
+/// The first predicate of a match that a request fails. Predicates are checked in the order of these variants.
 #[derive(Clone, Copy, Debug, PartialEq)]
 pub enum Mismatch<'t> {
     /// The path.
@@ -30,7 +30,8 @@ pub(crate) fn failed_predicate<'t, H: HeaderSource + ?Sized>(
         return Some(Mismatch::Method(method));
     }
 
-    // A CORS preflight names the headers of the actual request without their values, so any value matches.
+    // A CORS preflight is routed like the actual request that will follow. It announces the names of that request's
+    // headers, but not their values. So an announced header counts as matching, whatever value is expected.
     for header in &expected.headers {
         if !header_matches(header, request.headers) && !request.announces(header.name.as_str()) {
             return Some(Mismatch::Header(header));

@@ -1,21 +1,22 @@
-//! Extracts the literals that every match of a regular expression contains. Checking for them is far cheaper than
-//! evaluating the expression, and rules out most paths.
+//! Extracts from a regular expression its *literals*: fixed text that every matching path contains. Checking for them is
+//! far cheaper than evaluating the expression, and rules out most paths.
 
 use portcullis_model::Pattern;
 use regex_syntax::ParserBuilder;
 use regex_syntax::hir::literal::{ExtractKind, Extractor};
 use regex_syntax::hir::{Class, ClassBytes, Hir, HirKind};
 
-/// The length in bytes of the n-grams that index patterns. It is enough to distinguish thousands.
+/// The length in bytes of an n-gram. Four bytes are enough to tell thousands of patterns apart.
 const NGRAM_LEN: usize = 4;
 
-/// A short substring, used as a key of the index of patterns. It is in lower case, because the expressions of Ingresses
-/// ignore case.
+/// A short substring of a literal. Patterns are indexed by one of their n-grams, so that a lookup tries only those whose
+/// n-gram occurs in the path. N-grams are in lower case, because the expressions of Ingresses ignore case.
 pub(crate) type Ngram = [u8; NGRAM_LEN];
 
 /// The n-grams of a text, in order.
 pub(crate) fn ngrams(text: &[u8]) -> impl DoubleEndedIterator<Item = Ngram> {
-    // Setting this bit turns ASCII letters to lower case. It also merges some other bytes, which only adds candidates.
+    // Setting bit 0x20 of each byte turns ASCII letters to lower case. It also makes some other bytes equal. That is
+    // harmless: it only makes a lookup try a few more patterns.
     const LOWER_CASE: u32 = 0x2020_2020;
     let windows = text.windows(NGRAM_LEN).filter_map(|window| Ngram::try_from(window).ok());
     windows.map(|window| (u32::from_ne_bytes(window) | LOWER_CASE).to_ne_bytes())
@@ -26,7 +27,7 @@ pub(crate) fn ngrams(text: &[u8]) -> impl DoubleEndedIterator<Item = Ngram> {
 pub(crate) struct Prefilter {
     /// The first eight bytes of `prefix`, so that one comparison rejects most paths.
     head: u64,
-    /// The bits of `head` that `prefix` fills.
+    /// Selects the bytes of `head` that are in use, for a `prefix` that is shorter than eight bytes.
     mask: u64,
     /// The literal that every matching path starts with.
     prefix: Box<[u8]>,
@@ -34,14 +35,15 @@ pub(crate) struct Prefilter {
     suffix: Box<[u8]>,
     /// A literal that every matching path contains, and that is not part of `prefix` or `suffix`.
     inner: Box<[u8]>,
-    /// The longest literal if case is ignored. It is only used for the index.
+    /// The longest literal if case is ignored. A pattern with `(?i)` has few exact literals, and this one still gives it
+    /// n-grams to be indexed under. `may_match` does not check it.
     caseless: Box<[u8]>,
 }
 
 impl Prefilter {
     /// The literals of a pattern; empty ones where it has none.
     pub(crate) fn new(pattern: &Pattern) -> Prefilter {
-        // The syntax that the pattern was compiled with.
+        // Parse with the options that the pattern was compiled with, so that it means the same here.
         let parsed = ParserBuilder::new().unicode(false).utf8(false).build().parse(pattern.as_str());
         let Ok(hir) = parsed else { return Prefilter::default() };
 
@@ -64,7 +66,8 @@ impl Prefilter {
         }
     }
 
-    /// The n-grams that occur in every matching path, last first, because paths tend to share their beginnings.
+    /// The n-grams that occur in every matching path. Those from the end of the path come first: paths tend to share
+    /// their beginnings, so the end tells patterns apart better.
     pub(crate) fn ngrams(&self) -> impl Iterator<Item = Ngram> {
         let literals = [&self.caseless, &self.prefix, &self.inner, &self.suffix];
         literals.into_iter().flat_map(|literal| ngrams(literal)).rev()
@@ -91,7 +94,7 @@ fn contains(path: &[u8], literal: &[u8]) -> bool {
     literal.is_empty() || memchr::memmem::find(path, literal).is_some()
 }
 
-/// The longest literal in the pattern that is not inside an alternation or repetition.
+/// The longest literal in the pattern that is not inside an alternation or repetition, which a matching path could skip.
 fn longest_inner(hir: &Hir) -> &[u8] {
     match hir.kind() {
         HirKind::Literal(literal) => &literal.0,

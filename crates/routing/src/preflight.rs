@@ -1,4 +1,5 @@
-//! CORS preflight requests. A preflight is routed like the actual request whose method and headers it announces.
+//! CORS preflight requests. A browser sends a preflight before a cross-origin request, the *actual* request. The preflight
+//! *announces* that request's method and header names, and is routed as if it were that request.
 
 use crate::HeaderSource;
 
@@ -27,8 +28,8 @@ impl<'h> Preflight<'h> {
     }
 }
 
-/// The header names that the actual request will have. They are sorted once, because the client controls how many
-/// there are and every match of a path may search them.
+/// The header names that the actual request will have, sorted for binary search. A linear search could be costly: the
+/// client decides how many names there are, and every route match with a header condition searches them.
 #[derive(Debug, Default)]
 pub(crate) struct AnnouncedHeaders<'h>(Vec<&'h [u8]>);
 

@@ -1,4 +1,5 @@
-//! Lists of matches in order of precedence, alone or in buckets by key.
+//! Lists of route matches in order of precedence, and `Buckets`, a map of such lists. The indexes by header value and by
+//! regular expression are built from them.
 
 use std::sync::Arc;
 
@@ -11,7 +12,7 @@ use crate::precedence::Rank;
 /// The number of matches up to which a linear scan is cheaper than an index.
 pub(crate) const MAX_LINEAR_SCAN: usize = 8;
 
-/// A match, possibly with precomputed data.
+/// An item of such a list: a route match, possibly with data that was precomputed for it.
 pub(crate) trait Ranked: Clone {
     /// The match's precedence. The smaller rank wins.
     fn rank(&self) -> Rank<'_>;
@@ -26,8 +27,8 @@ pub(crate) fn insert<V: Ranked>(list: &mut Vec<V>, new: V) {
     list.insert(at, new);
 }
 
-/// The first entry of `list` for which `is_match` holds, unless `best`, found in other lists, has higher
-/// precedence.
+/// Continues a search over several lists. `best` is the best match from the lists searched so far. Returns the first
+/// entry of `list` that satisfies `is_match` and has a higher precedence than `best`, or else `best`.
 pub(crate) fn best_match<'t, V: Ranked>(
     best: Option<&'t V>,
     list: &'t [V],
@@ -45,7 +46,8 @@ pub(crate) struct Buckets<V>(KeyedMap<Bucket<V>>);
 #[derive(Clone)]
 struct Bucket<V> {
     key: Key,
-    /// Shared, because an update clones the buckets of a whole shard.
+    /// Behind an `Arc` to make cloning a bucket cheap. Changing one bucket clones all its neighbours in the same shard of
+    /// the map.
     list: Arc<Vec<V>>,
 }
 
@@ -87,8 +89,9 @@ impl<V: Ranked> Buckets<V> {
 
     /// Removes a route's matches from those of a key.
     pub(crate) fn remove(&mut self, key: &[u8], route: &Arc<Route>) {
+        // Look before calling `get_mut`, which copies the part of the map that is shared with older versions.
         if !self.get(key).iter().any(|entry| entry.belongs_to(route)) {
-            return; // avoids copying a shared shard
+            return;
         }
         let Some(bucket) = self.0.get_mut(key) else { return };
         Arc::make_mut(&mut bucket.list).retain(|entry| !entry.belongs_to(route));

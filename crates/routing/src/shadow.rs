@@ -1,4 +1,5 @@
-//! Matches that no request can reach.
+//! Finds *shadowed* route matches, which no request can reach because another match always wins. They are usually a
+//! mistake in the configuration.
 
 use std::sync::Arc;
 
@@ -28,11 +29,16 @@ pub struct Shadowed {
 
 /// The shadowed matches of a listener's routes, sorted by rule and match.
 ///
-/// Sound but not complete. It finds matches that follow an equal one under the same hostname, and prefixes covered
-/// by a regular expression of the form `/literal.*`. A match must be shadowed under all of the route's hostnames
-/// that the listener serves. `OPTIONS *`, which no path expression matches, is ignored.
+/// Every reported match is really shadowed, but not every shadowed match is found. Two cases are recognised:
+///
+/// - An equal match under the same hostname has a higher precedence.
+/// - The match is a prefix, and a regular expression of the form `/literal.*` covers it.
+///
+/// A match is reported only if it is shadowed under all of the route's hostnames that the listener serves. The request
+/// `OPTIONS *`, which no path expression matches, is ignored.
 #[must_use]
 pub fn shadowed(listener: &Arc<Listener>) -> Vec<Shadowed> {
+    // Only the table's matches are needed, so each rule is compiled to `()`.
     let table = ListenerTable::build(listener, &|_, _, _| ());
 
     let mut findings = Findings::default();
@@ -55,7 +61,7 @@ pub fn shadowed(listener: &Arc<Listener>) -> Vec<Shadowed> {
 struct Findings {
     /// Matches that are shadowed under at least one hostname.
     covered: HashMap<(*const Rule, u32), Shadowed, RandomState>,
-    /// Matches that are not shadowed under at least one hostname. These are not reported.
+    /// Matches that requests can reach under at least one hostname. These are not reported.
     reached: HashSet<(*const Rule, u32), RandomState>,
 }
 
@@ -107,10 +113,13 @@ impl<'t> HigherRanked<'t> {
         let equal = self.equal.get(&MatchKey::new(matched)).copied();
         let earlier = equal.or_else(|| self.find_prefix_pattern(matched))?;
 
-        // A catch-all has a lower precedence against other namespaces, so there it may not come first after all.
+        // A catch-all, such as `/(.*)`, is demoted against other namespaces. It may lose to `candidate` although it
+        // was sorted earlier.
         if earlier.is_catch_all() && earlier.namespace() != candidate.namespace() {
             return None;
         }
+
+        // A rule that repeats its own match still gets the requests.
         if Arc::ptr_eq(&earlier.entry.rule, &candidate.entry.rule) {
             return None;
         }
@@ -148,7 +157,7 @@ fn is_literal_byte(byte: u8) -> bool {
     byte.is_ascii_alphanumeric() || b"/-_~%".contains(&byte)
 }
 
-/// Whether `matched` has every predicate of `candidate`, apart from the path.
+/// Whether `candidate` requires nothing that `matched` does not also require, apart from the path.
 fn requires_no_more(candidate: &Candidate<()>, matched: &Match) -> bool {
     let Some(required) = candidate.matched() else { return false };
     (required.method.is_none() || required.method == matched.method)

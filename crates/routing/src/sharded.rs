@@ -1,4 +1,7 @@
-//! A persistent hash map, whose versions share unchanged shards.
+//! A hash map that is cheap to clone and then change, as each new version of a routing table does.
+//!
+//! The values are spread over many small hash tables, the *shards*, which are grouped in *rows*. A clone shares all of
+//! them with the original, and a change copies only the shard that it touches.
 
 mod shard;
 
@@ -13,12 +16,12 @@ use crate::keyed::Keyed;
 
 /// Shards per row. An update copies one shard, its row and the list of rows.
 const SHARDS_PER_ROW: usize = 16;
-/// The number of shards up to which the rows stay in the CPU cache.
+/// The number of shards up to which the rows stay in the CPU cache. With more shards, lookups get slower.
 const MAX_CACHED_SHARDS: usize = 256;
 /// The mean shard size above which the number of shards is quadrupled, while it is below [`MAX_CACHED_SHARDS`].
 const SMALL_SHARD_VALUES: usize = 16;
-/// The same threshold once there are [`MAX_CACHED_SHARDS`] shards. It is larger, because lookups matter more than
-/// updates.
+/// The same threshold once there are [`MAX_CACHED_SHARDS`] shards. Larger shards make an update copy more, but more
+/// shards would slow down lookups, which matter more.
 const SHARD_VALUES: usize = 64;
 
 /// A map of values by their keys.
@@ -39,6 +42,7 @@ struct Location {
     /// The key's hash within the shard.
     hash: u32,
 }
+
 impl<V> Clone for Shards<V> {
     fn clone(&self) -> Self {
         Shards { hasher: self.hasher.clone(), rows: Arc::clone(&self.rows), ..*self }
@@ -114,6 +118,8 @@ impl<V: Keyed + Clone> Shards<V> {
     /// Where a key belongs. The high half of its hash selects the shard, and the low half is used within the shard.
     fn locate(&self, key: &V::Key) -> Location {
         let hash = self.hasher.hash_one(key);
+
+        // `count` is a power of two, so the mask is the remainder of dividing by it.
         let shard = (hash >> 32) as usize & (self.count - 1);
         Location {
             row: shard / SHARDS_PER_ROW,

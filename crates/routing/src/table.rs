@@ -1,4 +1,4 @@
-//! The interface common to the HTTP and gRPC match tables.
+//! The interface common to the HTTP and gRPC match tables, and a map of such tables by hostname.
 
 use std::sync::Arc;
 
@@ -8,9 +8,9 @@ use crate::candidate::{Candidate, Entry};
 use crate::hosts::HostMap;
 use crate::{HeaderSource, Request};
 
-/// The matches of all routes with one hostname. Matches of another route kind are ignored.
+/// The matches of all routes with one hostname. A table is for either HTTP or gRPC, and ignores the other kind of match.
 pub(crate) trait Table: Clone {
-    /// What the engine compiles a rule to.
+    /// What the user of the table, such as the proxy, compiles a rule to.
     type Compiled;
 
     fn new(hostname: HostPattern, order: RouteOrder) -> Self;
@@ -68,7 +68,7 @@ impl<P: Table> TablesByHost<P> {
         self.0.matching(host)
     }
 
-    /// The first result of `find` over the tables that match a host.
+    /// The first `Some` that `find` returns for the tables that match a host. The most specific hostname is tried first.
     pub(crate) fn find<'t, F>(&'t self, host: &str, find: impl Fn(&'t Arc<P>) -> Option<F>) -> Option<F> {
         self.0.find(host, find)
     }

@@ -48,8 +48,8 @@ pub enum Verdict<'t> {
 }
 
 impl<T> ListenerTable<T> {
-    /// Like [`lookup`](Self::lookup), with the outcome of every match for the request's host. Linear in their
-    /// number.
+    /// Like [`lookup`](Self::lookup), but also gives the outcome of every match for the request's host. It evaluates all
+    /// of those matches, so it is far slower.
     #[must_use]
     pub fn lookup_traced<'t, H: HeaderSource + ?Sized>(&'t self, request: &Request<'_, H>) -> Traced<'t, T> {
         let matched = self.lookup(request);
@@ -110,7 +110,8 @@ fn compare_with_winner<'t, T>(
     if winner.hostname() != hostname {
         return Verdict::Lost(Criterion::Hostname);
     }
-    // Only the demotion of catch-alls between namespaces lets a match lose to one with a worse rank.
+    // The smaller rank normally wins. The one exception is a catch-all, such as `/(.*)`, which is demoted against other
+    // namespaces. So if this match has the smaller rank and still lost, that demotion is the reason.
     if candidate.rank() < winner.candidate.rank() {
         return Verdict::Lost(Criterion::CatchAll);
     }

@@ -1,4 +1,4 @@
-//! One shard: a copy-on-write hash table.
+//! One shard of a sharded map: a small hash table that several versions of the map share until one of them changes it.
 
 use std::sync::Arc;
 
@@ -49,7 +49,8 @@ impl<V: Keyed + Clone> Shard<V> {
     }
 }
 
-/// hashbrown uses the low bits of a hash for the position and the top seven as a tag, so both halves must vary.
+/// Makes the 64-bit hash that hashbrown needs from a stored 32-bit hash, by repeating it in both halves. hashbrown uses
+/// the low bits for the position and the top seven as a tag, so both halves must vary.
 #[inline]
 fn widen(hash: u32) -> u64 {
     u64::from(hash) << 32 | u64::from(hash)
