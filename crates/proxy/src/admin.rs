@@ -1,7 +1,8 @@
-//! The admin endpoint: `/metrics`, `/traffic`, `/endpoints`, `/mesh`, `/readyz` and `/livez`, on a thread that serves no
-//! traffic.
+//! The admin endpoint, for metrics, health probes and debugging. It runs on a thread that serves no traffic.
 //!
-//! `/tap`, `/tap/waiting` and `/ui/` are private: they respond only to clients that [`AdminAccess`](crate::AdminAccess) admits.
+//! - The *public* pages are `/metrics`, `/traffic`, `/endpoints`, `/mesh`, `/readyz` and `/livez`.
+//! - The *private* pages are `/tap` and `/tap/waiting`, which show single requests, and the dashboard at `/ui/`. They
+//!   respond only to clients that [`AdminAccess`](crate::AdminAccess) admits.
 
 mod compression;
 mod tap;
@@ -40,13 +41,13 @@ impl AdminSocket {
         self.local
     }
 
-    /// Duplicates the socket's descriptor, for a handover.
+    /// Duplicates the socket's descriptor, to hand it to the new process in a zero-downtime restart.
     pub(crate) fn try_clone(&self) -> io::Result<std::net::TcpListener> {
         self.listener.try_clone()
     }
 }
 
-/// Binds the admin address, unless a socket for it was inherited.
+/// Binds the admin address, unless a socket for it was inherited from systemd or the previous process.
 pub(crate) fn bind(address: SocketAddr, inherited: &mut InheritedFds) -> Result<AdminSocket, StartError> {
     let inherited_listener = inherited.take(with_ipv4_fallback(address)).pop();
     open(address, inherited_listener).map_err(|error| StartError::Admin(address, error))
@@ -83,11 +84,12 @@ impl StreamingHandler for AdminHandler {
             return redirect.map(Body::Whole);
         }
 
+        // These pages show how many requests are open, which only the workers know. Have the workers count them afresh.
         if matches!(path, "/metrics" | "/traffic") {
             self.0.surveys.recount().await;
         }
 
-        // Other methods get their 405 from the public pages.
+        // A method other than GET or HEAD also goes to `public_response`, whatever its path, and gets 405 there.
         let is_private = matches!(path, "/tap" | "/tap/waiting" | "/ui") || path.starts_with("/ui/");
         if !is_private || !matches!(request.head.method, Method::GET | Method::HEAD) {
             return self.public_response(&request).map(Body::Whole);
@@ -162,10 +164,11 @@ fn fails_cluster_check(head: &Parts, shared: &ProxyState) -> bool {
         && shared.cluster_sync.get().is_some_and(|read_status| read_status().is_disconnected)
 }
 
-/// The readiness of a proxy that serves, by whether it can read its manifests.
+/// The last readiness check: whether the proxy can read its manifest files.
 ///
-/// Only a lack of descriptors or memory fails, since such a process cannot take new connections either. Wrong
-/// permissions or a broken network file system reach all replicas at once, and each of them still serves.
+/// The check fails only if the cause is a lack of descriptors or memory, because such a process cannot take new
+/// connections either. Other causes, such as wrong permissions or a broken network file system, hit all replicas at once.
+/// Failing would then take every replica out of service, although each can still serve its last configuration.
 fn files_check(head: &Parts) -> Page {
     let failures = portcullis_io::failures();
     let unreadable = failures.iter().find(|failure| failure.operation == Operation::ReadManifests);
@@ -201,7 +204,8 @@ fn hides_metrics(shared: &ProxyState) -> bool {
     shared.config().sinks.exposition == Some(Exposition::Hidden)
 }
 
-/// The page `/traffic`. Only a client that may see the private pages is shown the hosts that others have requested.
+/// The page `/traffic`. It is public, but the hosts that have been requested are shown only to a client that may see the
+/// private pages.
 fn traffic(request: &Request, shared: &ProxyState) -> Page {
     if shared.options.admin_access.check(request).is_ok() {
         Page::json(serde_json::to_string(&report::with_hosts(shared)))

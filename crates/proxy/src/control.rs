@@ -1,4 +1,5 @@
-//! Applies configurations: publishes their tables, binds their sockets, and retries failed binds.
+//! Applies configurations: publishes their routing tables to the workers, binds their sockets, and retries failed binds.
+//! A configuration arrives as a `Model`.
 //!
 //! This is also where sockets change hands in a zero-downtime restart (`--takeover`). The old process calls
 //! [`Control::prepare_handover`] and [`Control::hand_over_quic`]. The new one starts with the old one's sockets, and
@@ -63,7 +64,7 @@ struct State {
     draining: bool,
     quic_keys: Keys,
     ticket_keys: TicketKeys,
-    /// Whether the previous process still receives on the QUIC ports.
+    /// Whether the previous process still reads from the QUIC sockets, so that this one must not yet.
     awaits_handover: bool,
     /// QUIC ports that left the configuration but are still draining on some worker.
     draining_quic: HashMap<BindAddress, QuicPort>,
@@ -93,7 +94,7 @@ impl State {
         }
     }
 
-    /// Whether this process already holds the port on an overlapping address, as `0.0.0.0` overlaps `127.0.0.1`.
+    /// Whether this process has already bound the same port on an overlapping address, as `0.0.0.0` overlaps `127.0.0.1`.
     fn holds_overlapping_address(&self, address: BindAddress) -> bool {
         self.bindings.iter().any(|(other, binding)| {
             let is_same_port = other.port == address.port && other.transport == address.transport;
@@ -103,7 +104,7 @@ impl State {
         })
     }
 
-    /// Sends a command to a pod's worker, if it has one.
+    /// Sends a command to the worker that serves a pod of the mesh. Does nothing if no worker does.
     fn send_to_pod(&self, worker: Option<usize>, command: PodCommand) {
         if let Some(worker) = worker.and_then(|index| self.workers.get(index)) {
             worker.send(Command::Pod(command));
@@ -112,8 +113,8 @@ impl State {
 }
 
 impl Drop for State {
-    /// Tells all workers to stop at once. Dropping a worker waits for it, so they would otherwise close their QUIC
-    /// connections one after the other.
+    /// Tells all workers to stop before any of them is dropped. Dropping a worker waits until it has closed its QUIC
+    /// connections, so otherwise the workers would do that one after the other instead of in parallel.
     fn drop(&mut self) {
         for worker in &mut self.workers {
             worker.stop();
@@ -129,12 +130,14 @@ struct Bound {
     local: SocketAddr,
     /// Present if the address serves QUIC.
     quic: Option<QuicPort>,
-    /// Duplicates of the workers' sockets, for a handover. They close with the binding, before the workers' own.
+    /// Duplicates of the workers' sockets, to hand to a new process in a restart. They are closed when the binding is
+    /// removed, which happens before the workers close theirs.
     sockets: Vec<OwnedFd>,
 }
 
 /// A QUIC port. It outlives its binding while connections drain.
 struct QuicPort {
+    /// The workers hold the strong references, so this is dead once the last worker has finished draining.
     port: Weak<OpenPort>,
     sockets: Vec<UdpSocket>,
     port_state: PortState,
@@ -146,7 +149,8 @@ impl Control {
         mut inherited: InheritedFds,
         reporter: Sender<Report>,
     ) -> io::Result<Control> {
-        // A previous process passes on its QUIC secret, so that both can read the same connection IDs.
+        // A previous process passes on its `Identity`, which holds the QUIC secret. With the same secret, both processes
+        // can read the same connection IDs. The secrets for TLS session tickets come with it.
         let mut handed_over = inherited.take_identity();
         let awaits_handover = handed_over.is_some();
         let ticket_secrets = handed_over.as_mut().and_then(|identity| identity.ticket_secrets.take());
@@ -177,11 +181,12 @@ impl Control {
     }
 
     fn state(&self) -> MutexGuard<'_, State> {
-        // A panic leaves at worst an address unbound, which the next model repairs.
+        // The lock may be poisoned, but the state is still usable: a panic leaves at worst an address unbound, and applying
+        // the next model binds it.
         self.state.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Publishes the tables of a model, closes the ports that it lacks, and binds its new ones.
+    /// Publishes the tables of a model, closes the ports that are no longer in the model, and binds the new ones.
     pub(crate) fn apply(&self, model: &Arc<Model>) {
         let mut state = self.state();
         let config = state.builder.build(Arc::clone(model));
@@ -212,9 +217,11 @@ impl Control {
             }
         }
 
-        state.builder.remove_unused(); // forgets the clusters that no rule uses any more
+        // Forget the clusters that no rule uses any more.
+        state.builder.remove_unused();
         self.update_readiness(&state);
-        self.shared.advance(Phase::Serving); // only after binding, because clients connect as soon as it is ready
+        // Become ready only after binding, because clients connect as soon as the proxy is ready.
+        self.shared.advance(Phase::Serving);
     }
 
     /// Sets the proxy's locality, for topology-aware endpoint selection.
@@ -291,7 +298,7 @@ impl Control {
                 Ok(local) => tracing::info!(%local, transport = %address.transport, "listening"),
                 Err(error) => {
                     let socket_address = self.socket_address(address).map(tracing::field::display);
-                    // The receiver of the report logs it, with a hint.
+                    // Only at debug level: whoever receives the `Report` logs the failure, with a hint.
                     tracing::debug!(listener_port = address.port, address = socket_address, %error, "cannot listen");
                 }
             }
@@ -301,7 +308,7 @@ impl Control {
         state.bindings.insert(address, binding);
     }
 
-    /// The socket address for an address of the model. `None` if the port offset overflows.
+    /// The socket address for an address of the model, with the configured port offset added. `None` if that overflows.
     fn socket_address(&self, address: BindAddress) -> Option<SocketAddr> {
         let port = address.port.checked_add(self.shared.options.port_offset)?;
         Some(SocketAddr::new(address.ip, port))
@@ -337,7 +344,7 @@ impl Control {
         Ok(Bound { local, quic: None, sockets: duplicates })
     }
 
-    /// What a new process needs to start serving.
+    /// Collects what a new process needs to start serving: the sockets, the QUIC and TLS secrets, and the QUIC ports.
     pub(crate) fn prepare_handover(&self) -> io::Result<HandoverState> {
         let state = self.state();
         let bound = || state.bindings.values().flatten();
@@ -366,7 +373,8 @@ impl Control {
         bound.filter(|bound| bound.quic.is_some()).map(|bound| bound.local).collect()
     }
 
-    /// Starts receiving on all QUIC ports, forwarding to the previous processes where they still have connections.
+    /// Starts receiving on all QUIC ports. Packets of connections that a previous process still has are forwarded to it
+    /// through `relays`.
     pub(crate) fn take_over_quic(&self, relays: DrainingRelays) {
         let mut state = self.state();
         let mut relays_by_port = relays.by_port();
@@ -383,7 +391,7 @@ impl Control {
         self.state().inherited = InheritedFds::default();
     }
 
-    /// Tells the open connections of a drain, and leaves the ports open.
+    /// Starts the first stage of a drain: the open connections are told of the drain, but new ones are still accepted.
     pub(crate) fn begin_accepting_drain(&self) {
         for worker in &self.state().workers {
             worker.send(Command::AcceptingDrain);
@@ -394,7 +402,8 @@ impl Control {
     pub(crate) fn drain(&self) {
         let mut state = self.state();
         state.draining = true;
-        // Stop retrying binds, and do not keep sockets open that the workers close.
+        // Forgetting the bindings stops the retries of failed binds. It also closes our duplicates of the sockets, which
+        // would otherwise keep the ports open after the workers have closed theirs.
         state.bindings.clear();
         state.draining_quic.clear();
         state.inherited = InheritedFds::default();
@@ -409,6 +418,8 @@ impl Control {
 /// plain UDP.
 fn matches_config(config: &Config, address: &BindAddress, binding: &Binding) -> bool {
     let Some(port) = config.ports.get(address) else { return false };
+
+    // A failed bind has no socket that could be of the wrong kind. It is kept, to be retried.
     let Ok(bound) = binding else { return true };
 
     let needs_quic = address.transport == Transport::Udp && port.quic;
@@ -420,8 +431,10 @@ fn duplicate_all(sockets: &[impl AsFd]) -> io::Result<Vec<OwnedFd>> {
     sockets.iter().map(|socket| socket.as_fd().try_clone_to_owned()).collect()
 }
 
-/// Gives each worker a UDP socket for an address. Inherited sockets are distributed without duplication, because
-/// two workers reading one socket would split a client's flow.
+/// Opens a plain UDP port, and deals its sockets out to the workers.
+///
+/// There may be fewer inherited sockets than workers. Then some workers get none: if two workers read one socket, the
+/// datagrams of one client would be split between them.
 fn open_datagrams(
     state: &mut State,
     address: BindAddress,
@@ -459,6 +472,8 @@ fn open_quic(
             (port, quic)
         }
     };
+
+    // Save the QUIC secret, so that clients notice a restart of this process sooner.
     if let Some(file) = state.inherited.secret_file() {
         file.store(&state.quic_keys);
     }

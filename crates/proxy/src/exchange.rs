@@ -3,12 +3,19 @@
 //! [`Exchange`] holds its state. The heads, parsers and buffers are in a `Scratch`, which comes from the worker's pool
 //! to avoid allocations.
 //!
-//! Read in this order: [`identity`] (the client), [`preparation`] (forwarding headers), [`client_options`] (the listener's settings),
-//! [`route`] (route matching), [`admission`] (permits),
-//! [`filters`] (the request hooks), [`reroute`] (recomputed routes), [`endpoint_picker`] (InferencePools),
-//! [`forward`] (the backend), [`attempts`] (retries), [`endpoint`] (the upstream protocol), [`relay`] (both bodies, in
-//! one task), [`response`] (sending responses and local replies), [`mirror`] (mirrored requests), [`progress`] and
-//! [`unmatched`] (what the dashboard and the tap learn), [`revocation`] (closing tunnels).
+//! A *local reply* is a response that the proxy makes itself. *Hooks* are the parts of filters that run on the request or
+//! on the response. *Permits* are a route's shares of memory and connections; a request that cannot get them is *shed*.
+//!
+//! `Exchange::handle` has the phases of a request. Read the modules in this order:
+//!
+//! - Before routing: [`identity`] (the client), [`preparation`] (forwarding headers), [`client_options`] (the listener's
+//!   settings).
+//! - Choosing a backend: [`route`] (route matching), [`admission`] (permits), [`filters`] (the request hooks), [`reroute`]
+//!   (recomputed routes), [`endpoint_picker`] (InferencePools).
+//! - Forwarding: [`forward`] (the backend), [`attempts`] (retries), [`endpoint`] (the upstream protocol), [`relay`] (both
+//!   bodies, in one task), [`response`] (sending responses and local replies), [`mirror`] (mirrored requests).
+//! - On the side: [`progress`] and [`unmatched`] (what the dashboard and the admin endpoint's `/tap` learn),
+//!   [`revocation`] (closing tunnels).
 
 mod admission;
 mod attempts;
@@ -80,7 +87,7 @@ pub(crate) trait Downstream {
     /// Moves received request body bytes into `into`. Ready when some bytes, or the end, were moved.
     fn poll_body(&mut self, cx: &mut Context<'_>, into: &mut Outgoing) -> Poll<Result<(), ProxyError>>;
 
-    /// Ready when the client has disconnected, or has sent more data ahead than its route may buffer. Polled while the
+    /// Ready when the client has disconnected, or has sent more unread data than its route may buffer. Polled while the
     /// request waits for the endpoint.
     fn poll_disconnected(&mut self, cx: &mut Context<'_>) -> Poll<ProxyError>;
 
@@ -107,7 +114,8 @@ pub(crate) trait Downstream {
     /// after the response.
     fn on_shed(&mut self) {}
 
-    /// Notes that the request has a connection to an endpoint, for the limit on resets.
+    /// Notes that the request is being sent to an endpoint. HTTP/2 and HTTP/3 limit how many streams a client may reset,
+    /// and each forwarded request raises that allowance.
     fn note_forwarded(&self) {}
 
     /// Sends a 1xx response.
@@ -152,7 +160,7 @@ pub(crate) trait Downstream {
     /// Whether the response head was sent, so that no other response is possible.
     fn response_started(&self) -> bool;
 
-    /// Increases whenever the client sends or receives something.
+    /// A counter that increases whenever the client sends or receives something. It shows whether the exchange is idle.
     fn progress(&self) -> u64;
 }
 
@@ -179,6 +187,7 @@ pub(crate) async fn run<D: Downstream>(
     down: &mut D,
     record: &mut Record,
 ) -> Result<ExchangeOutcome, ProxyError> {
+    // Filters may change the request head. So copy now what a tap (`/tap` on the admin endpoint) or the access log shows.
     if ctx.worker.shared.taps.is_active() {
         record.start_tap(&scratch.request);
     } else if ctx.worker.shared.access_log.is_some() {
@@ -187,13 +196,15 @@ pub(crate) async fn run<D: Downstream>(
 
     let mut exchange = Exchange::new(ctx, scratch, down, record);
     let mut matched = None;
-    // This repeats at most once: the response to an internal redirect is not overridden.
+    // A response filter may ask for an *internal redirect*: the request is then handled again, instead of the response
+    // being sent. That happens at most once, because the response to an internal redirect is never overridden.
     loop {
         let ended = match exchange.handle(&mut matched).await {
             Ok(ended) => Ok(ended),
             Err(failure) => Err(exchange.send_error(failure).await),
         };
 
+        // A request that was redirected or matched no rule may still have a credential for some other rule in its query.
         if exchange.record.is_logged() {
             exchange.record.redact_for_other_rules(ctx.worker);
         }
@@ -235,9 +246,9 @@ impl From<&DirectResponse> for RequestError {
     }
 }
 
-/// The state of one request. Each module adds the methods of its stage.
+/// The state of one request. Each submodule adds the methods for its stage of the request.
 ///
-/// Most of it is borrowed, because the connection also needs it to parse the head, to run a tunnel and to log.
+/// Most fields are borrowed from the connection, which also needs them to parse the head, to run a tunnel and to log.
 struct Exchange<'a, D> {
     ctx: &'a ConnectionContext<'a>,
     scratch: &'a mut Scratch,
@@ -296,9 +307,10 @@ impl<'a, D: Downstream> Exchange<'a, D> {
 
     /// Routes a request and responds to it. `matched` is left with the last rule that it was matched to.
     ///
-    /// The phases are in one function, since each further `async fn` costs every request a nested future.
+    /// The phases are all in this one function, because each further `async fn` would cost every request a nested future.
     async fn handle(&mut self, matched: &mut Option<RouteMatch>) -> Result<ExchangeOutcome, RequestError> {
-        // 1. Preparation. It comes first, so that nothing decides by a forged header or a path that is not normalized.
+        // 1. Preparation: check the forwarding headers and normalize the path. It comes first, so that no later phase
+        // decides by a forged header or a raw path. After an internal redirect, it has already been done.
         if !self.filters.active.follows_redirect()
             && let Some(reply) = preparation::prepare(self.ctx, self.scratch, self.record)?
         {
@@ -314,24 +326,28 @@ impl<'a, D: Downstream> Exchange<'a, D> {
             return Ok(ExchangeOutcome::Responded);
         }
 
-        // 3. Route matching. If it exceeds the quick CPU limit, it waits for a turn of the worker and is repeated with
-        // a higher limit, so that it does not hold up other requests.
+        // 3. Route matching. The first try has a small CPU limit. A request that exceeds it waits for its turn on the
+        // worker, and is then matched again with a higher limit. That way it does not hold up other requests.
         let mut routed = route::route(self.ctx, &mut self.scratch.request, self.record, CpuLimit::Quick);
         if matches!(routed, Err(ProxyError { reason: Reason::CpuLimit, .. })) {
             routed = Box::pin(route::route_in_turn(self.ctx, &mut self.scratch.request, self.record)).await;
         }
         let matched = matched.insert(routed?);
 
-        // 4. Admission, then the rule's filters: a request that is shed must cost no check and no rate limit.
+        // 4. Admission, then the rule's filters. In this order, a request that is shed causes no authorization check and
+        // uses up no rate limit. `try_rule_hooks` is the fast path, for filters that need not wait for anything.
         self.enter_rule(matched)?;
         if !self.try_rule_hooks(matched) && Box::pin(self.run_rule_hooks(matched)).await?.is_break() {
             return Ok(ExchangeOutcome::Responded);
         }
 
-        // 5. The action. No filter can change the rule any more, so a long response need not keep old tables alive.
+        // 5. The action. No filter can change the rule any more, so drop our reference to the port's routing tables.
+        // Otherwise a long response would keep old tables in memory.
         self.ctx.release_port();
         let RouteMatch { ref entry, prefix_len, .. } = *matched;
         let CompiledRule { policy, action, .. } = entry.compiled();
+
+        // The rule's modifications of the request and response, such as its header modifiers.
         let router = policy.filters.router();
         let local = match action {
             CompiledAction::Fail(response) => return Err(response.into()),
@@ -340,7 +356,7 @@ impl<'a, D: Downstream> Exchange<'a, D> {
                 LocalResponse::direct(response, self.ctx.client, self.scratch, self.record, router)
             }
             CompiledAction::Forward(backends) => {
-                // The filters have decided by the host that was routed.
+                // The host is replaced only now, because the filters had to see the host that the request was routed by.
                 self.apply_forwarded_host(entry.rule());
                 if let Some(hooks) = self.hooks_before_forwarding(matched) {
                     Box::pin(self.run_request_hooks(hooks)).await?;
@@ -351,7 +367,7 @@ impl<'a, D: Downstream> Exchange<'a, D> {
                     return Ok(ExchangeOutcome::Responded);
                 }
 
-                // Last, so that a mirror gets no request that anything has refused.
+                // Mirrors start last, so that they get no copy of a request that a filter or the picker has refused.
                 if let (Some(bound), CompiledTarget::Cluster(_)) = (policy.filters.chain(), &backend.target) {
                     self.start_mirrors(bound, matched).await?;
                 }
@@ -362,7 +378,8 @@ impl<'a, D: Downstream> Exchange<'a, D> {
                     ended => return ended,
                 }
                 let Some(replacement) = self.filters.take_response() else {
-                    return Ok(ExchangeOutcome::Responded); // the caller follows the redirect
+                    // There is no replacement, so the filter wants an internal redirect, which `run` follows.
+                    return Ok(ExchangeOutcome::Responded);
                 };
                 replacement.with_router(router)
             }
@@ -371,8 +388,8 @@ impl<'a, D: Downstream> Exchange<'a, D> {
         Ok(ExchangeOutcome::Responded)
     }
 
-    /// Sends copies of the request to the rule's mirrors. Substitutions can be costly, so with them the copies are made
-    /// under the CPU limit of the route's namespace.
+    /// Sends copies of the request to the rule's mirrors. If the rule rewrites with regular expressions (substitutions),
+    /// making the copies can be costly. Then it is done under the CPU limit of the route's namespace.
     async fn start_mirrors(&mut self, bound: &BoundChain, matched: &RouteMatch) -> Result<(), ProxyError> {
         let mut spawn = || mirror::spawn_all(self.ctx, self.scratch, self.record, bound, matched);
         if bound.chain.router().has_substitutions() {
@@ -390,8 +407,8 @@ impl<'a, D: Downstream> Exchange<'a, D> {
         backend.ok_or(ProxyError::internal(Stage::Route))
     }
 
-    /// The request hooks that run just before forwarding, if the rule has any. While they run, the request is counted
-    /// for its route again.
+    /// The request hooks that run just before forwarding, if the rule has any. If so, this also makes the count of open
+    /// requests show the request under its route while those hooks run.
     #[inline]
     fn hooks_before_forwarding(&self, matched: &RouteMatch) -> Option<RequestHooks<'static>> {
         let hooks = RequestHooks::before_forwarding(self.ctx, matched, &self.scratch.request)?;
@@ -424,7 +441,8 @@ impl<'a, D: Downstream> Exchange<'a, D> {
     /// Fails a CONNECT request or an upgrade that the rule does not allow.
     #[inline]
     fn check_tunnel(&mut self, matched: &RouteMatch) -> Result<(), RequestError> {
-        // CONNECT is checked first, so that an Upgrade header cannot take it past a rule that does not allow it.
+        // CONNECT, whose target is an authority, is checked first. Otherwise a CONNECT request with an Upgrade header would
+        // be checked only as an upgrade, and could pass a rule that does not allow CONNECT.
         if self.scratch.request.form() == TargetForm::Authority {
             self.note_tunnel_match(matched);
             self.filters.terminates_connect =
@@ -449,6 +467,8 @@ impl<'a, D: Downstream> Exchange<'a, D> {
             None => return Ok(ControlFlow::Continue(())),
             Some(Ok(filters)) => filters,
             Some(Err(response)) => {
+                // The listener's filters are unusable, so the request fails. Any query parameter might be a credential
+                // for them, so none is logged.
                 self.record.redact_query(&SecretParameters::All);
                 return Err(response.into());
             }

@@ -1,7 +1,7 @@
 //! The admin pages that show single requests.
 //!
-//! `/tap` streams the requests that a filter selects, as JSON lines without end. `/tap/waiting` lists the requests that
-//! are waiting at this moment.
+//! `/tap` opens a *tap*: an endless stream of the requests that a filter in the query selects, one JSON line each.
+//! `/tap/waiting` lists the requests that are waiting at this moment.
 
 use http::HeaderValue;
 use http::header::{CACHE_CONTROL, X_CONTENT_TYPE_OPTIONS};
@@ -15,6 +15,7 @@ use crate::telemetry::waiting;
 
 /// Responds to `/tap` by opening a tap. The caller has checked that the client may see the private pages.
 pub(super) fn respond(request: &Request, shared: &ProxyState) -> StreamingResponse {
+    // A web page of another origin could not read the stream, but it could make a browser use up the available taps.
     if let Err(denied) = check_same_origin(request) {
         return denied.response().map(Body::Whole);
     }
@@ -25,6 +26,7 @@ pub(super) fn respond(request: &Request, shared: &ProxyState) -> StreamingRespon
     };
 
     match shared.taps.subscribe(filter) {
+        // Take the status and headers of an empty response, and replace its body with the stream.
         Ok(lines) => json_lines(String::new()).map(|_| Body::Stream(Box::pin(lines))),
         Err(tap_error) => tap_error_response(tap_error).map(Body::Whole),
     }

@@ -1,7 +1,7 @@
 //! Admission control: the *permits* that a request takes before it may use memory and connections.
 //!
-//! Each route has an account of permits. A request whose route cannot get them is shed, so that one overloaded route
-//! does not starve the others.
+//! Each route has an *account* of permits. A request whose route cannot get them is *shed*: it fails at once. That way
+//! one overloaded route does not starve the others.
 
 use std::rc::Rc;
 
@@ -18,7 +18,8 @@ use crate::reason::Reason;
 use crate::upstream::{LocalTarget, UpstreamConnection};
 
 impl<D: Downstream> Exchange<'_, D> {
-    /// Takes the permits of a client's request, in place of any earlier ones. Fails if the route may not have them.
+    /// Takes the permits of a client's request from the account of `route`, in place of any earlier ones. Fails if that
+    /// account cannot get them.
     #[inline]
     pub(super) fn admit(&mut self, route: &Origin) -> Result<(), ProxyError> {
         // Return the earlier permits first, so that they do not count against the new ones.
@@ -26,6 +27,8 @@ impl<D: Downstream> Exchange<'_, D> {
 
         let worker = self.ctx.worker;
         let request = &self.scratch.request;
+
+        // A body of unknown length counts as being as large as possible.
         let body_bytes = match request.framing() {
             Framing::None => 0,
             Framing::Length(length) => usize::try_from(length).unwrap_or(usize::MAX),
@@ -68,7 +71,8 @@ impl<D: Downstream> Exchange<'_, D> {
         self.admission.as_ref().map(|admission| Rc::clone(admission.account()))
     }
 
-    /// An empty reservation for a body that the request cannot do without.
+    /// A reservation of memory for a body that must be buffered for the request to go on. It starts empty, and what it
+    /// grows by is charged to the route's account.
     pub(super) fn body_reservation(&self) -> Reservation {
         let mut reservation = Reservation::new(&self.body_budget());
         if let Some(admission) = &self.admission {
@@ -77,7 +81,7 @@ impl<D: Downstream> Exchange<'_, D> {
         reservation
     }
 
-    /// Takes the permit for what filters have added to the head.
+    /// Takes the permit for the bytes that filters have added to the request head since the request was admitted.
     #[inline]
     pub(super) fn admit_final_head(&mut self) -> Result<(), ProxyError> {
         let Some(admission) = &mut self.admission else { return Ok(()) };
@@ -96,7 +100,8 @@ impl<D: Downstream> Exchange<'_, D> {
         }
     }
 
-    /// Takes the permit for a new connection to an endpoint. Returns the receive buffer that it is to have.
+    /// Takes the permit for a new connection to an endpoint. Returns the size of socket receive buffer to give it, which
+    /// may be small if the route is short of memory.
     pub(super) fn admit_to_new_connection(
         &mut self,
         endpoint: &LocalTarget,
@@ -116,8 +121,8 @@ impl RequestError {
     /// Whether a filter's call failed because the proxy itself is overloaded. That is no failure of the service, so
     /// `failOpen` must not let the request pass.
     pub(super) fn is_overload(&self) -> bool {
-        // A lack of file descriptors can look like a timeout, if the call's timeout is shorter than the wait for one,
-        // or like a DNS failure, because a query needs one too.
+        // Running out of file descriptors is overload too, but it shows up as other errors. The call times out (504) if its
+        // timeout is shorter than the wait for a descriptor. And name resolution fails, because a DNS query needs a socket.
         let may_lack_descriptor = self.status == 504 || self.error.reason == Reason::ResolveFailed;
         self.error.reason == Reason::Overloaded || (may_lack_descriptor && Descriptors::delay_connections())
     }
