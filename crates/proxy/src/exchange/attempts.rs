@@ -1,4 +1,5 @@
-//! Retries: whether a failed attempt leads to a new connection, another attempt, or an error.
+//! Retries. An *attempt* is one try at sending a request to an endpoint of its backend. This module chooses the endpoint
+//! of each attempt, and decides whether a failed attempt leads to a new connection, another attempt, or an error.
 
 use std::future::poll_fn;
 use std::rc::Rc;
@@ -25,8 +26,9 @@ use crate::upstream::{
 
 /// How often a request may be sent again because its HTTP/2 connection had reached the endpoint's limit of requests.
 ///
-/// The number is high, because the endpoint is healthy: it has served other requests each time. An endpoint that closes
-/// its connections after ten requests can turn away the same request of a busy worker dozens of times.
+/// The number is high, because this failure does not mean that the endpoint is unhealthy: each of those connections has
+/// served other requests. If an endpoint closes its connections after ten requests, it can turn away the same request of
+/// a busy worker dozens of times.
 const MAX_RESENDS: u8 = 100;
 
 /// The attempts of a request at its backend.
@@ -41,9 +43,10 @@ pub(super) struct Attempts<'r> {
     pub(super) requirement: ProtocolRequirement,
     /// The number of retries so far.
     retries: u32,
-    /// How often the retries have moved on to a fallback backend of the next priority.
+    /// How often the retries have moved on to the fallback backends. Backends are grouped by priority, and a lower priority
+    /// is tried only after the attempts at the higher one have failed.
     failovers: u32,
-    /// Counts towards [`MAX_RESENDS`].
+    /// How often the request was sent again because of an endpoint's limit of requests. At most [`MAX_RESENDS`].
     resends: u8,
     /// Whether an attempt may use a pooled connection.
     pub(super) reuse: Reuse,
@@ -85,6 +88,8 @@ impl<'r> Attempts<'r> {
         if backend.options.is_some() || attempts.picker.policy().is_some() {
             attempts.apply_options(ctx, request, record);
         }
+
+        // If an upstream connection is pinned to the client's connection, the request must go to that endpoint again.
         if let Some(target) = ctx.client.pinned.target_in(cluster.id) {
             attempts.picker.prefer(target);
         }
@@ -160,8 +165,8 @@ impl<'r> Attempts<'r> {
         self.rule.retry.as_deref().filter(|retry| self.retries < retry.attempts)
     }
 
-    /// Counts a retry against the cluster's limits. False if its circuit breaker allows none, and an error if its retry
-    /// budget is spent.
+    /// Counts a retry against the cluster's limits, and returns whether it may go ahead. False if the circuit breaker
+    /// allows no more retries. A spent retry budget is an error instead, which ends the request with its own reason code.
     pub(super) fn admit_retry(&self) -> Result<bool, ProxyError> {
         match self.picker.policy().map_or(Ok(()), |policy| policy.try_retry()) {
             Ok(()) => Ok(true),
@@ -172,7 +177,8 @@ impl<'r> Attempts<'r> {
 
     /// Decides what follows a failed attempt, or returns the error that ends the request.
     ///
-    /// `has_response` says that a response head has reached the client or a filter, so that no other may follow.
+    /// `has_response` is true if a response head has already reached the client or a filter. A second response cannot
+    /// follow it, so the failure is then final.
     pub(super) fn after_failure(
         &mut self,
         error: ProxyError,
@@ -183,6 +189,8 @@ impl<'r> Attempts<'r> {
             policy.on_failure(&error);
         }
 
+        // Some failures are never retried. Another attempt would make an overload worse, and an idle timeout is retried
+        // only if the policy says so. Nor can a request be sent again once part of its body has been discarded.
         let is_final = has_response
             || matches!(error.reason, Reason::UpstreamOverflow | Reason::Overloaded)
             || (error.reason == Reason::Idle && !self.resends_after_timeout());
@@ -191,13 +199,15 @@ impl<'r> Attempts<'r> {
         }
 
         let unreachable = error.stage == Stage::Connect;
+        // The endpoint did not process the request, only because this connection had reached its limit of requests.
         if error.replay == Replay::ConnectionLimit && self.resends < MAX_RESENDS {
             self.resends += 1;
             self.move_to_next_endpoint(); // the endpoint may be shutting down
             return Ok(Next::Reconnect);
         }
 
-        // A stale connection causes at most one reconnect per request, because from then on the pool is bypassed.
+        // A pooled connection is stale if the endpoint has closed it meanwhile. Try again on a new connection. That
+        // happens at most once per request, because from then on the pool is bypassed.
         if self.is_stale_connection(&error, outgoing) && self.reuse == Reuse::Allowed {
             self.reuse = Reuse::Forbidden;
             if error.replay == Replay::Unprocessed {
@@ -212,7 +222,8 @@ impl<'r> Attempts<'r> {
                 .is_some_and(|policy| retry_triggers::covers_failure(policy, &error, self.idempotent));
             is_covered && self.admit_retry()?
         } else {
-            // Without a policy, a failed connect is retried on other endpoints.
+            // Without a retry policy, only a failed connect is retried, on other endpoints. The tries so far are the
+            // first attempt plus the retries.
             unreachable && self.retries as usize + 1 < self.picker.connect_tries()
         };
         if may_retry { Ok(self.next_retry(unreachable)) } else { Err(error) }
@@ -236,7 +247,8 @@ impl<'r> Attempts<'r> {
         // The request's deadline may be that of the backend's maximum stream duration, which has its own reason code.
         let stream_deadline = self.options.as_ref().and_then(|options| options.deadline);
         let is_max_duration = stream_deadline.is_some() && stream_deadline == self.deadline;
-        // With a dynamic resolver the client names the endpoint, so a forbidden one is the client's fault.
+        // With a dynamic resolver, the request's host says which endpoint to connect to. If that endpoint is forbidden, it
+        // is the client's fault.
         let client_chose_host = self.picker.target().is_some_and(|target| target.is_dynamic_resolver());
 
         match error.reason {
@@ -248,13 +260,16 @@ impl<'r> Attempts<'r> {
         }
     }
 
-    /// Whether a failure only means that the pooled connection was stale: nothing was sent, or the endpoint had
-    /// sent GOAWAY, or a bodiless idempotent request got no response byte. A refused stream counts only if there is
-    /// no retry policy to handle it.
+    /// Whether a failure only means that the pooled connection was stale, so that the request can safely be sent on a new
+    /// connection.
     fn is_stale_connection(&self, error: &ProxyError, outgoing: &Outgoing) -> bool {
         match error.replay {
+            // Nothing was sent. But if connecting failed, the connection was new and did not come from the pool.
             Replay::NothingSent => error.stage != Stage::Connect,
+            // Without an HTTP/2 error code, the endpoint had sent GOAWAY. With one, it refused this stream, which is
+            // left to the retry policy if there is one.
             Replay::Unprocessed => error.code.is_none() || self.rule.retry.is_none(),
+            // The connection closed before any response byte, but the endpoint may have received the request.
             Replay::ReusedClosed => self.can_replay(outgoing),
             Replay::ConnectionLimit | Replay::Never => false,
         }
@@ -266,7 +281,9 @@ impl<'r> Attempts<'r> {
     }
 
     /// Counts a retry, and selects an endpoint that has not been tried if there is one.
-    /// `unreachable`: the last connect failed, so ejected endpoints are a last resort.
+    ///
+    /// `unreachable` says that the last attempt could not connect. Then even endpoints that outlier detection has ejected
+    /// are tried, as a last resort.
     pub(super) fn next_retry(&mut self, unreachable: bool) -> Next {
         self.retries += 1;
         if let Some(options) = &self.options {
@@ -315,7 +332,8 @@ impl<'r> Attempts<'r> {
         let Some(backend) = fallbacks.next(ctx.worker.index) else { return false };
         let CompiledTarget::Cluster(cluster) = &backend.target else { return false };
 
-        // The request already has the first backend's filters applied, so neither backend may have any.
+        // The first backend's filters have already changed the request, and the new backend's filters would not be run.
+        // So fail over only if neither backend has any.
         if self.backend.filters.chain().is_some() || backend.filters.chain().is_some() {
             return false;
         }

@@ -1,4 +1,4 @@
-//! Gives browsers a page for the proxy's own errors, on rules that have error pages.
+//! Gives browsers an HTML page as the body of the proxy's own errors, such as 502, if the rule asks for error pages.
 
 use portcullis_filters::LocalReply;
 use portcullis_http1::{Known, RequestHead};

@@ -1,6 +1,8 @@
-//! Requests and gRPC calls that the proxy makes itself, through the same forwarding path as clients' requests.
+//! Requests and gRPC calls that the proxy makes itself, for example to an authorization service. They take the same
+//! forwarding path as clients' requests, with a `SubrequestClient` in place of a client connection.
 //!
-//! A request that is made on behalf of a route takes its permits from that route's `account`.
+//! A request that is made on behalf of a route counts against that route's share of memory and connections, its
+//! `account`.
 
 use std::rc::Rc;
 use std::time::Duration;
@@ -17,8 +19,8 @@ use crate::tables::rule::{Backend, RoutePolicy};
 use crate::telemetry::Record;
 use crate::worker::Worker;
 
-/// Sends a request and returns the whole response, whose body is empty if it exceeds `limit` bytes. The error is a
-/// message for the log.
+/// Sends a request and returns the whole response. If the response's body exceeds `limit` bytes, it is returned empty.
+/// The error is a message for the log.
 pub(crate) async fn send(
     worker: &Rc<Worker>,
     account: Option<Rc<Account>>,
@@ -43,8 +45,8 @@ pub(crate) async fn send(
     caller.into_response().ok_or("no response")
 }
 
-/// Makes a unary gRPC call and returns the response message. Unless it succeeds within the timeout, the error is a
-/// message for the log.
+/// Makes a unary gRPC call and returns the response message. If the call fails or times out, the error is a message for
+/// the log.
 pub(crate) async fn call(
     worker: &Rc<Worker>,
     account: Option<Rc<Account>>,
@@ -63,6 +65,7 @@ pub(crate) async fn call(
 
 /// The statuses and message of a failed gRPC call, for the log. The service controls them, so they are truncated.
 fn describe_failed_call(head: &ResponseHead, trailers: &Fields) -> String {
+    // A gRPC response without a body carries its status in the head instead of the trailers.
     let received =
         |name: &[u8]| String::from_utf8_lossy(trailers.get(name).or(head.fields.get(name)).unwrap_or(b"-"));
     format!(

@@ -18,7 +18,8 @@ use crate::timer::with_timeout;
 
 pub(super) const BAD_REQUEST: ProxyError = ProxyError::downstream(Stage::ReceiveHead, Reason::BadRequest);
 
-/// Normalizes the path, and returns the listener's own reply to it: a redirect, or the result of its health check.
+/// Normalizes the path. Returns a reply if the listener responds to this path itself: with a redirect to the normalized
+/// path, or with the result of the listener's health check.
 pub(super) fn check_path(
     ctx: &ConnectionContext<'_>,
     options: &ClientOptions,
@@ -36,13 +37,15 @@ pub(super) fn check_path(
     Ok(Some(Box::new(health_check_reply(is_draining))))
 }
 
-/// Whether `filterOrder` has moved the health check among the filters of the rule that matches it.
+/// Whether the reply to a health check is left to the filters of the rule that matches it. The `filterOrder` setting can
+/// move the health check behind other filters, which must then run first.
 fn is_health_check_in_chain(
     ctx: &ConnectionContext<'_>,
     head: &RequestHead,
     record: &Record,
 ) -> Result<bool, ProxyError> {
-    // The lookup gets a record of its own, because a health check is logged without a listener.
+    // The lookup writes the listener into the record, but a health check is logged without a listener. So the lookup
+    // gets a record that is thrown away.
     let lookup = || route::lookup(ctx, head, &mut Record::new(record.client, head.version()));
     let Ok((matched, _)) = CpuLimit::Full.run(lookup).ok_or(ProxyError::CPU_LIMIT)? else { return Ok(false) };
 
@@ -57,7 +60,7 @@ pub(super) fn receive_deadline(ctx: &ConnectionContext<'_>, record: &Record) -> 
     record.started.checked_add(timeout)
 }
 
-/// Runs a future until the deadline, if there is one. `None` if that passes first.
+/// Runs a future until the deadline, if there is one. `None` if the deadline passes before the future is done.
 pub(super) async fn until<F: Future>(
     ctx: &ConnectionContext<'_>,
     deadline: Option<Instant>,
@@ -69,8 +72,8 @@ pub(super) async fn until<F: Future>(
     with_timeout(&timer, future).await
 }
 
-/// The error for a [`receive_deadline`] that passed in the filters. As in Envoy it is 504 if the client had sent
-/// everything, and 408 otherwise.
+/// The error for a [`receive_deadline`] that passed while the filters were running. As in Envoy, the status is 504 if the
+/// client had sent the whole request, and 408 if it had not.
 pub(super) fn receive_timeout(scratch: &Scratch) -> ProxyError {
     let is_buffered = scratch.outgoing.is_buffered() && scratch.outgoing.ended();
     if scratch.request.framing() == Framing::None || is_buffered {

@@ -1,9 +1,11 @@
 //! Connection coalescing: a browser sends a request over the QUIC connection of another listener, because that
 //! listener's certificate is valid for the request's host too.
 //!
-//! Over HTTP/2, one 421 makes Chromium open a connection for that host. Over HTTP/3, it tries the same connection again
-//! for every request. So such a request is served if the connection meets all requirements of the host's own listener.
-//! Otherwise that listener stops advertising HTTP/3.
+//! The usual response to such a request is 421. Over HTTP/2, one 421 makes Chromium open a new connection for that host.
+//! Over HTTP/3, Chromium tries the same connection again for every request.
+//!
+//! So over HTTP/3 the request is served, if the connection meets all requirements of the host's own listener. If it does
+//! not, the host's own listener stops advertising HTTP/3, so that browsers go back to HTTP/2.
 
 use portcullis_model::{BindAddress, ClientOptions, Listener, ListenerProtocol, TlsServer, Transport};
 
@@ -36,8 +38,9 @@ pub(super) fn is_served(
         return true;
     }
 
-    // Any tenant can have a self-signed certificate for a neighbour's host. That must not switch off the neighbour's
-    // HTTP/3, so only a listener of the same namespace has this effect.
+    // The request cannot be served, so `requested` should stop advertising HTTP/3. But any tenant can give its listener a
+    // self-signed certificate for another tenant's host, and could then switch off that tenant's HTTP/3. So this is done
+    // only if both listeners are in one namespace.
     if accepting.id.owner.namespace == requested.id.owner.namespace {
         withdraw_http3(ctx, requested);
     }
@@ -52,8 +55,9 @@ fn quic_settings(listener: &Listener) -> Option<&TlsServer> {
     }
 }
 
-/// Whether two listeners require the same of a TLS handshake. Their certificates may differ, because it is for the
-/// client to accept those. Settings by host are not compared, so neither may have any.
+/// Whether two listeners require the same of a TLS handshake. Their certificates may differ: the client has already
+/// decided to accept the connection's certificate. TLS settings for single hosts are not compared, so neither listener may
+/// have any.
 fn has_same_handshake(accepting: &TlsServer, requested: &TlsServer) -> bool {
     let TlsServer { certificates: _, options, clients, by_host } = requested;
     *options == accepting.options
@@ -62,9 +66,10 @@ fn has_same_handshake(accepting: &TlsServer, requested: &TlsServer) -> bool {
         && accepting.by_host.is_empty()
 }
 
-/// Whether the requested listener's client options hold on the other's connection. A request gets the options of its
-/// connection's listener, so they must be equal. A connection limit would be bypassed, because each listener counts
-/// only its own connections.
+/// Whether the requested listener's client options would be enforced on the accepting listener's connection.
+///
+/// A request gets the options of its connection's listener, so the options must be equal. The requested listener must also
+/// have no connection limit: a listener counts only its own connections, so the limit would be bypassed.
 fn has_same_options(accepting: &ClientOptions, requested: &ClientOptions) -> bool {
     accepting == requested && requested.connection.max_connections.is_none()
 }

@@ -1,4 +1,4 @@
-//! The connection and the configuration that an exchange runs with.
+//! What an *exchange*, one request with its response, needs to know of its connection and of the configuration.
 
 use std::cell::RefCell;
 use std::rc::Rc;
@@ -19,7 +19,8 @@ pub(crate) struct ConnectionContext<'a> {
     pub(crate) client: &'a Client,
     /// `None` if the port was removed, and for the proxy's own requests.
     address: Option<&'a BindAddress>,
-    /// The version of the port that the request is routed with.
+    /// The version of the port's configuration that the request is routed with. `None` after `release_port`. A `Local` is
+    /// this worker's own reference to a value that all workers share.
     port: RefCell<Option<Local<ServedPort>>>,
     /// The client settings of the connection's listener, if it has any.
     settings: Option<Local<ClientSettings>>,
@@ -32,8 +33,10 @@ impl<'a> ConnectionContext<'a> {
         ConnectionContext { worker, timer, client, address: None, port: RefCell::new(None), settings: None }
     }
 
-    /// Adds the port at `address`, for a client's request. The request is routed with the newest configuration, unless
-    /// its connection has outlived its port and passes that `retired` version.
+    /// Adds the port at `address`, for a client's request.
+    ///
+    /// The request is normally routed with the newest configuration. If the port has been removed while the connection is
+    /// still open, the caller passes the port's last configuration as `retired`.
     #[inline]
     pub(crate) fn at(mut self, address: &'a BindAddress, retired: Option<&Arc<ServedPort>>) -> Self {
         let config = self.worker.config();
@@ -72,14 +75,15 @@ impl<'a> ConnectionContext<'a> {
         Some(self.worker.locals().ports.get(self.worker.config().port(address)?))
     }
 
-    /// Lets go of all routes and certificates of the port. A response may last for days, and needs only its rule.
+    /// Drops the reference to the port's configuration, with all its routes and certificates. A response may last for days,
+    /// and would keep that old configuration in memory although it needs only its own rule.
     #[inline]
     pub(super) fn release_port(&self) {
         self.port.take();
     }
 
-    /// Holds on to one version of the port again after `release_port`, so that the listener's filters and the routes
-    /// fit each other.
+    /// Takes a reference to the port's current configuration again, after `release_port`. A request that is routed a second
+    /// time needs this, so that it sees the listener's filters and the routes from one and the same version.
     pub(super) fn hold_port(&self) {
         self.port.replace(self.served());
     }

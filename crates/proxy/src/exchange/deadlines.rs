@@ -1,4 +1,5 @@
-//! The deadlines and idle timeouts of an exchange.
+//! The deadlines and idle timeouts of a request that is being forwarded. An *attempt* is one try at an endpoint; a retry
+//! is a new attempt.
 
 use std::time::{Duration, Instant};
 
@@ -39,7 +40,8 @@ impl Deadlines {
     }
 }
 
-/// A timeout that runs while the exchange waits for one side and that side makes no progress.
+/// A timeout that runs while the proxy waits for one side, the client or the endpoint, and that side makes no progress.
+/// `P` is a measure of the progress, such as a byte count.
 pub(super) struct IdleTimeout<P> {
     /// Zero disables the timeout.
     timeout: Duration,
@@ -62,6 +64,7 @@ impl<P: PartialEq> IdleTimeout<P> {
         }
     }
 
+    /// Forgets the deadline. The next call of `until` starts the timeout afresh.
     pub(super) fn restart(&mut self) {
         self.until = None;
     }

@@ -1,4 +1,6 @@
-//! The endpoint's side of an exchange.
+//! The trait through which a request is sent to a backend's endpoint, and its response read, over HTTP/1 or HTTP/2.
+//!
+//! An *exchange* is one request with its response. `Scratch` holds its heads, parsers and buffers.
 
 mod http1;
 mod http2;
@@ -38,10 +40,11 @@ pub(super) trait Endpoint {
         sink: &mut S,
     ) -> Poll<Result<BodyProgress, ProxyError>>;
 
-    /// Whether only the end of the response is left, which needs no room at the client.
+    /// Whether all data of the response has been moved, and only its end is left. The end can be passed on even if the
+    /// client has no capacity for more data.
     fn is_at_end(&self, scratch: &Scratch) -> bool;
 
-    /// Increases whenever something is received from the endpoint.
+    /// A counter that increases whenever something is received from the endpoint. It shows whether the endpoint is idle.
     fn received(&self) -> u64;
 
     /// The bytes that the endpoint's connection buffers for this request: received but not yet read, or not yet sent.

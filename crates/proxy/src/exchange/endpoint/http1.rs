@@ -1,7 +1,9 @@
 //! The endpoint's side of an exchange over HTTP/1: writes the request to a connection and parses the response.
 //!
-//! The buffers, the head parser and the body decoder are in `Scratch`. A failure on a reused connection before any
-//! response byte is marked (`Replay`), because the endpoint may only have closed an idle connection.
+//! The buffers, the head parser and the body decoder are in `Scratch`.
+//!
+//! An endpoint may close an idle pooled connection just as we reuse it. So if a reused connection fails before any byte of
+//! the response, the error's `Replay` says that the request may be sent again.
 
 use std::io::ErrorKind;
 use std::task::{Context, Poll, ready};
@@ -18,8 +20,10 @@ use crate::scratch::Scratch;
 use crate::tunnel::TunnelStream;
 use crate::upstream::Upstream;
 
-/// How much of an upload from an HTTP/2 client may wait in the kernel's send buffer. The kernel would otherwise take
-/// megabytes at once, so that the client's window would grow for an endpoint that does not read.
+/// How much of an upload from an HTTP/2 client may wait in the kernel's send buffer.
+///
+/// Without a limit, the kernel takes megabytes at once, even if the endpoint reads nothing. That would look like a fast
+/// endpoint, and we would enlarge the client's flow-control window for no reason.
 const MAX_UNSENT_BYTES: u32 = 128 << 10;
 
 /// A connection that one exchange uses exclusively.
@@ -55,8 +59,9 @@ impl Http1 {
     /// Reads more of the response. False at the end of the connection.
     fn poll_fill(&mut self, cx: &mut Context<'_>, scratch: &mut Scratch) -> Poll<bool> {
         let filled = ready!(scratch.input.poll_fill(cx, &mut self.upstream.stream, self.head_bytes));
-        // Many servers close without close_notify (RFC 9112 §9.8). Like nginx and Envoy, take that as a close: a
-        // body with a length or chunks is still checked by its decoder.
+        // `UnexpectedEof` means that a TLS server closed without `close_notify` (RFC 9112 §9.8), as many do. Like nginx
+        // and Envoy, treat that as a normal close. If the body has a length or chunks, its decoder still notices when it
+        // was cut short.
         let failed = filled.as_ref().is_err_and(|error| error.kind() != ErrorKind::UnexpectedEof);
         self.truncated |= failed && self.upstream.stream.is_tls();
 
@@ -138,7 +143,8 @@ impl Endpoint for Http1 {
             scratch.input.expect_bulk();
         }
         if needs_input && !ready!(self.poll_fill(cx, scratch)) {
-            // The connection has ended. That is the end of the body only if the body has no other framing.
+            // The connection has ended. That is the regular end of the body only if the body has neither a length nor
+            // chunks. Otherwise `close` fails.
             if self.truncated || scratch.decoder.close().is_err() {
                 return Poll::Ready(Err(reset(Stage::RelayResponse, Replay::Never)));
             }

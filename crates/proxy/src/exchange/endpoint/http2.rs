@@ -39,7 +39,7 @@ pub(in crate::exchange) struct Http2 {
     policy: Option<Rc<PolicyRequest>>,
     /// The size limits of the response head.
     limits: HeadLimits,
-    /// The end of the request has been sent.
+    /// Whether the end of the request has been sent.
     sent: bool,
     /// Increases whenever something is received.
     received: u64,
@@ -79,7 +79,8 @@ impl Http2 {
     /// Converts a stream error, and reports it to the connection.
     #[cold]
     fn failed(&self, error: StreamError, stage: Stage, request: &RequestHead) -> ProxyError {
-        // gRPC servers reset a call at its deadline. The client chose that, so the endpoint has not failed.
+        // A gRPC server resets a call when its `grpc-timeout` expires. The client chose that timeout, so this does not
+        // count as a failure of the endpoint.
         if matches!(error, StreamError::Reset(_))
             && grpc_timeout::has_expired(request, self.started.elapsed())
         {
@@ -106,7 +107,8 @@ impl Http2 {
         let Scratch { request, response, .. } = scratch;
         head.into_response(response);
 
-        // A WebSocket upgrade was sent as an extended CONNECT (RFC 8441). Its success becomes the 101 of an upgrade.
+        // The client's WebSocket upgrade was sent to the endpoint as an extended CONNECT (RFC 8441). A 2xx response to that
+        // is turned into the 101 response that accepts an upgrade.
         if let Some(protocol) = websocket::upgrade_protocol(request)
             && response.status() / 100 == 2
         {
@@ -125,8 +127,8 @@ fn is_too_large(fields: &Fields, limits: HeadLimits) -> bool {
     fields.len() > limits.fields || lines.sum::<usize>() > limits.block
 }
 
-/// Ends a gRPC call whose deadline has passed with its status, since clients take a reset for a cancellation. Returns
-/// any other error.
+/// Handles an error in the middle of a response body. If the gRPC call's deadline has passed, this ends the response with
+/// the status `DEADLINE_EXCEEDED`, because a client would take a reset for a cancellation. Any other error is returned.
 #[cold]
 fn end_after_error(error: ProxyError, sink: &mut impl BodySink) -> Result<BodyProgress, ProxyError> {
     if error.reason != Reason::DeadlineExceeded {
@@ -167,6 +169,8 @@ impl Endpoint for Http2 {
     /// Ready with true when nothing is left to send for now, and with false when the stream accepts no more data.
     fn poll_send(&mut self, cx: &mut Context<'_>, scratch: &mut Scratch) -> Poll<Result<bool, ProxyError>> {
         let Scratch { request, outgoing, .. } = scratch;
+
+        // The request declares an empty body, but the client has not ended it yet. The head is held back until it does.
         if outgoing.is_withheld() {
             return Poll::Ready(Ok(true));
         }
@@ -182,7 +186,7 @@ impl Endpoint for Http2 {
             return Poll::Ready(Ok(true));
         }
 
-        // The stream's error is reported when the response is read.
+        // If sending fails, the error is not returned here. Reading the response will report it.
         let is_accepted = ready!(poll_send_body(stream, cx, outgoing)).is_ok();
         self.sent = outgoing.ended();
         Poll::Ready(Ok(is_accepted))

@@ -11,9 +11,10 @@ use crate::upstream::{StreamSlot, Target};
 /// The fields that are not forwarded as they are: Host becomes `:authority`, and Content-Length follows the framing.
 const REPLACED: KnownSet = KnownSet::of(&[Known::Host, Known::ContentLength]);
 
-/// Opens a stream with the head. Host, as modified by the filters, becomes `:authority` (RFC 9113 §8.3.1), and without
-/// one the target's address does.
+/// Opens a stream with the head. The `Host` header, as the filters have left it, becomes `:authority` (RFC 9113 §8.3.1).
+/// If there is no `Host`, the endpoint's address is used.
 pub(super) fn send(head: &RequestHead, target: &Target, slot: &StreamSlot) -> Result<Stream, ProxyError> {
+    // A WebSocket upgrade is sent as an extended CONNECT, with this as its `:protocol` (RFC 8441).
     let protocol = websocket::upgrade_protocol(head).map(str::as_bytes);
     let host = head.fields.known_value(Known::Host).filter(|host| !host.is_empty());
     let line = RequestLine {
@@ -30,12 +31,14 @@ pub(super) fn send(head: &RequestHead, target: &Target, slot: &StreamSlot) -> Re
         Framing::None if head.fields.has(Known::ContentLength) => Some("0"),
         _ => None,
     };
+
+    // `TE` is hop-by-hop, and HTTP/2 allows only the value `trailers`. Send that if the client accepts trailers.
     let te = if head.connection().trailers { Some("trailers") } else { None };
     let added = [(Known::ContentLength, length), (Known::Te, te)]
         .into_iter()
         .filter_map(|(known, value)| Some((known.name().as_bytes(), value?.as_bytes(), Some(known))));
 
-    // RFC 8441 §5: HTTP/2 does not use the key.
+    // WebSocket over HTTP/2 does not use `Sec-WebSocket-Key` (RFC 8441 §5).
     let fields = http2::forwarded(&head.fields, REPLACED)
         .filter(|(name, ..)| protocol.is_none() || !name.eq_ignore_ascii_case(b"sec-websocket-key"));
 
