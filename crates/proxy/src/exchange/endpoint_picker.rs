@@ -1,4 +1,5 @@
-//! Calling the endpoint picker of a backend that is an InferencePool.
+//! Calls the endpoint picker of a backend that is an InferencePool (Gateway API Inference Extension). The picker is an
+//! external service that chooses which model server gets each request.
 
 use std::ops::ControlFlow;
 use std::time::Duration;
@@ -18,6 +19,7 @@ impl<D: Downstream> Exchange<'_, D> {
         backend: &Backend,
         matched: &RouteMatch,
     ) -> Result<ControlFlow<()>, RequestError> {
+        // The call to the picker is a filter in the backend's own filter chain.
         let (Some(bound), CompiledTarget::Cluster(cluster)) = (backend.filters.chain(), &backend.target)
         else {
             return Ok(ControlFlow::Continue(()));
@@ -30,8 +32,8 @@ impl<D: Downstream> Exchange<'_, D> {
             return Ok(ControlFlow::Break(()));
         }
 
-        // The picker may have used up the request's time. A model server would then start work that is cancelled at
-        // once.
+        // Waiting for the picker may have used up the request's timeout. Fail now: otherwise a model server would start
+        // work that is cancelled at once.
         let timeout = matched.entry.compiled().policy.request_timeout;
         if timeout.is_some_and(|timeout| self.record.started.elapsed() >= timeout) {
             return Err(ProxyError::configuration(Reason::PickerTimeout).into());

@@ -1,7 +1,8 @@
-//! The proxy's side of the filter chain.
+//! Connects the filters, which do no I/O themselves, to the *exchange*: one request and its response in the proxy.
 //!
-//! [`hooks`] runs the request hooks, and [`host`] is their view of the exchange. It does the I/O that they ask for:
-//! on the request body in [`body`], and with services in [`subrequest`].
+//! A *hook* is the part of a filter that runs on the request, or on the response. [`hooks`] runs the request hooks, and
+//! [`host`] is the interface through which they see the exchange. The I/O that they ask for is in [`body`] (reading the
+//! request body) and [`subrequest`] (calling their services).
 
 mod body;
 mod hooks;
@@ -22,14 +23,15 @@ use crate::error::ProxyError;
 pub(super) struct RequestFilters {
     pub(super) active: ActiveFilters,
     metadata: Option<DynamicMetadata>,
-    /// The filters that were skipped because they failed open. `None` unless a filter has done so, or still may.
+    /// The filters that were skipped because they failed and have `failOpen`. `None` until a filter asks for this list.
     pub(super) skipped: Option<SkippedFilters>,
     /// The request body as filters handle it. `None` unless a filter has taken a part of it, or changes it as it
     /// streams.
     pub(super) request_body: Option<Box<FilteredRequestBody>>,
     /// The result of the backend's endpoint picker.
     pub(super) picked: Option<Box<PickedEndpoints>>,
-    /// The decision of a response hook or a body filter that ended the request.
+    /// Set when a response hook or a body filter has stopped the request. It says what to do instead: send another
+    /// response, or redirect internally.
     stop: Option<Stop>,
     /// The request is a CONNECT that the proxy responds to itself. Only the payload goes to the backend.
     pub(super) terminates_connect: bool,
@@ -46,7 +48,8 @@ impl RequestFilters {
         ProxyError::configuration(reason)
     }
 
-    /// The response that a hook wants to send in place of the abandoned one.
+    /// The response that a hook wants to send in place of the abandoned one. `None` if the hook wants an internal redirect,
+    /// whose decision is left for `follow_redirect`.
     pub(super) fn take_response(&mut self) -> Option<LocalResponse<'static>> {
         if self.wants_redirect() {
             return None;

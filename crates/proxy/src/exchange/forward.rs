@@ -3,6 +3,9 @@
 //! Each attempt selects an endpoint, gets a connection to it, and relays the request and the response, whose heads and
 //! buffers are in `Scratch`. After a failure, `Attempts` decides whether to give up, to retry after a backoff, or to
 //! reconnect because a pooled connection was stale. A reconnect does not count as an attempt.
+//!
+//! A *tap* is a live view of single requests on the admin endpoint. A connection is *pinned* to a client once it has carried
+//! that client's NTLM or Negotiate credentials, which authenticate the whole connection.
 
 use std::future::poll_fn;
 use std::pin::pin;
@@ -49,17 +52,18 @@ impl<D: Downstream> Exchange<'_, D> {
             CompiledTarget::Fail(response) => return Err(response.into()),
         };
 
-        // The filters of the rule and then of the backend modify the request: its headers, host and path.
+        // The rule and then the backend may modify the request's headers, host and path. Each has a `RouterStep` for that.
         let routers = [rule.filters.router(), backend.filters.router()];
         if routers.iter().any(Option::is_some) {
-            // The list of waiting requests shows the URL as the client sent it.
+            // The admin endpoint's list of waiting requests shows the URL as the client sent it. So save it before it is
+            // rewritten.
             if routers.iter().flatten().any(|router| router.rewrites_url()) {
                 self.keep_details();
             }
             let prefix_len = matched.and_then(|matched| matched.prefix_len);
             let request = &mut self.scratch.request;
             let mut modify = || modify_request(routers, self.ctx.client, request, self.record, prefix_len);
-            // Substitutions can be costly, so they run under the CPU limit.
+            // Rewrites with regular expressions (substitutions) can be costly, so they run under a CPU limit.
             let modified = if routers.iter().flatten().any(|router| router.has_substitutions()) {
                 Box::pin(self.ctx.worker.run_limited(self.namespace.get(), modify)).await?
             } else {
@@ -69,6 +73,8 @@ impl<D: Downstream> Exchange<'_, D> {
         }
 
         self.admit_final_head()?;
+
+        // If a filter has buffered the body, `outgoing` is already started.
         if !self.scratch.outgoing.is_buffered() {
             self.scratch.outgoing.start(&self.scratch.request)?;
         }
@@ -91,11 +97,13 @@ impl<D: Downstream> Exchange<'_, D> {
                 Err(error) => self.on_failure(&mut attempts, error)?,
             };
 
+            // The attempt may have rewritten the host for its endpoint, and the next attempt may go to another one.
             if let Some(options) = &attempts.options {
                 options.restore_host(&mut self.scratch.request);
             }
             match next {
                 Next::Reconnect => {
+                    // A reconnect is no new attempt, but `attempt` will count it as one.
                     self.record.attempts -= 1;
                     self.ctx.worker.metrics.replays.add(1);
                 }
@@ -155,7 +163,8 @@ impl<D: Downstream> Exchange<'_, D> {
             attempts.cluster.log_failure(target, error.reason, &self.ctx.worker.shared.options);
         }
         if matches!(next, Ok(Next::Retry)) {
-            self.record.note_retry(self.ctx.worker, 0, error.reason);
+            let no_status = 0;
+            self.record.note_retry(self.ctx.worker, no_status, error.reason);
         }
         next.map_err(|error| attempts.final_error(error))
     }
@@ -194,8 +203,9 @@ impl<D: Downstream> Exchange<'_, D> {
         let deadlines = attempts.deadlines();
         let _active = attempts.picker.start_attempt(&target);
 
-        // Wait for the worker's next batch of writes. This comes after the request counts as active, or all requests
-        // of a batch would select the same endpoint.
+        // The worker writes the requests of several tasks together, in a batch. Wait for the next one. The request must
+        // already count as active on its endpoint. Otherwise all requests of a batch would see the same load, and select
+        // the same endpoint.
         let polled = if !waits_for_batch(self.ctx, &target) {
             None
         } else if shares_idle_check(attempts, &self.scratch.outgoing, &target) {
@@ -241,17 +251,18 @@ impl<D: Downstream> Exchange<'_, D> {
 
 /// Whether a request waits to be written together with the worker's other requests.
 ///
-/// It does not for an HTTP/2 backend, whose connection batches its writes itself. Nor does it if the client has pinned
-/// connections: one must be taken before another stream of the client selects it.
+/// A request to an HTTP/2 backend does not wait, because that connection batches its writes itself. Nor does a request of
+/// a client that has pinned connections. While it waited, another stream of that client could select the same pinned
+/// connection.
 fn waits_for_batch(ctx: &ConnectionContext<'_>, endpoint: &LocalTarget) -> bool {
     endpoint.target.protocol == UpstreamProtocol::Http1 && !ctx.client.pinned.is_used()
 }
 
-/// Whether the batch's one poll for I/O may replace the check that a pooled connection is still open just before the
-/// write.
+/// Whether the request can do without a check of its own that its pooled connection is still open.
 ///
-/// That leaves the endpoint more time to close the connection unnoticed, so the request must be one that can be
-/// replayed. TLS connections have their own check.
+/// Normally each connection is checked just before the write. A batch can instead poll for I/O once, for all its requests.
+/// That leaves the endpoint more time to close a connection unnoticed, so the request must be safe to send again. TLS
+/// connections always have their own check.
 fn shares_idle_check(attempts: &Attempts<'_>, outgoing: &Outgoing, endpoint: &LocalTarget) -> bool {
     attempts.can_replay(outgoing) && !endpoint.target.is_secure()
 }
@@ -305,7 +316,8 @@ impl Attempt<'_> {
                     return Ok(Some(self.switched(exchange, endpoint.upstream.stream, received)));
                 }
 
-                // Leftover bytes or repaired framing leave it unclear where the next response would start.
+                // Reuse the connection only if it is certain where the next response would start. It is not if bytes are
+                // left over, or if the decoder had to tolerate malformed framing.
                 let is_clean = scratch.input.is_empty() && !scratch.decoder.was_repaired();
                 if outcome.request_complete && is_clean && scratch.response.keep_alive() {
                     self.release(ctx, endpoint.upstream, &scratch.request);
@@ -334,8 +346,8 @@ impl Attempt<'_> {
         Ok(Some(ExchangeOutcome::Responded))
     }
 
-    /// Turns the exchange into a tunnel, which takes over the request's permits. `from_endpoint` holds what the
-    /// endpoint has already sent after its response head.
+    /// Turns the exchange into a tunnel, which takes over the request's share of memory and connections (`admission`).
+    /// `from_endpoint` holds what the endpoint has already sent after its response head.
     fn switched<D: Downstream>(
         &self,
         exchange: &mut Exchange<'_, D>,
@@ -396,11 +408,12 @@ impl Attempt<'_> {
 /// timeout of TCP (RFC 6298 §2).
 const MIN_CONNECT_TIME: Duration = Duration::from_secs(1);
 
-/// A connect is repeated in the background if its request gave up on it after at least this long. A shorter time says
-/// nothing about the endpoint, because any client may leave that soon.
+/// If a request gives up on a connect after at least this long, the connect is repeated in the background to test the
+/// endpoint. Giving up sooner says nothing about the endpoint, because a client may leave at any time.
 const SLOW_CONNECT_TIME: Duration = Duration::from_millis(50);
 
-/// Waits at the circuit breaker's limit on connections, unless the client disconnects or the request times out first.
+/// Waits until the circuit breaker's limit on connections allows a new one, or a pooled one becomes free. Fails if the
+/// client disconnects or the request times out first.
 async fn reserve<D: Downstream>(
     ctx: &ConnectionContext<'_>,
     down: &mut D,
@@ -448,7 +461,8 @@ async fn connect<D: Downstream>(
         },
     };
 
-    // The connect timeout ends with the request's deadline at the latest. Zero would mean no timeout.
+    // The connect timeout ends with the request's deadline at the latest. It is at least 1 ms, because zero would mean no
+    // timeout.
     let limit = ctx.worker.pools.connect_timeout(&attempts.picker);
     let started = Instant::now();
     let time_left = deadlines.first().map(|(at, _)| at.saturating_duration_since(started));
@@ -462,8 +476,9 @@ async fn connect<D: Downstream>(
         Err(error) => error,
     };
 
-    // Neither a client that leaves nor a timeout that leaves no time to connect is the endpoint's fault. If such a
-    // connect was slow, it is repeated with the full timeout, to learn whether the endpoint can be reached.
+    // The failure counts against the endpoint's health, except in two cases: the client left, or the timeout was too short
+    // for a fair try. But then an unreachable endpoint might never be noticed. So if the connect was already slow, repeat
+    // it in the background with the full timeout.
     let had_no_time = error.reason == Reason::ConnectTimeout && timeout < MIN_CONNECT_TIME;
     if !error.is_client_fault() && !had_no_time {
         endpoint.target.health.note_failure(&error);

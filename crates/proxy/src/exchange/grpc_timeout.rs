@@ -1,11 +1,13 @@
-//! The deadline of a gRPC call. The proxy does not enforce it, but it explains why an endpoint resets the call.
+//! Reads the deadline of a gRPC call. The proxy does not enforce the deadline. But an endpoint resets a call whose deadline
+//! has passed, and the proxy must not take that reset for a failure of the endpoint.
 
 use std::time::Duration;
 
 use portcullis_http1::{Known, RequestHead};
 use portcullis_routing::is_grpc;
 
-/// An endpoint's timer may expire early by this fraction of the timeout, since it rounds and has another clock.
+/// A timeout counts as expired this fraction (1/100) early. The endpoint's timer may fire a little before ours would,
+/// because it rounds and uses another clock.
 const TOLERANCE_DIVISOR: u32 = 100;
 /// The most digits of a timeout.
 const MAX_DIGITS: usize = 8;

@@ -21,8 +21,8 @@ pub(crate) struct Client {
     pub(crate) address: SocketAddr,
     /// The other end of the socket.
     pub(crate) peer: SocketAddr,
-    /// The address that the client connected to, for PROXY headers and authorization services. It stays a wildcard
-    /// address unless one of these needs it.
+    /// The address that the client connected to, for PROXY headers and authorization services. It is filled in only if one
+    /// of those needs it, and is a wildcard address otherwise.
     pub(crate) destination: SocketAddr,
     /// The client's IP address, formatted for `X-Forwarded-For`.
     pub(crate) ip: String,
@@ -37,7 +37,7 @@ pub(crate) struct Client {
     pub(crate) cipher_suite: Option<rustls::CipherSuite>,
     /// The fingerprints of the TLS handshake, if the listener asks for them.
     pub(crate) fingerprints: Option<Arc<TlsFingerprints>>,
-    /// The principal of the certificate of `tls_listener`.
+    /// The identity in the proxy's own certificate on `tls_listener`, which filters report to their services.
     pub(crate) server_principal: Option<Arc<CachedPrincipal>>,
     /// The result of client certificate validation, if `tls_listener` validates them.
     pub(crate) client_auth: Option<Rc<ClientAuth>>,
@@ -100,7 +100,7 @@ impl Client {
     pub(crate) fn tls_names(&self) -> [Option<&'static str>; 2] {
         let cipher = self.cipher_suite.and_then(suite_name);
 
-        // Only the suites of TLS 1.3 have names that start with `TLS_`. QUIC reports no suite, and always uses TLS 1.3.
+        // In OpenSSL's naming, only the suites of TLS 1.3 start with `TLS_`. QUIC reports no suite, and always uses TLS 1.3.
         let is_tls12 = cipher.is_some_and(|name| !name.starts_with("TLS_"));
         let version = match self.tls_listener {
             None => None,

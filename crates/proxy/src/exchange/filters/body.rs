@@ -1,4 +1,7 @@
-//! The request body as hooks handle it: buffered, replaced, or taken in chunks.
+//! Gives filters access to the request body. They can buffer all of it, replace it, or read it in chunks.
+//!
+//! The body is in one of two places. Normally it goes straight into `outgoing`, the buffer for the backend. Once a filter
+//! reads it in chunks or changes it as it streams, it passes through `filters.request_body` first.
 
 use std::future::poll_fn;
 use std::task::{Context, Poll, ready};
@@ -34,6 +37,8 @@ pub(super) async fn receive<D: Downstream>(
         let mut collected = BodyBuffer::with_limit(&*host, limit);
         let body = poll_fn(|cx| collected.poll_fill(cx, host)).await?;
         drop(collected);
+
+        // The buffer filled up before the body ended.
         if !body.is_last {
             return Err(host.client_failed(TOO_LARGE));
         }
@@ -45,8 +50,9 @@ pub(super) async fn receive<D: Downstream>(
         buffered.map_err(|error| host.client_failed(error))?;
     }
 
+    // An earlier filter may already have buffered the body, under a higher limit than this one.
     if host.exchange.scratch.outgoing.body_bytes() > limit as u64 {
-        return Err(host.client_failed(TOO_LARGE)); // an earlier filter buffered it, with a higher limit
+        return Err(host.client_failed(TOO_LARGE));
     }
     Ok(())
 }
@@ -63,7 +69,8 @@ pub(super) async fn to_bytes<D: Downstream>(
     host.exchange.scratch.outgoing.buffered().ok_or_else(|| host.client_failed(TOO_LARGE))
 }
 
-/// Gives the request a new body. A last chunk replaces the whole body, and any other chunk is put before the rest.
+/// Gives the request a new body. If `chunk` is marked as the last one, it is the whole new body. Otherwise it is put in
+/// front of the part of the body that has not been read yet.
 pub(super) fn replace<D: Downstream>(host: &mut FilterHost<'_, '_, D>, chunk: BodyChunk) -> Result<(), Stop> {
     if !chunk.is_last {
         host.filtered_body()?.filters.prepend(chunk);
@@ -74,8 +81,11 @@ pub(super) fn replace<D: Downstream>(host: &mut FilterHost<'_, '_, D>, chunk: Bo
     host.exchange.filters.request_body = None;
     let budget = host.exchange.body_budget();
     let Scratch { request, outgoing, .. } = &mut *host.exchange.scratch;
+
+    // The whole body is here, so there is no reason to wait for a `100 Continue`.
     request.fields.remove_known(Known::Expect);
     match chunk.whole_length() {
+        // The request had no body and gets none, so its head stays as it is.
         Some(0) if request.framing() == Framing::None => return Ok(()),
         Some(length) => request.set_body_length(length),
         None => request.set_chunked_body(),
@@ -118,7 +128,8 @@ impl<D: Downstream> BodySource for FilterHost<'_, '_, D> {
             return Poll::Ready(Err(self.client_failed(error)));
         }
 
-        // The body is created first and then borrowed again, together with the other fields of the exchange.
+        // `filtered_body` creates the body if it is missing. Its result borrows all of `self`, so discard it, and borrow the
+        // body again as one field beside the others. It is never `None` here.
         self.filtered_body()?;
         let Exchange { ctx, down, record, filters, .. } = self.exchange;
         let Some(body) = filters.request_body.as_mut() else {
@@ -147,14 +158,15 @@ impl<D: Downstream> BodySource for FilterHost<'_, '_, D> {
     }
 }
 
-/// How long the client of an Ingress may pause in its body, whether that is buffered or streamed.
+/// How long the client may pause in sending its body, if the rule comes from an Ingress, which has its own setting for
+/// that. `None` for other rules.
 fn ingress_body_timeout(record: &Record) -> Option<Duration> {
     let options = record.rule.as_ref()?.rule().options.as_ref()?;
     if options.proxying.is_some() { options.stream_idle_timeout } else { None }
 }
 
 impl<D: Downstream> FilterHost<'_, '_, D> {
-    /// The request body, which filters handle from now on.
+    /// The request body as it passes through filters. The first call creates it, and diverts the body from `outgoing`.
     fn filtered_body(&mut self) -> Result<&mut FilteredRequestBody, Stop> {
         let body = match self.exchange.filters.request_body.take() {
             Some(body) => body,
@@ -200,7 +212,8 @@ impl<D: Downstream> Exchange<'_, D> {
     /// Moves the client's body into the buffer until it ends. Fails if the timer expires, or the body does not fit.
     fn poll_buffer(&mut self, cx: &mut Context<'_>, limit: usize) -> Poll<Result<(), ProxyError>> {
         while !self.scratch.outgoing.ended() {
-            let _pending = self.down.poll_flush(cx)?; // sends 100 Continue
+            // Flush, so that a queued `100 Continue` is sent. There is no need to wait until the flush is done.
+            let _pending = self.down.poll_flush(cx)?;
             match self.down.poll_body(cx, &mut self.scratch.outgoing) {
                 Poll::Ready(moved) => moved?,
                 Poll::Pending => {

@@ -1,4 +1,5 @@
-//! Runs the request hooks of a chain, and acts on their decision.
+//! Runs the request hooks of a filter chain, and acts on their decision. A *request hook* is the part of a filter that
+//! runs before the request is forwarded.
 
 use std::pin::pin;
 
@@ -39,7 +40,8 @@ impl<'a> RequestHooks<'a> {
         Some(RequestHooks { bound, matched: Some(matched) })
     }
 
-    /// The hooks that follow those of a forwarding rule, if the request needs any. They never reply.
+    /// The built-in hooks that run after a rule's own, just before forwarding, if the request needs any. They never send a
+    /// reply.
     #[inline]
     pub(in crate::exchange) fn before_forwarding(
         ctx: &ConnectionContext<'_>,
@@ -80,7 +82,8 @@ impl<D: Downstream> Exchange<'_, D> {
     #[inline]
     pub(in crate::exchange) fn try_rule_hooks(&mut self, matched: &RouteMatch) -> bool {
         let Some(bound) = matched.entry.compiled().policy.filters.request_hooks() else { return true };
-        // A tap shows each filter's result, which only the full run records.
+        // The request is watched through the admin endpoint's `/tap`, which shows each filter's result. Only the full run
+        // records those.
         if self.record.tap.is_some() {
             return false;
         }
@@ -99,7 +102,7 @@ impl<D: Downstream> Exchange<'_, D> {
             admission.grow(costs::filters_bytes(self.scratch.request.fields.text_len()))?;
         }
 
-        // Taken out, because the chain adds to it while the host borrows the exchange.
+        // The chain needs `active` mutably while `host` borrows the whole exchange. So move it out, and put it back after.
         let mut active = std::mem::take(&mut self.filters.active);
         let mut host = FilterHost::new(self, hooks);
         let outcome = until(ctx, deadline, pin!(chain.on_request(&mut host, &mut active))).await;
@@ -118,6 +121,9 @@ impl<D: Downstream> Exchange<'_, D> {
             Err(Stop::Error { status, reason }) => {
                 Err(RequestError { status, error: ProxyError::configuration(reason) })
             }
+
+            // For `ClientFailed`, the host has kept the real error. Only response hooks redirect, so a redirect here is
+            // an internal error.
             Err(Stop::ClientFailed | Stop::Redirect(_)) => {
                 Err(host.client_error.unwrap_or(ProxyError::internal(Stage::Route)).into())
             }

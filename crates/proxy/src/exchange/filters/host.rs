@@ -1,4 +1,5 @@
-//! The [`Host`] through which request hooks reach the exchange.
+//! The proxy's implementation of [`Host`], the trait through which filters read a request and ask for I/O. A *request hook*
+//! is the part of a filter that runs before forwarding, and the *exchange* is the state of the request in the proxy.
 
 use std::future::poll_fn;
 use std::net::SocketAddr;
@@ -33,7 +34,8 @@ use crate::tls::{ClientAuth, server_certificate};
 /// The bytes of a body that a filter may buffer, unless `connection.bufferLimit` is set. It is Envoy's default.
 const DEFAULT_BUFFER_LIMIT: usize = 1 << 20;
 
-/// The `limit` of a rule's `requestBuffer` in either mode, in bytes.
+/// The `limit` of a rule's `requestBuffer` setting, in bytes. Depending on its mode, that setting becomes either a filter
+/// or an option of the rule.
 fn request_buffer_limit(rule: &Rule) -> Option<u32> {
     let filter_limit = rule.filters.iter().find_map(|filter| match filter {
         Filter::RequestBuffer(buffer) => Some(buffer.limit),
@@ -75,7 +77,7 @@ impl<'a, 'e, D> FilterHost<'a, 'e, D> {
 }
 
 impl<D: Downstream> FilterHost<'_, '_, D> {
-    /// Notes what the request does while a hook waits.
+    /// Records what the request is waiting for, so that the admin endpoint can show it.
     pub(super) fn note(&self, activity: Activity) {
         self.exchange.note_filtering(self.hooks.matched, activity);
     }
@@ -193,7 +195,8 @@ impl<D: Downstream> Host for FilterHost<'_, '_, D> {
 
     async fn sleep(&mut self, duration: Duration) -> Result<(), Stop> {
         let timer = self.exchange.ctx.worker.timer();
-        timer.set(duration.max(Duration::from_nanos(1))); // zero would be no deadline
+        // A duration of zero would disable the timer, and the sleep would never end.
+        timer.set(duration.max(Duration::from_nanos(1)));
         self.wait_for(poll_fn(|cx| timer.poll_expired(cx))).await
     }
 
@@ -292,6 +295,8 @@ impl<D: Downstream> Host for FilterHost<'_, '_, D> {
 
     async fn send(&mut self, subrequest: Subrequest) -> Result<Subresponse, Stop> {
         let reason = subrequest.failure_reason;
+
+        // Subrequests go to a rate limit service or to an authorization service. The failure reason tells which.
         let wait = if reason == Reason::RateLimitFailed { Wait::RateLimit } else { Wait::Authorization };
         self.note(Activity::Waiting(wait));
 
@@ -300,6 +305,7 @@ impl<D: Downstream> Host for FilterHost<'_, '_, D> {
             if failure.error.is_client_fault() {
                 self.client_failed(failure.error)
             } else if failure.is_overload() {
+                // Our own overload is not a failure of the service. As `Stop::Error`, `failOpen` would let the request pass.
                 self.client_failed(ProxyError::OVERLOADED)
             } else {
                 Stop::Error { status: failure.status, reason }

@@ -1,4 +1,4 @@
-//! The requests that filters send to their services.
+//! *Subrequests*: the requests that filters send to their services, such as an authorization or rate limit service.
 
 use std::rc::Rc;
 use std::sync::Arc;
@@ -18,7 +18,8 @@ use crate::telemetry::Record;
 use crate::timer::with_timeout;
 use crate::worker::Worker;
 
-/// Forwards a subrequest in an exchange of its own, which the client's disconnect cancels.
+/// Sends a subrequest and returns its response. It is forwarded like a client's request, in an `Exchange` of its own, and
+/// is cancelled if the real client disconnects.
 pub(super) async fn forward<D: Downstream>(
     host: &mut FilterHost<'_, '_, D>,
     subrequest: Subrequest,
@@ -33,13 +34,15 @@ pub(super) async fn forward<D: Downstream>(
     let account = host.exchange.account();
     let mut client = SubrequestClient::new(Some(host.exchange.down), body, limits.auth_answer_bytes.0);
 
+    // Forwarding sets and clears `timer` as it goes, so the subrequest's overall timeout needs a second timer.
     let timer = worker.timer();
     let deadline = worker.timer();
     let ctx = ConnectionContext::new(worker, &timer, host.exchange.ctx.client);
     let mut record = Record::new(host.exchange.record.client, Version::Http11);
     record.started = host.exchange.record.started;
 
-    // The rule's `timeouts.request` includes the time of subrequests.
+    // The rule's `timeouts.request` also covers subrequests. It counts from `record.started`, which is why that was copied
+    // from the client's request.
     let request_timeout =
         host.hooks.matched.and_then(|matched| matched.entry.compiled().policy.request_timeout);
     let retry = host.hooks.bound.chain.retry(service).cloned().map(Box::new);
@@ -62,7 +65,8 @@ pub(super) async fn forward<D: Downstream>(
     Ok(client.into_response().ok_or(ProxyError::internal(Stage::ReceiveResponse))?)
 }
 
-/// Prepares a gRPC call that runs in its own task, so that it can outlive the request.
+/// Returns a function that makes a gRPC call with a given body. The call runs in its own task, so that it can outlive the
+/// request, and its response is ignored.
 pub(super) fn defer(
     worker: &Rc<Worker>,
     account: Option<Rc<Account>>,
@@ -84,7 +88,8 @@ pub(super) fn defer(
     Box::new(move |body| drop(tasks.spawn(send(body))))
 }
 
-/// Prepares a request that does not borrow the exchange, so that a response hook can wait for it.
+/// Returns a function that sends a request to a service. It does not borrow the exchange, so a filter can still use it
+/// while handling the response.
 pub(super) fn sender(
     worker: &Rc<Worker>,
     account: Option<Rc<Account>>,

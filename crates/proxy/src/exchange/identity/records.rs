@@ -22,8 +22,8 @@ impl Client {
         }
     }
 
-    /// Starts the connection's entry in the port's connection logs, if the port has any. The connection belongs to the
-    /// port's first listener until SNI selects another.
+    /// Starts the connection's entry in the port's connection logs, if the port has any. An entry needs a listener, and
+    /// none has been chosen yet. So it names the port's first listener, until SNI selects another.
     pub(crate) fn start_log(&mut self, worker: &Rc<Worker>, served: &ServedPort) {
         if served.logs.as_ref().is_some_and(|logs| logs.logs_connections())
             && let Some(listener) = served.first_listener()
