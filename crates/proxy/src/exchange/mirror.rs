@@ -1,4 +1,7 @@
-//! Mirrored requests. Each runs in its own task, which the original request never waits for.
+//! Request mirroring: sends copies of a request to other backends, and discards their responses.
+//!
+//! Each copy runs in its own task, which the original request never waits for. A copy is dropped, and counted as lost,
+//! when there is no memory for it or its namespace has too many copies in flight.
 
 use std::pin::pin;
 use std::rc::Rc;
@@ -25,7 +28,8 @@ use crate::telemetry::Record;
 use crate::timer::Timer;
 use crate::worker::Worker;
 
-/// Starts the mirrored copies of a request. They receive its body through `scratch`.
+/// Starts the mirrored copies of a request. The body has not been read yet. As it arrives, `scratch.outgoing` passes it on
+/// to each copy.
 pub(super) fn spawn_all(
     ctx: &ConnectionContext<'_>,
     scratch: &mut Scratch,
@@ -37,6 +41,7 @@ pub(super) fn spawn_all(
     let router = bound.chain.router();
     let mirrors_body = matched.entry.rule().proxying().is_none_or(|proxying| proxying.mirrors_bodies);
 
+    // A mirror may be configured for only a fraction of the requests. `sample_mirrors` makes that random choice.
     for service in router.sample_mirrors(&scratch.request, || worker.random()) {
         let Some(mirror) = bound.service(service) else { continue };
         // The namespace may have only so many mirrored requests in flight.
@@ -45,7 +50,8 @@ pub(super) fn spawn_all(
             continue;
         };
 
-        // The copy gets the rule's modifications, with their operators expanded if the rule asks for that.
+        // The copy gets the rule's header modifications and rewrites. If the rule asks for it, placeholders in the header
+        // values, such as `%REQ(user-agent)%`, are expanded first.
         let formatter = RequestFormatter::new(ctx.client, &scratch.request, record);
         let expanded = record.expands_headers.then(|| router.for_request(&formatter));
         let modifications = expanded.as_ref().unwrap_or(router);
@@ -123,7 +129,7 @@ async fn send(
     }
 }
 
-/// The client's side of a mirrored request: it supplies the body and discards the response.
+/// Stands in for the client of a mirrored request: it supplies the body from the queue, and discards the response.
 struct MirrorClient {
     queue: Rc<Queue>,
     /// How long to wait for the response.
@@ -152,7 +158,8 @@ impl Downstream for MirrorClient {
         }
     }
 
-    /// Cancels the mirrored request when its body was dropped, or when its response takes too long.
+    /// Pretends that the client has disconnected, which cancels the mirrored request. That happens when the queue has given
+    /// up on the body, or when the response takes too long.
     fn poll_disconnected(&mut self, cx: &mut Context<'_>) -> Poll<ProxyError> {
         if self.queue.poll_cancelled(cx).is_ready() {
             return Poll::Ready(client_closed());

@@ -1,4 +1,4 @@
-//! Command operators in configured headers and bodies, and the listener's early and late header changes.
+//! Expands *command operators* in configured headers and bodies, and applies the header changes that may contain them.
 //!
 //! Command operators are the placeholders of Envoy's access log formats, such as `%REQ(user-agent)%`.
 
@@ -11,8 +11,8 @@ use super::Client;
 use crate::scratch::Scratch;
 use crate::telemetry::Record;
 
-/// Expands command operators from a request, its client and its record. All expansions of one formatter share one
-/// budget.
+/// Expands command operators from a request, its client and its log record. All expansions of one formatter share one
+/// budget, which limits how much they can produce.
 pub(super) struct RequestFormatter<'r> {
     client: &'r Client,
     request: &'r RequestHead,
@@ -25,7 +25,7 @@ impl<'r> RequestFormatter<'r> {
         RequestFormatter { client, request, record, budget: ExpansionBudget::default() }
     }
 
-    /// Expands a format within a budget that other formatters share.
+    /// Expands a format within a budget that other formatters share. `absent` replaces an operator that has no value.
     pub(super) fn expand_within(
         &self,
         budget: &ExpansionBudget,
@@ -70,7 +70,7 @@ pub(super) fn modify_request(
     RouterStep::on_request(expanded.each_ref().map(Option::as_ref), request, prefix_len)
 }
 
-/// Applies `lateResponseHeaders`.
+/// Applies the listener's `lateResponseHeaders`, the last changes to a response's headers before it is sent.
 #[inline(never)]
 pub(super) fn mutate_response(
     mutations: &HeaderMutations,

@@ -29,7 +29,7 @@ pub(super) fn prepare(
     let prepared = preparation::prepare(&mut Source::new(ctx, record), ctx.options(), head, received);
     start_logging(ctx, head, record); // rejected requests are logged too
 
-    // Only a listener's client options can make the preparation fail.
+    // Without client options, preparation cannot have failed, and the listener has no checks of the path.
     let Some(options) = ctx.options() else { return Ok(None) };
 
     record.has_operators |= !options.headers.late_response.is_empty();
@@ -51,8 +51,10 @@ fn start_logging(ctx: &ConnectionContext<'_>, head: &mut RequestHead, record: &m
 }
 
 impl<D> Exchange<'_, D> {
-    /// Sets the request's client as the rule sees it. A rule may take the client's address from a header. An address
-    /// that an earlier rule has taken from its header does not count for this one.
+    /// Sets the client address of the request, for the rule that it has matched.
+    ///
+    /// A rule may take the client's address from a header. If the request was first matched to another rule that did so, that
+    /// address is not trusted here. So the original address is restored first.
     #[inline]
     pub(super) fn detect_rule_client(&mut self, matched: &RouteMatch) {
         self.record.restore_client();
@@ -133,7 +135,7 @@ impl RequestSource for Source<'_> {
     }
 
     fn keeps_forwarding_headers(&self) -> bool {
-        // The mesh is transparent to its pods.
+        // This worker is serving a pod of the mesh. The mesh must be transparent, so it leaves the headers as they are.
         self.worker.pod.is_some()
     }
 
@@ -172,6 +174,7 @@ impl RequestSource for Source<'_> {
 
     #[inline]
     fn keep_request_id(&mut self, id: &[u8]) {
+        // The ID is needed later only for a log entry or the debug header. Otherwise save the copy.
         if self.record.summary.is_some() || self.record.wants_debug_header {
             id.clone_into(&mut self.record.request_id);
         }

@@ -1,7 +1,10 @@
 //! Publishes what a request is doing, such as uploading or waiting for its backend.
 //!
-//! A request keeps these notes with its admission, in its route's account. The metrics and the admin pages about
-//! requests in flight read them there.
+//! Each route has an *account* of the memory and connections that its requests use, and a request's `admission` is its
+//! entry there. The request keeps its *notes*, a `RequestProgress`, in that entry. The metrics and the admin pages about
+//! requests in flight read the notes from there.
+//!
+//! A request's *details* are its client, head and endpoint. Copying them is costly, so it is put off where possible.
 
 use std::time::Duration;
 
@@ -13,7 +16,8 @@ use super::{Downstream, Exchange};
 use crate::overload::{Activity, RequestDetails, RequestProgress, Wait};
 use crate::telemetry::{Record, traffic};
 
-/// The shortest silence of a backend that counts as a stall. A client that leaves sooner has its own reasons.
+/// The shortest silence of a backend that counts as a stall. If a client leaves after a shorter silence, the backend is
+/// probably not the reason.
 const MIN_STALL: Duration = Duration::from_secs(1);
 
 /// Prefixes of the media types that are never used for streams. JSON and plain text are missing, because streams use
@@ -29,7 +33,7 @@ impl<D: Downstream> Exchange<'_, D> {
         }
     }
 
-    /// Selects the backend with this index in its rule. The request is counted in that backend's series from now on.
+    /// Records which backend of its rule the request goes to. From now on the request is counted in that backend's metrics.
     #[inline]
     pub(super) fn set_backend(&mut self, matched: Option<&RouteMatch>, index: u32) {
         self.record.backend = Some(index);
@@ -41,8 +45,8 @@ impl<D: Downstream> Exchange<'_, D> {
         }
     }
 
-    /// Notes what the request is doing. Its details are added only if a reader has asked for them, so this is for a
-    /// task that calls it whenever it is polled.
+    /// Notes what the request is doing. The details are added only if a reader of the notes has asked for them. So use this
+    /// only in code that calls it on every poll, and will therefore see such a demand. Otherwise use `note_wait`.
     #[inline]
     pub(super) fn note_activity(&self, activity: Activity) {
         self.update_progress(|progress| {
@@ -53,8 +57,9 @@ impl<D: Downstream> Exchange<'_, D> {
         });
     }
 
-    /// Notes that the request waits for more of its response. `received` increases whenever the response advances. A
-    /// response that may be a stream does not count as waiting.
+    /// Notes that the request waits for more of its response. `received` increases whenever the response advances.
+    ///
+    /// If the response may be a stream, such as server-sent events, silence is normal. The request then counts as running.
     #[inline(never)]
     pub(super) fn note_download(&self, received: u64) {
         if is_finite(&self.scratch.response) {
@@ -64,7 +69,7 @@ impl<D: Downstream> Exchange<'_, D> {
         }
     }
 
-    /// Records whether a request that fails had been waiting for the rest of its response.
+    /// Records whether a request that has failed had been stalled: waiting a long time for the rest of its response.
     #[cold]
     pub(super) fn note_stall(&mut self) {
         let mut silent_since = None;
@@ -72,7 +77,7 @@ impl<D: Downstream> Exchange<'_, D> {
         self.record.has_stalled = silent_since.is_some_and(|since| since.elapsed() >= MIN_STALL);
     }
 
-    /// Notes a wait during which the task cannot be asked for its details. They are therefore added at once.
+    /// Notes a wait, and adds the details at once. During such a wait the task would not notice a reader asking for them.
     #[inline(never)]
     pub(super) fn note_wait(&self, wait: Wait) {
         self.update_progress(|progress| {
@@ -81,7 +86,7 @@ impl<D: Downstream> Exchange<'_, D> {
         });
     }
 
-    /// Counts the request for its route, but no backend, while it is in the request hooks.
+    /// Counts the request as open for its route while its request filters run. It has no backend yet.
     #[inline(never)]
     pub(super) fn count_for_route(&self, RouteMatch { listener, entry, .. }: &RouteMatch) {
         let key = SeriesKey {
@@ -108,7 +113,8 @@ impl<D: Downstream> Exchange<'_, D> {
         });
     }
 
-    /// Notes what the request does while it is in the request hooks. `matched` is `None` unless they are a rule's.
+    /// Notes what the request does while request filters run. `matched` is the rule that those filters belong to, or `None`
+    /// for others, such as a listener's.
     #[inline(never)]
     pub(super) fn note_filtering(&self, matched: Option<&RouteMatch>, activity: Activity) {
         match matched {

@@ -1,7 +1,10 @@
-//! Relays a request and its response concurrently, in one task and without channels.
+//! Relays a request to an endpoint and the response back, both at once, in one task and without channels.
 //!
-//! Each poll moves the request as far as it can, then the response. Both report what they wait for, and that decides
-//! which idle timeouts run.
+//! Each poll moves the request as far as it can, then the response. Each direction reports what it is waiting for, and that
+//! decides which idle timeouts run.
+//!
+//! Buffers are charged to the request's route: the request must hold a *permit* for the memory that it uses, through its
+//! `admission`. `Outgoing` is the buffer of the request on its way to the endpoint.
 
 use std::task::{Context, Poll, ready};
 use std::time::{Duration, Instant};
@@ -77,7 +80,7 @@ enum State {
     FilteredBody,
     /// The body has ended, and what is buffered is being written to the client.
     Flush,
-    /// Like `Flush`, for a body that a filter has replaced without reading it.
+    /// Like `Flush`, but a filter has replaced the body, and the endpoint's own body was not read to its end.
     FlushReplacement,
     /// Like `Flush`, for a head that starts a tunnel.
     Switch,
@@ -96,7 +99,8 @@ pub(super) enum WaitingFor {
     Endpoint,
     /// The endpoint to respond, or a filter to finish.
     Response,
-    /// The other requests of [its batch](batching). The task is already woken.
+    /// The other requests whose responses are written in the same [batch](batching). The task has already been woken, so it
+    /// will be polled again without further ado.
     Batch,
 }
 
@@ -108,8 +112,10 @@ impl<'a, 'e, D: Downstream, E: Endpoint> Relay<'a, 'e, D, E> {
         endpoint: E,
         mut deadlines: Deadlines,
     ) -> Self {
+        // In this mode the attempt's timeout covers only the wait for the response head. It has been running to limit the
+        // time to connect. Stop it now; `time_response_head` starts it again once the request is sent.
         if attempts.response_head_timeout().is_some() {
-            deadlines.stop_attempt_timeout(); // it has limited connecting, and starts again after the request
+            deadlines.stop_attempt_timeout();
         }
 
         let Exchange { ctx, scratch, down, .. } = exchange;
@@ -175,6 +181,7 @@ impl<'a, 'e, D: Downstream, E: Endpoint> Relay<'a, 'e, D, E> {
             Err(error) => return Poll::Ready(Err(error)),
         };
 
+        // A filter that is still active, such as an external processor, may end the request before the response arrives.
         if self.state == State::Head
             && let Poll::Ready(stop) = self.exchange.filters.active.poll_interrupted(cx)
         {
@@ -182,7 +189,8 @@ impl<'a, 'e, D: Downstream, E: Endpoint> Relay<'a, 'e, D, E> {
             return Poll::Ready(self.on_request_error(stopped));
         }
 
-        // While waiting for the endpoint, a client's disconnect cancels the request.
+        // A client's disconnect cancels the request. While we wait for the client's body, reading it notices a disconnect.
+        // At any other time we must watch for it here.
         if sending != WaitingFor::Client
             && let Poll::Ready(client_closed) = self.exchange.down.poll_disconnected(cx)
         {
@@ -194,7 +202,7 @@ impl<'a, 'e, D: Downstream, E: Endpoint> Relay<'a, 'e, D, E> {
             admission.register_waker(cx);
         }
 
-        // A bodiless request that waits for its response head holds no buffers.
+        // Account for the buffers that are held while waiting. A bodiless request that waits for its response head has none.
         if self.state != State::Head || !self.exchange.scratch.outgoing.is_bodiless() {
             let is_stalled = sending == WaitingFor::Endpoint || receiving == WaitingFor::Client;
             self.hold_backlog(is_stalled)?;
@@ -231,7 +239,7 @@ impl<'a, 'e, D: Downstream, E: Endpoint> Relay<'a, 'e, D, E> {
         let Exchange { scratch, down, admission, filters, .. } = self.exchange;
         let Some(admission) = admission else { return Ok(()) };
 
-        // Filters hold chunks of their own, which are estimated.
+        // Body filters hold chunks of their own. We cannot measure those, so their number is estimated.
         let has_filtered_body = self.body.is_some() || filters.request_body.is_some();
         let filtered_chunks = if !has_filtered_body {
             0
@@ -248,7 +256,8 @@ impl<'a, 'e, D: Downstream, E: Endpoint> Relay<'a, 'e, D, E> {
             + filtered_chunks * costs::FILTERED_CHUNK_BYTES;
         admission.hold(Backlog {
             bytes,
-            // The client's side has a permit of its own for its window.
+            // An HTTP/2 endpoint may send a whole flow-control window of the body unasked. Only the endpoint's window
+            // counts here, because the client's side has its own permit for its window.
             has_open_window: E::WIRE == Wire::Http2 && self.state != State::Head,
             is_stalled,
             sockets: [down.own_socket(), self.endpoint.own_socket()],
@@ -263,10 +272,11 @@ impl<'a, 'e, D: Downstream, E: Endpoint> Relay<'a, 'e, D, E> {
         permit.resize(Amount::memory(costs::RESPONSE_HEAD_COPIES * head_bytes))
     }
 
-    /// Ready when more of a body may be read: it is this transfer's turn, and its route has the memory. The result says
-    /// whether the read may use large buffers.
+    /// Ready when more of a body may be read: it is this transfer's turn, and its route has memory to spare. The result
+    /// says whether the read may use large buffers.
     ///
-    /// `has_arrived` says that the data is in memory already, so that waiting for memory would save none.
+    /// `has_arrived` says that the data is in memory already. Then the read does not wait for memory, because delaying it
+    /// would free none.
     #[inline]
     fn poll_read_allowed(&mut self, cx: &mut Context<'_>, has_arrived: bool) -> Poll<bool> {
         let Exchange { ctx, down, record, admission, .. } = self.exchange;
@@ -280,8 +290,8 @@ impl<'a, 'e, D: Downstream, E: Endpoint> Relay<'a, 'e, D, E> {
         Poll::Ready(allows_large)
     }
 
-    /// Whether the next part of the response body, or its end, is available without reading from a socket that only
-    /// this request uses.
+    /// Whether the next part of the response body, or its end, needs no read from this request's own socket. With HTTP/2 it
+    /// never does, because the shared connection does the reading.
     #[inline]
     fn has_response_data(&self) -> bool {
         let scratch = &*self.exchange.scratch;
@@ -326,7 +336,8 @@ impl<'a, 'e, D: Downstream, E: Endpoint> Relay<'a, 'e, D, E> {
     fn poll_request(&mut self, cx: &mut Context<'_>) -> Result<WaitingFor, ProxyError> {
         // A small body that is already there is written together with the head.
         if self.exchange.scratch.outgoing.should_coalesce_body() {
-            // Kept until it is written, because the connection may turn out to be stale.
+            // A pooled connection may turn out to be closed, and the request is then sent on a new one. So keep a copy of
+            // the body until it has been written.
             self.exchange.scratch.outgoing.keep_for_replay();
             let _ = self.poll_request_body(cx)?; // the head does not wait for a body that has not arrived
         }
@@ -338,7 +349,7 @@ impl<'a, 'e, D: Downstream, E: Endpoint> Relay<'a, 'e, D, E> {
             }
 
             match self.endpoint.poll_send(cx, self.exchange.scratch)? {
-                // All is sent so far. Without a retry left, the copy for a replay may no longer be needed.
+                // Everything received so far is sent. If no retry is left, the copy of the body may be dropped.
                 Poll::Ready(true) if self.attempts.policy().is_none() => {
                     self.exchange.scratch.outgoing.commit_if_written();
                 }
@@ -376,7 +387,8 @@ impl<'a, 'e, D: Downstream, E: Endpoint> Relay<'a, 'e, D, E> {
             return self.poll_filtered_request_body(cx);
         }
 
-        // Copying the body for mirrors counts against a CPU share. That is taken out while `outgoing` is borrowed.
+        // Copying the body for mirrors counts against the namespace's CPU share, `mirror_turns`. It is moved out of
+        // `outgoing` for the call, because the closure borrows `outgoing` too.
         let Exchange { scratch, down, record, .. } = self.exchange;
         let mut mirror_turns = scratch.outgoing.mirror_turns.take();
         let moved = match &mut mirror_turns {
@@ -468,7 +480,8 @@ impl<'a, 'e, D: Downstream, E: Endpoint> Relay<'a, 'e, D, E> {
         }
 
         if framing == Framing::Tunnel && !self.request_sent {
-            // The rest of the request would be parsed as the new protocol (RFC 9110 §7.8).
+            // The endpoint has switched protocols before it had the whole request. It would parse the rest of the request
+            // as the new protocol (RFC 9110 §7.8).
             return Err(protocol_error(Stage::ReceiveResponse));
         }
         if framing == Framing::Tunnel
@@ -494,6 +507,7 @@ impl<'a, 'e, D: Downstream, E: Endpoint> Relay<'a, 'e, D, E> {
             return Err(ProxyError::configuration(Reason::AccelRedirect));
         }
 
+        // This response is the final one, so the request need not be kept for a retry any longer.
         scratch.outgoing.commit();
         scratch.response.strip_hop_by_hop();
         self.attempts.on_final_response(self.exchange.ctx, &mut scratch.response);
@@ -508,7 +522,7 @@ impl<'a, 'e, D: Downstream, E: Endpoint> Relay<'a, 'e, D, E> {
         self.head.request_ended = self.request_sent;
         match self.exchange.poll_send_head(cx, &mut self.head) {
             Poll::Pending => return self.poll_body_for_filters(cx),
-            // This is no failure of the endpoint, so it must be neither retried nor logged.
+            // A filter has stopped the response. That is no failure of the endpoint, so it is neither retried nor logged.
             Poll::Ready(Err(_)) if self.exchange.filters.is_stopped() => {
                 self.state = State::Replaced;
                 return Ok(None);
@@ -550,8 +564,9 @@ impl<'a, 'e, D: Downstream, E: Endpoint> Relay<'a, 'e, D, E> {
             Poll::Ready(BodyProgress::Data(len)) => record.sent += len as u64,
             Poll::Ready(BodyProgress::End) => {
                 self.state = State::Flush;
-                // A small response is flushed together with those of other requests. That wait is only safe once the
-                // request is sent: an error in the rest of it must not overtake a complete response.
+                // Delay the flush of a small response, to write it together with those of other requests. Do so only if the
+                // request has been sent completely. Otherwise the rest of the request could fail during the delay, and that
+                // error would be reported in place of a response that is already complete.
                 if self.request_sent && down.has_small_write() && batching::requeue(cx) {
                     return Ok(Some(WaitingFor::Batch));
                 }
@@ -607,7 +622,7 @@ impl<'a, 'e, D: Downstream, E: Endpoint> Relay<'a, 'e, D, E> {
             }
         }
 
-        // No more has arrived. If the filters have been given something, they can go on.
+        // Nothing more has arrived. If the filters still want data, wait for it. Otherwise they have some, and can go on.
         if active.wants_response_body() { Ok(Some(WaitingFor::Response)) } else { Ok(None) }
     }
 
@@ -655,7 +670,8 @@ impl<'a, 'e, D: Downstream, E: Endpoint> Relay<'a, 'e, D, E> {
         let request_progress = scratch.outgoing.progress();
         let response_progress = self.endpoint.received();
 
-        // A backend's own idle timeout replaces the proxy's two, and covers all waits of the stream.
+        // If the backend has an idle timeout of its own, it replaces both `client_idle` and `endpoint_idle`. It runs
+        // whatever the request is waiting for.
         if let Some(options) = self.attempts.options.as_ref().filter(|options| options.has_idle_timeout()) {
             let waiting_for = if waits_for_client {
                 WaitingFor::Client

@@ -1,5 +1,5 @@
-//! A request body that filters take chunks from, or change while it streams. Other bodies go straight from the client
-//! to [`Outgoing`].
+//! The request body, when filters read it in chunks or change it while it streams. Any other body goes straight from the
+//! client into [`Outgoing`], the buffer of the request on its way to the endpoint.
 
 use std::task::{Context, Poll, ready};
 
@@ -13,7 +13,7 @@ use crate::outgoing::Outgoing;
 use crate::telemetry::Record;
 use crate::worker::Worker;
 
-/// The body between the client and the endpoint's [`Outgoing`].
+/// A request body that passes from the client through filters, before it reaches the endpoint's [`Outgoing`].
 pub(super) struct FilteredRequestBody {
     pub(super) filters: BodyFilters,
     client: ClientBody,
@@ -21,7 +21,8 @@ pub(super) struct FilteredRequestBody {
 
 /// The part of the body that is still with the client.
 struct ClientBody {
-    /// What the client's side has delivered and no filter has taken. `None` after the last chunk.
+    /// What the client has sent and no filter has taken yet. `None` after the last chunk. It is an `Outgoing` only because
+    /// `Downstream::poll_body` writes into one.
     received: Option<Outgoing>,
     /// The details of [`Stop::ClientFailed`].
     error: Option<ProxyError>,

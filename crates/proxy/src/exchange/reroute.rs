@@ -1,7 +1,8 @@
-//! Runs the request hooks of a rule, and those of another rule if a filter has the route recomputed.
+//! Runs the request filters (*hooks*) of a rule, and handles a filter that has the route recomputed.
 //!
-//! The other rule's chain runs from its start, so that none of its protections is skipped. Only the filters that the
-//! request has already passed are left out.
+//! A filter such as an external processor may change the request so that another rule matches. The new rule's filters then
+//! run from the start, so that none of its protections is skipped. Only filters that the request has already passed under
+//! the first rule are left out.
 
 use std::ops::ControlFlow;
 
@@ -47,8 +48,8 @@ impl<D: Downstream> Exchange<'_, D> {
 
 /// Routes the request again, after a filter has changed it. `None` if it still has the same match.
 ///
-/// The request may not move to another listener, whose filters and client settings it has not passed. A CONNECT request
-/// may not move at all, because its rule has already decided what the request is.
+/// The request may not move to another listener, because it has not passed that listener's filters and client settings. A
+/// CONNECT request may not move to another rule at all, because its first rule has already decided how it is tunnelled.
 pub(super) fn rematch(
     ctx: &ConnectionContext<'_>,
     head: &mut RequestHead,
