@@ -20,6 +20,7 @@ pub(super) fn covers_response(policy: &Retry, response: &ResponseHead, is_idempo
         return true;
     }
 
+    // A policy without triggers retries only a gRPC `UNAVAILABLE`.
     let grpc_status = grpc::status(&response.fields);
     let triggers =
         policy.options.triggers.as_deref().unwrap_or(&[RetryTrigger::GrpcStatus(GRPC_UNAVAILABLE)]);
@@ -53,6 +54,7 @@ pub(super) fn covers_failure(policy: &Retry, error: &ProxyError, is_idempotent: 
         return is_connect || is_refused || (error.reason == Reason::BackendTimeout && is_idempotent);
     };
 
+    // As in Envoy, the triggers for 5xx and gateway errors also cover an attempt that got no response at all.
     error.source_of_fault == Source::Upstream
         && triggers.iter().any(|trigger| match trigger {
             RetryTrigger::ServerError | RetryTrigger::GatewayError | RetryTrigger::Reset => true,

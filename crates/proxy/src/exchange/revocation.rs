@@ -1,7 +1,8 @@
 //! Closes a tunnel, such as a WebSocket, whose access has been revoked.
 //!
-//! After each change of the configuration, the request that opened the tunnel is routed again. The tunnel is closed if
-//! the request no longer has a route, or if its route now has a protection that the request has not passed.
+//! A tunnel is authorized once, when it is opened, but may stay open for days. So after each change of the configuration,
+//! the request that opened it is routed again. The tunnel is closed if the request no longer has a route, or if its route
+//! now has a *protection*, such as authentication, that the request has not passed.
 
 use std::net::IpAddr;
 use std::rc::Rc;
@@ -20,7 +21,8 @@ use crate::tables::ServedPort;
 use crate::view::Local;
 use crate::worker::Worker;
 
-/// How often a tunnel is checked at most within `revoked-client-time`. Endpoints may change many times a second.
+/// Limits how often a tunnel is checked: at most this many times per grace period (`revoked-client-time`). Without a limit
+/// there could be many checks a second, because every change of endpoints is a new configuration.
 const CHECKS_PER_GRACE_PERIOD: u32 = 10;
 
 /// The request that opened a tunnel and the rules that admitted it, kept to check them against new configurations.
@@ -44,7 +46,8 @@ struct MatchedRequest {
 }
 
 impl<D> Exchange<'_, D> {
-    /// Records the match of a request that may become a tunnel. In the mesh a route grants nothing, so nothing is revoked.
+    /// Records the match of a request that may become a tunnel. In the mesh nothing is recorded: routes do not grant access
+    /// there, so there is nothing to revoke.
     #[cold]
     pub(super) fn note_tunnel_match(&mut self, matched: &RouteMatch) {
         let worker = self.ctx.worker;
@@ -69,7 +72,8 @@ impl<D> Exchange<'_, D> {
 }
 
 impl TunnelAccess {
-    /// Completes when the tunnel must be closed. The grace period lets a route or policy be deleted and created again.
+    /// Completes when the tunnel must be closed. Access must still be revoked after a grace period, so that tunnels survive
+    /// when a route or policy is deleted and created again.
     pub(super) async fn revoked(self) {
         let grace_period = self.worker.shared.options.limits.revoked_client_time;
         loop {
@@ -116,8 +120,9 @@ impl MatchedRequest {
             return false;
         }
 
-        // The rule that matches now must be a new version of the original one. A broader rule that is left after a
-        // deletion does not stand for the deleted one, unless it leads to the same place.
+        // Some rule matches, but the original rule may have been deleted, leaving only a broader one such as `/`. That
+        // must not keep the tunnel open. So the rule must either be a new version of the original rule, or lead to the
+        // same backend.
         let is_successor = self.names_host_as_precisely(listener, matched.entry().route(), &authority.host)
             && rule.matches.get(matched.match_index()).is_some_and(|used| self.had_match(rule, used));
         if !is_successor && !self.has_destination_of(rule) {
@@ -132,10 +137,12 @@ impl MatchedRequest {
     /// Whether the action of the rule that matches now lets the tunnel stay.
     fn may_be_served_by(&self, rule: &Rule) -> bool {
         match &rule.action {
-            // A rule from which the route is recomputed need not forward.
+            // The action has not changed. It need not be `Forward`: the request may have matched this rule only until a
+            // filter had its route recomputed.
             action if *action == self.rule.action => true,
             Action::Forward(_) => true,
-            // Backends are drained by these failures, and a drain lets open tunnels finish.
+            // Setting all weights to zero, or removing all backends, is how backends are drained. A drain lets open
+            // tunnels finish.
             Action::Fail(failure) => {
                 matches!(failure.reason, FailureReason::ZeroWeight | FailureReason::NoBackends)
             }
@@ -149,9 +156,11 @@ impl MatchedRequest {
             && host_rank(route, host) >= host_rank(&self.route, host)
     }
 
-    /// Whether the original rule had the match by which `rule` takes the request, in the same namespace.
+    /// Whether `rule` is in the original rule's namespace, and the original rule also had `used`, the match by which `rule`
+    /// now takes the request.
     fn had_match(&self, rule: &Rule, used: &Match) -> bool {
-        // The default backend of an Ingress has the same match as the path `/`.
+        // An Ingress's default backend and its path `/` have equal matches, but are different rules. Their source tells
+        // them apart.
         let is_other_ingress_path = match (rule.path_rank(), self.rule.path_rank()) {
             (Some(new), Some(old)) => new.source != old.source,
             _ => false,

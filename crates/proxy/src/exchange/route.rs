@@ -1,7 +1,7 @@
 //! Route matching for a request: its host selects the listener, and the listener's table selects the rule.
 //!
-//! The path is canonicalized first. The request is rejected if a backend could normalize the path further, to that of
-//! a rule with an authorization or a rate limit that the matched rule lacks.
+//! The path is canonicalized first. A backend may normalize it further, and for example read `//admin` as `/admin`. If
+//! that leads to a rule with an authorization or a rate limit that the matched rule lacks, the request is rejected.
 //!
 //! A CORS preflight is an OPTIONS request that asks whether another request, the actual one, is allowed. It goes to the
 //! rule that the actual request would match, if that rule has a CORS filter. Otherwise it is matched like any request.
@@ -33,8 +33,8 @@ pub(super) struct RouteMatch {
     pub(super) entry: Local<Entry<CompiledRule>>,
     /// The length in bytes of the matched path prefix.
     pub(super) prefix_len: Option<usize>,
-    /// This is a CORS preflight request, and the rule is that of the actual request. The rule's CORS filter
-    /// replies.
+    /// Whether this is a CORS preflight request that was matched as the actual request. The rule's CORS filter then
+    /// replies to it.
     pub(super) preflight: bool,
 }
 
@@ -46,8 +46,8 @@ impl RouteMatch {
     }
 }
 
-/// The namespace of a request's route, once it has one. It is borrowed from the rule, which this worker can share
-/// without an atomic operation.
+/// The namespace of a request's route, once it has one. This holds the whole rule instead of the `Arc<str>` of the name,
+/// because cloning a worker's `Local` reference needs no atomic operation.
 #[derive(Default)]
 pub(super) struct RouteNamespace(Option<Local<Entry<CompiledRule>>>);
 
@@ -67,7 +67,7 @@ pub(super) struct Headers<'h>(pub(super) &'h RequestHead);
 
 impl HeaderSource for Headers<'_> {
     fn values<'a>(&'a self, name: &'a str) -> impl Iterator<Item = &'a [u8]> {
-        // Upgrade has been removed from the fields, as it is hop-by-hop.
+        // `Upgrade` is hop-by-hop, so it has been moved out of the fields. Rules can still match on it.
         let upgrade = if name == "upgrade" { self.0.upgrade() } else { None };
         self.0.fields.get_all(name.as_bytes()).chain(upgrade)
     }
@@ -84,7 +84,8 @@ pub(super) fn route(
     accept(ctx, head, record, lookup_result)
 }
 
-/// Finds the rule as [`route`] does, for a request that has exceeded [`CpuLimit::Quick`]. Such requests take turns.
+/// Finds the rule as [`route`] does, for a request that has exceeded [`CpuLimit::Quick`]. Such costly requests wait their
+/// turn on the worker, so that they do not hold up the others.
 pub(super) async fn route_in_turn(
     ctx: &ConnectionContext<'_>,
     head: &mut RequestHead,
@@ -177,8 +178,8 @@ impl<'s, 'h> RequestTarget<'s, 'h> {
 const BAD_REQUEST: ProxyError = ProxyError::downstream(Stage::ReceiveHead, Reason::BadRequest);
 const AMBIGUOUS_PATH: ProxyError = ProxyError::configuration(Reason::AmbiguousPath);
 
-/// Handles an invalid authority, which is a bad request. In the mesh the host selects nothing, so there it counts as
-/// empty instead.
+/// Handles an invalid authority. That is normally a bad request. But when the worker serves a pod of the mesh, the host
+/// plays no part in routing, so it is treated as empty.
 #[cold]
 fn invalid_authority(ctx: &ConnectionContext<'_>) -> Result<Authority<'static>, ProxyError> {
     if ctx.worker.pod.is_none() {
@@ -243,7 +244,8 @@ pub(super) fn lookup(
     Ok((routed, normalized.or_else(|| changed_path(path))))
 }
 
-/// The rule of a request that is no CORS preflight, and its path if an Ingress has had it normalized.
+/// The rule of a request that is not a CORS preflight. If an Ingress's rule has the path's slashes merged, this also returns
+/// the new path.
 #[inline]
 fn match_rule<'s>(
     listener: &'s Listener,
@@ -312,8 +314,10 @@ fn listener<'s>(
     if requested.id != selected_by_sni.id && !coalescing::is_served(ctx, selected_by_sni, requested, host) {
         return Err(MISDIRECTED);
     }
+    // The connection was accepted before the listener's requirements for client certificates changed. A 421 makes the client
+    // open a new connection.
     if !admits_client(ctx, served, requested) {
-        return Err(MISDIRECTED); // the connection predates the listener's requirements
+        return Err(MISDIRECTED);
     }
     Ok(table)
 }

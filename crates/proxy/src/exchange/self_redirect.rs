@@ -1,5 +1,5 @@
-//! Detects redirects to the very URL that was requested. An application sends them for ever if it mistakes HTTPS
-//! requests for plaintext ones.
+//! Detects a backend's redirect to the very URL that was requested, so that the loop can be reported. The usual cause is an
+//! application that redirects to HTTPS, and mistakes the proxy's HTTPS requests for plaintext ones.
 
 use portcullis_http1::{Known, Method, RequestHead, ResponseHead};
 use portcullis_routing::Scheme;
@@ -7,7 +7,8 @@ use portcullis_routing::Scheme;
 /// Whether a client that follows this response repeats its request, with nothing that could change the result.
 #[cold]
 pub(super) fn is_self_redirect(scheme: Scheme, request: &RequestHead, response: &ResponseHead) -> bool {
-    // A form is often answered with its own URL, and a new cookie makes the next request differ.
+    // Two such redirects are no loop. A form's POST is often redirected to a GET of the same URL. And a new cookie makes the
+    // next request differ from this one.
     if request.method() != Method::Get || response.fields.has(Known::SetCookie) {
         return false;
     }

@@ -1,7 +1,9 @@
 //! Session persistence (GEP-1619): a token in a cookie or header names the endpoint of a client's requests.
 //!
-//! The token is encrypted and authenticated, so it shows no address and a client cannot extend it. It picks an endpoint
-//! within the backend that the weights chose, and remembers one for each of a few backends.
+//! The token is encrypted and authenticated, so it reveals no address and a client cannot extend its lifetime.
+//!
+//! The token does not choose the backend: the rule's weights still do that. It chooses the endpoint within that backend. So
+//! it has an entry for each of the last few backends that the client has used.
 
 use std::time::{Duration, SystemTime};
 
@@ -18,7 +20,7 @@ use crate::upstream::{Cluster, Target, cookie_values};
 
 /// The most backends that a token remembers an endpoint for.
 const MAX_ENTRIES: usize = 4;
-/// The most tokens of a request that are decrypted. Cookies of one name may exist for several paths.
+/// The most tokens of a request that are tried. A browser may send several cookies of one name, set for different paths.
 const MAX_TOKENS: usize = 4;
 
 /// The session that a request presented.
@@ -73,7 +75,8 @@ impl<'r> Session<'r> {
         self.entries.iter().find(|entry| entry.backend == backend).copied()
     }
 
-    /// Gives the client a token for the endpoint that responded, unless it has one.
+    /// Gives the client a token for the endpoint that responded. Does nothing if its token already names that endpoint and
+    /// was encrypted with the current key.
     pub(super) fn write(
         &self,
         ctx: &ConnectionContext<'_>,
@@ -110,7 +113,7 @@ impl<'r> Session<'r> {
                     "{name}=\"{token}\"{}; Path={path}; HttpOnly{secure}",
                     max_age.unwrap_or_default()
                 );
-                // A line break in a setting would start another header.
+                // The name and path come from the configuration. A line break in them would inject another header.
                 if !cookie.contains(char::is_control) {
                     response.fields.push(b"set-cookie", cookie.as_bytes());
                 }

@@ -1,4 +1,5 @@
-//! A request's state under its backend's options: stream timeouts, session persistence and Host rewrites.
+//! The state of a request whose backend has options: stream timeouts, session persistence or a `Host` rewrite. A *stream*
+//! is one request with its response, as in Envoy. The state lasts across all attempts of the request.
 
 use std::cell::RefCell;
 use std::time::{Duration, Instant};
@@ -15,7 +16,8 @@ use crate::tables::BackendOptions;
 use crate::tunnel::TunnelTimeouts;
 use crate::upstream::Target;
 
-/// Changes whenever data passes: the progress of the client, of the request, and of the response.
+/// Counters that change whenever data passes. They are only compared for equality. In order: `Downstream::progress` (the
+/// client), `Outgoing::progress` (the request), and `Endpoint::received` (the response).
 type Progress = (u64, (u64, usize), u64);
 
 /// The state of a request whose backend has options.
@@ -61,7 +63,7 @@ impl<'r> StreamOptions<'r> {
         self.host_rewrite.is_some()
     }
 
-    /// Sets the Host for an attempt. An endpoint without a hostname gets the request's own.
+    /// Sets the `Host` to the hostname of an attempt's endpoint. If the endpoint has no hostname, the `Host` stays as it is.
     pub(super) fn rewrite_host(&self, request: &mut RequestHead, target: &Target) {
         if let (Some((rewrite, _)), Some(hostname)) = (&self.host_rewrite, &target.hostname) {
             replace_host(request, hostname.as_str().as_bytes(), rewrite.append_forwarded_host);
@@ -81,13 +83,15 @@ impl<'r> StreamOptions<'r> {
         self.idle_timeout.is_some()
     }
 
-    /// When the stream idle timeout expires. Any change of `progress` restarts it; `None` stands for no connection yet.
+    /// When the stream idle timeout expires. Any change of `progress` restarts the timeout. Pass `None` as the progress while
+    /// the request has no connection yet.
     pub(super) fn idle_until(&self, progress: Option<Progress>) -> Option<Instant> {
         let is_waiting = true; // the timeout covers every wait of the stream
         self.idle.borrow_mut().until(is_waiting, progress)
     }
 
-    /// Selects the idle timeout for what the exchange now waits for. Only an Ingress has several.
+    /// Selects the idle timeout for what the request now waits for. This matters only for the backend of an Ingress, which
+    /// has separate timeouts for sending and reading, as nginx does.
     pub(super) fn select_idle_timeout(&self, waiting: WaitingFor) {
         let Some(proxying) = self.proxying else { return };
         let timeout = match waiting {
@@ -98,8 +102,8 @@ impl<'r> StreamOptions<'r> {
         self.idle.borrow_mut().set_timeout(timeout);
     }
 
-    /// Restarts the idle timeout for a retry, if the backend is that of an Ingress. There it applies to each attempt,
-    /// and elsewhere to the whole request.
+    /// Restarts the idle timeout for a retry, if the backend is that of an Ingress. For an Ingress the timeout applies to
+    /// each attempt. For other backends it runs on across attempts.
     pub(super) fn on_retry(&self) {
         if self.proxying.is_some() {
             self.idle.borrow_mut().restart();

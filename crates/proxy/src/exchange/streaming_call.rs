@@ -1,7 +1,8 @@
-//! Bidirectional streaming gRPC calls of filters.
+//! Bidirectional streaming gRPC calls that filters make, such as the call to an external processor.
 //!
-//! A call outlives the hook that starts it, and must make progress while the request waits for something else. So it
-//! is forwarded by a task of its own, which shares two bounded queues with the request's task.
+//! Such a call stays open after the filter that started it has returned, and must make progress while the request waits for
+//! something else. So the call is forwarded by a task of its own, `run`. That task and the request's task exchange messages
+//! through two bounded queues.
 
 use std::cell::RefCell;
 use std::collections::VecDeque;
@@ -29,8 +30,8 @@ use crate::worker::Worker;
 /// The bytes in a queue at which its writer has to wait.
 const HIGH_WATER: usize = 64 << 10;
 
-/// How long a service has to end a call after the proxy has. It is the default `deferred_close_timeout` of Envoy's
-/// `ext_proc` filter.
+/// How long a service has to end its side of a call after the proxy has ended its own. It is the default
+/// `deferred_close_timeout` of Envoy's `ext_proc` filter.
 const CLOSE_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// The request's side of a call. Dropping it half-closes the call.
@@ -42,7 +43,7 @@ pub(super) struct CallHandle {
 
 struct CallStart {
     worker: Rc<Worker>,
-    /// The account of the request's route.
+    /// The account of the request's route, which the call's memory and connection are charged to.
     account: Option<Rc<Account>>,
     backend: Arc<Backend>,
     head: RequestHead,
@@ -164,6 +165,7 @@ impl StreamingCall for CallHandle {
     }
 
     fn abort(self: Box<Self>, reason: Reason) {
+        // The handle is dropped on return, which wakes the task.
         self.state.borrow_mut().aborted = Some(reason);
     }
 }
@@ -187,7 +189,8 @@ async fn run(start: CallStart, state: &RefCell<CallState>) {
 
     let mut scratch = worker.scratches.take();
     scratch.request = head;
-    let body_limit = scratch.outgoing.replace_body_limit(u64::MAX); // a call may carry two bodies
+    // Lift the limit on a request body's size: the call may carry both the client's request body and the response body.
+    let body_limit = scratch.outgoing.replace_body_limit(u64::MAX);
     let mut caller = CallClient { state, head: None, progress: 0 };
     let mut record = Record::new(client.address, Version::Http2);
     let policy = RoutePolicy::default();
@@ -217,7 +220,7 @@ async fn run(start: CallStart, state: &RefCell<CallState>) {
     let outcome = *state.outcome.get_or_insert(Err(CallFailed));
     wake(&mut state.request_waker);
 
-    // Failures to reach the service have been logged by `forward`.
+    // Log an abort, or a call that the service ended with an error. `forward` has already logged any failure to reach it.
     let failure = match state.aborted {
         Some(reason) => Some(reason),
         None if is_forwarded && outcome.is_err() => Some(Reason::ExtProcFailed),
@@ -251,7 +254,11 @@ fn should_give_up(
     }
     state.aborted.is_some() || (*is_closing && close_timer.poll_expired(cx).is_ready())
 }
-/// The client's side of a call's exchange. `run` has registered the task's waker before any of this is polled.
+
+/// Stands in for the client while a call is forwarded: it takes the request body from `to_service`, and puts the response
+/// body into `from_service`.
+///
+/// Its methods return `Pending` without storing a waker. `should_give_up` has already stored it, earlier in the same poll.
 struct CallClient<'s> {
     state: &'s RefCell<CallState>,
     head: Option<ResponseHead>,
@@ -311,8 +318,8 @@ impl Downstream for CallClient<'_> {
         Ok(())
     }
 
-    /// Records the outcome. The call has succeeded if its HTTP status is 200 and its gRPC status is 0. A response
-    /// without trailers has that status in its head.
+    /// Records the outcome. The call has succeeded if its HTTP status is 200 and its gRPC status is 0. The gRPC status is in
+    /// the trailers, or in the head if there are none.
     fn end(&mut self, trailers: Option<&Fields>) -> Result<(), ProxyError> {
         let head = self.head.as_ref().filter(|head| head.status() == 200);
         let grpc_status =

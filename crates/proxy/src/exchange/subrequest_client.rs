@@ -1,4 +1,5 @@
-//! The client side of a request that the proxy sends itself: it supplies the body and collects the response.
+//! Stands in for the client when the proxy sends a request of its own, for example to an authorization service. It supplies
+//! the request body and collects the response.
 
 use std::task::{Context, Poll};
 
@@ -11,7 +12,7 @@ use crate::error::ProxyError;
 use crate::exchange::Downstream;
 use crate::outgoing::Outgoing;
 
-/// Sends a request on behalf of a real client, whose disconnect cancels it, or of the proxy itself.
+/// The stand-in for the client. If the request is made on behalf of a real client, that client's disconnect cancels it.
 pub(super) struct SubrequestClient<'d> {
     /// The real client, if there is one.
     down: Option<&'d mut dyn Downstream>,

@@ -23,7 +23,7 @@ pub(super) fn count(ctx: &ConnectionContext<'_>, head: &RequestHead, now: Instan
     let is_named = || listener.is_some_and(|table| table.names_host(&host));
     ctx.worker.shared.unmatched.count(gateway, &host, now, is_named);
 
-    // A request that names no hostname is also counted for its port.
+    // A request for a bare IP address, or without a host, is also counted for its port.
     if is_bare_address(&host)
         && let Some(address) = ctx.address()
     {
