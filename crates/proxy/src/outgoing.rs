@@ -1,8 +1,10 @@
-//! A request on its way to the endpoint.
+//! The buffer of a request on its way from the client to the endpoint.
 //!
-//! The client's side adds body bytes, and the endpoint's side takes them: serialized for HTTP/1, as frames for
-//! HTTP/2. Mirrors and the replay buffer get copies. Each attempt begins with `rewind`, which picks the protocol and
-//! queues the request from its start.
+//! The client's side adds body bytes, and the endpoint's side takes them: serialized for HTTP/1, or as frames for HTTP/2.
+//! Mirrors get copies of the body. So does the *replay buffer*, which keeps the body so that a retry can send it again.
+//!
+//! Each attempt at an endpoint, even the first, begins with `rewind`. That picks the protocol and queues the request from
+//! its start.
 
 mod frames;
 pub(crate) mod mirror_queue;
@@ -36,7 +38,8 @@ pub(crate) struct Outgoing {
     wire: Wire,
     /// For an HTTP/1 endpoint: the head, and the body with its framing.
     out: OutBuf,
-    /// Body bytes that follow `out`, still in the buffer that they were read into.
+    /// For an HTTP/1 endpoint: body bytes to be written after `out`. A large part of a body stays in the buffer that it was
+    /// read into, to save copying it.
     uncopied: InBuf,
     /// For an HTTP/2 endpoint: the body.
     frames: Frames,
@@ -84,6 +87,7 @@ impl Outgoing {
             holds_whole_request: true,
             body: 0,
             allows_bulk_reads: false,
+            // A configured limit of 0 means no limit.
             body_limit: if limits.body_bytes.0 == 0 { u64::MAX } else { limits.body_bytes.0 as u64 },
         }
     }
@@ -145,13 +149,16 @@ impl Outgoing {
         self.replay.use_budget(budget);
         self.replay.enable_up_to(bytes);
         self.buffered = true;
-        self.wire = Wire::Http2; // frames share their memory with the replay buffer, so the body is held only once
+        // The real protocol is set later, by `rewind`. Until then use frames: they share their memory with the replay buffer,
+        // so the body is held only once.
+        self.wire = Wire::Http2;
         Ok(())
     }
 
     /// Starts a request whose body goes to filters, by [`Self::take_chunk`], instead of an endpoint.
     pub(crate) fn start_chunks(&mut self, head: &RequestHead) -> Result<(), ProxyError> {
-        self.wire = Wire::Http2; // frames keep the chunks as they are
+        // No endpoint is involved. Frames are used because they keep the chunks as they are, without HTTP/1 framing.
+        self.wire = Wire::Http2;
         self.start(head)
     }
 
@@ -197,7 +204,8 @@ impl Outgoing {
         })
     }
 
-    /// Gives a buffered body a Content-Length, unless it has trailers, which need chunks in HTTP/1.1.
+    /// Gives a buffered body a `Content-Length`. A body with trailers gets none, because HTTP/1.1 can send trailers only with
+    /// chunked encoding.
     pub(crate) fn declare_length(&mut self, head: &mut RequestHead) {
         if self.buffered && self.replay.body().is_some_and(|(_, trailers)| trailers.is_empty()) {
             head.set_body_length(self.body);
@@ -210,12 +218,12 @@ impl Outgoing {
         self.replay.enable();
     }
 
-    /// Counts what is kept of the body against this budget.
+    /// Counts the part of the body that is kept for a retry against this memory budget.
     pub(crate) fn use_budget(&mut self, budget: &Rc<Budget>) {
         self.replay.use_budget(budget);
     }
 
-    /// Takes permits of this account for what is kept of the body.
+    /// Charges the part of the body that is kept for a retry to this route's account.
     pub(crate) fn charge_to(&mut self, account: &Rc<Account>) {
         self.replay.charge_to(account);
     }
@@ -238,7 +246,9 @@ impl Outgoing {
             }
             Wire::Http2 => {
                 self.out.release();
-                self.replay.enable(); // an endpoint that refuses a stream has usually received its body already
+                // An HTTP/2 endpoint may refuse the stream, and the request is then sent again even without a retry policy.
+                // By then the body has usually been sent, so always keep it.
+                self.replay.enable();
             }
         }
         self.requeue();
@@ -271,14 +281,16 @@ impl Outgoing {
         self.body
     }
 
-    /// The memory that waits for the endpoint, in bytes. The replay buffer is left out, because it has its own permits.
+    /// The memory of the data that waits for the endpoint, in bytes. The replay buffer is left out, because it is charged to
+    /// the route separately.
     pub(crate) fn held_bytes(&self) -> usize {
         // Frames share their memory with the replay buffer.
         let frames = if self.replay.is_replayable() { 0 } else { self.frames.pending() };
         self.out.capacity() + self.uncopied.capacity() + frames
     }
 
-    /// Changes whenever the endpoint accepts something: the body bytes so far, and the bytes pending.
+    /// A value that changes whenever the request advances, for the idle timeout. It is the number of body bytes received so
+    /// far, and the number of bytes still to be sent.
     pub(crate) fn progress(&self) -> (u64, usize) {
         (self.body, self.out.pending() + self.uncopied.filled().len() + self.frames.pending())
     }
@@ -288,8 +300,9 @@ impl Outgoing {
         self.ended
     }
 
-    /// Whether the head must wait for the end of the body. Only then is it certain that a body declared as empty
-    /// really is (RFC 9113 §8.1.1).
+    /// Whether the head must be held back until the body has ended. That is so for a request that declares a length of 0 but
+    /// has not ended its stream. It could still send data, which would make it malformed (RFC 9113 §8.1.1), but the endpoint
+    /// would already have taken the head for a complete request.
     pub(crate) fn is_withheld(&self) -> bool {
         self.framing == Framing::Length(0) && !self.ended
     }
@@ -301,7 +314,7 @@ impl Outgoing {
         is_small && self.wire == Wire::Http1 && self.body == 0 && !self.ended && self.is_unsent()
     }
 
-    /// Whether the body has turned out to be large, and nothing retains its chunks.
+    /// Whether the body should be read with large buffers: it has turned out to be large, and nothing retains its chunks.
     pub(crate) fn wants_bulk_reads(&self) -> bool {
         self.allows_bulk_reads && self.body >= READ_BUFFER_BYTES as u64 / 2 && !self.is_shared()
     }
@@ -418,8 +431,10 @@ impl Outgoing {
         self.replay.forget();
     }
 
-    /// Frees the replay buffer if the request has a body and an HTTP/1 endpoint has received part of it. For a request
-    /// without a retry left: only a retry policy would repeat such a request.
+    /// Frees the replay buffer once an HTTP/1 endpoint has received part of a request with a body.
+    ///
+    /// Call this only if the request has no retry left. Without a retry, such a request is sent again only if none of it had
+    /// been written.
     pub(crate) fn commit_if_written(&mut self) {
         if self.wire == Wire::Http1 && self.replay.is_replayable() && !self.is_unsent() {
             self.commit();

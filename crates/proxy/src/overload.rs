@@ -1,12 +1,15 @@
 //! Keeps the process within its limits of memory and file descriptors, and any one route from using them up.
 //!
-//! Memory and descriptors are each a pool ([`pools`]). Before a request uses either, it takes *permits* from the pool
-//! for its route. Its [`admission`] holds them, and [`costs`] says how many it needs. The [`allocator`] has the rule
-//! that grants or refuses a permit. A permit is never revoked. Each worker keeps the permits of a route in one of its
-//! [`accounts`]. Far from a limit, these share nothing with other workers.
+//! Memory and descriptors are each a pool ([`pools`]). Before a request uses either, it takes *permits* from the pool for
+//! its route. The [`allocator`] has the rule that grants or refuses a permit, and a permit is never revoked. Refusing work
+//! is called *shedding*. The pools are *contended* when they are close to their limit.
 //!
-//! Connections without a request belong to no route. They are [`idle`], and each worker's [`manager`] evicts them when
-//! their room is needed. [`descriptors`] and [`memory`] measure the process, and the pools are sized from that.
+//! A request's [`admission`] holds its permits, and [`costs`] says how many it needs. Each worker adds up the permits of a
+//! route in one of its [`accounts`]. While the pools are not contended, an account needs no lock shared with other workers.
+//!
+//! A connection without a request belongs to no route. Such connections are [`idle`], and each worker's [`manager`] *evicts*
+//! (closes) them when their memory or descriptors are needed. [`descriptors`] and [`memory`] measure the process, and the
+//! pools are sized from those measurements.
 
 mod accounts;
 mod actions;
@@ -48,7 +51,8 @@ pub(crate) use self::shared_connection::SharedConnection;
 pub(crate) use self::socket_buffers::ReceiveBuffer;
 pub(crate) use self::unrouted::UnroutedRequest;
 
-/// How often the limits are read again: a pod can be resized. Shedding has ended after this long without an action.
+/// How often the limits are read again, because a pod can be resized. Shedding is considered over when one such interval
+/// passes without anything being refused or evicted.
 const REFRESH_INTERVAL: Duration = Duration::from_secs(5);
 
 /// How often memory is measured, unless new connections cause that sooner.
@@ -56,8 +60,8 @@ const SAMPLE_INTERVAL: Duration = Duration::from_secs(1);
 /// How often memory is measured while the pools are contended.
 const CONTENDED_SAMPLE_INTERVAL: Duration = Duration::from_millis(50);
 
-/// A port at its connection limit evicts one part in this many of its connections at a time, so that not every new
-/// connection has to wait for an eviction.
+/// A port at its connection limit evicts this fraction (1/32) of its connections at a time. If it evicted only one, every
+/// new connection would have to wait for an eviction.
 const PORT_ROOM_DIVISOR: usize = 32;
 /// A port stops evicting this long after a connection last waited for it.
 const PORT_ROOM_TIME: Duration = Duration::from_millis(100);
@@ -109,7 +113,8 @@ impl OverloadState {
         }
     }
 
-    /// Measures the memory periodically. Wakes the workers while it is under pressure, and once more when that ends.
+    /// Measures the memory periodically. While memory is short, wakes the workers each time so that they can free some. Wakes
+    /// them once more when the shortage ends.
     async fn follow_memory(&self) {
         let mut earlier_level = Level::Normal;
         loop {
@@ -154,7 +159,7 @@ impl OverloadState {
         let capacity = share(Descriptors::now().capacity(), GRANTED_DESCRIPTORS);
         self.pools.resize(Resource::Descriptors, capacity, 0);
 
-        // The memory limit is read without holding the lock, because workers would wait for it.
+        // Reading the memory limit does I/O. Do not hold the lock meanwhile, or workers would wait for it.
         let configured = lock(&self.memory).configured_limit;
         let meter = match configured {
             Some(limit) => MemoryMeter::of_process(limit),

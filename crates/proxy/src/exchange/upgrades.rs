@@ -1,4 +1,5 @@
-//! Checks the upgrades and CONNECT requests that a rule allows, and responds to a CONNECT that the proxy terminates.
+//! Checks whether a rule allows a request's upgrade or CONNECT. Also responds to a CONNECT that the proxy *terminates*: the
+//! proxy then sends the 200 itself, and the backend gets only the tunnel's bytes.
 //!
 //! Source: `BackendTrafficPolicy.spec.httpUpgrade`.
 
@@ -27,7 +28,8 @@ const FORBIDDEN: RequestError =
 pub(super) fn check_upgrade(rule: &Rule, protocols: &[u8]) -> Result<(), RequestError> {
     let is_allowed = match rule.options.as_ref().and_then(|options| options.upgrades.as_ref()) {
         Some(allowed) => protocols.split(|byte| *byte == b',').all(|protocol| is_listed(allowed, protocol)),
-        // A tunnel would bypass the request buffer's limit.
+        // Without a list, every upgrade is allowed, unless the rule has a request buffer. A tunnel would bypass the size
+        // limit of that buffer.
         None => !rule.filter_kinds().contains(FilterKind::RequestBuffer),
     };
     if is_allowed { Ok(()) } else { Err(FORBIDDEN) }
@@ -40,6 +42,7 @@ fn is_listed(allowed: &[Upgrade], protocol: &[u8]) -> bool {
         Upgrade::Connect { .. } => false,
     })
 }
+
 /// Checks a CONNECT request. Returns whether the proxy terminates it, instead of forwarding it.
 #[cold]
 pub(super) fn check_connect(rule: &Rule, request: &mut RequestHead) -> Result<bool, ProxyError> {
@@ -51,15 +54,18 @@ pub(super) fn check_connect(rule: &Rule, request: &mut RequestHead) -> Result<bo
     });
     let Some(terminate) = terminate else { return Err(CONNECT_UNSUPPORTED) };
 
-    // After an internal redirect the method is no longer CONNECT, and there is no path to request instead.
+    // An internal redirect can change the method of a CONNECT request. Its target is then still only an authority, which
+    // has no path that another method could request.
     if request.method() != Method::Connect {
         return Err(CONNECT_UNSUPPORTED);
     }
+    // A CONNECT request has no body (RFC 9110 §9.3.6).
     if request.version() <= Version::Http11 && request.framing() != Framing::None {
-        return Err(ProxyError::downstream(Stage::ReceiveHead, Reason::BadRequest)); // RFC 9110 §9.3.6
+        return Err(ProxyError::downstream(Stage::ReceiveHead, Reason::BadRequest));
     }
 
-    request.remove_body(); // the data of an HTTP/2 or 3 stream belongs to the tunnel
+    // In HTTP/2 and HTTP/3 the stream stays open, which looks like a body. That data belongs to the tunnel.
+    request.remove_body();
     Ok(terminate)
 }
 

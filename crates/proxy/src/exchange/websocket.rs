@@ -1,4 +1,8 @@
-//! The WebSocket opening handshake, which the proxy performs itself when one side uses HTTP/2 or HTTP/3.
+//! The WebSocket opening handshake.
+//!
+//! In HTTP/1.1 the client sends a random `Sec-WebSocket-Key`, and the server proves that it speaks WebSocket by returning a
+//! hash of that key in `Sec-WebSocket-Accept`. HTTP/2 and HTTP/3 use neither header. So when only one side of the proxy uses
+//! HTTP/1.1, the proxy plays the missing part.
 
 use base64::prelude::{BASE64_STANDARD, Engine as _};
 use portcullis_http1::{Known, Method, RequestHead, ResponseHead, Version};
@@ -32,9 +36,11 @@ pub(super) fn add_accept(request: &RequestHead, response: &mut ResponseHead) {
 
 /// Whether a 101 completes the request's handshake (RFC 6455 §4.1).
 ///
-/// An HTTP/1.1 client made the key and verifies the response itself, and CONNECT and other upgrades have no such
-/// check. An HTTP/2 or HTTP/3 client takes no part in the handshake (RFC 8441 §5.1): the key is ours, so we verify.
-/// Otherwise anything that echoes `Upgrade` would get a tunnel.
+/// Only a WebSocket request from an HTTP/2 or HTTP/3 client is checked. Such a client takes no part in the handshake
+/// (RFC 8441 §5.1): the proxy made the key, so the proxy must verify the response. Otherwise any server that echoes
+/// `Upgrade` would get a tunnel.
+///
+/// An HTTP/1.1 client verifies the response itself, and CONNECT and other upgrades have no such check.
 pub(super) fn is_accepted(request: &RequestHead, response: &ResponseHead) -> bool {
     if matches!(request.version(), Version::Http10 | Version::Http11) || request.method() == Method::Connect {
         return true;

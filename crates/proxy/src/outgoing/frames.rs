@@ -18,6 +18,7 @@ pub(crate) struct Frames {
 }
 
 impl Frames {
+    /// Empties the queue. It is split from `discard` so that only the cheap check is inlined.
     #[inline]
     pub(super) fn clear(&mut self) {
         // Most requests have no body.

@@ -1,4 +1,5 @@
-//! The body queue between a request and its mirror. A slow mirror is dropped and never slows the request.
+//! The queue through which a request's body reaches a mirrored copy of the request. If the mirror reads too slowly and the
+//! queue overflows, the mirror is cancelled. The original request never waits for it.
 
 use std::cell::RefCell;
 use std::collections::VecDeque;
@@ -33,6 +34,7 @@ pub(crate) enum MirroredPart {
     /// The rest of the body will not come.
     Cancelled,
 }
+
 /// The writing end of a queue. Dropping it before the end of the body cancels the mirror.
 pub(crate) struct MirrorSender(Rc<Queue>);
 

@@ -1,4 +1,7 @@
-//! The replay buffer: a request body that is kept for retries.
+//! The replay buffer: a request body that is kept so that a retry can send it again. It also holds a body that a filter has
+//! asked to buffer.
+//!
+//! Its memory is counted twice: against a `Budget` for buffered bodies, and in the `Account` of the request's route.
 
 use std::rc::Rc;
 
@@ -12,7 +15,7 @@ use crate::overload::{Account, Priority};
 pub(super) struct ReplayBuffer {
     /// Whether arriving bytes are kept.
     enabled: bool,
-    /// No part of the body is missing.
+    /// Whether every part of the body so far has been kept.
     complete: bool,
     data: Vec<Bytes>,
     trailers: Fields,
@@ -21,7 +24,7 @@ pub(super) struct ReplayBuffer {
     account: Option<Rc<Account>>,
     /// [`Priority::Required`] if a filter needs the body, and not only a retry.
     priority: Priority,
-    /// The default budget, while the request uses another.
+    /// The budget that was given to `new`. It is parked here while `use_budget` has replaced it.
     default_budget: Option<Rc<Budget>>,
     /// The default limit per request, in bytes.
     limit: usize,
@@ -54,7 +57,8 @@ impl ReplayBuffer {
         self.priority = Priority::Optional;
     }
 
-    /// Takes permits of this account for the body, unless some of it is already kept.
+    /// Charges the body's memory to this account. It takes effect with the first part that is kept, so it comes too late if
+    /// some of the body is kept already.
     pub(super) fn charge_to(&mut self, account: &Rc<Account>) {
         self.account = Some(Rc::clone(account));
     }

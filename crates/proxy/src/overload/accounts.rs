@@ -1,8 +1,11 @@
 //! Accounts: the permits that one route holds on one worker. A permit is the right to use some memory or descriptors.
 //!
-//! Permits come from pools that all workers share. The pools are *contended* when they are close to their limit. Until
-//! then, a worker takes a [`Batch`] of permits at once, and its accounts take from that without a lock. Under
-//! contention the batch stays empty, so that every permit comes from the shared pools, whose rule may refuse it.
+//! Permits come from pools that all workers share, behind a lock. The pools are *contended* when they are close to their
+//! limit.
+//!
+//! - Without contention, a worker takes a whole [`Batch`] of permits at once. Its accounts take from that without a lock.
+//! - Under contention, the batch stays empty. Every permit then comes from the shared pools, where a fairness rule may
+//!   refuse it to a route that already holds much.
 
 use std::cell::{Cell, RefCell};
 use std::rc::Rc;
@@ -41,7 +44,7 @@ impl Batch {
             memory_capacity: Cell::new(0),
         };
 
-        // There is nothing to give back yet. This reads the state of the pools.
+        // There is nothing to give back yet. The call is made because it also copies the state of the pools into the batch.
         batch.give_back(&mut shared.lock(), Amount::ZERO);
         Rc::new(batch)
     }
@@ -60,7 +63,8 @@ impl Batch {
         !self.is_contended.get() && self.memory_capacity.get() >= bytes
     }
 
-    /// Returns the spare permits, and learns whether the pools are contended once `wanted` is granted.
+    /// Returns the spare permits to the pools. Also updates the batch's view of the pools: their capacity, and whether they
+    /// would be contended after granting `wanted`.
     fn give_back(&self, pools: &mut Pools, wanted: Amount) {
         pools.release(self.spare.take());
         self.max_spare.set(Amount::ZERO);
@@ -85,7 +89,7 @@ pub(crate) struct Account {
     pub(super) route: Origin,
     pub(super) batch: Rc<Batch>,
     held: Cell<Amount>,
-    /// The part of the held bytes with [`Priority::Buffered`].
+    /// The part of the held bytes with [`Priority::Buffered`]: memory for the data of requests that are already admitted.
     buffered_bytes: Cell<usize>,
     /// The usage that was last reported to the pools for this account.
     reported: Cell<Usage>,
@@ -112,8 +116,8 @@ impl Account {
         self.take_as(wanted, priority, Grant::ByRule)
     }
 
-    /// Takes a permit that cannot be refused: the pools' rule has allowed it a moment ago, or it passes from another
-    /// route to this one.
+    /// Takes a permit without asking the pools' rule. That is right if the rule has allowed the permit a moment ago, or if
+    /// the permit is being moved here from another route.
     pub(super) fn take_allowed(&self, wanted: Amount, priority: Priority) {
         let _always_granted = self.take_as(wanted, priority, Grant::Always);
     }
@@ -189,6 +193,8 @@ impl Account {
         priority: Priority,
         grant: Grant,
     ) -> Result<(), Resource> {
+        // `a.beyond(b)` is the part of `a` that exceeds `b`. Memory may grow while descriptors shrink, or the reverse, so both
+        // taking and putting back may be needed.
         self.take_as(wanted.beyond(*held), priority, grant)?;
         if !held.fits_into(wanted) {
             self.put_back(held.beyond(wanted), priority);
@@ -230,8 +236,8 @@ impl Account {
         self.batch.shared.lock().check(&self.route, wanted, priority)
     }
 
-    /// Whether the route holds less than one part in `divisor` of the memory pool. This is an estimate, which assumes
-    /// that the route holds as much on every other worker as on this one.
+    /// Whether the route holds less than `1 / divisor` of the memory pool. This is an estimate, which assumes that the route
+    /// holds as much on every other worker as on this one.
     pub(super) fn holds_less_than(&self, divisor: usize) -> bool {
         let estimate = self.held.get().bytes.saturating_mul(self.batch.shared.workers());
         estimate < self.batch.memory_capacity.get() / divisor
@@ -286,8 +292,8 @@ impl MemoryAccount for Account {
     }
 
     fn affordable(&self, wanted: usize, priority: Priority) -> usize {
-        // Without contention `can_afford` accepts any amount. At least half of the pool is free then, so a quarter is
-        // safe.
+        // Without contention, `can_afford` accepts any amount, however large. At least half of the pool is free then, so cap
+        // the amount at a quarter of the pool to be safe.
         let mut bytes = wanted.min(self.batch.memory_capacity.get() / 4);
         while bytes > 0 && !self.can_afford(bytes, priority) {
             bytes /= 2;

@@ -1,4 +1,7 @@
-//! A seeded simulation of workers whose routes take and return permits.
+//! Tests the accounts with a simulation of workers whose routes take and return permits for memory and descriptors.
+//!
+//! *Greedy* routes take permits until they are refused. The tests check that the pools never grant more than they have, and
+//! that greedy routes cannot starve small ones. An *owner* is a route or namespace that holds permits.
 
 use std::rc::Rc;
 use std::sync::Arc;
@@ -43,7 +46,7 @@ enum Step {
         count: usize,
         priority: Priority,
     },
-    /// Every `n`th permit returns.
+    /// Every `n`th permit is returned.
     Release {
         n: usize,
     },
@@ -164,7 +167,7 @@ proptest! {
         }
     }
 
-    /// Whether or not the workers have named the owners of their permits yet.
+    /// This must hold even before the workers have reported to the pools which routes hold their permits.
     #[test]
     fn a_small_owner_is_never_refused_beside_greedy_ones(workers in 1..=16usize, steps in steps(&PRIORITIES, 0)) {
         let mut simulation = Simulation::new(workers);
