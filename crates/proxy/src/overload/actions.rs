@@ -1,4 +1,5 @@
-//! Counts and logs what the proxy does for lack of a resource.
+//! Counts and logs the *overload actions*: what the proxy does when it runs short of memory or file descriptors, such as
+//! rejecting a request or closing an idle connection. Taking such actions is called *shedding* load.
 
 use std::sync::Mutex;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -15,7 +16,7 @@ const MAX_LOGGED: usize = 16;
 #[derive(Default)]
 pub(super) struct ActionCounts {
     counts: [[AtomicU64; OverloadAction::ALL.len()]; Resource::ALL.len()],
-    /// The optional permits that were refused.
+    /// How often a request had to go on without something optional, such as its mirror or a large buffer.
     degraded: AtomicU64,
     /// The routes that were logged since shedding began. `None` stands for connections without a request.
     logged: Mutex<Vec<Option<Origin>>>,
@@ -31,7 +32,7 @@ impl ActionCounts {
             counter.fetch_add(1, Ordering::Relaxed);
         }
 
-        // An idle connection that makes room for a new one is no fault.
+        // Closing an idle connection harms no request, so it is counted but never logged.
         if action == OverloadAction::CloseIdleConnection || !self.is_first_against(route) {
             return;
         }

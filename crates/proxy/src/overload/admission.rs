@@ -1,6 +1,8 @@
-//! The permits of one request: its right to use memory and descriptors, taken from its route's account.
+//! The *permits* of one request: its right to use memory and file descriptors. Permits are taken from the *account* of the
+//! request's route, which refuses them if the process is near its limits and the route already holds much.
 //!
-//! Tunnels, L4 connections, UDP flows and the calls of filters count as requests.
+//! Tunnels, L4 connections, UDP flows and the calls of filters count as requests. A *transfer* is a request while it moves a
+//! body.
 
 use std::pin::Pin;
 use std::rc::Rc;
@@ -23,8 +25,8 @@ use super::shared_connection::SharedConnection;
 use super::socket_buffers::{ReceiveBuffer, limit_socket_buffers, receive_buffer_growth};
 use crate::error::ProxyError;
 
-/// A route's new connections get the kernel's default receive buffer until the route holds one part in this many of the
-/// memory pool. After that they get a small one.
+/// A route's new connections get the kernel's default receive buffer until the route holds this fraction (1/8) of the
+/// memory pool. After that they get a small receive buffer.
 const DEFAULT_BUFFERS_DIVISOR: usize = 8;
 
 /// The first and the longest pause of a transfer whose route may not have another buffer.
@@ -58,7 +60,8 @@ pub(crate) enum ClientConnection<'c> {
 pub(crate) struct Backlog<'s> {
     /// The memory of the transfer's buffers.
     pub(crate) bytes: usize,
-    /// Whether a peer can add to these buffers without being read, within an HTTP/2 or HTTP/3 window.
+    /// Whether a peer can fill these buffers even if we stop reading, because HTTP/2 or HTTP/3 flow control has granted it
+    /// a window.
     pub(crate) has_open_window: bool,
     /// The transfer's receiver does not keep up, so the kernel's buffers are full too.
     pub(crate) is_stalled: bool,
@@ -112,7 +115,8 @@ impl Admission {
         let mut held = Amount::memory(cost.bytes);
         let mut own_port = None;
 
-        // A request pays for a connection that it has to itself, and for the body that arrives there unasked.
+        // If the request has its connection to itself, it pays for that connection. It also pays for the start of its body,
+        // which the client sends before anything asks for it.
         if let ClientConnection::Own { is_tls } = cost.client {
             held = held + costs::tcp_connection(is_tls);
             own_port = cost.port;
@@ -153,7 +157,7 @@ impl Admission {
         &self.account
     }
 
-    /// Takes the permit for more of the request's state.
+    /// Takes the permit for `bytes` more of memory, which the request holds until it ends.
     pub(crate) fn grow(&mut self, bytes: usize) -> Result<(), ProxyError> {
         let more = Amount::memory(bytes);
         self.account
@@ -174,7 +178,8 @@ impl Admission {
         Ok(())
     }
 
-    /// The receive buffer for a new connection to an endpoint nearby.
+    /// The size of socket receive buffer that the route can afford for a new connection to an endpoint. A small buffer limits
+    /// throughput over long distances, so this is only for endpoints that are nearby.
     pub(crate) fn affordable_receive_buffer(&self) -> ReceiveBuffer {
         if !self.account.batch.shared.reserves_socket_buffers() {
             return ReceiveBuffer::Default;
@@ -224,7 +229,7 @@ impl Admission {
         }
     }
 
-    /// Returns the permit for the head of a request that has become a tunnel.
+    /// Gives back the permit for the request's head, which is no longer needed once the request has become a tunnel.
     pub(crate) fn become_tunnel(&mut self) {
         let freed = Amount::memory(self.request_bytes.saturating_sub(costs::request_bytes(0)));
         self.request_bytes -= freed.bytes;
@@ -234,8 +239,8 @@ impl Admission {
 
     /// Whether the next read of a body may use large buffers.
     ///
-    /// When the answer turns to no, the kernel's buffers for the transfer's own `sockets` are limited too, if they
-    /// count against the memory limit.
+    /// When the route can no longer afford them, this also shrinks the kernel's buffers for the transfer's own `sockets`,
+    /// provided that those buffers count against the memory limit.
     #[inline]
     pub(crate) fn allows_large_buffers<'s>(
         &mut self,
@@ -259,8 +264,11 @@ impl Admission {
         self.has_small_buffers = true;
     }
 
-    /// Ready when a body may be read from a socket, after [`Self::allows_large_buffers`]. A route that has too much data
-    /// waiting for slow receivers reads no more until some has left. That slows its transfers down, and ends none.
+    /// Ready when a body may be read from a socket. Call [`Self::allows_large_buffers`] first, which updates the state that
+    /// this relies on.
+    ///
+    /// If a route has too much data waiting for slow receivers, its transfers read no more until some of that data has been
+    /// sent. That slows the transfers down, but does not end any.
     #[inline]
     pub(crate) fn poll_read_allowed(&mut self, cx: &mut Context<'_>) -> Poll<()> {
         if self.has_small_buffers { self.poll_small_buffers(cx) } else { Poll::Ready(()) }
@@ -287,8 +295,9 @@ impl Admission {
 
     /// Takes the permit for what a transfer holds while it waits.
     ///
-    /// Data that the transfer has [read](Self::poll_read_allowed) was allowed beforehand. So this fails only for data
-    /// that a peer has sent on its own, within its window. The transfer must then end.
+    /// Data that the transfer has read itself was [allowed beforehand](Self::poll_read_allowed), so its permit is always
+    /// granted. The permit can be refused only if a peer can send data unasked, within its flow-control window. The
+    /// transfer must then end.
     #[inline]
     pub(crate) fn hold(&mut self, backlog: Backlog<'_>) -> Result<(), ProxyError> {
         let bytes =
@@ -324,7 +333,8 @@ impl Admission {
         }
     }
 
-    /// Registers the request's task, so that a survey of the waiting requests can wake it and ask for its details.
+    /// Registers the request's task. The admin endpoint's list of waiting requests wakes the task, to have it fill in the
+    /// request's details.
     #[inline]
     pub(crate) fn register_waker(&self, cx: &Context<'_>) {
         if let Some(request) = self.account.requests.borrow_mut().get_mut(self.key) {

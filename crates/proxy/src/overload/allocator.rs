@@ -1,8 +1,12 @@
-//! The rule by which routes share one pool. It is pure: no clock, no lock and no I/O.
+//! The rule by which routes share one *pool* of a resource, such as memory, so that no route or namespace can starve the
+//! others. It is pure: no clock, no lock and no I/O.
 //!
-//! The *owners* of a pool are namespaces and their routes. An owner's *allowance* is the most that it may hold, and
-//! falls with the square of what is free. With a linear rule, each greedy owner would take the same fraction of what
-//! the previous one left, and a few would leave next to nothing.
+//! A *permit* is the right to use some of the pool. The *owners* of permits are namespaces and their routes. An owner's
+//! *allowance* is the most that it may hold, and is proportional to the square of what is free.
+//!
+//! The square matters when several greedy owners come one after another. If the allowance were linear in what is free, each
+//! would take the same fraction of what the previous one left, and a few would leave next to nothing. With the square, each
+//! takes a smaller fraction than the one before.
 
 use std::sync::Arc;
 
@@ -10,16 +14,16 @@ use hashbrown::HashMap;
 use portcullis_filters::budget::Priority;
 use portcullis_model::Origin;
 
-/// A *small* route may grow whatever the rest of its namespace holds. A route is small while it has at most one part in
-/// this many of the allowance.
+/// A *small* route may grow even if its namespace has used up its allowance. To count as small, a route may hold at most
+/// this fraction (1/4) of the allowance.
 const SMALL_ROUTE_ALLOWANCE_DIVISOR: u128 = 4;
-/// A small route also has at most one part in this many of the pool. That keeps a namespace from gaining much by having
-/// many routes.
+/// A small route may also hold at most this fraction (1/64) of the pool. Without that, a namespace could gain much by
+/// having many small routes.
 const SMALL_ROUTE_POOL_DIVISOR: u128 = 64;
-/// In a pool of a few units, a small route may still have the descriptors of one request.
+/// Added to that fraction of the pool. In a tiny pool the fraction is 0, but one request needs two descriptors.
 const SMALL_ROUTE_MIN_UNITS: u128 = 2;
 
-/// A pool that shrinks keeps one part in this many of what is granted free, so that small owners are still served.
+/// While a pool shrinks, it keeps this fraction (1/16) of the granted amount free, so that small owners are still served.
 const KEPT_FREE_DIVISOR: usize = 16;
 
 /// What a route or a namespace holds of one pool.
@@ -31,8 +35,11 @@ pub(super) struct Holding {
 }
 
 impl Holding {
-    /// The amount that counts against a further permit of this priority. Data for a slow receiver is judged by itself,
-    /// so that a route with many working requests loses none of them when a neighbour grows.
+    /// The amount that counts against a further permit of this priority.
+    ///
+    /// Refusing a `Buffered` permit, which is for data that waits for a slow receiver, ends a running transfer. So only
+    /// other such data counts against it. Otherwise a route with many healthy requests would lose some of them as soon as
+    /// another route grew.
     fn relevant_to(self, priority: Priority) -> usize {
         match priority {
             Priority::Optional | Priority::Required => self.total,
@@ -47,10 +54,10 @@ impl Holding {
     }
 }
 
-/// The allowance as a share of the pool is this factor times the square of the free share. A lone owner thus gets 84 %.
+/// The allowance is `ALLOWANCE_FACTOR * free² / capacity`. With 32, an owner that is alone can get 84 % of the pool.
 const ALLOWANCE_FACTOR: u128 = 32;
 
-/// An owner gets optional permits only within one part in this many of its allowance, and within half of the pool.
+/// An owner gets optional permits only while it holds at most this fraction (1/4) of its allowance, and half of the pool.
 const OPTIONAL_DIVISOR: u128 = 4;
 
 #[derive(Debug, Default)]
@@ -61,7 +68,7 @@ struct NamespaceHoldings {
 
 /// One pool: bytes of memory, file descriptors, or the connections of a port.
 ///
-/// The granted total is kept apart from who holds it, because far from the limit the workers do not report the owners.
+/// `granted` is not the sum of `namespaces`. Far from the limit, workers take permits without reporting who holds them.
 #[derive(Debug)]
 pub(super) struct Allocator {
     capacity: usize,
@@ -115,7 +122,7 @@ impl Allocator {
 
     /// The most that a namespace may hold if that leaves this much free.
     fn allowance(&self, free: usize, priority: Priority) -> u128 {
-        // One more, so that a pool of a few units can be used up.
+        // Add one, or the allowance would be 0 for the last free unit, and a tiny pool could not be used up.
         let free = free as u128 + 1;
         let capacity = self.capacity as u128;
         let allowance = (free * free).saturating_mul(ALLOWANCE_FACTOR) / capacity;
@@ -139,7 +146,8 @@ impl Allocator {
         self.granted -= amount;
     }
 
-    /// Replaces one part of what a route is known to hold, such as that on one worker.
+    /// Updates what a route is known to hold. Each worker reports only its own part, so `previous` is what the same worker
+    /// reported last time, and `current` replaces that in the sum.
     pub(super) fn report(&mut self, route: &Origin, previous: Holding, current: Holding) {
         if previous == current {
             return;

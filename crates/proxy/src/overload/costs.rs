@@ -1,10 +1,12 @@
-//! The memory that permits stand for, in bytes. `tests/permits` compares these with what is really allocated.
+//! Estimates of how much memory a request or connection uses, in bytes. A route is charged these amounts, as *permits*, so
+//! that the process stays within its memory limit. `tests/permits` compares them with what is really allocated.
 
 use super::pools::Amount;
 
 /// A request without its head and body: its task and its state.
 const REQUEST_BYTES: usize = 6 << 10;
-/// A head is kept as received and as sent, in buffers that have grown by doubling.
+/// A request head is charged this many times its size. It is kept both as received and as sent, and each of those buffers
+/// may be twice as large as its content.
 const HEAD_COPIES: usize = 4;
 /// The state of a request's filters, without the copy of its head that they may keep.
 const FILTERS_BYTES: usize = 4 << 10;
@@ -12,7 +14,8 @@ const FILTERS_BYTES: usize = 4 << 10;
 pub(crate) const SMALL_HEAD_BYTES: usize = 1 << 10;
 /// A larger response head is kept as received and as sent, which counts as this many copies.
 pub(crate) const RESPONSE_HEAD_COPIES: usize = 3;
-/// A body that a filter buffers is kept in parts, joined, and encoded for a service.
+/// A body that a filter buffers is charged this many times its size. It is kept in parts, joined into one piece, and
+/// encoded for the filter's service.
 pub(crate) const BODY_COPIES: usize = 3;
 /// The state of an L4 connection or a UDP flow.
 pub(crate) const SESSION_BYTES: usize = 4 << 10;
@@ -42,7 +45,8 @@ pub(crate) const STALLED_FILTERED_CHUNKS: usize = 3;
 /// About what the small buffers of one transfer hold when it stalls.
 pub(super) const SMALL_BUFFERS_BYTES: usize = 64 << 10;
 
-/// Data that quinn has received keeps its datagrams allocated, until those are this many times as large.
+/// Data that the QUIC library, quinn, has received is charged this many times its size. The data keeps the datagrams that it
+/// arrived in allocated, until those are that many times as large as the data.
 pub(crate) const QUIC_DATA_COPIES: usize = 3;
 
 /// About the most that the large buffers of one transfer hold, with those of its sockets.
@@ -66,7 +70,8 @@ pub(crate) const fn filters_bytes(head_bytes: usize) -> usize {
     FILTERS_BYTES + head_bytes
 }
 
-/// The memory that quinn needs to keep this much data until it is acknowledged, with the records of its packets.
+/// The memory that quinn needs to keep this much sent data until it is acknowledged. One sixteenth is added for its records
+/// of the packets.
 pub(crate) const fn quic_sent_bytes(data_bytes: usize) -> usize {
     data_bytes + data_bytes / 16
 }

@@ -1,4 +1,8 @@
-//! Counts the file descriptors of the process. Like its limit, the counts are those of the whole process.
+//! Counts the open file descriptors, so that the proxy can shed load before it reaches `RLIMIT_NOFILE`. That limit is per
+//! process, so the counts are statics.
+//!
+//! Each socket to a client or endpoint counts itself, through a `CountedSocket`. All other descriptors are counted now and
+//! then, by listing `/dev/fd`.
 
 use std::sync::Mutex;
 use std::sync::atomic::{AtomicUsize, Ordering};
@@ -16,7 +20,7 @@ const MAX_LISTED_SOCKETS: usize = 1024;
 
 /// How often a new connection to an endpoint checks for a free descriptor.
 const ROOM_CHECK_INTERVAL: Duration = Duration::from_millis(5);
-/// How many times it checks before it gives up. In that time, connections without a request have been evicted.
+/// How many times it checks before it gives up. That leaves enough time for idle connections to be closed to make room.
 const ROOM_CHECKS: usize = 100;
 
 /// For this long after a connection has waited for a descriptor, timeouts are attributed to that wait.
@@ -62,8 +66,8 @@ impl Descriptors {
         self.sockets < share(self.capacity(), DESCRIPTORS_FOR_TRAFFIC)
     }
 
-    /// Whether connections to endpoints are waiting for a descriptor, or just have been. A timeout then says nothing
-    /// about an endpoint.
+    /// Whether connections to endpoints are being delayed for lack of a descriptor, or just have been. A timeout may then be
+    /// due to that delay, and must not be blamed on the endpoint.
     #[cold]
     pub(crate) fn delay_connections() -> bool {
         let last_wait = *lock(&LAST_WAIT);
@@ -122,7 +126,8 @@ pub(super) fn refresh() {
 
     let Ok(entries) = std::fs::read_dir("/dev/fd") else { return };
     let open = entries.count();
-    // Sockets that come and go during the listing must not count as others.
+    // Sockets may have been opened or closed during the listing. Subtract the larger count, so that none of them is taken
+    // for another kind of descriptor.
     let sockets = before.max(SOCKETS.load(Ordering::Relaxed));
     OTHERS.store(open.saturating_sub(sockets), Ordering::Relaxed);
 }

@@ -1,7 +1,10 @@
-//! A worker's client connections that have no request: idle ones, and those in a handshake or a request head.
+//! Chooses which client connections to *evict* (close) when a worker runs short of memory or descriptors.
 //!
-//! They hold no permit, and so are evicted when their room is needed. Each waits under a timeout, so the timer wheel knows
-//! them all, and shortening that timeout closes one.
+//! Only connections without a request are evicted: idle ones, and *unfinished* ones, which are still in their handshake or
+//! request head. No route is charged for them.
+//!
+//! Each such connection waits under a timeout. So a *search* of the worker's timer wheel finds them all, and shortening a
+//! connection's timeout closes it.
 
 use std::cmp::Reverse;
 use std::time::{Duration, Instant};
@@ -16,11 +19,12 @@ use crate::timer::{ClientHash, ClientWait, WaitingClient, Wheel};
 const MIN_WAIT: Duration = Duration::from_secs(1);
 /// The minimum wait before eviction when new connections would otherwise have to wait.
 const URGENT_MIN_WAIT: Duration = Duration::from_millis(100);
-/// The urgent minimum wait for the unfinished connections of an address that has most of them. They must be evicted as
-/// fast as they arrive.
+/// The urgent minimum wait when most waiting connections are unfinished ones from a single address. That is probably an
+/// attack, and its connections must be evicted as fast as they arrive.
 const DOMINANT_MIN_WAIT: Duration = Duration::from_millis(20);
 
-/// A search of the wheel is followed by a pause that is this many times as long, which bounds its share of the worker.
+/// The next search starts no sooner than this many times the duration of the last one. That bounds the share of the
+/// worker's time that searches take.
 pub(super) const SEARCH_REST_FACTOR: u32 = 20;
 
 /// The most connections that an [`EvictionQueue`] keeps from one search.
@@ -79,8 +83,8 @@ impl WaitingConnections {
 
     /// Up to `count` of the oldest connections that may be evicted at this level, in no order.
     ///
-    /// If most are unfinished connections of one address, as in a Slowloris attack, only those are candidates. They
-    /// would otherwise push out everybody's idle connections, which are older.
+    /// If most are unfinished connections of one address, as in a Slowloris attack, only those are candidates. Otherwise the
+    /// attack would get everybody else's idle connections evicted first, because those are older.
     fn oldest(mut self, count: usize, level: Level) -> Vec<WaitingClient> {
         let mut urgent_min_wait = URGENT_MIN_WAIT;
         if let Some(client) = self.dominant_slow_client() {

@@ -1,8 +1,14 @@
-//! A worker's overload manager: it keeps the worker's accounts of permits, one for each route, and evicts connections
-//! without a request when their room is needed.
+//! A worker's overload manager. It has two jobs:
 //!
-//! Far from a limit the manager has no timer. New connections check the descriptors and the memory, and wake the
-//! managers of all workers if either is short.
+//! - It keeps the worker's *accounts*, one for each route. An account holds the route's *permits*: its right to use memory
+//!   and file descriptors.
+//! - It *evicts* (closes) client connections that have no request, when memory or descriptors are short. A *search* is a
+//!   scan of the worker's timers for such connections.
+//!
+//! How short a resource is, is its `Level`: normal, elevated, high or critical.
+//!
+//! Far from a limit the manager sleeps without a timer. Instead, each new connection checks the descriptors and the memory,
+//! and wakes the managers of all workers if either is short.
 
 use std::cell::{Cell, RefCell};
 use std::rc::Rc;
@@ -25,18 +31,19 @@ use crate::timer::Wheel;
 /// The time between two searches for connections to evict. A search that takes long is followed by a longer pause.
 const EVICTION_INTERVAL: Duration = Duration::from_millis(25);
 
-/// Memory is checked at one in this many steps that take some without a permit.
+/// Some steps, such as accepting a connection, take memory that no permit covers. The memory level is checked at one in
+/// this many of those steps.
 const STEPS_PER_MEMORY_CHECK: usize = 8;
 
 /// When memory is short, a search evicts one in this many of the connections without a request.
 const EVICTED_FOR_MEMORY: usize = 8;
 
-/// A walk over the open requests looks at this many of an account's slots at a time. It lets other tasks run after
-/// about as many requests.
+/// A walk over the open requests looks at this many of an account's slots at a time. It also yields to other tasks after
+/// visiting about this many requests.
 const VISITED_AT_ONCE: usize = 1024;
 
-/// The addresses of a route's namespace and name, which are cheaper to hash than their text. Its account keeps them
-/// allocated, so they cannot come to mean another route.
+/// The memory addresses of a route's namespace and name, which are cheaper to hash than their text. The route's account
+/// keeps both strings allocated, so the addresses cannot be reused for another route.
 type RouteKey = (usize, usize);
 
 /// The overload handling of one worker.
@@ -46,7 +53,7 @@ pub(crate) struct OverloadManager {
     wheel: Rc<Wheel>,
     batch: Rc<Batch>,
     accounts: RefCell<HashMap<RouteKey, Rc<Account>, foldhash::fast::RandomState>>,
-    /// For each namespace, the made-up route that owns the account of its scripts.
+    /// Accounts belong to routes, but scripts are charged per namespace. This has a made-up route for each namespace.
     script_owners: ByNamespace<Origin>,
     /// The steps that have taken memory without a permit since the memory was last checked.
     steps: Cell<usize>,
@@ -56,7 +63,8 @@ pub(crate) struct OverloadManager {
     /// without a request hold enough memory to be worth evicting, and is normal otherwise.
     eviction_memory_level: Cell<Level>,
     descriptor_level: Cell<Level>,
-    /// Memory is short, and traffic holds enough of it that spare buffers are worth freeing again and again.
+    /// Whether the worker should keep freeing its spare buffers: memory is short, and traffic holds enough of it for that to
+    /// help.
     needs_spare_memory: Cell<bool>,
     /// No search for connections to evict starts before this.
     next_search: Cell<Instant>,
@@ -104,7 +112,7 @@ impl OverloadManager {
         account
     }
 
-    /// The account of a namespace's scripts. They count as one more route of it.
+    /// The account of a namespace's scripts. Together they count as one more route of that namespace.
     pub(crate) fn script_account(&self, namespace: &str) -> Rc<Account> {
         let owner =
             || Origin { kind: "EnvoyExtensionPolicy".into(), namespace: namespace.into(), name: "*".into() };
@@ -132,7 +140,8 @@ impl OverloadManager {
         }
     }
 
-    /// Whether to serve a new QUIC connection, which has no backlog to wait in.
+    /// Whether to serve a new QUIC connection. Unlike a TCP connection, it cannot be left waiting in the kernel's backlog, so
+    /// it is rejected if memory is critically short.
     pub(crate) fn admits_quic_client(&self) -> bool {
         self.on_memory_without_permit();
         if self.eviction_memory_level.get() < Level::Critical {
@@ -272,6 +281,7 @@ impl OverloadManager {
             return;
         }
 
+        // The `+ 1` brings the count below the threshold, not just down to it.
         let excess = descriptors.sockets - share(descriptors.capacity(), DESCRIPTORS.elevated) + 1;
         let waiting = WaitingConnections::all(&self.wheel).over_tcp();
         let evicted = waiting.evict(excess.div_ceil(self.shared.pools.workers()), level);
@@ -293,6 +303,9 @@ impl OverloadManager {
 
         let worthwhile = share(memory.limit, WORTH_CLOSING);
         let waiting = WaitingConnections::all(&self.wheel);
+
+        // If this worker's waiting connections hold too little memory, evicting them would not help. Freeing spare buffers
+        // may still help, if requests hold much.
         if waiting.bytes() < worthwhile / self.shared.pools.workers() {
             self.needs_spare_memory.set(self.shared.pools.lock().granted().bytes >= worthwhile);
             return;
@@ -329,6 +342,8 @@ impl OverloadManager {
         self.batch.synchronize(accounts.values());
         accounts.retain(|_, account| {
             account.requests.borrow_mut().shrink_to_fit();
+
+            // The map itself holds one reference.
             Rc::strong_count(account) > 1
         });
     }
@@ -341,10 +356,12 @@ impl OverloadManager {
     /// Has the tasks of waiting requests put their details into their [`RequestProgress`].
     pub(crate) async fn collect_details(&self) {
         self.walk(|_, request| request.ask_for_details()).await;
-        tokio::task::yield_now().await; // tasks run in the order in which they were woken
+        // Tasks run in the order in which they were woken. So after this yield, all that were woken above have had their turn.
+        tokio::task::yield_now().await;
     }
 
-    /// Calls `visit` for each open request. It goes by slot, because requests come and go while other tasks run.
+    /// Calls `visit` for each open request. It yields now and then, and requests come and go meanwhile. So it cannot keep an
+    /// iterator, and goes by slot number instead.
     async fn walk(&self, mut visit: impl FnMut(&Origin, &mut OpenRequest)) {
         let accounts: Vec<_> = self.accounts.borrow().values().cloned().collect();
         let mut visited_since_yield = 0;

@@ -1,5 +1,7 @@
-//! Measures the memory in use, as a backstop for the permits, which are only estimates. Memory that is in use and that
-//! no permit explains is subtracted from the pool of permits.
+//! Measures the memory that is really in use, and sizes the pool of memory permits from it.
+//!
+//! Requests take *permits* from that pool before they use memory. But permits are only estimates, and some memory has no
+//! permit at all. So whatever is in use beyond the granted permits is subtracted from the pool. A *sample* is one measurement.
 
 use std::time::{Duration, Instant};
 
@@ -16,8 +18,8 @@ const GROWTH_PER_MILLISECOND: usize = 2 << 20;
 const MIN_SAMPLE_INTERVAL: Duration = Duration::from_millis(10);
 const MAX_SAMPLE_INTERVAL: Duration = Duration::from_millis(500);
 
-/// For this long after the limit was last exceeded, that is still reported as a problem, so that a scrape sees a short
-/// peak.
+/// Exceeding the limit is reported as a problem for this long after it last happened. Otherwise a metrics scrape could miss a
+/// short peak.
 const EXCESS_REPORT_TIME: Duration = Duration::from_secs(60);
 
 /// A measurement, in bytes.
@@ -37,7 +39,7 @@ pub(super) struct MemoryMonitor {
     pub(super) configured_limit: Option<usize>,
     meter: Option<MemoryMeter>,
     last: Option<MemorySample>,
-    /// The bytes in use when there were last hardly any permits.
+    /// The bytes in use without a permit, as measured the last time that hardly any permits were granted.
     baseline: usize,
     /// Reports a problem of the process while the limit is exceeded.
     within_limit: Retry,
@@ -60,7 +62,8 @@ impl MemoryMonitor {
         self.meter = Some(meter);
     }
 
-    /// A sample that is valid at this time. A new one resizes the pool. `None` if the use cannot be read.
+    /// The last sample if it is still valid, or else a new one. Taking a new sample also resizes the pool. `None` if the
+    /// memory use cannot be read.
     pub(super) fn sample(&mut self, pools: &SharedPools, now: Instant) -> Option<MemorySample> {
         if self.last.is_some_and(|last| now < last.valid_until) {
             return self.last;
@@ -89,8 +92,8 @@ impl MemoryMonitor {
     /// The memory that is in use without a permit: that of the configuration, idle connections, the allocator and the
     /// cgroup's other processes.
     ///
-    /// A permit that is not used yet would hide as much of this memory. So the result is at least the baseline, which
-    /// is measured while there are hardly any permits.
+    /// `used - granted` underestimates this, because a permit may be granted for memory that is not in use yet. So the result
+    /// is at least the baseline, which is measured while there are too few permits to distort it.
     fn bytes_without_permit(&mut self, used: usize, granted: usize, limit: usize) -> usize {
         let unexplained = used.saturating_sub(granted);
         if granted <= share(limit, MIN_MEMORY_POOL) {
@@ -118,7 +121,8 @@ impl MemoryMonitor {
     }
 }
 
-/// The time in which the workers could make this use critical.
+/// How long a sample stays valid: the time that the workers would need, at their fastest, to raise the memory use from
+/// `used` to the critical level.
 fn sample_interval(used: usize, limit: usize, workers: usize) -> Duration {
     let headroom = share(limit, MEMORY.critical).saturating_sub(used);
     let milliseconds = headroom / GROWTH_PER_MILLISECOND / workers;

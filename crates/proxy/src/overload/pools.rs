@@ -1,8 +1,8 @@
 //! The pools that all workers share: memory, file descriptors, and the connections of each port that has a limit.
 //!
-//! Routes take permits from the pools. While the pools have plenty of room, each worker takes a *batch* of permits at
-//! once, and nobody tracks which route holds what. Once they are *contended*, workers report what each route holds, and
-//! the allocator's rule decides on every permit.
+//! A route takes *permits* from the pools before it uses these resources. While the pools have plenty of room, each worker
+//! takes a *batch* of permits at once, and nobody tracks which route holds what. Once the pools are half full, they are
+//! *contended*: workers report what each route holds, and the fairness rule in `Allocator` decides on every permit.
 
 use std::ops::{Add, Sub};
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -21,10 +21,11 @@ use super::pressure::share;
 
 /// Up to this percentage of a pool, the rule refuses nobody, so it does not matter who holds what.
 const CONTENDED_PERCENT: usize = 50;
-/// The pools stay contended until they are below this percentage, so that workers do not keep switching.
+/// The pools stay contended until they are below this percentage. The gap to `CONTENDED_PERCENT` keeps them from switching
+/// back and forth.
 const UNCONTENDED_PERCENT: usize = 40;
 
-/// The batches of all workers together are one part in this many of a pool.
+/// The batches of all workers together are this fraction (1/32) of a pool.
 const BATCH_DIVISOR: usize = 32;
 
 /// Some memory and descriptors.
@@ -97,7 +98,8 @@ pub(super) struct SharedPools {
     pools: Mutex<Pools>,
     pub(super) ports: PortSlots,
     pub(super) actions: ActionCounts,
-    /// Whether even empty socket buffers need permits, because filling them could get the process killed.
+    /// Whether a socket's kernel buffers need a permit even while they are empty. They do if they count against the memory
+    /// limit, because a peer could fill them at any time and get the process killed.
     reserves_socket_buffers: AtomicBool,
     /// Whether socket buffers need permits once they are full. They do unless the limit covers only the process's own
     /// memory.
@@ -177,7 +179,8 @@ impl SharedPools {
     }
 
     pub(super) fn set_reserves_socket_buffers(&self, reserves: bool) {
-        // Every worker reads the flag for its requests, so it is written only when it changes.
+        // Every worker reads the flag for its requests, and a write would take its cache line from all of them. So write
+        // only when it changes.
         if reserves != self.reserves_socket_buffers() {
             self.reserves_socket_buffers.store(reserves, Ordering::Relaxed);
         }
