@@ -1,4 +1,5 @@
-//! The spool: keeps a large request body in an unlinked file until its length is known.
+//! The *spool*: keeps a large request body in an unlinked temporary file. Some backends need a `Content-Length`, so a chunked
+//! upload to them must be received completely before it is forwarded. A large one would not fit in memory.
 //!
 //! The disk belongs to the whole process, and so do the settings and the [`budget`]. Disk I/O runs on blocking threads,
 //! never on a worker.
@@ -32,7 +33,7 @@ const READ_BYTES: usize = 256 << 10;
 const THREADS_PER_WORKER: usize = 2;
 /// The spool leaves a fifth of a file system free for others, but never needs to leave more than this many bytes.
 const ENOUGH_FREE_BYTES: u64 = 2 << 30;
-/// An upload that could not be spooled stays a problem for this long.
+/// After an upload could not be spooled, the process reports a problem for this long.
 const PROBLEM_TIME: Duration = Duration::from_secs(60);
 
 static OPTIONS: OnceLock<SpoolOptions> = OnceLock::new();
@@ -52,7 +53,8 @@ thread_local! {
 pub struct SpoolOptions {
     /// The directory of the spool files. By default `/var/tmp`, which unlike `/tmp` is usually on a disk.
     pub directory: PathBuf,
-    /// The bytes that one namespace may use, less half of what the others use. All together stay below twice this.
+    /// The bytes that one namespace may use if it is alone. Half of what other namespaces use is subtracted from that, so all
+    /// namespaces together stay below twice this amount.
     pub bytes: u64,
 }
 
@@ -88,8 +90,8 @@ type DiskOperation<T> = Pin<Box<dyn Future<Output = Result<T, SpoolError>>>>;
 /// The spool of one request.
 pub(crate) struct Spool {
     namespace: Arc<str>,
-    /// The file, shared with the operation in progress, which outlives a request that is cancelled. `None` only during
-    /// the drop.
+    /// The file. It is shared with the disk operation in progress, which goes on even if the request is cancelled. `None`
+    /// only during the drop.
     file: Option<Arc<Mutex<SpoolFile>>>,
     writing: Option<DiskOperation<()>>,
     reading: Option<DiskOperation<Bytes>>,
@@ -183,7 +185,8 @@ fn start<T: Send + 'static>(
     file: Option<Arc<Mutex<SpoolFile>>>,
     operation: impl FnOnce(&mut SpoolFile) -> Result<T, SpoolError> + Send + 'static,
 ) -> DiskOperation<T> {
-    // A task of its own waits for a thread, so that a request that is not being polled holds up no other.
+    // Wait for the semaphore in a separate task. If the request's own future waited, it could be granted a thread while the
+    // request is not being polled, and would block other requests meanwhile.
     let threads = THREADS.with(Arc::clone);
     let task = tokio::spawn(async move {
         let file = file.ok_or(io::Error::from(io::ErrorKind::NotFound))?;

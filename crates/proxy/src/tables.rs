@@ -1,4 +1,5 @@
-//! The model compiled for serving. It is built off the request path when the configuration changes.
+//! The routing tables and settings that the workers serve from. They are compiled from the `Model`, the resolved
+//! configuration, whenever that changes, and never on the request path.
 
 mod backend_options;
 mod build;
@@ -44,16 +45,17 @@ use crate::tls::TlsPort;
 #[derive(Default)]
 pub(crate) struct Config {
     pub(crate) ports: HashMap<BindAddress, Arc<ServedPort>, foldhash::fast::RandomState>,
+    /// The collectors that logs, traces and metrics are exported to.
     pub(crate) sinks: Sinks,
-    /// The query parameters from which any rule reads credentials.
+    /// The query parameters from which any rule reads credentials. They are hidden in logs.
     pub(crate) secret_parameters: Option<SecretParameters>,
     /// The state that all configurations share, such as token buckets.
     pub(crate) registry: Arc<StateRegistry>,
 }
 
 impl Config {
-    /// A few listeners that together have all access logs of a model, in the model's order. This saves visiting
-    /// thousands of listeners that mostly have the same ones.
+    /// A few listeners that between them have every access log of the model, in the model's order. A port may have thousands
+    /// of listeners, mostly with the same logs, and this saves visiting them all.
     pub(crate) fn representatives<'c>(
         &'c self,
         model: &'c Model,
@@ -93,7 +95,7 @@ impl ServedPort {
     /// Whether the port's listeners together have more than one distinct route.
     pub(crate) fn has_several_routes(&self) -> bool {
         *self.has_several_routes.get_or_init(|| {
-            // Two routes of each list are enough to tell, however many it has.
+            // A list may have thousands of routes, but its first two are enough to tell whether there are several.
             let mut origins = Vec::new();
             for table in self.table.listeners() {
                 let listener = table.listener();

@@ -1,6 +1,7 @@
-//! Shares the connections of a port among its routes, if `connections-per-port` is set.
+//! Shares a port's connection limit, `connections-per-port`, among its routes, so that one route cannot take all of it.
 //!
-//! Each such port has a pool of slots. A connection holds a slot for as long as it has a request.
+//! Each port with such a limit has a pool of *slots*, one per allowed connection. A connection holds a slot for its route
+//! for as long as it has a request. `Allocator` has the rule that decides how many slots a route may hold.
 
 use std::sync::Mutex;
 
@@ -23,7 +24,7 @@ pub(crate) struct LimitedPort {
     pub(crate) is_shared: bool,
 }
 
-/// The pools of the ports that have a request.
+/// The pool of slots of each port. A port has an entry only while one of its slots is held.
 #[derive(Default)]
 pub(super) struct PortSlots {
     pools: Mutex<HashMap<BindAddress, Allocator>>,
@@ -39,7 +40,7 @@ impl PortSlots {
         pools.get(&port.address).is_none_or(|pool| pool.may_grant(route, 1, Priority::Required))
     }
 
-    /// Takes a slot for a connection that is open already, and so within the port's limit.
+    /// Takes a slot. This cannot fail: the connection is already open, so the port's limit has room for it.
     pub(super) fn acquire(&self, port: &LimitedPort, route: &Origin) {
         let mut pools = lock(&self.pools);
         let pool = pools.entry(port.address).or_insert_with(|| Allocator::new(port.limit));

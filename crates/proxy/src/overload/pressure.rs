@@ -1,7 +1,11 @@
-//! The shares of a limit at which the proxy acts. docs/tasks/overload.md states them.
+//! The percentages of the memory and descriptor limits at which the proxy acts against overload. `docs/tasks/overload.md`
+//! describes them for users.
+//!
+//! Requests take *permits* for memory and descriptors from a *pool* of each. Connections without a request need no permit,
+//! and are closed instead when room is needed.
 
 /// The percentage of the descriptors that permits can be granted for. The rest is for connections without a request, and
-/// for the proxy's own.
+/// for the proxy's own use.
 pub(super) const GRANTED_DESCRIPTORS: usize = 88;
 
 /// The percentage of the memory limit that the pool and everything else may take together. The program's code needs the
@@ -11,15 +15,16 @@ pub(super) const USABLE_MEMORY: usize = 90;
 /// The percentage of the memory limit that the pool always has, so that a proxy with a large configuration keeps serving.
 pub(super) const MIN_MEMORY_POOL: usize = 6;
 
-/// The percentage of memory from which the limit counts as passed. A cgroup would end the process before it could report
-/// more.
+/// The percentage of the memory limit from which the proxy reports that the limit is exceeded. It is below 100, because at
+/// 100 the cgroup would kill the process before it could report anything.
 pub(super) const EXHAUSTED_MEMORY: usize = 95;
 
 /// The percentage of descriptors beyond which no connection to an endpoint is opened.
 pub(super) const DESCRIPTORS_FOR_TRAFFIC: usize = 96;
 
-/// Connections that together hold less than this percentage of the memory limit are not closed. It would not help:
-/// something else, such as a large configuration or another process of the cgroup, takes the rest.
+/// If the connections without a request together hold less than this percentage of the memory limit, they are not closed.
+/// Closing them would not help: the memory is taken by something else, such as a large configuration or another process of
+/// the cgroup.
 pub(super) const WORTH_CLOSING: usize = 6;
 
 /// How urgently connections without a request must make room.

@@ -1,8 +1,9 @@
-//! The progress of an open request. It is kept in the account of the request's route, and read only when metrics or the
-//! list of waiting requests are asked for.
+//! What each open request is doing, so that metrics and the admin endpoint can show which requests are waiting, and for
+//! what. It is kept in the request's entry in its route's `Account`.
 //!
-//! An ordinary request notes only its metrics series and one change of activity. Its *details*, such as method, host
-//! and path, stay in its task, which copies them when it is asked to.
+//! It is rarely read, so keeping it must be cheap. An ordinary request notes only which metrics series it counts in, and one
+//! change of activity. Its *details*, such as method, host and path, stay in its task. A reader wakes the task to have it
+//! copy them here.
 
 use std::net::SocketAddr;
 use std::task::{Context, Waker};
@@ -45,7 +46,8 @@ pub(crate) enum Activity {
     Uploading,
     /// The request has no response head yet, and its client is not the cause.
     Waiting(Wait),
-    /// The backend owes the rest of a response that is not a stream.
+    /// The request waits for more of its response. This is not used for a response that may be a stream, where silence is
+    /// normal.
     Downloading,
 }
 
@@ -102,12 +104,12 @@ pub(crate) struct RequestDetails {
 /// The state of an open request.
 #[derive(Default)]
 pub(crate) struct RequestProgress {
-    /// The series in which the request is counted, and when its current wait began. `None` until the request first can
-    /// wait, and for L4 traffic.
+    /// The metrics series in which the request is counted, and when its current wait began. `None` until the request reaches
+    /// a stage at which it can wait. Always `None` for L4 traffic.
     counted: Option<(OpenKey, Instant)>,
     activity: Activity,
-    /// The body bytes that had been received when the request last waited: from the client while it waits to send them,
-    /// or from the backend while it downloads.
+    /// The body bytes received as of the last note, to tell whether the body has advanced since. They are the client's bytes
+    /// during an upload, and the backend's during a download.
     received: u64,
     pub(crate) details: Option<Box<RequestDetails>>,
     details_state: DetailsState,
@@ -166,8 +168,9 @@ impl RequestProgress {
         }
     }
 
-    /// Notes what the request does, having `received` this many body bytes. A wait starts again whenever a body that was
-    /// held up moves on, so that a long upload is no long wait.
+    /// Notes what the request is doing, having `received` this many body bytes from the client.
+    ///
+    /// The time of the wait restarts whenever the upload advances. Otherwise a long upload would be shown as a long wait.
     #[inline]
     pub(crate) fn note(&mut self, activity: Activity, received: u64) {
         const SENDING: Activity = Activity::Waiting(Wait::Send);

@@ -1,4 +1,5 @@
-//! The permits for a client's connection, and for any connection that carries several requests at once.
+//! Charges routes for the connections that their requests use. A route's `Account` takes a *permit* for a connection's
+//! memory and descriptor. The hard case is a connection that carries the requests of several routes at once.
 
 use std::cell::{Cell, RefCell};
 use std::rc::Rc;
@@ -11,10 +12,11 @@ use super::pools::Amount;
 use super::port_slots::LimitedPort;
 use crate::error::ProxyError;
 
-/// The permit of an HTTP/2 or HTTP/3 connection. It is held by the earliest of the routes that have a request on it.
+/// The permit of an HTTP/2 or HTTP/3 connection. Of the routes that have a request on the connection, only the earliest
+/// pays for it. When that route's last request ends, the permit passes to the next route.
 ///
-/// Any one request keeps the connection open. So a further route may join only if it could afford that permit too, and
-/// it takes the permit over when the earlier routes have left.
+/// That handover cannot be refused, because any one request keeps the connection open. So a route may join only if it could
+/// afford the permit at that time.
 pub(crate) struct SharedConnection {
     cost: Amount,
     /// The routes that have a request on the connection, earliest first.
@@ -50,12 +52,12 @@ impl SharedConnection {
             user.requests += 1;
             return Ok(());
         } else {
-            // A further route takes nothing yet, but must be able to take the permit over.
+            // Another route is paying, so this route takes nothing yet. But it must be able to take over the permit later.
             account.check(self.cost, priority).map_err(|resource| account.refusal(resource, priority))?;
             account.check_port(port, priority)?;
         }
 
-        // Most connections have one route at a time, and idle ones keep this memory.
+        // Grow by exactly one: most connections have one route at a time, and an idle connection keeps this allocation.
         users.reserve_exact(1);
         users.push(User { account: Rc::clone(account), requests: 1 });
         Ok(())

@@ -1,8 +1,8 @@
-//! The receive buffers of connections to endpoints.
+//! The kernel's receive buffers of connections to endpoints, which may count against the process's memory limit.
 //!
-//! The kernel fills them without the proxy, and all at once when a stalled backend resumes. So where they count against
-//! the memory limit, a request's permit covers the whole buffer from the start. What the kernel adds to it later is
-//! read from the socket when the transfer stalls.
+//! The kernel fills these buffers whether or not the proxy reads, and many at once when a stalled backend resumes. So if they
+//! count against the limit, a request is charged for the whole buffer from the start. The kernel may enlarge a buffer later.
+//! That growth is read from the socket, and charged, when the transfer stalls.
 
 use socket2::SockRef;
 use tokio::net::TcpStream;
@@ -45,8 +45,8 @@ pub(super) fn receive_buffer_growth(socket: &TcpStream) -> usize {
 pub(super) fn limit_socket_buffers(socket: &TcpStream) {
     tcp::limit_unsent(socket, MIN_UNSENT_BYTES);
 
-    // Setting the size stops its growth. A buffer that has already grown is left alone: it may be full, and if it were
-    // made smaller, nothing would show how much it holds.
+    // Setting a size turns off the kernel's automatic growth, so set the current size again. A buffer that has already
+    // grown is left alone. It may be full, and after shrinking it, its size would no longer show how much it holds.
     let socket = SockRef::from(socket);
     if let Ok(bytes) = socket.recv_buffer_size()
         && bytes <= ReceiveBuffer::Default.bytes()

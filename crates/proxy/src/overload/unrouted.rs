@@ -1,7 +1,8 @@
-//! Bounds the HTTP/2 requests that have been read, and whose tasks have not yet found their routes.
+//! Limits the memory of HTTP/2 requests that have been read, but whose tasks have not yet found their routes.
 //!
-//! No route can be charged for them, and one read can bring megabytes of heads. So while a worker has too many, its
-//! connections read no more. The tasks are already in the run queue, so that takes no longer than one pass through it.
+//! Memory is normally charged to a request's route, but these requests have none yet, and one read can bring megabytes of
+//! heads. So while a worker has too many of them, its connections stop reading. The pause is short: the requests' tasks are
+//! already in the run queue, so one pass through that queue routes them all.
 
 use std::cell::Cell;
 

@@ -1,4 +1,5 @@
-//! How namespaces share the disk. The rule is that of a worker's `SharedBudget`, across threads.
+//! How namespaces share the disk space for spooled uploads. A namespace may use the limit minus half of what the others use,
+//! so one namespace cannot lock out the rest. It is the rule of a worker's `SharedBudget`, but shared by all threads.
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
@@ -33,7 +34,8 @@ impl DiskBudget {
 }
 
 impl DiskReservation<'_> {
-    /// Reserves more bytes, if the namespace then has at most `limit` less half of what the others have.
+    /// Reserves more bytes, and returns whether that succeeded. Afterwards the namespace may hold at most `limit` minus half
+    /// of what the other namespaces hold.
     pub(super) fn grow(&mut self, bytes: u64, limit: u64) -> bool {
         let mut used = self.budget.lock();
         let by_namespace = used.get(&self.namespace).copied().unwrap_or(0);

@@ -1,4 +1,5 @@
-//! The less common settings of forwarding, gathered from a backend, its rule and its listener.
+//! The less common settings for forwarding a request to a backend. They are gathered from the backend, its rule and its
+//! listener, and kept apart so that a backend without any costs nothing.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -22,7 +23,7 @@ pub(crate) struct BackendOptions {
     pub(crate) session: Option<SessionPersistence>,
     /// A rewrite of the Host to the hostname of each attempt's endpoint.
     pub(crate) host_rewrite: Option<DynamicRewrite>,
-    /// The rule's backends of the next priority, if there are any.
+    /// The rule's backends of the next lower priority, which take over when this one fails. `None` if there are none.
     pub(crate) fallback: Option<Arc<WeightedBackends>>,
 }
 

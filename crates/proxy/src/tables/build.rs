@@ -18,8 +18,8 @@ use crate::options::ProxyOptions;
 use crate::tls::TicketKeys;
 use crate::upstream::{Cluster, EndpointSets, GatewayTls, UpstreamServices};
 
-/// The tables that one build has compiled, by the address of their port in memory. Bind addresses that serve the same
-/// port share its table.
+/// The tables that one build has compiled, keyed by the pointer to their `Port`. Several bind addresses can serve the same
+/// `Port`, and then share one table.
 type Tables = HashMap<*const Port, Arc<PortTable<CompiledRule>>, foldhash::fast::RandomState>;
 
 /// The state that is kept between configurations.
@@ -61,14 +61,14 @@ impl Builder {
         self
     }
 
-    /// Makes weighted round robin start with this request of its cycle.
+    /// Makes each weighted round robin start at this position of its cycle, instead of at 0.
     pub(crate) fn starting_at(mut self, start: u32) -> Builder {
         self.round_robin.start = start;
         self
     }
 
-    /// Builds the next configuration. Endpoints take effect at once, so a new backend has them before a rule routes
-    /// to it.
+    /// Builds the next configuration. Changes of endpoints are applied at once, before the result is published. So a new
+    /// backend has its endpoints before any rule routes to it.
     pub(crate) fn build(&mut self, model: Arc<Model>) -> Arc<Config> {
         self.clusters.update(&model);
 
@@ -124,6 +124,8 @@ impl Builder {
             tables.entry(Arc::as_ptr(port)).or_insert_with(|| Arc::new(previous.table.update(port, compile)));
 
         let changes = port.since(old);
+
+        // A few listeners that stand for all of the port's, so that the steps below need not visit thousands.
         let representatives = representatives(port, &previous.representatives, &changes);
         let has_plaintext = representatives
             .listeners
@@ -156,6 +158,7 @@ impl Builder {
             self.round_robin,
         )
     }
+
     /// Forgets clusters that no rule uses any more. Call it once the previous configuration is out of use.
     pub(crate) fn remove_unused(&mut self) {
         self.clusters.remove_unused();

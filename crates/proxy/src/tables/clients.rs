@@ -88,7 +88,7 @@ impl PortClients {
     }
 }
 
-/// The process-wide limits, with those that a listener's options set replaced. Sizes are clamped to the allowed range.
+/// The process-wide limits, overridden by those that a listener's options set. Sizes are clamped to their allowed ranges.
 fn overridden(defaults: &Limits, options: &ClientOptions) -> Limits {
     let ClientOptions { connection, timeouts, http2, .. } = options;
     let size = |bytes: Option<u32>, (least, most): (Bytes, Bytes)| {
@@ -96,7 +96,7 @@ fn overridden(defaults: &Limits, options: &ClientOptions) -> Limits {
     };
     let keepalive = http2.keepalive.unwrap_or_default();
 
-    // A window whose size is configured does not grow.
+    // HTTP/2 flow-control windows normally grow with the traffic. If the listener configures their size, they stay at it.
     let sets_window = http2.stream_window.is_some() || http2.connection_window.is_some();
     let h2 = defaults.growing_windows.h2 && !sets_window;
     Limits {

@@ -1,11 +1,15 @@
-//! The cluster registry. Compiled rules own their clusters. The registry lets rules share them, and updates their
-//! endpoints in place, so that an endpoint change recompiles no rule.
+//! The registry of clusters. A *cluster* is a backend together with the way to reach it. Its *targets* are its endpoints,
+//! each with the protocol, TLS and connection settings to use.
 //!
-//! It has three levels: a backend, its variants (one per traffic policy), and each variant's entries (one per protocol
-//! and Gateway TLS settings). An entry refers to its cluster weakly, and `remove_unused` removes it once the cluster is
-//! dropped.
+//! Compiled rules own their clusters. The registry lets rules share a cluster, and updates its endpoints in place, so that a
+//! change of endpoints recompiles no rule. The registry refers to a cluster only weakly, and `remove_unused` forgets the
+//! cluster once the last rule has dropped it.
 //!
-//! A cluster's targets are its endpoints, each with the protocol, TLS and connection settings to reach it.
+//! The registry has three levels:
+//!
+//! 1. A backend.
+//! 2. Its *variants*: one for each traffic policy that it is used with.
+//! 3. Each variant's *entries*: one cluster for each protocol and each Gateway's TLS settings.
 
 use std::cell::RefCell;
 use std::sync::mpsc::{Receiver, Sender, channel};
@@ -66,8 +70,9 @@ struct VariantState {
 struct ClusterEntry {
     cluster: Weak<Cluster>,
     protocol: UpstreamProtocol,
-    /// The cluster's latest definition in the model, and in `endpoints` its latest endpoints.
+    /// The cluster's latest definition in the model.
     definition: Option<Arc<portcullis_model::Cluster>>,
+    /// The cluster's latest endpoints in the model.
     endpoints: Option<Arc<Endpoints>>,
     gateway: GatewayTls,
     /// The backend's TLS configuration and the client built from it, which is reused while that is unchanged.
@@ -214,8 +219,8 @@ impl Clusters {
 }
 
 impl ClusterEntry {
-    /// Whether the cluster is still in the model. One that has left it stays unchanged for its last requests, because
-    /// new endpoints may use another protocol.
+    /// Whether the cluster is still in the model. A cluster that has left the model may still serve its last requests. It
+    /// must not be given new endpoints, because those may speak another protocol.
     fn is_in(&self, model: &Model) -> bool {
         self.definition.as_ref().is_some_and(|definition| model.clusters.contains_key(&definition.key))
     }
@@ -249,7 +254,7 @@ impl ClusterEntry {
         let tls = self.tls.as_ref().map(|(_, client)| Arc::clone(client));
         let template = TargetTemplate { protocol: self.protocol, tls, settings: self.settings.clone() };
 
-        // The controller's value applies only if the proxy does not know its own locality.
+        // Prefer the locality that the proxy knows itself. Use the one that the controller sent only if it knows none.
         let locality = match definition.proxy_locality.as_deref() {
             Some(from_controller) if context.locality == Locality::default() => from_controller,
             _ => &context.locality,
@@ -267,7 +272,7 @@ impl ClusterEntry {
         targets.policy =
             Some(Arc::new(ClusterPolicy::new(&definition, endpoints, &counters, &mut context.retry_windows)));
         targets.monitors = shared.update_monitors(&definition, &targets, context);
-        // A PROXY header names the address that the client connected to.
+        // A PROXY header names the address that the client connected to, so connections must now look that address up.
         if definition.policy.connection.proxy_protocol.is_some() {
             context.services.require_local_addresses();
         }

@@ -1,4 +1,4 @@
-//! The channels to OTLP collectors.
+//! The channels over which logs, traces and metrics are exported to OpenTelemetry (OTLP) collectors.
 
 use portcullis_filters::grpc;
 use portcullis_http1::RequestHead;

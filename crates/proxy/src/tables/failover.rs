@@ -1,7 +1,8 @@
-//! Fallback backends: they get the share of requests that a rule's other backends lack healthy endpoints for.
+//! Fallback backends. When a rule's primary backends have too few healthy endpoints, the share of requests that they cannot
+//! take goes to the fallbacks.
 //!
-//! Source: Envoy's priority levels. The first *level* has the primary backends, and the others the fallbacks. A level's
-//! *capacity* is the share of requests that it can take, from 0 to 1.
+//! Source: Envoy's priority levels. The first *level* has the primary backends, and the other levels have the fallbacks. A
+//! level's *capacity* is the share of requests that its healthy endpoints can take, from 0 to 1.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU32, Ordering};
@@ -11,7 +12,8 @@ use smallvec::SmallVec;
 use super::rule::{Backend, CompiledTarget, WeightedBackends};
 use crate::upstream;
 
-/// 2^32 divided by the golden ratio. Its multiples are evenly spread.
+/// 2^32 divided by the golden ratio. Its multiples, modulo 2^32, spread evenly over the range of a `u32`. That turns a
+/// request counter into an even distribution, without random numbers.
 const GOLDEN: u32 = 0x9e37_79b9;
 
 /// The backends of the next priority.
@@ -27,7 +29,8 @@ impl Failover {
         Failover { fallback, requests: AtomicU32::new(0) }
     }
 
-    /// The backend for a request. `None` leaves it to the weights alone, because all is healthy or nothing is.
+    /// The backend for a request. `None` means that the caller should choose by weight alone, because the primary backends
+    /// are healthy enough, or no backend is.
     pub(super) fn select<'b>(&'b self, primary: &'b WeightedBackends) -> Option<&'b Backend> {
         let primaries = effective_weights(primary);
         if primaries.iter().all(|(_, health)| health.is_full) {
@@ -37,7 +40,8 @@ impl Failover {
         let fallbacks: SmallVec<[_; 2]> = self.fallback.levels().map(effective_weights).collect();
         let levels = || [&primaries].into_iter().chain(&fallbacks);
 
-        // Each request gets a position within the total capacity. Higher priorities take the lower parts.
+        // Lay the levels' capacities end to end, highest priority first, up to a total of 1. The request gets a position in
+        // that range, and goes to the level that covers it. The position within that level then picks the backend.
         let step = self.requests.fetch_add(1, Ordering::Relaxed).wrapping_mul(GOLDEN);
         let fraction = f64::from(step) / (f64::from(u32::MAX) + 1.0);
         let mut remaining = levels().map(|level| capacity(level)).sum::<f64>().min(1.0);
@@ -94,7 +98,8 @@ fn capacity(level: &Level<'_>) -> f64 {
     upstream::capacity(available, endpoints)
 }
 
-/// The backend at a position from 0 to below 1. `None` if none has a healthy endpoint.
+/// The backend that covers `position`, from 0 up to 1, when the level's weights are laid end to end. `None` if no backend
+/// has a healthy endpoint.
 fn pick<'b>(level: &Level<'b>, position: f64) -> Option<&'b Backend> {
     let index = upstream::pick_weighted(level.iter().map(|(_, health)| health.weight), position)?;
     level.get(index).map(|(backend, _)| *backend)
