@@ -1,7 +1,8 @@
-//! Taps: live subscriptions to the requests that end, for `/tap`.
+//! *Taps*: live subscriptions to single requests, served at `/tap` on the admin endpoint. A tap gets a JSON line for each
+//! selected request when that request ends.
 //!
-//! Each tap has a [`TapFilter`] and a bounded queue of JSON lines. Workers never wait for a reader: a line that finds
-//! the queue full is counted instead. `telemetry::tap` writes the lines, and `admin::tap` serves them.
+//! Each tap has a [`TapFilter`] and a bounded queue of lines. Workers never wait for a slow reader: if the queue is full, the
+//! line is dropped and counted. `telemetry::tap` writes the lines, and `admin::tap` serves them.
 
 use std::pin::Pin;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -128,7 +129,7 @@ impl Taps {
 
         let mut rendered = None;
         for tap in self.open.load().iter().filter(|tap| selects(&tap.filter)) {
-            // The line is rendered outside the lock, which other workers wait for.
+            // Take the lock only to check for room. Rendering happens outside it, because other workers would wait meanwhile.
             let has_room = lock(&tap.queue).lines.len() < self.queue_bytes;
             let line = if has_room { Some(&*rendered.get_or_insert_with(&render)) } else { None };
 
@@ -142,7 +143,7 @@ impl Taps {
         }
     }
 
-    /// Ends every tap after the lines that it has queued. The first reason stands.
+    /// Ends every tap, after the lines that it has queued. If this is called again, the first reason is kept.
     pub(crate) fn end(&self, reason: TapEnd) {
         let mut end = lock(&self.end);
         let reason = *end.get_or_insert(reason);

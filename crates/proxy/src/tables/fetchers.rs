@@ -1,7 +1,7 @@
-//! Ties the background fetches of filters to the chains that need them.
+//! Keeps the background fetches of filters, such as that of a JWKS, running for as long as some filter chain needs them.
 //!
-//! All chains with the same fetch and cluster share one [`Fetcher`], also across configurations. It holds the task until
-//! a worker takes it, and ends the task when the last of these chains is dropped.
+//! All chains with the same fetch and cluster share one [`Fetcher`], even across configurations. The `Fetcher` holds the
+//! fetch's task until a worker takes and starts it. When the last chain is dropped, so is the `Fetcher`, which ends the task.
 
 use std::sync::{Arc, Mutex, PoisonError};
 
@@ -14,7 +14,8 @@ use super::{BoundChain, Config};
 
 pub(super) type SharedFetcher = Arc<SharedState<FetcherKey>>;
 
-/// The addresses of a fetch and a cluster. They cannot be reused while the fetcher exists, because its task holds both.
+/// The memory addresses of a fetch and a cluster. No other fetch or cluster can get these addresses while the fetcher
+/// exists, because its task keeps both alive.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub(super) struct FetcherKey {
     fetch: usize,
@@ -55,7 +56,7 @@ pub(crate) struct FetchTask {
     pub(crate) stopped: oneshot::Receiver<()>,
 }
 
-/// The fetchers of a chain. Those that another chain already has are shared with it.
+/// The fetchers for a chain's background fetches. A fetcher that another chain already has is shared with that chain.
 pub(super) fn fetchers(bound: &BoundChain, registry: &StateRegistry) -> Box<[SharedFetcher]> {
     let mut fetchers = Vec::new();
     for (service, fetch) in bound.chain.background_fetches() {

@@ -1,4 +1,5 @@
-//! Filter chains, bound to the clusters that their filters send requests to.
+//! Compiled filter chains. Some filters call a *service*, such as an authorization server. The filters crate knows only the
+//! service's key, so this module *binds* each chain to the backends of its services.
 
 use std::sync::{Arc, LazyLock};
 
@@ -12,8 +13,8 @@ use super::rule::{Backend, DirectResponse};
 use crate::reason::Reason;
 use crate::upstream::GatewayTls;
 
-/// The filters of a listener, rule or backend. Boxed because most have none, and among thousands of rules every cache
-/// line is a miss.
+/// The filters of a listener, rule or backend. They are boxed to keep a rule small: most rules have none, and with thousands
+/// of rules, every extra cache line of a rule is a cache miss.
 #[derive(Debug, Default)]
 pub(crate) struct Filters(Option<Box<BoundChain>>);
 
@@ -42,7 +43,8 @@ impl Filters {
             return Ok(Filters(None));
         }
 
-        // A gRPC authorization service is told the address that the client connected to.
+        // A gRPC authorization service is told the address that the client connected to. Connections look that address up
+        // only if something requires it.
         let filters = filters.inspect(|filter| {
             if matches!(filter, Filter::Auth(auth) if auth.protocol == AuthProtocol::Grpc) {
                 clusters.require_local_addresses();
@@ -60,7 +62,7 @@ impl Filters {
         clusters: &Clusters,
         gateway: &GatewayTls,
     ) -> Result<Filters, CompileError> {
-        // Session persistence is part of endpoint selection: see `BackendOptions`.
+        // Session persistence is listed as a filter, but needs no chain. It is applied through `BackendOptions`.
         if filters.iter().all(|filter| matches!(filter, Filter::Session(_))) {
             return Ok(Filters(None));
         }
@@ -72,7 +74,7 @@ impl Filters {
         self.0.as_deref()
     }
 
-    /// The chain, if it has request hooks to run.
+    /// The chain, if any of its filters has something to run before the request is forwarded (a request hook).
     pub(crate) fn request_hooks(&self) -> Option<&BoundChain> {
         self.chain().filter(|bound| bound.chain.has_request_hooks())
     }
@@ -121,7 +123,8 @@ impl BoundChain {
     }
 }
 
-/// The filters of a port's listeners, which run before route matching. An error fails all requests of its listener.
+/// The filters of a port's listeners, which run before route matching. If a listener's filters are invalid, its entry is
+/// the error response that all of its requests get.
 #[derive(Default)]
 pub(crate) struct ListenerChains(ByListener<Result<Filters, DirectResponse>>);
 

@@ -12,8 +12,8 @@ use crate::upstream::GatewayTls;
 #[derive(Clone, Default)]
 pub(crate) struct L4Port {
     listeners: ByListener<Arc<L4Listener>>,
-    /// The TCP or UDP listener, which takes all traffic. It is a list because there may briefly be two, and removing
-    /// one must not lose the other.
+    /// The TCP or UDP listener, which takes all of the port's traffic. During an update a port may briefly have two. They are
+    /// kept in a list, so that removing one does not lose the other.
     catch_all: Vec<Arc<L4Listener>>,
 }
 
@@ -36,7 +36,7 @@ impl L4Port {
             let Some(id) = change.id() else { continue };
             next.catch_all.retain(|other| other.listener.id != *id);
 
-            // A listener without an HTTP scheme is an L4 listener.
+            // The listener was removed, or is not an L4 listener. Only L4 listeners have no HTTP scheme.
             let Some(listener) = change.new.as_ref().filter(|new| Scheme::of(&new.protocol).is_none()) else {
                 next.listeners.set(id, None);
                 continue;
@@ -64,6 +64,7 @@ impl L4Port {
 
     /// Whether some listener terminates TLS or passes it through.
     pub(crate) fn has_tls_listeners(&self) -> bool {
+        // An L4 listener that is not a TCP or UDP listener is a TLS listener.
         self.catch_all.is_empty() && !self.listeners.is_empty()
     }
 

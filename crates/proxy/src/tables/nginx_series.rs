@@ -1,4 +1,4 @@
-//! A rule's references to its series in the `nginx_ingress_controller_*` metrics.
+//! A rule's references to its series in the `nginx_ingress_controller_*` metrics, which mimic those of ingress-nginx.
 
 use std::sync::Arc;
 
@@ -14,7 +14,7 @@ impl StateKey for NginxPath {
     type State = NginxPathSeries;
 }
 
-/// The series of the requests that reach no backend, followed by those of each backend.
+/// A rule's series. Index 0 is for the requests that reach no backend, and index `n + 1` is for backend `n`.
 #[derive(Debug)]
 pub(crate) struct NginxSeries(Box<[Arc<SharedState<NginxPath>>]>);
 

@@ -1,9 +1,13 @@
-//! The configuration of one client pod in mesh mode.
+//! The configuration of one client pod, when the proxy serves a service mesh.
 //!
-//! Each pod has a [`Builder`] of its own, and so its own rules and clusters with all their state: endpoint health,
-//! circuit breakers, retry budgets, rate limits and round robin counters. A *frontend* is a Service's ClusterIP and
-//! port. The builder compiles only the frontends that the pod has connected to, each as a port with the one listener
-//! that serves the pod's namespace.
+//! Each pod has a [`Builder`] of its own. So it has its own rules and clusters with all their state, as it would with a
+//! sidecar: endpoint health, circuit breakers, retry budgets, rate limits and round robin counters.
+//!
+//! A *frontend* is a Service's ClusterIP and port. Compiling every frontend of the mesh for every pod would be too costly, so
+//! a frontend is compiled when the pod first connects to it. It becomes a port with a single listener: the one that serves
+//! the pod's namespace.
+//!
+//! A frontend is *retired* when it loses that listener, or the listener changes its protocol. Its connections then drain.
 
 use std::cell::OnceCell;
 use std::rc::Rc;
@@ -30,7 +34,7 @@ pub(crate) struct PodTables {
     has_retired: bool,
 }
 
-/// A ClusterIP and port, as a pod's open HTTP connections to it know it.
+/// What a pod's open HTTP connections to one frontend share. It tells them when the frontend is retired.
 #[derive(Default)]
 pub(crate) struct Frontend {
     last_port: OnceCell<Arc<ServedPort>>,
@@ -45,7 +49,7 @@ struct UsedFrontend {
     listener: Arc<Listener>,
     /// The port in the pod's model, which has only that listener.
     port: Arc<Port>,
-    /// The number of the pod's most recent connection to this frontend.
+    /// The value of `PodTables::connections` at the pod's most recent connection to this frontend.
     last_connection: u64,
 }
 
@@ -58,8 +62,8 @@ pub(crate) struct PodChanges {
 }
 
 impl Frontend {
-    /// The frontend's last configuration, once it is *retired*: it has lost its listener, or the listener has another
-    /// protocol now. Its connections then drain, and their last requests are served by this port.
+    /// The frontend's last configuration, once it is retired. The last requests of its draining connections are served from
+    /// this. `None` while the frontend is not retired.
     pub(crate) fn last_port(&self) -> Option<&Arc<ServedPort>> {
         self.last_port.get()
     }
@@ -98,7 +102,8 @@ impl PodTables {
         self.build();
     }
 
-    /// The frontend of a new connection, compiled if this is its first. `None` if it has no listener for the pod.
+    /// The frontend of a new connection. The pod's first connection to a frontend compiles it. `None` if the frontend has no
+    /// listener for the pod.
     pub(crate) fn connect(&mut self, address: BindAddress) -> Option<Rc<Frontend>> {
         if !self.frontends.contains_key(&address) {
             let used = UsedFrontend::new(self.model.ports.get(&address)?, &self.namespace)?;
@@ -176,6 +181,7 @@ impl UsedFrontend {
     }
 
     fn has_connections(&self) -> bool {
+        // One reference is ours, and each open connection holds another.
         Rc::strong_count(&self.frontend) > 1
     }
 }

@@ -1,8 +1,9 @@
-//! Representative listeners: a few that stand in for the thousands of a port, to find its protocols and access
-//! logs.
+//! Picks a few *representative* listeners that stand in for the thousands that a port may have. Questions such as which
+//! protocols the port speaks, or which access logs it writes, can then be answered from those few.
 //!
-//! Listeners that agree in protocol, access logs and client certificate are of one kind, and one of them represents
-//! it. The representatives are kept as a `Port` of their own, so that an edit rarely visits all listeners.
+//! Listeners that agree in protocol, access logs and client certificate are of one *kind*, and each kind has one
+//! representative. The representatives are kept as a `Port` of their own, and updated from the changes to the real port, so
+//! that an edit rarely has to visit all listeners.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -31,8 +32,8 @@ fn kind(listener: &Listener) -> Kind<'_> {
 ///
 /// All listeners are visited only if the changes add a kind or remove a representative, or if the order is in doubt.
 pub(super) fn representatives(port: &Port, previous: &Port, changes: &[ListenerChange]) -> Port {
-    // An update does not track the port's order. It is kept only if it still starts with the port's first listener,
-    // and the order of the others has no effect.
+    // Try the incremental update first. It does not notice when listeners are reordered. So use its result only if that
+    // still starts with the port's first listener, and the order of the other representatives does not matter.
     let first = |port: &Port| port.listeners.first().map(Arc::as_ptr);
     if let Some(representatives) = updated(previous, changes)
         && first(&representatives) == first(port)
@@ -46,8 +47,8 @@ pub(super) fn representatives(port: &Port, previous: &Port, changes: &[ListenerC
     Port { listeners: first_of_each_kind.cloned().collect() }
 }
 
-/// Whether the order of the listeners matters: a collector gets the client certificate of the first listener that
-/// logs to it, so it does if their certificates differ.
+/// Whether the order of the representatives matters. A log collector is contacted with the client certificate of the first
+/// listener that logs to it. So the order matters if the listeners that log have different certificates.
 fn order_matters(representatives: &Port) -> bool {
     let logging =
         representatives.listeners.iter().filter(|representative| !representative.access_logs.is_empty());

@@ -1,4 +1,4 @@
-//! Compiled rules, and weighted backend selection.
+//! Compiles a routing rule into the form that requests are served from, and selects one of a rule's backends by weight.
 
 use std::hash::{BuildHasher, RandomState};
 use std::sync::Arc;
@@ -73,12 +73,13 @@ pub(crate) enum CompiledTarget {
 
 /// Weighted round robin over a rule's backends, exact over time in every worker.
 ///
-/// Request n takes the slot `n * stride mod total`, and each backend owns as many slots as its weight. Stride and
-/// total are coprime, so `total` requests take each slot once. Their ratio is near the golden ratio, so each
-/// backend's requests are spread evenly.
+/// There are `total` *slots*, and each backend owns a range of as many slots as its weight. Request n takes the slot
+/// `n * stride mod total`. Stride and total are coprime, so `total` requests take each slot exactly once. The stride is
+/// about 0.618 times the total (the golden ratio), which interleaves the backends instead of serving one after the other.
 ///
-/// A rule with an endpoint picker takes a random slot instead, as Envoy does. The Inference Extension's conformance suite
-/// relies on that: it waits until the smaller pool has served several requests in a row.
+/// A rule with an InferencePool's endpoint picker takes a random slot instead, as Envoy does. The Inference Extension's
+/// conformance suite relies on that: it waits until the smaller pool has served several requests in a row, which round robin
+/// would never do.
 #[derive(Debug)]
 pub(crate) struct WeightedBackends {
     /// A single backend is stored inline, which avoids a cache miss.
@@ -89,7 +90,7 @@ pub(crate) struct WeightedBackends {
 
 #[derive(Debug)]
 struct RoundRobin {
-    /// The end of each backend's slots.
+    /// For each backend, the end of its range of slots. These are the running sums of the weights.
     ends: Box<[u64]>,
     total: u64,
     stride: u64,
@@ -132,7 +133,7 @@ impl CompiledRule {
         let scope = ChainScope { registry, listener, rule: Some(rule) };
         let mut chain = listener.filter_chain(rule, None).rule;
         if !matches!(rule.action, Action::Forward(_)) {
-            // As in Envoy Gateway, only requests for a backend are limited.
+            // As in Envoy Gateway, rate limits apply only to requests that are forwarded to a backend.
             chain.retain(|filter| {
                 !matches!(filter.kind(), FilterKind::LocalRateLimit | FilterKind::GlobalRateLimit)
             });
@@ -161,7 +162,8 @@ impl CompiledRule {
                 Err(error) => action = CompiledAction::invalid(rule, &error),
             }
         }
-        // A rule that fails every request calls no service, but its other filters still apply to the error response.
+        // The rule fails every request, so there is no point in calling services. Filters that call none still apply, also
+        // to the error response.
         let filters = all_filters.unwrap_or_else(|| {
             let without_services = chain.iter().copied().filter(|filter| filter.clusters().is_empty());
             Filters::compile(without_services, scope, &extras, clusters, &gateway).unwrap_or_default()
@@ -229,7 +231,8 @@ impl Backend {
         }
     }
 
-    /// Whether an endpoint picker chooses the backend's endpoint. No other filter of a backend has request hooks.
+    /// Whether an endpoint picker chooses the backend's endpoint. Of a backend's filters, only the picker has a request hook,
+    /// so it is enough to test for one.
     #[inline]
     pub(crate) fn has_picker(&self) -> bool {
         self.filters.request_hooks().is_some()
@@ -273,7 +276,8 @@ impl WeightedBackends {
         round_robin: RoundRobinOptions,
     ) -> WeightedBackends {
         let levels = WeightedBackend::levels(backends);
-        // Each level refers to the next, so the last is compiled first.
+        // A level is the backends of one priority. Each level refers to the next as its fallback, so compile them from the
+        // last to the first.
         for level in levels.iter().skip(1).rev() {
             let fallback = WeightedBackends::compile_level(level, &options, clusters, gateway, round_robin);
             options.fallback = Some(Arc::new(fallback));
@@ -341,7 +345,7 @@ impl WeightedBackends {
         std::iter::successors(Some(self), |level| Some(&*level.failover()?.fallback))
     }
 
-    /// Whether this cluster is a backend with a weight above 0.
+    /// Whether this cluster is one of the backends, at any priority. Backends with a weight of 0 were left out when compiling.
     pub(crate) fn routes_to(&self, cluster: &Arc<Cluster>) -> bool {
         self.levels().flat_map(|level| &level.backends).any(|backend| match &backend.target {
             CompiledTarget::Cluster(backend_cluster) => Arc::ptr_eq(backend_cluster, cluster),
@@ -349,8 +353,8 @@ impl WeightedBackends {
         })
     }
 
-    /// The backend to which a client has a pinned (NTLM or Negotiate) connection. It overrides the weights, or the
-    /// authentication handshake would be split across backends.
+    /// The backend to which the client has a pinned connection, one that NTLM or Negotiate has authenticated. That backend
+    /// overrides the weights. Otherwise the steps of the authentication handshake would go to different backends.
     pub(crate) fn pinned(&self, connections: &PinnedConnections) -> Option<&Backend> {
         if !connections.is_used() {
             return None;
@@ -383,7 +387,8 @@ impl RoundRobin {
             ends.push(total);
         }
 
-        // Each worker starts one request further into the cycle than the previous one.
+        // Each worker starts one request further into the cycle than the previous worker, so that their first requests do not
+        // all go to the same backend.
         let first_number = |worker: usize| (worker as u64 + u64::from(options.start)) % total.max(1);
         let counts = (0..options.workers)
             .map(|worker| Count(AtomicU32::new(u32::try_from(first_number(worker)).unwrap_or(0))))
@@ -403,14 +408,14 @@ impl RoundRobin {
     fn advance(&self, worker: usize) -> u64 {
         let Some(Count(count)) = self.counts.get(worker) else { return 0 };
         let number = u64::from(count.load(Ordering::Relaxed));
-        // Wrap at the total: an overflow of the counter would repeat some slots.
+        // Wrap at the total. If the counter overflowed instead, it would restart in mid-cycle and repeat some slots.
         let following = if number + 1 >= self.total { 0 } else { number + 1 };
         count.store(u32::try_from(following).unwrap_or(0), Ordering::Relaxed); // no other worker writes it
         number * self.stride
     }
 }
 
-/// A number that is coprime to `total` and near its golden section.
+/// The first number from about 0.618 times `total` that is coprime to `total`.
 fn stride(total: u64) -> u64 {
     let golden = total * 618 / 1000;
     (golden.max(1)..).find(|stride| gcd(*stride, total) == 1).unwrap_or(1)

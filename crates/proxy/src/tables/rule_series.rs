@@ -5,8 +5,8 @@ use portcullis_model::Rule;
 use portcullis_telemetry::SeriesSlot;
 use smallvec::SmallVec;
 
-/// A slot for the requests that reach no backend, followed by one for each backend. A rule without traffic has only a
-/// null pointer.
+/// Index 0 is the slot for the requests that reach no backend, and index `n + 1` is that of backend `n`. A rule without
+/// traffic costs only a null pointer.
 #[derive(Debug, Default)]
 pub(crate) struct RuleSeries(OnceBox<SmallVec<[SeriesSlot; 2]>>);
 

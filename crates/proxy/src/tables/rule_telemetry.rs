@@ -1,4 +1,4 @@
-//! A rule's own statistics and tracing.
+//! The telemetry settings of a single rule: its own counters, its tracing, and what its logs must hide.
 
 use std::sync::Arc;
 

@@ -1,14 +1,15 @@
-//! The query parameters from which any rule reads credentials.
+//! Collects the names of the query parameters from which any rule reads credentials, so that logs can hide their values.
 //!
-//! A request that is redirected, or matches no rule, may have the credentials that are meant for another rule. That rule
-//! is often on another port, as after a redirect from HTTP to HTTPS.
+//! Normally a request's own rule says what to hide. But a request that is redirected, or matches no rule, may carry
+//! credentials that are meant for another rule. That rule is often on another port, as with a redirect from HTTP to HTTPS.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use portcullis_model::{Listener, ListenerChange, Route, SecretParameters, SharedList};
 
-/// The names on one port, each with the number of rules that read it, so that an edit visits only the routes it changes.
+/// The names on one port, each with the number of rules that read it. The counts let an update look only at the routes that
+/// changed.
 #[derive(Clone, Default)]
 pub(super) struct SecretNames(BTreeMap<Arc<str>, usize>);
 
@@ -46,8 +47,10 @@ fn route_lists(listener: Option<&Listener>) -> [SharedList<Route>; 2] {
     listener.map(|listener| [listener.routes.clone(), listener.grpc_routes.clone()]).unwrap_or_default()
 }
 
-/// The names of the secret parameters that these routes' rules read. A rule that fails every request treats all
-/// parameters as secret, and is left out, so that a fault in one route does not change the log of others.
+/// The names of the secret parameters that these routes' rules read.
+///
+/// A rule that fails every request treats all parameters as secret. Such a rule is left out. Otherwise a fault in one route
+/// would hide the queries in the logs of all others.
 fn names(routes: &[Arc<Route>]) -> impl Iterator<Item = Arc<str>> {
     routes.iter().flat_map(|route| &route.rules).flat_map(|rule| match SecretParameters::of(rule) {
         Some(SecretParameters::Named(names)) => names,

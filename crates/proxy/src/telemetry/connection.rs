@@ -52,7 +52,7 @@ impl ConnectionLog {
         }
     }
 
-    /// Cancels the log line, for a connection of an L4 listener, which writes its own.
+    /// Cancels the log line. This is for a connection that turns out to belong to an L4 listener, which logs it itself.
     pub(crate) fn cancel(&self) {
         self.record.take();
     }

@@ -1,4 +1,4 @@
-//! The `Date` header of local replies.
+//! The `Date` header of the responses that the proxy generates itself.
 
 use std::cell::RefCell;
 

@@ -1,4 +1,4 @@
-//! Builds the [`EndpointsReport`] from the state of the load balancers.
+//! Builds the [`EndpointsReport`], which shows each backend's endpoints and their health, from the state of the load balancers.
 
 use std::num::NonZeroU16;
 use std::sync::{Arc, Weak};
@@ -39,7 +39,7 @@ fn backend(key: &EndpointsKey, endpoints: &[EndpointStatus]) -> ReportedBackend 
 }
 
 fn endpoint(status: &EndpointStatus) -> ReportedEndpoint {
-    // An ejected endpoint shows its ejection instead of the failures that led to it.
+    // An endpoint that outlier detection has ejected shows its ejection, instead of the failures that led to it.
     let is_ejected = status.ejected.is_some();
     ReportedEndpoint {
         address: status.address.to_string(),

@@ -11,8 +11,8 @@ pub(crate) fn render(shared: &ProxyState) -> String {
     encode_prometheus(&collect(shared)) + &nginx_metrics::render(shared)
 }
 
-/// The current value of every metric, summed over the workers. The figures of open requests are those of the workers'
-/// last count.
+/// The current value of every metric, summed over the workers. The numbers of open requests are not live: they are from the
+/// last time that the workers were asked to count them.
 pub(crate) fn collect(shared: &ProxyState) -> Vec<MetricFamily> {
     let config = shared.config();
     let listeners = config.ports.values().flat_map(|served| served.table.listeners());

@@ -1,4 +1,5 @@
-//! The `nginx_ingress_controller_*` metrics: what they need of a request, and reading the proxy's state for them.
+//! The `nginx_ingress_controller_*` metrics, which let dashboards made for ingress-nginx keep working. This module collects
+//! what they need of each request, and reads the proxy's state for them.
 
 use std::collections::BTreeMap;
 use std::time::Instant;
@@ -21,6 +22,7 @@ pub(super) struct NginxContext {
 
 impl NginxContext {
     pub(super) fn new(head: &RequestHead) -> NginxContext {
+        // The `+ 1` is for the `?`.
         let target = head.path().len() + head.query().map_or(0, |query| query.len() + 1);
         let request_line = head.method_name().len() + " ".len() + target + " HTTP/1.1\r\n".len();
         NginxContext {
@@ -81,7 +83,7 @@ fn is_invalid(rule: &Rule) -> bool {
 }
 
 /// Adds the certificates that a route's hosts are served with, by host. The listener's own certificates are also listed
-/// under `_`, nginx's name for the default server. If a host has several, the first to expire is kept.
+/// under `_`, nginx's name for the default server. If a host has several certificates, the first to expire is kept.
 fn add_certificates<'c>(all: &mut BTreeMap<String, &'c Certificate>, listener: &'c Listener, route: &Route) {
     let Some(tls) = listener.protocol.tls() else { return };
     let mut add = |host: String, certificate: &'c Certificate| {
