@@ -1,4 +1,5 @@
-//! A worker's view of the configuration. While nothing changes, it costs one atomic load per request.
+//! A worker's view of the configuration: its own reference to the current version. Each new version has a higher
+//! *generation* number. So while nothing changes, checking that the view is current costs one atomic load per request.
 
 mod local;
 
@@ -12,7 +13,8 @@ pub(crate) use self::local::{Local, LocalCaches};
 use crate::shared::ProxyState;
 use crate::tables::{Config, Frontend, PodChanges, PodTables, ServedPort, Sinks};
 
-/// A worker's current configuration. Only handshakes, and requests that are not forwarded yet, keep an older one alive.
+/// A worker's current configuration. An older version stays in memory only while a TLS handshake, or a request that has not
+/// been forwarded yet, still uses it.
 #[derive(Default)]
 pub(crate) struct View {
     snapshot: RefCell<Rc<ConfigSnapshot>>,
@@ -43,12 +45,13 @@ impl View {
         Rc::clone(&self.snapshot.borrow())
     }
 
-    /// Switches to the new configuration and releases the old one. `cargo xtask instructions` counts it by this
-    /// name.
+    /// Switches to the new configuration and releases the old one. Do not rename this function: `cargo xtask instructions`
+    /// finds it by name.
     #[cold]
     #[inline(never)]
     fn renew(&self, shared: &ProxyState, generation: u64) {
-        // The generation was read first, so a newer configuration stored meanwhile is picked up by the next call.
+        // The caller read `generation` before we read the configuration. If a newer one was stored in between, the numbers
+        // will differ again, and the next call picks it up.
         let config = match &self.pod {
             None => shared.config(),
             Some(tables) => {

@@ -1,5 +1,8 @@
-//! Counts the outcomes that belong to no HTTP route, such as failed handshakes and L4 sessions. Builds the outcome
-//! report, which has them and the other findings that a traffic report has no place for.
+//! Counts *outcomes*, how a connection or request ended, where there is no HTTP route to count them for. Examples are failed
+//! TLS handshakes and L4 *sessions* (TCP connections and UDP flows).
+//!
+//! Also builds the `OutcomeReport`. Beside these counts it has other signs of trouble that the per-route traffic figures have
+//! no place for, such as stalled responses and failing endpoints.
 
 use std::cell::LazyCell;
 use std::collections::BTreeSet;
@@ -30,7 +33,8 @@ impl Worker {
         self.count_outcome(OutcomeSource::Connection(address), reason);
     }
 
-    /// Counts a request that has ended without a rule, unless nothing is wrong with it or it is counted as unmatched.
+    /// Counts a request that has ended without a rule, such as a malformed one. Nothing is counted if the request was served
+    /// or its client left, which is no fault, or if it simply matched no rule, which is counted elsewhere.
     #[cold]
     pub(crate) fn count_unrouted(&self, address: BindAddress, outcome: Outcome) {
         if !matches!(
@@ -46,6 +50,8 @@ impl Worker {
 pub(super) fn report(shared: &ProxyState, reading: &TrafficReading) -> OutcomeReport {
     let mut report = read_and_prune(shared);
     reading.add_outcomes(&mut report);
+
+    // Tell the reader of the report what these counts cannot show.
     if shared.outcomes.is_full() {
         report.unobserved.insert(Unobserved::FurtherSources);
     }
@@ -77,7 +83,8 @@ fn serves_http3(config: &Config) -> bool {
 
 /// Reads the counts of the ports, hosts and routes that are still configured, and frees the counts of all others.
 pub(super) fn read_and_prune(shared: &ProxyState) -> OutcomeReport {
-    // The counts are read first, so the configuration is at least as new.
+    // Read the counts before the configuration. Otherwise a count for a route that was added in between would not be found in
+    // the configuration, and would be freed.
     let sources = shared.outcomes.read();
     let config = shared.config();
     let sessions = LazyCell::new(|| l4_routes(&config));

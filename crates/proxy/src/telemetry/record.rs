@@ -1,4 +1,8 @@
-//! The record of a request: the single source of its metrics, log lines, spans, tap line and debug header.
+//! The *record* of a request: what has happened to it so far. It is the single source of the request's metrics, log lines,
+//! spans and debug header, and of its line in a *tap*, the admin endpoint's live view of requests.
+//!
+//! *Command operators* are Envoy's placeholders, such as `%REQ(user-agent)%`, in log formats, headers and bodies. They read
+//! the record too.
 
 use std::borrow::Cow;
 use std::net::SocketAddr;
@@ -24,7 +28,7 @@ use crate::upstream::{Cluster, LocalTarget};
 use crate::view::Local;
 use crate::worker::Worker;
 
-/// What command operators yield for a header to which a filter adds a credential.
+/// What logs and command operators show in place of a credential that a filter has put into a header.
 const PLACEHOLDER: &[u8] = b"redacted";
 
 /// The client of a request, as its listener has detected it.
@@ -48,7 +52,8 @@ pub(crate) struct Record {
     pub(crate) summary: Option<RequestSummary>,
     pub(crate) listener: Option<Local<Listener>>,
     pub(crate) rule: Option<Local<Entry<CompiledRule>>>,
-    /// The rules that have had the route recomputed. Their credentials are still in the request.
+    /// The rules that the request matched before a filter had its route recomputed. The credentials that their filters added
+    /// are still in the request, and must still be hidden.
     pub(crate) earlier_rules: Vec<Local<Entry<CompiledRule>>>,
     /// The selected cluster; kept only for command operators.
     cluster: Option<Local<Cluster>>,
@@ -63,7 +68,7 @@ pub(crate) struct Record {
     pub(crate) reason: Reason,
     /// The request ended with an error that calls for a 5xx status, whichever status the client got.
     pub(crate) is_server_error: bool,
-    /// The request was given up while the backend owed the rest of the response.
+    /// The request was given up after waiting a long time for the rest of the backend's response.
     pub(crate) has_stalled: bool,
     /// The backend has redirected to the URL that it was sent.
     pub(crate) is_self_redirect: bool,
@@ -113,6 +118,7 @@ fn redact_credentials_of(entry: &Entry<CompiledRule>, capture: &mut RequestCaptu
         capture.redact(secrets);
     }
 }
+
 impl Record {
     pub(crate) fn new(client: SocketAddr, version: Version) -> Record {
         Record {
@@ -179,7 +185,7 @@ impl Record {
             }
         }
 
-        // After a retry, the time is not that of one endpoint.
+        // Record the endpoint's response time, unless there was a retry. Then `elapsed` covers several endpoints.
         if let Some(endpoint) = &self.endpoint
             && self.attempts == 1
         {
@@ -216,6 +222,7 @@ impl Record {
 
         let outcome = match (self.reason, self.grpc_status.and_then(Outcome::of_grpc_status)) {
             (Reason::Ok, Some(grpc_outcome)) => grpc_outcome,
+            // If the rule rewrites URLs, the backend was not sent the URL that the client used, so this proves no loop.
             (Reason::Ok, None) if self.is_self_redirect && !rewrites_url(entry) => Outcome::RedirectLoop,
             (Reason::Ok, None) => Outcome::of_backend_status(self.status),
             (Reason::AuthDenied, _) => Outcome::of_auth_denial(self.status),
@@ -282,7 +289,8 @@ impl Record {
 
         if let (Some(tracer), Some(log_context)) = (&telemetry.tracer, &mut self.log_context) {
             log_context.capture.apply_rule(tracer, head, scheme.as_str(), &|| worker.random());
-            // The tracer has just captured from the request, which still has the credentials of earlier rules.
+            // The rule's tracer has just captured more of the request. That may include the credentials of earlier rules,
+            // so hide those again.
             for earlier in &self.earlier_rules {
                 redact_credentials_of(earlier, &mut log_context.capture);
             }
@@ -324,7 +332,8 @@ impl Record {
         head
     }
 
-    /// Copies the request ID again, if it is logged, because tracing may have marked it.
+    /// Copies the request ID from the head again, because tracing may have changed it. An empty `request_id` means that
+    /// nothing needs the ID.
     pub(crate) fn refresh_request_id(&mut self, head: &RequestHead) {
         if !self.request_id.is_empty()
             && let Some(id) = head.fields.known_value(Known::XRequestId)

@@ -19,7 +19,8 @@ pub(crate) fn reader(shared: &Arc<ProxyState>) -> TrafficReportReader {
     })
 }
 
-/// The full report, which names the hosts of unmatched requests. Open requests are as the workers last counted them.
+/// The full report, which names the hosts of the requests that matched no rule. The numbers of open requests are from the
+/// last time that the workers were asked to count them.
 pub(crate) fn with_hosts(shared: &ProxyState) -> OutcomeReport {
     let reading = traffic::reading(shared);
     let mut report = outcomes::report(shared, &reading);

@@ -1,4 +1,4 @@
-//! The record of an L4 connection or UDP flow: the single source of its metrics and log lines.
+//! The record of a *session*: an L4 connection or a UDP flow. It is the single source of the session's metrics and log lines.
 
 use std::net::SocketAddr;
 use std::rc::Rc;
@@ -31,7 +31,7 @@ pub(crate) struct SessionRecord {
     pub(crate) endpoint: Option<Rc<LocalTarget>>,
     /// Counts the session at its endpoint, if the load balancer needs that.
     pub(crate) active: Option<ActiveRequest>,
-    /// The session's permits.
+    /// The session's share of the process's memory and descriptors.
     pub(crate) admission: Option<Admission>,
     pub(crate) attempts: u32,
     pub(crate) reason: Reason,

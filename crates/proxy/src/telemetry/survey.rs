@@ -14,8 +14,8 @@ use crate::overload::{OverloadManager, RequestProgress};
 use crate::shared::surveys::{OpenCounts, WaitingList, WaitingQuery, WaitingRequest};
 use crate::worker::Worker;
 
-/// After a survey that took longer than [`BRIEF`], a worker rests this many times as long, so that frequent readers
-/// cannot take its time.
+/// After a survey that took longer than [`BRIEF`], a worker pauses for this many times as long before it answers the next.
+/// Otherwise frequent surveys could take much of the worker's time from its requests.
 const REST_FACTOR: u32 = 4;
 const BRIEF: Duration = Duration::from_millis(1);
 const MAX_REST: Duration = Duration::from_millis(500);
@@ -108,7 +108,8 @@ impl Selection {
     /// Adds a request of `route`, if it is waiting and the query selects it.
     fn offer(&mut self, route: &Origin, request: &RequestProgress, query: &WaitingQuery) {
         let Some((wait, since)) = request.wait() else { return };
-        // A request without details has only just begun to wait.
+        // `collect_details` has just had every waiting request fill in its details. A request without them has begun to wait
+        // since then.
         let Some(details) = &request.details else { return };
 
         // A request that has no series of its own is shown with its route alone.
@@ -137,7 +138,8 @@ impl Selection {
     }
 }
 
-/// The Gateway, route and backend that a request is counted for. `None` for a request beyond the limit on series.
+/// The Gateway, route and backend that a request is counted for. `None` if the request has no metrics series of its own,
+/// because the limit on series was reached.
 fn series_key<'k>(request: &'k RequestProgress, query: &'k WaitingQuery) -> Option<&'k SeriesKey> {
     match request.key()? {
         OpenKey::Series(id) => query.series.get(id),

@@ -1,4 +1,5 @@
-//! The tap's line for a request: the fields of the JSON access log, and the decisions made about it.
+//! Formats a request's line for a *tap*, the live view of requests at the admin endpoint's `/tap`. The line has the fields of
+//! the JSON access log, and what the filters and retries did with the request.
 
 use std::time::Instant;
 
@@ -11,7 +12,8 @@ use serde_json::Value;
 /// A query parameter is taken for a credential if its name contains one of these, in any case.
 const SECRET_NAME_PARTS: [&str; 10] =
     ["token", "secret", "password", "passwd", "key", "signature", "credential", "auth", "session", "jwt"];
-/// Names of credentials that are also part of many harmless names.
+/// A query parameter is also taken for a credential if its name is exactly one of these. They are too short to be searched
+/// for as parts, because many harmless names contain them.
 const SECRET_NAMES: [&str; 3] = ["code", "sig", "pwd"];
 
 /// What a tap needs beyond the record of a request.
@@ -101,14 +103,14 @@ impl TapContext {
     }
 }
 
-/// How many bytes of a path and query a tap shows. It stops before the value of the first parameter that looks like a
-/// credential. So it hides more than the access log, which knows only the credentials that filters read.
+/// How many bytes of a path and query a tap shows. It stops before the value of the first parameter whose name looks like
+/// that of a credential. That hides more than the access log does, which hides only the parameters that filters read.
 fn shown_length(target: &str, rule: Option<&Rule>) -> usize {
     // At first this is the length without any of the query.
     let mut length = SecretParameters::All.loggable_length(target.as_bytes());
 
-    // A request without a rule, or one that is redirected, was meant for a rule or server whose parameters are not
-    // known.
+    // Show none of the query if the request matched no rule, or is redirected. It was meant for some other rule or server,
+    // and we do not know which parameters are secret there.
     if rule.is_none_or(|rule| matches!(rule.action, Action::Redirect(_))) {
         return length;
     }
@@ -116,6 +118,7 @@ fn shown_length(target: &str, rule: Option<&Rule>) -> usize {
     // Some servers also split at `;`, and a value may be a URL with a query of its own.
     for parameter in target.get(length..).unwrap_or_default().split_inclusive(['&', ';', '?']) {
         match parameter.split_once('=') {
+            // The `+ 1` keeps the `=`.
             Some((name, _)) if is_secret_name(name) => return length + name.len() + 1,
             _ => length += parameter.len(),
         }

@@ -14,8 +14,8 @@ use crate::shared::ProxyState;
 use crate::tables::{CompiledRule, Config};
 use crate::worker::Worker;
 
-/// How often series are freed if nothing reads them. It is not part of applying a configuration, because it may visit
-/// every route.
+/// How often the series of removed routes are freed, apart from whenever they are read. This is not done when a configuration
+/// is applied, because it may visit every route.
 const PRUNE_INTERVAL: Duration = Duration::from_secs(5);
 
 /// A reader of the proxy's traffic figures, which does not keep the proxy alive.
@@ -88,7 +88,8 @@ fn prune_unmatched(shared: &ProxyState) {
 
 /// Frees the series whose route, backend or client namespace is gone.
 fn prune(shared: &ProxyState) {
-    // The generation is read first, so the configuration is at least as new.
+    // Read the generation number before `obsolete_keys` reads the configuration. Otherwise an old configuration could be
+    // checked under a newer generation's number.
     shared.traffic.prune(shared.generation(), |keys| obsolete_keys(shared, keys));
 }
 
@@ -98,8 +99,8 @@ fn obsolete_keys(shared: &ProxyState, keys: Vec<TrafficKey>) -> Vec<TrafficKey> 
         return unconfigured_keys(keys, &shared.config());
     }
 
-    // The series of a client namespace outlast its pods while there is room, or a Job's would never be scraped. Now the
-    // room is needed.
+    // In the mesh, series are also keyed by the client's namespace. They are normally kept after the namespace's last pod has
+    // gone, or a short Job's series would never be scraped. But the table is full, so free them now.
     let enrolled = shared.mesh.namespaces();
     let (mut obsolete, remaining): (Vec<_>, _) = keys.into_iter().partition(|key| {
         matches!(key, TrafficKey::Route { client_namespace: Some(client), .. } if !enrolled.contains(client))

@@ -1,5 +1,7 @@
-//! References to parts of the configuration, with a reference count that belongs to one worker. Cloning an `Arc` for
-//! each request would make all workers write to one cache line.
+//! Cheap references to parts of the shared configuration.
+//!
+//! If each request cloned an `Arc`, all workers would keep writing to the same reference count, and so to one cache line.
+//! Instead each worker clones the `Arc` once and wraps it in an `Rc`, and its requests clone only that `Rc`.
 
 use std::cell::RefCell;
 use std::ops::Deref;
@@ -12,8 +14,9 @@ use portcullis_routing::Entry;
 use crate::tables::{ClientSettings, CompiledRule, ServedPort};
 use crate::upstream::Cluster;
 
-/// The slots of a [`LocalCache`]. Only what is used often is contended, so few are enough. A prime, because addresses
-/// are multiples of a power of two.
+/// The number of slots of a [`LocalCache`]. Few are enough, because only the values that are used most often suffer from a
+/// shared count. It is a prime because the slot is the address modulo this number, and addresses are multiples of a power of
+/// two.
 const SLOTS: usize = 61;
 
 /// One worker's reference to a shared value.
@@ -93,7 +96,7 @@ pub(crate) struct LocalCaches {
 }
 
 impl LocalCaches {
-    /// Releases whatever no request uses.
+    /// Empties all caches, so that they keep no part of an old configuration alive.
     pub(crate) fn clear(&self) {
         self.ports.clear();
         self.client_settings.clear();
