@@ -1,4 +1,9 @@
-//! The state of the filters for one request, and the response path through them.
+//! The state of the filters for one request, and the way of the response back through those filters.
+//!
+//! A filter that wants to see the response leaves an *entry* here when the request passes it. Its *hooks* are then called:
+//! the head hook for the response head, the body hook for each chunk, and the completion hook when the request is over.
+//!
+//! An *internal redirect* is one that the proxy follows itself: it drops the response and handles a second request.
 
 use std::task::{Context, Poll, ready};
 
@@ -16,8 +21,13 @@ use crate::response_override::InternalRedirect;
 
 /// The state of the filters for one request. Create it with the request; dropping it runs the completion hooks.
 ///
-/// A response passes, in this order: the header edits that filters decided on the request path, the router's step, and
-/// the response hooks in reverse chain order. Its body is pulled through the filters: when they need more,
+/// A response passes these steps, in order:
+///
+/// 1. The header edits that filters decided on while they handled the request.
+/// 2. The response header modifiers of the rule and its backend (`RouterStep`).
+/// 3. The response hooks, in reverse chain order.
+///
+/// The body is pulled through the filters. When they need more of it,
 /// [`wants_response_body`](ActiveFilters::wants_response_body) tells the proxy to read from the backend.
 #[derive(Default)]
 pub struct ActiveFilters(Option<Box<FilterStates>>);
@@ -34,10 +44,11 @@ pub(crate) struct FilterStates {
     /// Whether a head hook has returned `Pending`.
     holds_response: bool,
     received: ReceivedBody,
-    /// A response hook has ended the request. The reply that follows bypasses the hooks, or it could be replaced
-    /// forever.
+    /// Whether a response hook has ended the request. The reply that is sent instead bypasses all hooks. Otherwise a hook could
+    /// replace that reply too, and so on for ever.
     stopped: bool,
-    /// The index of the entry that has replaced the response and kept its headers, with the changes made up to there.
+    /// The index of the `responseOverride` entry, if that has replaced the response. Its replacement keeps the original
+    /// headers, including the changes that were made to them before this entry.
     overridden_by: Option<usize>,
     /// The status of the response once its head has passed the hooks, for the completion hooks.
     status: Option<u16>,
@@ -88,7 +99,7 @@ impl ActiveFilters {
         self.0.get_or_insert_default()
     }
 
-    /// Whether no filter has run.
+    /// Whether no filter has left any state for this request, so that the response can bypass the filters.
     #[inline]
     #[must_use]
     pub fn is_empty(&self) -> bool {
@@ -112,7 +123,8 @@ impl ActiveFilters {
         self.0.as_ref().is_some_and(|states| states.redirect.is_some())
     }
 
-    /// Whether the response hooks apply the listener's late response headers, because `filterOrder` has moved those.
+    /// Whether the listener's `lateResponseHeaders` are applied by a response hook, so that the proxy must not apply them
+    /// again. They become a hook when `filterOrder` moves them among the filters.
     #[must_use]
     pub fn applies_late_headers(&self) -> bool {
         let Some(states) = &self.0 else { return false };
@@ -120,11 +132,14 @@ impl ActiveFilters {
             return states.has_late_headers(0);
         }
 
-        // The reply of a hook bypasses the hooks. Only an override keeps what the later entries have already applied.
+        // A hook has replaced the response, and the replacement bypasses the hooks. So it has the late headers only if it is an
+        // override, which keeps the original headers, and they were applied before it. Hooks run in reverse, so "before" means
+        // at a higher index.
         states.overridden_by.is_some_and(|index| states.has_late_headers(index))
     }
 
-    /// Whether the response replaces one whose headers have already been edited, and has kept them.
+    /// Whether the response is an override that has kept the headers of the original response. Those have already been
+    /// edited, and must not be edited again.
     #[inline]
     #[must_use]
     pub fn keeps_edited_headers(&self) -> bool {
@@ -187,9 +202,11 @@ impl ActiveFilters {
         };
         ready!(states.poll_each(head_hook))?;
         if let Some(redirect) = &states.redirect {
+            // The redirect may replace the status. A 204 or 304 has no body, but the new status needs one, so give it an empty
+            // body.
             if matches!(head.status(), 204 | 304) {
                 head.fields.remove_known(Known::ContentLength);
-                *framing = Framing::Length(0); // the new status implies a body
+                *framing = Framing::Length(0);
             }
             let is_proxy_error =
                 context.is_local && !matches!(context.reason, Reason::DirectResponse | Reason::Redirect);
@@ -230,7 +247,8 @@ impl ActiveFilters {
         self.0.as_ref().is_some_and(|states| states.received.is_wanted)
     }
 
-    /// Whether the proxy should supply more of the response body before the filters run, if more has already arrived.
+    /// Whether the proxy should supply more of the response body before it runs the filters, if more has already arrived. Some
+    /// filters prefer one large chunk to many small ones.
     #[must_use]
     pub fn batches_response_body(&self) -> bool {
         let Some(states) = self.0.as_ref().filter(|states| !states.received.is_ended) else { return false };
@@ -285,7 +303,7 @@ impl ActiveFilters {
 impl FilterStates {
     /// Adds a filter that wants to see the response.
     pub(crate) fn push(&mut self, state: FilterState) {
-        // The chain of a recomputed route has the listener's late headers again, and they must be applied only once.
+        // If the route was recomputed, the second chain has the listener's late headers too. They must be applied only once.
         if matches!(state, FilterState::LateHeaders(_)) && self.has_late_headers(0) {
             return;
         }
@@ -363,7 +381,7 @@ impl BodySource for ResponseBody<'_> {
     }
 }
 
-/// `Pending` registers no waker: the proxy sees `is_wanted`, and waits for the backend.
+/// `Pending` registers no waker. It sets `is_wanted` instead, so the proxy reads from the backend, which registers one.
 impl BodySource for ReceivedBody {
     fn poll_chunk(&mut self, _: &mut Context<'_>) -> Poll<Result<BodyChunk, Stop>> {
         let chunk = match self.chunk.take() {

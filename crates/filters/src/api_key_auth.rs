@@ -38,7 +38,8 @@ impl Hash for KeyIndex {
 }
 
 impl StateKey for KeyIndex {
-    /// Client IDs by the SHA-256 of their keys. The time of a lookup depends only on digests, so it reveals no key.
+    /// Client IDs by the SHA-256 of their keys. A hash map does not compare in constant time, but because it compares only
+    /// digests, its timing reveals nothing about a key.
     type State = HashMap<Box<[u8]>, Arc<str>>;
 }
 
@@ -76,6 +77,8 @@ impl HttpFilter for ApiKeyAuthFilter {
         if let Some(name) = &config.client_id_header {
             set_trusted_header(request, name, Some(client.as_bytes()));
         }
+
+        // Tell the rest of the chain that this header now comes from a filter, not from the client.
         host.trusted_headers().note(&config.client_id_header);
         Ok(Next::Continue)
     }
@@ -94,7 +97,8 @@ pub(crate) fn read<'r>(request: &'r RequestHead, source: &ApiKeySource) -> Optio
     if value.is_empty() { None } else { Some(value) }
 }
 
-/// A header's value without a leading `Bearer `. In `Authorization` that is a scheme, and so may be in any case.
+/// A header's value without a leading `Bearer `. In `Authorization`, `Bearer` is a scheme name, so there it may be written in
+/// any case.
 fn without_bearer<'v>(value: &'v [u8], header_name: &str) -> &'v [u8] {
     if let Some(key) = value.strip_prefix(b"Bearer ") {
         return key;

@@ -1,4 +1,5 @@
-//! The values of Envoy's attributes while a request passes the chain.
+//! Looks up Envoy's *attributes*, such as `request.url_path` or `source.address`, while a request passes the filters. CEL
+//! expressions and external processors refer to them.
 //!
 //! Source: Envoy's documentation, "Attributes".
 

@@ -1,7 +1,8 @@
 //! Lets some clients skip the authentication filters of a rule's SecurityPolicy.
 //!
-//! Their requests lose the headers and cookies that a backend trusts to come from those filters, so that such a client
-//! cannot forge an identity.
+//! An authentication filter normally sets headers or cookies that tell the backend who the client is, and the backend trusts
+//! them. A client that skips the filter could send those itself and so forge an identity. They are therefore removed from its
+//! requests.
 
 use std::sync::Arc;
 
@@ -15,7 +16,7 @@ use crate::request_values::set_trusted_header;
 #[derive(Debug)]
 pub(crate) struct SkippableFilters {
     clients: SkippingClients,
-    /// The callback and logout paths of a skippable OIDC filter.
+    /// The callback and logout paths of a skippable OIDC filter. Only that filter can serve them, so no client skips it there.
     unskippable_paths: Vec<Arc<str>>,
     /// One item for each filter of the chain. It is `None` for a filter that no client skips.
     filters: Box<[Option<SkippableFilter>]>,

@@ -30,8 +30,8 @@ const METADATA_NAMESPACE: &str = "envoy.filters.http.rbac";
 pub(crate) struct AuthorizationFilter {
     config: Arc<AuthorizationRules>,
     geo_ip: GeoIp,
-    /// The namespace whose CPU share the evaluation counts against. `None` if no rule has an expression, since the
-    /// other conditions are cheap.
+    /// If some rule has a CEL or regular expression, the namespace whose share of the CPU the evaluation counts against.
+    /// Otherwise `None`: the other conditions are too cheap to be worth measuring.
     metered_namespace: Option<Arc<str>>,
 }
 
@@ -172,7 +172,8 @@ fn has_claim(payload: &Value, condition: &ClaimCondition, denies: bool) -> bool 
         return false;
     };
 
-    // A rule that denies matches a string and a list alike, or a forgotten `valueType` would let everyone pass.
+    // The claim should have the configured `valueType`: a string or a list. A rule that allows insists on that. A rule that
+    // denies accepts either, because with a forgotten `valueType` it would otherwise deny nobody.
     if !denies && claim.is_array() != condition.is_list {
         return false;
     }

@@ -6,19 +6,20 @@ use std::time::Duration;
 use portcullis_http1::RequestHead;
 use tokio::sync::Notify;
 
-/// A document that the proxy fetches as soon as a chain lists it, and again and again until no chain does.
+/// A document that the proxy starts to fetch as soon as a filter chain needs it. It is fetched again periodically until no
+/// chain needs it any more.
 ///
 /// Chains that list the same `Arc` share one series of fetches, whichever workers run them.
 pub trait BackgroundFetch: fmt::Debug + Send + Sync {
     /// What to fetch, and when.
     fn settings(&self) -> &FetchSettings;
 
-    /// The namespace whose limit on fetches applies.
+    /// The namespace that the fetches count against. Each namespace may have only a limited number running.
     fn namespace(&self) -> &str {
         ""
     }
 
-    /// Notified to have the next fetch start early.
+    /// A filter notifies this to have the next fetch start early.
     fn wanted(&self) -> &Notify;
 
     /// Takes the body of a 200 response. It runs on a thread that may block.

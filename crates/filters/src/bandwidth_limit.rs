@@ -1,7 +1,7 @@
 //! The bandwidth limit filter: holds back each part of a body until its direction's limit has room for it.
 //!
-//! All requests of a rule share one schedule per direction. A part of a body reserves the next free time in the
-//! schedule, and waits until then.
+//! All requests of a rule share one *schedule* per direction. It is just a time: until when the link is booked. Each part of a
+//! body books the time that its bytes take at the configured rate, and waits until the end of its booking.
 
 use std::sync::{Arc, Mutex};
 use std::task::{Context, Poll, ready};
@@ -25,7 +25,7 @@ pub(crate) struct BandwidthFilter {
     trailer_prefix: Option<Arc<str>>,
 }
 
-/// The limit of one direction of a rule. Its state is the time at which all bytes admitted so far may have been sent.
+/// The limit of one direction of a rule. Its state is the schedule: the time until which the bandwidth is booked.
 type Limiter = SharedState<LimiterKey>;
 
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
@@ -57,7 +57,7 @@ struct PacedBody {
     scheduled: u64,
     /// When the last of the scheduled bytes may pass.
     due: Instant,
-    /// When the first and the latest bytes came by.
+    /// When the first bytes passed, and when the latest did.
     transfer: Option<(Instant, Instant)>,
     /// The total time that bytes were held back.
     delay: Duration,
@@ -102,6 +102,7 @@ fn trailer_name_prefix(configured: &str) -> Result<Arc<str>, CompileError> {
     let name = HeaderName::new(configured).ok_or_else(|| CompileError::HeaderName(configured.into()))?;
     Ok(format!("{}-", name.as_str()).into())
 }
+
 impl ResponseHooks for Throttle {
     fn poll_request_progress(&mut self, cx: &mut Context<'_>, received: u64) -> Poll<()> {
         self.request.as_mut().map_or(Poll::Ready(()), |body| body.poll_pass(cx, received))
@@ -154,8 +155,10 @@ impl PacedBody {
         self.limiter.key().bytes_per_second / (1000 / u64::from(BANDWIDTH_INTERVAL.subsec_millis()))
     }
 
-    /// Ready when the first `total` bytes of the body may pass. They are scheduled an interval's worth at a time, so
-    /// that concurrent bodies take turns, and one that is cancelled leaves no long gap.
+    /// Ready when the first `total` bytes of the body may pass.
+    ///
+    /// At most one interval's worth of bytes is booked at a time. That way concurrent bodies take turns, and a body that is
+    /// cancelled leaves no long unused booking behind.
     fn poll_pass(&mut self, cx: &mut Context<'_>, total: u64) -> Poll<()> {
         while self.passed < total {
             let now = Instant::now();
@@ -178,8 +181,10 @@ impl PacedBody {
         Poll::Ready(())
     }
 
-    /// Reserves the time for these bytes in the shared schedule, and returns when they may pass. An idle limit saves up
-    /// one interval, which also makes up for timers that fire late.
+    /// Books the time for these bytes in the shared schedule, and returns when they may pass.
+    ///
+    /// If the limit has been idle, the booking may start up to one interval in the past. That allows a small burst, and makes
+    /// up for timers that fire late.
     fn schedule(&self, bytes: u64, now: Instant) -> Instant {
         let nanos = u128::from(bytes) * 1_000_000_000 / u128::from(self.limiter.key().bytes_per_second);
         let mut busy_until = lock(&**self.limiter);

@@ -78,8 +78,9 @@ impl HttpFilter for BasicAuthFilter {
 pub(crate) fn login(request: &RequestHead) -> Result<Login, &'static str> {
     let mut values = request.fields.get_all(b"authorization");
     let encoded = strip_scheme(values.next().ok_or(MISSING)?, "Basic ").ok_or(OTHER_SCHEME)?;
+    // With two `Authorization` headers, the backend might read the one that was not checked.
     if values.next().is_some() {
-        return Err(MALFORMED); // the backend might read the other one
+        return Err(MALFORMED);
     }
 
     let decoded = BASE64.decode(encoded).map_err(|_| MALFORMED)?;

@@ -1,9 +1,12 @@
 //! The HTTP filter chain of the native proxy, with one module per filter.
 //!
-//! No sockets and no runtime: whatever a filter needs from the outside goes through [`Host`], which the proxy
-//! implements. A [`Chain`] is compiled when the configuration changes. [`ActiveFilters`] is its state for one request,
-//! and allocates nothing unless a filter has something to do with the response. State that must survive a change of the
-//! configuration is in a [`StateRegistry`]. What a namespace's filters may use of a worker is in [`budget`].
+//! The crate has no sockets and no runtime. Whatever a filter needs from the outside goes through [`Host`], which the proxy
+//! implements. A filter's code for each stage of a request or response is called a *hook*.
+//!
+//! - A [`Chain`] is a list of filters, compiled when the configuration changes.
+//! - [`ActiveFilters`] is a chain's state for one request. It allocates nothing unless a filter acts on the response.
+//! - A [`StateRegistry`] keeps the state that must survive a change of the configuration, such as rate limit buckets.
+//! - [`budget`] limits how much of a worker's CPU and memory the filters of one namespace may use.
 //!
 //! Read in this order: `filter` (the hooks), `registry` (the list of filters), [`Chain`] (the request path),
 //! [`ActiveFilters`] (the response path), [`RouterStep`] (header modifiers, rewrites, mirrors), then any filter.

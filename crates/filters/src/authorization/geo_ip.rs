@@ -1,4 +1,4 @@
-//! Conditions on the client's location.
+//! Evaluates the conditions of authorization rules on the client's location, such as its country, from MaxMind GeoIP databases.
 
 use std::collections::BTreeMap;
 

@@ -23,7 +23,8 @@ fn digest(password: &[u8], setting: &[u8], salt: &[u8]) -> [u8; 16] {
     let auxiliary = md5([password, salt, password]);
     input.extend(auxiliary.iter().cycle().take(password.len()));
 
-    // For each bit of the password's length, the lowest first: a zero byte if it is set, or else the password's first.
+    // Then one byte for each bit of the password's length, lowest bit first. It is zero if the bit is set, and the first byte
+    // of the password if not.
     let mut length_bits = password.len();
     while length_bits > 0 {
         let first_byte = password.first().copied().unwrap_or(0);

@@ -1,8 +1,10 @@
 //! Verifies passwords against the hashes of an htpasswd file.
 //!
-//! All hashes but SHA-1 are slow by design, and anyone can make the proxy compute one. So they are computed off the
-//! workers: one at a time for each file, and only a few at once in all. Guessing at one file then delays the logins of
-//! another by one verification at most. Accepted passwords are cached, so their users are not delayed at all.
+//! All hashes except SHA-1 are slow by design, and anyone can make the proxy compute one by sending a password. So they are
+//! computed on blocking threads, not on the workers: one at a time for each file, and only a few at once in all. An attacker who
+//! guesses passwords for one file then delays the logins for another file by one verification at most.
+//!
+//! Accepted passwords are cached, so their users are not delayed at all.
 
 use std::hash::{Hash, Hasher};
 use std::sync::{Arc, OnceLock};
@@ -47,7 +49,7 @@ impl StateKey for PasswordFile {
 struct FileState {
     /// For each user, the [`fingerprint`] of the password that has been accepted.
     verified: Box<[OnceLock<Digest>]>,
-    /// The places of the requests that wait for `turn`.
+    /// Limits how many requests may wait for `turn`. Further ones get 503.
     queue: Semaphore,
     /// Has one permit, so that only one hash of this file is computed at a time.
     turn: Arc<Semaphore>,
@@ -79,7 +81,8 @@ impl Passwords {
         let users = &self.file.key().0.users;
         let index = users.binary_search_by(|user| user.name.expose().as_bytes().cmp(&login.user)).ok();
 
-        // An unknown user costs as much as the first one, so that the time does not tell which users exist.
+        // For an unknown user, check the password against the first user's hash and discard the result. That takes as long as
+        // for a real user, so the response time does not reveal which users exist.
         let Some(user) = users.get(index.unwrap_or(0)) else { return Ok(false) };
         let matches = match &user.hash {
             PasswordHash::Sha1(_) => has_hash(&login.password, &user.hash),
@@ -113,12 +116,13 @@ impl Passwords {
 
         let _place = self.file.queue.try_acquire().map_err(|_| OVERFLOW)?;
         let turn = host.wait_for(Arc::clone(&self.file.turn).acquire_owned()).await?;
+        // A browser sends many requests at once. While this one waited, an earlier one may have had the same password verified.
         if is_cached() {
-            return Ok(true); // a browser sends many requests at once, and an earlier one has been verified meanwhile
+            return Ok(true);
         }
         let thread = host.wait_for(Arc::clone(&**self.threads).acquire_owned()).await?;
 
-        // The work holds the permits, because it goes on if the client disconnects.
+        // The closure owns the permits. If the client disconnects, the hashing goes on, and must keep them until it is done.
         let hash = hash.clone();
         let password = password.to_vec();
         let work = move || (has_hash(&password, &hash), turn, thread);
@@ -139,7 +143,7 @@ fn has_hash(password: &[u8], hash: &PasswordHash) -> bool {
             verify_slices_are_equal(actual.as_bytes(), hash.expose().as_bytes()).is_ok()
         }
         PasswordHash::Bcrypt(hash) => bcrypt::verify(password, hash.expose()).unwrap_or(false),
-        // The time of the remaining two grows with the password's length.
+        // The time of MD5-crypt and SHA-crypt grows with the password's length, so a very long password is refused outright.
         _ if password.len() > MAX_CRYPT_PASSWORD_BYTES => false,
         PasswordHash::Md5Crypt(hash) => md5_crypt::verify(password, hash.expose()),
         PasswordHash::ShaCrypt(hash) => ShaCrypt::default().verify_password(password, hash.expose()).is_ok(),
