@@ -1,4 +1,7 @@
-//! Resolution: from a store of objects and engine reports to the model, statuses and diagnostics.
+//! Resolution: works out what Gateway API objects mean.
+//!
+//! The input is a store that holds the objects, and reports from the *engine* (the proxy that serves them: our own, or
+//! Envoy). The output is the *model* (the engine's configuration), the status of each object, and diagnostics.
 //!
 //! Pure: no I/O, no clock, no async. The same store always gives the same [`Resolved`], and
 //! [`Resolver::update`] gives what [`resolve`] would give from scratch (checked by `tests/resolution/incremental.rs`).

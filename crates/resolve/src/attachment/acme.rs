@@ -1,9 +1,11 @@
-//! Automatic certificates (ACME, RFC 8555).
+//! Automatic certificates (ACME, RFC 8555): which certificate each listener needs, and what it has got so far.
 //!
-//! Reading a certificate's report from the store is what requests the certificate: the controller obtains whatever
-//! [`Resolver::acme_requests`](crate::Resolver::acme_requests) lists. [`downloads`](crate::references::downloads) work
-//! the same way. The controller's reports become ordinary parts of the model: certificates here, and routes in
-//! [`http_challenges`].
+//! Resolution does no I/O, so it only requests certificates. The controller obtains them, and writes a *report* on each
+//! request to the store. There is no separate call to make a request: when this module looks up a report, even a missing
+//! one, the lookup is recorded, and [`Resolver::acme_requests`](crate::Resolver::acme_requests) lists it for the
+//! controller. [`downloads`](crate::references::downloads) work the same way.
+//!
+//! This module turns the reports into certificates. [`http_challenges`] turns them into routes.
 //!
 //! The *owner* of a listener is the Gateway or ListenerSet that declares it.
 
@@ -48,7 +50,8 @@ impl AcmeOutcome {
         AcmeOutcome { finding: Some(finding), ..AcmeOutcome::default() }
     }
 
-    /// Whether the certificate counts as issued, because the command contacts no CA.
+    /// Whether no certificate was ordered because the running command only shows statuses, and so contacts no CA. The
+    /// listener is then treated as if it had its certificate.
     pub(crate) fn is_skipped(&self) -> bool {
         self.finding.as_ref().is_some_and(|finding| finding.cause == &ACME_SKIPPED)
     }
@@ -82,14 +85,18 @@ pub(crate) fn outcome(
 
     let mut outcome = match view.acme_state(&request) {
         Some(state) => outcome_from_state(&request, state, path.clone()),
+        // `assume_bound` is set by commands that show statuses without serving. They will never get a report.
         None if view.engine().assume_bound => {
             let message = format!("the certificate for {} was not ordered", request.hostname);
             AcmeOutcome::without_certificate(Finding::new(&ACME_SKIPPED, path.clone(), message))
         }
+
+        // The controller has not reported yet. The default state says that the order is pending.
         None => outcome_from_state(&request, &AcmeState::default(), path.clone()),
     };
 
-    // A problem that keeps the CA from being contacted explains more than the state of the order does.
+    // Two problems keep us from contacting the CA at all: an unusable CA bundle or Secret, and having no way to respond to
+    // a challenge. Either tells the user more than "the order is pending" does, so it replaces that finding.
     if reference_finding.is_some() {
         outcome.finding = reference_finding;
     } else if request.challenge.is_none() && dns.is_none() {
@@ -103,6 +110,8 @@ pub(crate) fn outcome(
 /// The DNS-01 settings of those `requests` that use DNS-01. If several listeners make the same request, the first
 /// listener's settings apply.
 pub(crate) fn dns_challenges(view: &View<'_>, requests: &BTreeSet<AcmeKey>) -> DnsChallenges {
+    // `challenge` names only the challenges that a listener responds to, so a DNS-01 request has none. A request does not
+    // hold its DNS settings. To find them, build the orders of its Gateway's listeners again.
     let candidates = requests.iter().filter(|request| request.challenge.is_none());
     let gateways: BTreeSet<&ObjectKey> = candidates.map(|request| &request.gateway).collect();
 
@@ -183,6 +192,7 @@ fn order(
         gateway,
         hostname: hostname.into(),
         directory: Arc::clone(&options.directory),
+        // If the CA bundle is unusable, trust no CA at all. `reference_error` reports the problem.
         trust: trust.unwrap_or(ServerTrust::Given(Vec::new())),
         email: options.email.clone(),
         external_account: account.unwrap_or_default(),
@@ -191,7 +201,7 @@ fn order(
     Ok(Order { request: Arc::new(request), dns, reference_error })
 }
 
-/// The CAs that verify the directory's server, or why the bundle cannot be used.
+/// The CAs to trust when connecting to the ACME server, or why the configured CA bundle cannot be used.
 fn trust(view: &View<'_>, owner: &ObjectKey, options: &AcmeOptions) -> Result<ServerTrust, String> {
     let Some(name) = &options.ca_bundle else { return Ok(ServerTrust::System) };
     let object = ObjectKey::new(Kind::ConfigMap, Arc::clone(&owner.namespace), Arc::clone(name));
@@ -221,6 +231,7 @@ fn orderable_hostname(listener: &DeclaredListener, options: &AcmeOptions) -> Res
         }
         (HostPattern::Exact(_), Validation::Listener(_)) => Ok(hostname),
         (_, Validation::Dns(dns)) => {
+            // With `acmeWildcard`, order that wildcard instead of the hostname, provided that it covers the hostname.
             let Some(wildcard) = &dns.wildcard else { return Ok(hostname) };
             // A certificate's wildcard stands for one label (RFC 9525 §6.3).
             let covering_name = hostname.split_once('.').map(|(_, parent)| format!("*.{parent}"));
@@ -247,7 +258,8 @@ fn has_http_listener(view: &View<'_>, owner: &ObjectKey, hostname: &str) -> bool
 fn outcome_from_state(request: &AcmeRequest, state: &AcmeState, path: FieldPath) -> AcmeOutcome {
     let AcmeRequest { hostname, directory, .. } = request;
 
-    // The controller reports only certificates that it has parsed.
+    // The controller reports only certificates that it has parsed, so a parse error needs no handling. One PEM text holds
+    // both the chain and the private key, which is why it is passed twice.
     let parse = |kind: &str, KeyedChain(pem): &KeyedChain| {
         let origin =
             Origin { kind: kind.into(), namespace: request.issuer().into(), name: Arc::clone(hostname) };

@@ -31,7 +31,8 @@ pub(crate) struct ManagedGateway {
     pub(crate) key: ObjectKey,
 }
 
-/// The properties of a Gateway that most edits leave unchanged.
+/// The properties of a Gateway that most edits leave unchanged. Queries that read only these need not run again when,
+/// for example, a listener is edited.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct GatewayInfo {
     pub(crate) class: ManagedClass,
@@ -56,8 +57,11 @@ impl Query for ManagedGateway {
     }
 }
 
-/// Validates `infrastructure.parametersRef`, alone and merged with the class's. Merged Gateways may not have their
-/// own parameters.
+/// Returns what is wrong with the Gateway's `infrastructure.parametersRef`, if anything. It checks, in this order, that:
+///
+/// - the Gateway has no parameters of its own if its class merges its Gateways (`mergeGateways`),
+/// - the parameters are valid by themselves,
+/// - they are still valid when combined with the parameters of the class.
 fn check_parameters(
     view: &View<'_>,
     key: &ObjectKey,
@@ -85,8 +89,8 @@ fn check_parameters(
 }
 
 impl GatewayInfo {
-    /// Whether the parameters make the Gateway invalid. A finding whose cause has no condition reason is only a
-    /// warning.
+    /// Whether the parameters make the Gateway invalid. Not every finding does: a cause with an empty `reason` changes no
+    /// status condition, and is only a warning.
     pub(crate) fn has_invalid_parameters(&self) -> bool {
         self.parameters.as_ref().is_some_and(|finding| !finding.cause.reason.is_empty())
     }
@@ -111,8 +115,11 @@ pub(crate) fn parent_of(view: &View<'_>, owner: &ObjectKey) -> Option<ObjectKey>
     }
 }
 
-/// Whether we manage a Gateway and its parameters and address types are valid. It need not have an address: without
-/// one, it and its ListenerSets are accepted but not programmed.
+/// Whether a Gateway can be served: we manage it, its class has usable settings, and its parameters and address types
+/// are valid.
+///
+/// The Gateway need not have an address. Without an address, the Gateway and its ListenerSets are accepted but not
+/// programmed.
 pub(crate) fn is_eligible(view: &View<'_>, gateway: &ObjectKey) -> bool {
     let info = view.get(&ManagedGateway { key: gateway.clone() });
     let Some(info) = info.as_ref() else { return false };

@@ -1,4 +1,6 @@
-//! The Secrets that ACME options name. No error quotes their values.
+//! Reads the credentials that a listener's ACME options refer to from their Secrets.
+//!
+//! Error messages end up in statuses, so they never quote a Secret's values.
 
 use std::collections::BTreeMap;
 use std::net::IpAddr;
@@ -46,6 +48,7 @@ impl SecretEntries {
 
     /// Decodes an entry from base64, in either alphabet. The error calls the expected encoding `encoding_name`.
     fn decoded(&self, entry: &str, encoding_name: &str) -> Result<Vec<u8>, String> {
+        // Convert standard base64 to the unpadded URL-safe form, so that one decoder accepts both.
         let text = self.text(entry)?.trim_end_matches('=').replace('+', "-").replace('/', "_");
         BASE64_URL_SAFE_NO_PAD.decode(text).map_err(|_| self.invalid(entry, encoding_name))
     }
@@ -67,7 +70,10 @@ pub(super) fn external_account(
     Ok(ExternalAccount { key_id: secret.text("key-id")?.into(), hmac_key: hmac_key.into() })
 }
 
-/// The DNS provider for DNS-01 challenges, with the credentials from its Secret. Only a program needs no Secret.
+/// The DNS provider for DNS-01 challenges, with the credentials from its Secret.
+///
+/// The Secret is optional for the `Program` provider (an external program that edits the DNS records), and required
+/// for the others.
 pub(super) fn dns_provider(
     view: &View<'_>,
     owner: &ObjectKey,

@@ -1,7 +1,8 @@
 //! The routes that respond to pending HTTP-01 challenges (RFC 8555 §8.3).
 //!
-//! They belong to no object, so no policy attaches to them. Each matches one host and one token, and only while the CA
-//! validates it: any other request below `/.well-known/acme-challenge/` is routed as usual.
+//! These routes are generated and belong to no Kubernetes object, so no policy attaches to them. Each route matches one
+//! host and one token, and exists only while the CA validates that token. Any other request below
+//! `/.well-known/acme-challenge/` is routed as usual.
 
 use std::sync::Arc;
 
@@ -32,6 +33,8 @@ pub(crate) fn added_to(
             continue;
         }
         let route = challenge_route(challenge);
+
+        // The list is sorted by origin. Insert the route at its place in that order.
         let position = routes.search(|other| other.origin.cmp(&route.origin));
         routes.set(position, Some(Arc::new(route)));
     }
@@ -40,7 +43,8 @@ pub(crate) fn added_to(
 
 /// The route that responds to a challenge with its key authorization.
 ///
-/// It has an exact host, an exact path and the greatest age, so it takes precedence in either route order.
+/// The route must take precedence over the users' routes. A listener orders its routes by specificity or by age, so
+/// this route has an exact host and path, and also the earliest creation time.
 fn challenge_route(challenge: &HttpChallenge) -> Route {
     let HttpChallenge { gateway, hostname, token, key_authorization } = challenge;
     let origin = Origin {

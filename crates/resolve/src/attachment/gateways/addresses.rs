@@ -37,9 +37,10 @@ pub(crate) struct AddressPlan {
     pub(crate) requested: Vec<IpAddr>,
     /// Requested addresses that were assigned to another Gateway. They are not bound.
     pub(crate) conflicting: Vec<IpAddr>,
-    /// Requested addresses that no Service of the Gateway's fleet has, or that are in `of_unbound_family`.
+    /// Requested addresses at which the Gateway cannot be reached: no Service of its fleet has them, or they are in
+    /// `of_unbound_family`.
     pub(crate) missing: Vec<IpAddr>,
-    /// Published addresses of an IP family that the Gateway does not bind. They are not listed.
+    /// Published addresses of an IP family that the Gateway does not bind. They are left out of `reachable`.
     pub(crate) of_unbound_family: Vec<IpAddr>,
     /// Where clients reach the Gateway, in order and without duplicates.
     pub(crate) reachable: Vec<ReachableAddress>,
@@ -69,11 +70,11 @@ pub(crate) enum AddressLocation {
     Published(PublishedAddress),
 }
 
-/// The conformance suite's routability. An implementation that claims routability must satisfy it, and no other
-/// value with its prefix (GEP-5093).
+/// A routability that exists only for the conformance suite. GEP-5093 requires an implementation that supports
+/// routability to accept this value, and to treat every other value under `testing.x-k8s.io/` as unsupported.
 const CONFORMANCE_ROUTABILITY: &str = "testing.x-k8s.io/sentinel";
 
-/// The routability of an entry, if it is supported. Empty means unspecified.
+/// The routability that an entry requests: the empty string if it requests none, and `None` if it is unsupported.
 fn routability(address: &GatewayAddress) -> Option<&'static str> {
     match address.routability.as_deref().unwrap_or_default() {
         "" => Some(""),
@@ -91,6 +92,7 @@ impl Query for Addresses {
         let settings = view.get(&SettingsOf { gateway: self.gateway.clone() });
         let fleet = view.get(&FleetOf { gateway: self.gateway.clone() });
 
+        // `defaults` is what to bind if the spec requests no address, and `published` is where clients then reach it.
         let mut defaults;
         let mut published;
         if let Some(fleet) = fleet.as_ref() {
@@ -127,7 +129,8 @@ impl Query for Addresses {
             plan.add(&sources, address, &FieldPath::of("spec").field("addresses").index(index));
         }
         if gateway.spec.addresses.is_empty() {
-            plan.add_defaults(&sources, "");
+            let unspecified_routability = "";
+            plan.add_defaults(&sources, unspecified_routability);
         }
 
         if sources.in_fleet {
@@ -140,8 +143,8 @@ impl Query for Addresses {
     }
 }
 
-/// The published addresses of a Gateway that `fleet` serves. While the fleet's own are unknown, they are the Gateway's
-/// default addresses, without wildcards.
+/// The published addresses of a Gateway that `fleet` serves. These are the addresses of the fleet. Until those are
+/// known, the Gateway's default addresses stand in for them, except for wildcard addresses, which no client can reach.
 fn fleet_published_addresses(
     view: &View<'_>,
     gateway: &ObjectKey,
@@ -153,13 +156,14 @@ fn fleet_published_addresses(
         None => assigned.into_iter().filter(|ip| !ip.is_unspecified()).map(PublishedAddress::Ip).collect(),
     }
 }
+
 /// Whether one of the `bound` addresses has the IP family of `ip`.
 fn has_family(bound: &[IpAddr], ip: IpAddr) -> bool {
     bound.iter().any(|bound| bound.is_ipv4() == ip.is_ipv4())
 }
 
-/// Removes and returns the addresses of IP families that are not bound. Kubernetes does not translate between
-/// families, so DNS records for them would lead nowhere.
+/// Removes and returns the published addresses of IP families that are not bound. Kubernetes does not translate between
+/// IPv4 and IPv6, so traffic to such an address would never reach the proxy. It must not get into DNS records.
 fn remove_unbound_families(published: &mut Vec<PublishedAddress>, bound: &[IpAddr]) -> Vec<IpAddr> {
     let mut of_unbound_family = Vec::new();
     published.retain(|address| match address {
@@ -191,8 +195,10 @@ struct AddressSources<'a> {
 }
 
 impl AddressSources<'_> {
-    /// The published addresses that satisfy an entry. An entry without a value is satisfied by all of its type, and one
-    /// of type `IPAddress` by published hostnames too.
+    /// The published addresses that satisfy an entry of `spec.addresses`.
+    ///
+    /// An entry with a value is satisfied by that address alone. An entry without a value is satisfied by every published
+    /// address of its type. If that type is `IPAddress`, published hostnames satisfy the entry too.
     fn published(&self, address: &GatewayAddress) -> Vec<PublishedAddress> {
         let value = address.value.as_deref().unwrap_or_default();
         let satisfies = |published: &&PublishedAddress| match (published, &address.address_type) {
@@ -209,6 +215,7 @@ impl AddressSources<'_> {
     }
 }
 
+/// Keeps the first of equal items, in their original order.
 fn deduplicated<T: Clone + PartialEq>(items: &[T]) -> Vec<T> {
     let mut unique = Vec::with_capacity(items.len());
     for item in items {
@@ -225,6 +232,8 @@ impl AddressPlan {
     /// Source: `GatewaySpec.addresses`, GEP-5093: each entry is evaluated independently.
     fn add(&mut self, sources: &AddressSources<'_>, address: &GatewayAddress, path: &FieldPath) {
         let published = sources.published(address);
+
+        // Only an IP address can be bound. An entry of another type is supported only if a published address satisfies it.
         if address.address_type != AddressType::IpAddress && published.is_empty() {
             self.reject(path, format!("addresses of type {} are not supported", address.address_type));
             return;
@@ -240,6 +249,7 @@ impl AddressPlan {
             return;
         }
 
+        // The entry asks for an address in front of the proxy. Traffic to it is forwarded to the default addresses.
         if !published.is_empty() {
             self.bind.extend(&sources.defaults);
             let locations = published.into_iter().map(AddressLocation::Published);
@@ -263,7 +273,7 @@ impl AddressPlan {
         } else if sources.in_fleet || self.of_unbound_family.contains(&ip) {
             self.missing.push(ip);
         } else if sources.in_cluster.unwrap_or_default().contains(&ip) {
-            // The entry does not request cluster routability, but the status shows the actual one.
+            // The address is a cluster IP. The status shows it with `Cluster` routability, though the entry did not ask for that.
             self.add_cluster_ip(sources, ip);
         } else {
             self.bind.push(ip);
@@ -276,6 +286,7 @@ impl AddressPlan {
     /// the bound address.
     fn add_in_cluster(&mut self, sources: &AddressSources<'_>, address: &GatewayAddress, path: &FieldPath) {
         let Some(cluster_ips) = sources.in_cluster else {
+            // In a cluster, the Gateway's Services are just not known yet. Without a cluster there will never be any.
             if sources.has_cluster {
                 self.is_pending = true;
             } else {
@@ -371,7 +382,8 @@ impl Query for BindStateOf {
             match view.bind_outcome(fleet, address) {
                 None => is_any_pending = true,
                 Some(BindOutcome::Bound) => is_any_bound = true,
-                // Not the listener's fault: the other addresses are served, and the Gateway's status reports it.
+                // This machine does not have the address. That is reported on the Gateway and not on the listener, which is still
+                // served on the other addresses.
                 Some(BindOutcome::Failed { failure: BindFailure::NotLocal, .. }) => {}
                 Some(BindOutcome::Failed { failure: BindFailure::Refused, message }) => {
                     engine_error = Some(message);

@@ -41,6 +41,7 @@ impl Query for ClientCertificate {
             view,
             proxy,
             reference,
+            // The reference is in the EnvoyProxy, so an error is reported at the Gateway's field for its parameters.
             FieldPath::of("spec").fields("infrastructure.parametersRef"),
         ))
     }
@@ -54,7 +55,7 @@ fn load_certificate(
     path: FieldPath,
 ) -> Result<Arc<Certificate>, Finding> {
     certificate(view, &Referrer::from_key(referrer), reference).map_err(|(cause, message)| {
-        // A missing ReferenceGrant keeps its own cause.
+        // Report every error as an invalid client certificate, except a missing ReferenceGrant, which has a reason of its own.
         let cause = if cause == &CERTIFICATE_NOT_PERMITTED { cause } else { &INVALID_CLIENT_CERTIFICATE_REF };
         Finding::new(cause, path, message)
     })

@@ -7,8 +7,10 @@ use crate::base::engine::Placement;
 use crate::base::memo::Query;
 use crate::base::view::View;
 
-/// Query: the owner of a managed Gateway's fleet: the Gateway itself, or its class if that merges Gateways. `None`
-/// if the engine runs on one machine and not in fleets.
+/// Query: the fleet that serves a managed Gateway. A fleet is identified by the object that owns it: the Gateway
+/// itself, or its GatewayClass if all Gateways of the class share one fleet (`mergeGateways`).
+///
+/// `None` if we do not manage the Gateway, or if the proxy runs on one machine and not in fleets.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub(crate) struct FleetOf {
     pub(crate) gateway: ObjectKey,

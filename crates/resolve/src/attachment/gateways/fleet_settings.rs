@@ -1,4 +1,5 @@
-//! The effective EnvoyProxy of a Gateway's fleet: the proxy pods that serve it.
+//! The settings with which to deploy a Gateway's *fleet*: the proxy pods that serve it. They come from the EnvoyProxy
+//! objects that the Gateway and its class name as their parameters.
 
 use std::sync::Arc;
 
@@ -16,7 +17,8 @@ use crate::references::metric_collectors::{MetricCollector, metric_collectors};
 pub struct FleetSettings {
     /// The fleet: the Gateway itself, or the GatewayClass that merges its Gateways.
     pub fleet: ObjectKey,
-    /// The merged EnvoyProxy spec, if there is one. On an error the fleet is left unchanged.
+    /// The EnvoyProxy spec of the class merged with that of the Gateway, or `None` if neither has one. `Err` says why the
+    /// parameters cannot be used. The controller then leaves the running fleet unchanged.
     pub settings: Result<Option<Arc<EnvoyProxySpec>>, Arc<str>>,
     /// The collectors to which the fleet's Envoys push metrics.
     pub metric_collectors: Vec<MetricCollector>,

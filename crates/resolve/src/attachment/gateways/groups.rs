@@ -1,5 +1,8 @@
-//! Groups of Gateways that share addresses or are merged. Their listeners are checked for conflicts, and served,
-//! together.
+//! Finds the Gateways that cannot be resolved independently, and puts them in *groups*.
+//!
+//! Two Gateways belong together if they share an address, or if their class *merges* them into one set of listeners
+//! (EnvoyProxy `mergeGateways`). Their listeners then compete for the same ports, so the listeners of a whole group are
+//! checked for conflicts, and served, together.
 
 use std::collections::BTreeMap;
 use std::net::IpAddr;
@@ -154,12 +157,15 @@ fn pool_addresses(members: &mut [Member]) {
     }
 }
 
-/// Splits Gateways into components connected by shared addresses within one network, keeping their order. Merged
-/// Gateways have the same addresses, so they end up together unless they have none, in which case nothing is
-/// served.
+/// Splits the Gateways into groups: the connected components of the graph in which a shared address is an edge. The
+/// members of each group stay in their given order.
+///
+/// Merged Gateways need no edge of their own, because `pool_addresses` has given them the same addresses. If they have
+/// no address at all they stay apart, which is harmless because nothing is served then.
 fn components(members: Vec<Member>) -> Vec<Vec<Member>> {
     let mut sets = DisjointSets((0..members.len()).collect());
-    // Each fleet is a network of its own. For each address in it, the index of the first member that has it.
+    // Each fleet is a network of its own, so equal addresses in different fleets are not shared. For each network, map
+    // each address to the index of the first member that has it.
     let mut by_network: BTreeMap<Option<ObjectKey>, BTreeMap<IpAddr, usize>> = BTreeMap::new();
     for (index, member) in members.iter().enumerate() {
         let by_address = by_network.entry(member.fleet.clone()).or_default();
