@@ -11,6 +11,9 @@ use crate::attachment::routes::{ResolvedRoute, RouteBlock, ServedRoute};
 use crate::base::view::View;
 
 /// Resolves a GRPCRoute. `None` if it does not exist.
+///
+/// `blocked` says why rules of the route must respond with an error, if they must. Each rule is converted to an
+/// HTTPRoute rule and resolved by the code for HTTPRoutes. Only its matches are resolved by code for gRPC.
 pub(crate) fn read(view: &View<'_>, key: &ObjectKey, blocked: Option<&RouteBlock>) -> Option<ResolvedRoute> {
     let route = view.grpc_route(key)?;
     http_routes::resolve(view, key, blocked, &route.spec.rules, ServedRoute::Grpc, |rule_ref, rule| {

@@ -1,10 +1,14 @@
-//! Host ownership: a Gateway may name a ConfigMap that reserves hostnames for namespaces.
+//! Host ownership: keeps one tenant of a shared Gateway from serving another tenant's hostnames.
+//!
+//! A Gateway opts in with an annotation that names a ConfigMap. The ConfigMap holds a *list*, in which each *entry*
+//! reserves a hostname or wildcard for some namespaces. A host is *listed* if an entry covers it.
 //!
 //! Read in this order: [`syntax`] (the text), [`config_map`] (one Gateway's list), [`table`] (the lists of all Gateways
 //! on an address), and [`host_access`] here.
 //!
-//! A route or listener whose namespace gets none of its hosts is not attached. One that gets some of them is attached,
-//! and is kept from the other listed hosts when the model's ports are assembled.
+//! A route or listener is not attached if its namespace may serve none of its hosts. If the namespace may serve only
+//! some of them, as can happen with a wildcard, it is attached. A later step, which assembles the ports of the model,
+//! then keeps it from receiving requests for the remaining hosts.
 
 mod config_map;
 mod syntax;
@@ -27,14 +31,14 @@ pub(crate) use table::Owner;
 /// The most hostnames that a message names.
 const MAX_NAMED_HOSTS: usize = 3;
 
-/// What a namespace may serve of the hosts that a pattern matches.
+/// Which of the hosts that a hostname pattern matches a namespace may serve.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(crate) struct HostAccess {
     /// Who owns the hosts, according to the most specific entry that covers all of them.
     pub(crate) owner: Owner,
-    /// Whether a narrower entry gives some of the hosts to the namespace.
+    /// Whether a narrower entry gives some of the hosts to the namespace, as `a.example` does for the pattern `*.example`.
     has_narrower_entry: bool,
-    /// Whether some of the hosts, but not all, have an entry of their own.
+    /// Whether the pattern covers a narrower entry, whichever namespaces that entry names.
     pub(crate) covers_listed_name: bool,
     /// Why the namespace does not get some or all of the hosts. `None` if it gets them all.
     pub(crate) exclusion: Option<Arc<str>>,
@@ -57,7 +61,7 @@ pub(crate) fn has_host_owners(view: &View<'_>, gateway: &ObjectKey) -> bool {
     *view.get(&HasHostOwners { gateway: gateway.clone() })
 }
 
-/// What a namespace may serve of some hosts on a Gateway.
+/// Which of the hosts that `hosts` matches `namespace` may serve on a Gateway. Without host ownership, all of them.
 pub(crate) fn host_access(
     view: &View<'_>,
     gateway: &ObjectKey,
@@ -78,10 +82,11 @@ pub(crate) fn host_owners(view: &View<'_>, gateway: &ObjectKey) -> Option<Arc<Ho
     Option::clone(&view.get(&HostOwnersOf { group_key }))
 }
 
-/// Query: the merged table of host owners of a group of Gateways. `None` if none of the Gateways has opted in.
+/// Query: the merged table of host owners of a *group*, that is, of the Gateways that share an address. `None` if none
+/// of the Gateways has opted in. `group_key` is the oldest Gateway of the group.
 ///
-/// A client cannot tell the Gateways of an address apart, so a list that applied only to its own Gateway would reserve
-/// nothing.
+/// A request to a shared address can reach the routes of any of its Gateways. If a list applied only to the Gateway that
+/// names it, another namespace could serve a reserved host through a second Gateway. So every list applies to all.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 struct HostOwnersOf {
     group_key: ObjectKey,
@@ -102,7 +107,8 @@ impl Query for HostOwnersOf {
     }
 }
 
-/// Query: see [`has_host_owners`]. The objects of a Gateway without host ownership depend on this result alone.
+/// Query: see [`has_host_owners`]. On a Gateway without host ownership, routes and listeners read only this flag, and so
+/// are spared a `HostAccessOf` query each.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 struct HasHostOwners {
     gateway: ObjectKey,
@@ -134,6 +140,8 @@ impl Query for HostAccessOf {
 
     fn compute(&self, view: &View<'_>) -> HostAccess {
         let HostAccessOf { gateway, namespace, hosts } = self;
+
+        // A list is closed if it is so broken that we cannot tell which hosts it reserves. Then all of them count as reserved.
         let own_list = view.get(&HostListOf { gateway: gateway.clone() });
         let is_closed = own_list.as_deref().is_some_and(|list| list.is_closed);
         if is_closed && *namespace != gateway.namespace {
@@ -174,8 +182,8 @@ impl Query for HostAccessOf {
     }
 }
 
-/// Lists the first few names for a message. The rest are not counted, so that adding an entry does not rewrite
-/// statuses.
+/// Lists the first few names for a status message. The message does not say how many more there are, because every
+/// added entry would change that number, and cause the statuses to be written again.
 fn first_names(names: &[&HostPattern]) -> String {
     let first: Vec<String> = names.iter().take(MAX_NAMED_HOSTS).map(ToString::to_string).collect();
     let rest = if names.len() > MAX_NAMED_HOSTS { " and more" } else { "" };

@@ -22,6 +22,9 @@ use annotations::RouteAnnotations;
 use rules::{ResolvedRule, RuleRef};
 
 /// Resolves an HTTPRoute. `None` if it does not exist.
+///
+/// `blocked` says why rules of the route must respond with an error, if they must: for example, because a security
+/// policy for them is not in effect.
 pub(crate) fn read(view: &View<'_>, key: &ObjectKey, blocked: Option<&RouteBlock>) -> Option<ResolvedRoute> {
     let route = view.http_route(key)?;
     resolve(view, key, blocked, &route.spec.rules, ServedRoute::Http, |rule_ref, rule| {
@@ -34,7 +37,7 @@ pub(crate) fn read(view: &View<'_>, key: &ObjectKey, blocked: Option<&RouteBlock
 
 /// Resolves an HTTPRoute or GRPCRoute. `None` if it does not exist.
 ///
-/// `read_rule` resolves one of the `rules`, and `served` wraps the model's route in the variant for its kind.
+/// `read_rule` resolves one of the `rules`. `served` is `ServedRoute::Http` or `ServedRoute::Grpc`.
 pub(crate) fn resolve<R>(
     view: &View<'_>,
     key: &ObjectKey,
@@ -58,7 +61,8 @@ pub(crate) fn resolve<R>(
             model_rules.push(Arc::clone(model_rule));
         }
 
-        // Every rule repeats the errors of the annotations, which are reported only once.
+        // An error in an annotation makes every rule invalid, so each rule has a copy of it. `findings` already holds that
+        // error, so skip the copies.
         let own_errors = rule.invalid.iter().filter(|error| !annotations.findings.contains(error));
         findings.extend(own_errors.chain(&rule.unresolved).chain(&rule.notes).cloned());
     }
@@ -70,6 +74,8 @@ pub(crate) fn resolve<R>(
         rules: model_rules,
     };
     let invalid: Vec<&[Finding]> = rules.iter().map(|rule| rule.invalid.as_slice()).collect();
+
+    // If all rules are invalid, the route is rejected. If only some are, `dropped` is the status message that lists them.
     let (rejection, dropped) = summarize_rule_errors(&invalid);
     Some(ResolvedRoute {
         termination_error: None,

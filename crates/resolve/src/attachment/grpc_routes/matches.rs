@@ -54,7 +54,7 @@ pub(crate) fn read(
 
 /// Resolves the match of the gRPC service and method names.
 ///
-/// Source: GRPCMethodMatch: an empty name is the same as none.
+/// An empty name is the same as none, as the Gateway API documents for `GRPCMethodMatch`.
 fn read_method(source: &GrpcMethodMatch, patterns: &PatternCompiler<'_>) -> Result<CallMatch, String> {
     let read_name = |name: &Option<Arc<str>>| match name.as_deref() {
         None | Some("") => Ok(None),

@@ -1,10 +1,10 @@
-//! Converts GRPCRoute rules to HTTPRoute rules.
+//! Converts GRPCRoute rules to HTTPRoute rules, so that the same code can resolve both.
 
 use portcullis_api::grpc_route::{GrpcBackendRef, GrpcFilter, GrpcFilterType, GrpcRouteRule};
 use portcullis_api::http_filter::{HttpFilter, HttpFilterType};
 use portcullis_api::http_route::{HttpBackendRef, HttpRouteRule};
 
-/// The equivalent HTTPRoute rule, without matches.
+/// The equivalent HTTPRoute rule. The matches are left out: they have no HTTP equivalent, and are resolved separately.
 pub(crate) fn as_http(rule: &GrpcRouteRule) -> HttpRouteRule {
     HttpRouteRule {
         name: rule.name.clone(),

@@ -1,7 +1,9 @@
-//! Finds and reads the ConfigMap with a Gateway's host owners.
+//! Finds and reads the ConfigMap with a Gateway's *host owners*: a list whose entries each reserve a hostname for some
+//! namespaces. The Gateway names the ConfigMap in an annotation.
 //!
-//! Errors fail closed. A host with an invalid entry is served only for the Gateway's own namespace. If it is unknown
-//! which hosts were meant, the whole list is *closed*: the Gateway then serves no other namespace at all.
+//! A mistake in the list must not open a reserved host to everyone. So a host with an invalid entry is served only for
+//! the Gateway's own namespace. If we cannot even tell which hosts were meant, the whole list is *closed*: the Gateway
+//! then serves no other namespace at all.
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
@@ -16,7 +18,7 @@ use crate::base::finding::Finding;
 use crate::base::memo::Query;
 use crate::base::view::View;
 
-/// The most invalid entries that are reported. The hosts of further invalid entries are withheld all the same.
+/// The most invalid entries that are reported. Further invalid entries still reserve their hosts.
 const MAX_REPORTED_ENTRIES: usize = 16;
 /// The most edits by which an annotation's key counts as a misspelling.
 const MAX_TYPOS: usize = 4;
@@ -27,7 +29,7 @@ pub(crate) struct HostList {
     /// The Gateway's namespace, which may serve every host.
     namespace: Arc<str>,
     pub(super) entries: Entries,
-    /// Whether a host may be missing from `entries`. The Gateway then serves no other namespace.
+    /// Whether an error may have kept a reserved host out of `entries`. The Gateway then serves only its own namespace.
     pub(super) is_closed: bool,
     /// The problems of the list, the most severe first.
     pub(crate) findings: Vec<Finding>,
@@ -36,6 +38,7 @@ pub(crate) struct HostList {
 impl HostList {
     /// The namespaces that may serve all of `hosts`. `None` if no entry covers them.
     pub(super) fn namespaces_of(&self, hosts: &HostPattern) -> Option<BTreeSet<Arc<str>>> {
+        // `covering` goes from the most specific pattern to the least specific, so this finds the most specific entry.
         let entry = hosts.covering().find_map(|name| self.entries.get(&name))?;
         // An invalid entry lists no namespace, which leaves only the Gateway's own.
         let listed = entry.as_deref().into_iter().flatten();
@@ -57,6 +60,8 @@ impl HostList {
             self.close(&format!("{key} does not exist"));
             return;
         };
+
+        // `kubectl` puts a file that is not UTF-8 into `binaryData`. We cannot read its entries, so hosts may be missing.
         if let Some(binary_data) = &map.binary_data
             && let Some(name) = binary_data.keys().next()
         {
@@ -99,7 +104,8 @@ impl Query for HostListOf {
 
         let reference = match named_config_map(&gateway) {
             Some(reference) => reference,
-            // An annotation in the wrong place shows the wish to reserve hosts, so it closes the list too.
+            // The Gateway has no annotation. If its class has one, somebody meant to reserve hosts, so that closes the list.
+            // Otherwise the Gateway has not opted in, and `?` returns `None`.
             None => Err(annotation_on_class(view, &self.gateway, &gateway)?),
         };
 
@@ -117,7 +123,8 @@ impl Query for HostListOf {
     }
 }
 
-/// The ConfigMap that a Gateway names, or what is wrong with its attempt to name one. `None` if it makes none.
+/// The ConfigMap that a Gateway's annotation names. `Err` if the annotation is invalid, misspelled or misplaced. `None`
+/// if the Gateway has nothing that resembles the annotation.
 fn named_config_map(gateway: &Gateway) -> Option<Result<ObjectKey, String>> {
     let annotations = gateway.metadata.annotations.as_ref();
     if annotations.is_some_and(|annotations| annotations.contains_key(HOST_OWNERS_ANNOTATION)) {

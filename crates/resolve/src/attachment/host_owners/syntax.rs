@@ -1,4 +1,5 @@
-//! The text of a list of host owners: one entry a line, as in `shop.example, *.shop.example: shop, checkout`.
+//! Parses a list of *host owners*, which reserves hostnames for namespaces. The list has one entry a line, with
+//! hostnames before the colon and namespaces after it, as in `shop.example, *.shop.example: shop, checkout`.
 //!
 //! The list is not a map in the ConfigMap's `data`, whose keys cannot contain `*`. Nor is it parsed as YAML, where a
 //! line that starts with `*` is an alias, and one error would hide every entry.
@@ -11,7 +12,8 @@ use portcullis_api::hostname::Hostname;
 use portcullis_api::names::Namespace;
 use portcullis_model::HostPattern;
 
-/// The most hostnames in a Gateway's list of host owners. Each is a listener of the proxy, on every port that can serve it.
+/// The most hostnames in a Gateway's list of host owners. They are limited because the proxy gets an extra listener for
+/// each hostname, on every port that can serve it.
 pub const MAX_LISTED_HOSTS: usize = 4096;
 /// The most namespaces of one entry.
 const MAX_NAMESPACES: usize = 64;
@@ -20,7 +22,8 @@ const MAX_QUOTED_CHARS: usize = 64;
 
 type Namespaces = Arc<BTreeSet<Arc<str>>>;
 
-/// The namespaces of each hostname. `None` if an entry for it is invalid.
+/// The namespaces that may serve each hostname. `None` if an entry for the hostname is invalid: the hostname is then
+/// still reserved, but none of the entry's namespaces gets it.
 pub(super) type Entries = BTreeMap<HostPattern, Option<Namespaces>>;
 
 /// What is wrong with a line.
@@ -49,11 +52,14 @@ impl fmt::Display for EntryError {
 
 /// Adds the entries of a text. Returns its errors, each with a line number.
 pub(super) fn add_entries(entries: &mut Entries, text: &str) -> Vec<(usize, EntryError)> {
+    // Tolerate what editors add: byte order marks (U+FEFF), and any kind of line ending.
     let text = text.replace('\u{feff}', "").replace("\r\n", "\n").to_ascii_lowercase();
 
     let mut errors = Vec::new();
     for (line, number) in text.split(['\n', '\r']).zip(1..) {
         let line = line.split_once('#').map_or(line, |(entry, _comment)| entry).trim();
+
+        // `---` starts a YAML document, and is tolerated for those who write the list as YAML.
         if line.is_empty() || line == "---" {
             continue;
         }
@@ -86,11 +92,11 @@ fn add_entry(entries: &mut Entries, line: &str) -> Result<(), EntryError> {
     result
 }
 
-/// Marks whatever looks like a hostname in an invalid line as invalid. Returns `error`, or `NoHostname` if it is
-/// unknown which hosts the line meant.
+/// Marks whatever looks like a hostname in an invalid line as invalid, so that those hosts stay reserved. Returns
+/// `error`, or `NoHostname` if it is unknown which hosts the line meant.
 ///
-/// Words after the colon count too: the sides may be swapped, or two lines joined. A word without a dot may be a
-/// namespace or the scheme of a URL, and so does not tell which host was meant.
+/// Words after the colon count too, because the user may have swapped the two sides or joined two lines. Words without
+/// a dot are skipped, because such a word may as well be a namespace or the scheme of a URL.
 fn invalidate_hosts(entries: &mut Entries, line: &str, error: EntryError) -> EntryError {
     let words_with_dot = line.split(':').flat_map(words).filter(|word| word.contains('.'));
     let Some(hostnames) = parse_hostnames(words_with_dot) else { return EntryError::NoHostname };

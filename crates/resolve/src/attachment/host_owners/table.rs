@@ -1,4 +1,7 @@
-//! The listed hostnames of an address, and the namespaces that may serve each.
+//! The table that says which namespaces may serve each reserved hostname on an address.
+//!
+//! Each Gateway may have a *list* whose entries reserve hostnames or wildcards for namespaces. The table merges the lists
+//! of all Gateways on the address.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -19,7 +22,7 @@ pub(crate) enum Owner {
     Others,
 }
 
-/// The namespaces of each listed name, including that of the Gateway which lists it.
+/// For each listed name, the namespaces that may serve it. A list always allows the namespace of its own Gateway.
 #[derive(Debug, PartialEq, Eq)]
 pub struct HostOwners(BTreeMap<HostPattern, BTreeSet<Arc<str>>>);
 
@@ -55,11 +58,13 @@ impl HostOwners {
         }
     }
 
-    /// The listed names that match only some of `hosts`.
+    /// The listed names that are narrower than `hosts`, such as `a.example` for `*.example`.
     pub(crate) fn within<'o>(&'o self, hosts: &HostPattern) -> impl Iterator<Item = &'o HostPattern> {
         // Nothing is narrower than an exact name, so the search is skipped for one.
         let candidate_count = if matches!(hosts, HostPattern::Exact(_)) { 0 } else { self.0.len() };
         let candidates = self.names().take(candidate_count);
+
+        // A higher rank means a more specific pattern.
         candidates.filter(move |name| name.intersects(hosts) && name.rank() > hosts.rank())
     }
 }

@@ -1,4 +1,5 @@
-//! The annotations of an HTTPRoute or GRPCRoute, for what neither the Gateway API nor Envoy Gateway has a field for.
+//! Reads the annotations of an HTTPRoute or GRPCRoute. They hold the settings for which neither the Gateway API nor Envoy
+//! Gateway has a field.
 
 use portcullis_api::FieldPath;
 use portcullis_api::http_route::{

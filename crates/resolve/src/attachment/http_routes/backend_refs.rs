@@ -1,5 +1,7 @@
 //! Resolves the backendRefs of an HTTPRoute or GRPCRoute rule, with their filters, sessions and fallback.
 //!
+//! A *fallback* backend gets requests only when the backends of a higher priority are unavailable.
+//!
 //! A *picker* is the endpoint picker of an InferencePool: an external service that chooses each request's endpoint.
 
 use std::collections::BTreeSet;
@@ -86,6 +88,8 @@ impl BackendReader<'_> {
                 }
                 Target::Cluster(backend.cluster)
             }
+
+            // The backend is usable, but one of its filters is not. The filter must not be skipped, so the requests fail.
             Ok(_) => Target::Fail(Failure {
                 status: 500,
                 reason: FailureReason::FilterUnresolved,
@@ -98,7 +102,7 @@ impl BackendReader<'_> {
         resolved_rule.unresolved.extend(filters.unresolved);
         resolved_rule.notes.extend(filters.notes);
 
-        // The port of a reference to a pool is ignored: the pool has its own.
+        // The port of a reference to an InferencePool is ignored, because the pool specifies its own target ports.
         let is_pool = *origin.kind == *Kind::InferencePool.as_str();
         let port = if is_pool { None } else { reference.port.map(PortNumber::get) };
         let backend = WeightedBackend {
@@ -107,14 +111,17 @@ impl BackendReader<'_> {
             weight: reference.weight,
             target,
             filters: filters.filters,
+            // `assign_levels` sets these two once the priorities of all backends are known.
             is_fallback: false,
             fallback_level: 0,
         };
         (backend, priority)
     }
 
-    /// Takes all traffic from the fallback backends, and says so. A picker decides where the pool's requests go before it
-    /// is known whether they would fall back.
+    /// Gives the fallback backends no traffic, and adds a note for each to the rule's findings.
+    ///
+    /// This is for a rule with a picker. The picker chooses an endpoint of its pool before it is known whether the request
+    /// would have to fall back, so the two cannot be combined.
     fn disable_fallbacks(&self, backends: &mut [WeightedBackend], resolved_rule: &mut ResolvedRule) {
         for (index, backend) in backends.iter_mut().enumerate().filter(|(_, backend)| backend.is_fallback) {
             backend.weight = 0;
@@ -128,7 +135,8 @@ impl BackendReader<'_> {
         }
     }
 
-    /// A finding if the rule combines fallback backends with something that the engine cannot combine them with.
+    /// A finding if the rule has a fallback backend that the engine cannot fully honour. Envoy can combine a fallback neither
+    /// with session persistence, nor with backends that have different filters.
     fn fallback_limit(&self, backends: &[WeightedBackend]) -> Option<Finding> {
         let fallback = backends.iter().find(|backend| backend.is_fallback && backend.weight > 0)?;
         if self.view.engine().capabilities.filters_fallback_backends {
@@ -156,8 +164,8 @@ pub(super) fn has_picker(backends: &[WeightedBackend]) -> bool {
 
 /// Marks the fallback backends and sets their levels. `priorities` has one element for each backend.
 ///
-/// The backends of the highest priority (the lowest number) that has any weight are the primaries. Each further
-/// priority is a level of fallbacks, counted from 0.
+/// Among the backends with a weight above 0, those of the highest priority (the lowest number) are the primaries. The
+/// next priority is fallback level 0, the one after it level 1, and so on.
 fn assign_levels(backends: &mut [WeightedBackend], priorities: &[u32]) {
     let with_weight = backends.iter().zip(priorities).filter(|(backend, _)| backend.weight > 0);
     let in_use: BTreeSet<u32> = with_weight.map(|(_, priority)| *priority).collect();

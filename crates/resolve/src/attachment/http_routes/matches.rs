@@ -59,7 +59,7 @@ pub(super) fn read(
     }
 }
 
-/// The warnings for the paths of a rule's matches that are written like globs.
+/// Warns of each path in a rule's matches that is written like a glob, such as `/api/*`. The `*` is matched literally.
 pub(super) fn wildcard_warnings(
     matches: &[HttpRouteMatch],
     rule_index: usize,
@@ -75,7 +75,7 @@ pub(super) fn wildcard_warnings(
 fn read_path(path: &HttpPathMatch, patterns: &PatternCompiler<'_>) -> Result<PathMatch, String> {
     match &path.match_type {
         PathMatchType::Exact => Ok(PathMatch::Exact(Arc::clone(&path.value))),
-        // Source: PathMatchPathPrefix: a trailing slash is ignored.
+        // A trailing slash is ignored, as the Gateway API documents for `PathMatchPathPrefix`.
         PathMatchType::PathPrefix => match path.value.strip_suffix('/') {
             Some(prefix) => Ok(PathMatch::Prefix(prefix.into())),
             None => Ok(PathMatch::Prefix(Arc::clone(&path.value))),

@@ -1,4 +1,7 @@
-//! Whether the hostname of a redirect is served by this configuration, so that the port offset applies to it.
+//! Decides whether a redirect leads to a host that this configuration serves itself.
+//!
+//! `--port-offset` adds a number to the port of every listener. A redirect to one of our own hosts must add it to the
+//! port in `Location` too. A redirect to a foreign host must not.
 
 use std::sync::Arc;
 
@@ -13,15 +16,19 @@ use crate::base::view::View;
 /// nothing names the host, but a route for all hosts may serve it.
 pub(super) fn classify(view: &View<'_>, route: &ObjectKey, hostname: &Hostname) -> Option<RedirectHost> {
     let host = HostPattern::Exact(hostname.clone());
+
+    // The patterns that would name the host: the host itself, and the wildcards that cover it.
     let patterns: Vec<HostPattern> = host.covering().filter(|pattern| *pattern != HostPattern::Any).collect();
     if patterns.iter().any(|pattern| has_route(view, pattern.clone())) {
         return Some(RedirectHost::Own);
     }
+
+    // No route names the host. Only a route without hostnames could still serve it.
     if !has_route(view, HostPattern::Any) {
         return Some(RedirectHost::Foreign);
     }
 
-    // A route without hostnames serves those of its listeners.
+    // A route without hostnames serves the hostnames of its listeners, so check whether a listener names the host.
     if has_listener(view, route, &patterns) { Some(RedirectHost::Own) } else { None }
 }
 
@@ -37,8 +44,8 @@ fn has_listener(view: &View<'_>, route: &ObjectKey, hostnames: &[HostPattern]) -
     parents.any(|parent| parent.listeners(view).iter().any(|listener| hostnames.contains(&listener.hostname)))
 }
 
-/// Query: whether a route or an Ingress has exactly this hostname. The result rarely changes, so most changes of routes
-/// and Ingresses do not resolve the redirects again.
+/// Query: whether a route or an Ingress has exactly this hostname. This is a query of its own because its result rarely
+/// changes. Most edits of routes and Ingresses therefore do not cause the rules with redirects to be resolved again.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 struct HasRoute {
     pattern: HostPattern,

@@ -52,7 +52,8 @@ pub(crate) struct RuleRef<'a> {
 pub(crate) struct ResolvedRule {
     /// The rule in the model. `None` if it has no valid match.
     pub(crate) rule: Option<Arc<Rule>>,
-    /// Whether an invalid match was widened beyond the path that it names.
+    /// Whether widening made a match capture more than requests below the path that the user wrote: the match lost its
+    /// path, or another condition.
     exceeds_path: bool,
     /// What makes the rule invalid.
     pub(crate) invalid: Vec<Finding>,
@@ -88,13 +89,15 @@ impl RuleRef<'_> {
         self.resolve_with_matches(view, rule, matches, resolved_rule)
     }
 
-    /// Whether a security filter or policy applies to the rule, or is required for it. The rule's invalid matches then
-    /// still capture requests.
+    /// Whether a security filter or policy applies to the rule, or is required for it. If so, the rule's invalid matches
+    /// are widened instead of dropped.
     fn is_protected(&self, view: &View<'_>, rule: &HttpRouteRule) -> bool {
         let backend_filters = rule.backend_refs.iter().flat_map(|backend| &backend.filters);
         if rule.filters.iter().chain(backend_filters).any(|filter| filter.filter_type.may_protect()) {
             return true;
         }
+
+        // A security policy that is meant for the rule counts even if it is not in effect.
         if let Some(blocked) = self.blocked
             && blocked.policies.iter().any(|block| block.covers(rule.name.as_ref()))
         {
@@ -128,6 +131,7 @@ impl RuleRef<'_> {
         resolved_rule.check_rewrites(&filters, &backends, &matches, &path);
         resolved_rule.add_notes(rule, &filters, &path);
 
+        // A blocked rule responds with an error to every request, and runs none of its filters.
         let action = match self.blocked.and_then(|blocked| blocked.failure(rule.name.as_ref())) {
             Some(failure) => {
                 filters.filters.clear();
@@ -142,6 +146,8 @@ impl RuleRef<'_> {
         }
 
         resolved_rule.unresolved.extend(filters.unresolved);
+
+        // The backends of these filters cannot be used. They are reported like an unusable backendRef.
         for finding in filters.dropped {
             resolved_rule.record_backend_error(finding);
         }
@@ -149,6 +155,8 @@ impl RuleRef<'_> {
             resolved_rule.record_backend_error(finding);
         }
         resolved_rule.notes.extend(filters.notes);
+
+        // No request can reach a rule without a valid match. Only its findings are returned.
         if matches.is_empty() {
             return resolved_rule;
         }
@@ -181,8 +189,9 @@ impl RuleRef<'_> {
         let mut options = RuleOptions::default();
         options.set_extras(&self.annotations.extras);
 
-        // A widened rule must not capture the requests of another namespace's rules, so it becomes a fallback.
-        // That is not needed if all of the route's parents are in its own namespace.
+        // On a Gateway that several namespaces share, a match that was widened this far could capture requests meant for
+        // another namespace's rules. So the rule gets the lowest precedence, `CatchAll::Fallback`. That is not needed if all
+        // of the route's parents are in the route's own namespace.
         if resolved_rule.exceeds_path && self.has_foreign_parent(view) {
             options.catch_all = Some(CatchAll::Fallback);
         }
@@ -273,7 +282,8 @@ impl ResolvedRule {
         matches
     }
 
-    /// Records an unusable backendRef. It affects ResolvedRefs only if its cause has a condition reason.
+    /// Records an unusable backendRef. If its cause has a `reason`, it makes the ResolvedRefs condition false. Otherwise it
+    /// is only a note.
     pub(super) fn record_backend_error(&mut self, finding: Finding) {
         let list = if finding.cause.reason.is_empty() { &mut self.notes } else { &mut self.unresolved };
         list.push(finding);
@@ -355,11 +365,13 @@ fn needs_backend_request(filter: &Filter) -> bool {
         Filter::RequestHeaders(_) | Filter::Mirror(_) | Filter::Credential(_) | Filter::DynamicRewrite(_)
     )
 }
+
 fn path_only_match(path: PathMatch) -> Match {
     Match { path, method: None, headers: Vec::new(), query: Vec::new(), cookies: Vec::new() }
 }
 
-/// Each match of a rule combined with each alternative of its HTTPRouteFilter's `matches`.
+/// Adds the cookie matches of a rule's HTTPRouteFilter to the rule's matches. A request must satisfy one of the `matches`
+/// and one of the `alternatives`, so the result has a match for each such pair.
 fn with_cookies(matches: Vec<Match>, alternatives: Option<&Vec<Vec<CookieMatch>>>) -> Vec<Match> {
     let Some(alternatives) = alternatives else { return matches };
     let mut combined = Vec::with_capacity(matches.len() * alternatives.len());
@@ -371,7 +383,7 @@ fn with_cookies(matches: Vec<Match>, alternatives: Option<&Vec<Vec<CookieMatch>>
     combined
 }
 
-/// Resolves a rule's `timeouts`. Source: HTTPRouteTimeouts; zero is no limit.
+/// Resolves a rule's `timeouts`. Zero means no limit, as the Gateway API documents for `HTTPRouteTimeouts`.
 fn read_timeouts(source: Option<&HttpRouteTimeouts>) -> Timeouts {
     let Some(source) = source else { return Timeouts::default() };
     let limit = |duration: Option<ApiDuration>| -> Option<Duration> {
@@ -380,8 +392,8 @@ fn read_timeouts(source: Option<&HttpRouteTimeouts>) -> Timeouts {
     Timeouts { request: limit(source.request), backend_request: limit(source.backend_request) }
 }
 
-/// Resolves a rule's `retry`, and notes if its attempts are capped. Source: HTTPRouteRetry. Admission has checked the
-/// ranges.
+/// Resolves a rule's `retry` (`HTTPRouteRetry`), and adds a note if its attempts are capped. The numbers were checked for
+/// their ranges when the route was admitted to the store, so the conversions need no error handling.
 fn read_retry(source: &HttpRouteRetry, rule_path: &FieldPath, notes: &mut Vec<Finding>) -> model::Retry {
     const MAX: u32 = model::Retry::MAX_ATTEMPTS;
     let attempts = u32::try_from(source.attempts).unwrap_or(u32::MAX);

@@ -1,9 +1,9 @@
-//! Widens the invalid matches of a protected rule, so that it fails closed.
+//! Keeps an invalid match from letting requests bypass a rule's access control.
 //!
-//! Dropping the match would hand its requests to a broader, unprotected rule. Instead only the invalid conditions
-//! are dropped, and the rule responds with 500 to whatever the rest matches.
-//!
-//! A rule is *protected* if it restricts which requests reach its backends, for example with ExternalAuth.
+//! A rule is *protected* if it restricts which requests reach its backends, for example with ExternalAuth. If we dropped
+//! an invalid match of such a rule, its requests could reach a broader rule that is not protected. So the match is
+//! *widened* instead: only its invalid conditions are dropped. The rule, being invalid, then responds with 500 to every
+//! request that the remaining conditions match.
 
 use std::sync::Arc;
 
@@ -15,7 +15,8 @@ pub(crate) trait Widen: Sized {
     /// The match without its invalid conditions. `is_valid` is called on matches that have a single condition.
     fn widened(&self, is_valid: &dyn Fn(&Self) -> bool) -> Self;
 
-    /// Whether the widened match still names the beginning of the path, and has lost nothing else.
+    /// Whether `widened` is still close to this match: it still requires some beginning of the path beyond `/`, and has
+    /// kept all the other conditions. If not, it may capture requests that were meant for unrelated rules.
     fn stays_within_path(&self, widened: &Self) -> bool;
 }
 
@@ -61,8 +62,11 @@ impl Widen for GrpcRouteMatch {
     }
 }
 
-/// The path match followed by wider ones. A regular expression stays one if possible, because it ranks above every
-/// prefix.
+/// The path matches to try, from the original to the widest. The first valid one is used.
+///
+/// For the expression `/api/v(1`, they are the expression itself, the expression `/api/v.*`, and the prefix `/api/`. An
+/// expression is tried before a prefix because expressions take precedence over all prefixes. As a prefix, the match
+/// could lose its requests to another rule.
 fn path_candidates(path: &HttpPathMatch) -> Vec<HttpPathMatch> {
     if path.match_type != PathMatchType::RegularExpression {
         return vec![path.clone(), prefix(&path.value)];
@@ -77,7 +81,8 @@ fn prefix(value: &str) -> HttpPathMatch {
     HttpPathMatch { match_type: PathMatchType::PathPrefix, value: Arc::from(value) }
 }
 
-/// The literal prefix of every path that an expression, valid or not, could have been meant to match.
+/// The literal text with which every path begins that the regular expression `pattern` was meant to match. The expression
+/// may be invalid, so it is scanned by hand and not parsed.
 fn literal_prefix(pattern: &str) -> &str {
     let pattern = pattern.strip_prefix('^').unwrap_or(pattern);
 
