@@ -1,10 +1,11 @@
-//! Lowers Ingresses to routes, with the meaning that ingress-nginx gives them.
+//! Translates Ingresses to routes of the model, with the meaning that ingress-nginx gives them.
 //!
 //! Read in this order: [`class`] (which Ingresses are ours), [`Annotation`] (the table of annotations), [`reader`] and
 //! [`settings`] (their values), [`hosts`] (what a namespace's Ingresses of a host share), [`host_users`] (what even
 //! different namespaces must share), [`paths`] and [`rules`] (the result).
 //!
-//! An error *closes* an Ingress: its paths respond with an error, rather than being served without a protection.
+//! An error *closes* an Ingress: all its paths respond with an error. The setting in error may have been meant to
+//! protect the paths, so it is not safe to serve them without it.
 
 mod access;
 mod affinity;
@@ -79,7 +80,8 @@ pub(crate) fn read(view: &View<'_>, key: &ObjectKey) -> Option<ResolvedRoute> {
 
     let hosts = hosts::attached(&mut reader);
     let routes = if reader.is_on(Annotation::Canary, false) {
-        // A canary has no routes of its own: its backends are part of the main Ingress's rules.
+        // A canary Ingress takes a share of the requests of another, *main* Ingress with the same host and path. It has no
+        // routes of its own: its backends become part of the main Ingress's rules.
         canary::check(&mut reader, &hosts);
         IngressRoutes { origin: origin(key), hosts: Vec::new(), passthrough: None, clusters: Vec::new() }
     } else {

@@ -1,6 +1,9 @@
 //! The access controls of an Ingress: address lists, rate limits, body limits and basic authentication.
 //!
 //! The *ConfigMap* is that of the IngressClass, which holds ingress-nginx's global settings.
+//!
+//! *Server* and *location* are nginx's blocks for a whole host and for one path. A `Snippet` holds the settings of one
+//! such block. `reader.invalid` and `reader.ignored` report an error and a warning, and both return `None`.
 
 use std::net::IpAddr;
 use std::sync::Arc;
@@ -50,6 +53,7 @@ pub(super) fn address_rules(reader: &mut AnnotationReader<'_>) -> Vec<Authorizat
         rules.extend(address_rule(reader, &Setting { text: "all", ..allowed }, Deny));
     }
 
+    // `satisfy: any` would admit a client that passes either the address check or authentication. We require both.
     if let Some(satisfy) = reader.get(Annotation::Satisfy)
         && satisfy.text != "all"
     {
@@ -69,7 +73,7 @@ pub(super) fn address_rule(
     Some(AuthorizationRule { name, action, client_networks, ..AuthorizationRule::default() })
 }
 
-/// The rules of the `block-` keys, which apply to every location.
+/// The rules from the ConfigMap's `block-` keys, such as `block-cidrs`. They apply to every location.
 pub(super) fn blocked(reader: &mut AnnotationReader<'_>) -> Vec<AuthorizationRule> {
     let addresses = reader.config(ConfigKey::BlockCidrs).and_then(|value| address_rule(reader, &value, Deny));
     reader.class.blocked_headers.iter().cloned().chain(addresses).collect()
@@ -88,8 +92,9 @@ pub(super) fn address_filter(
     if let Some((methods, rules_for_other_methods)) = &location.limit_except
         && !rules_for_other_methods.is_empty()
     {
-        // The methods that `limit_except` lists get the usual rules. A final `allow` keeps them from reaching the rules
-        // for all other methods.
+        // `limit_except` lists some methods, and holds rules for all other methods. The first rule that matches decides. So
+        // the usual rules come first, restricted to the listed methods. They end with an `allow`, which keeps a request
+        // with a listed method from falling through to the rules for the other methods.
         let allow_rest =
             AuthorizationRule { name: "allow".into(), action: Allow, ..AuthorizationRule::default() };
         let usual_rules = address_rules.iter().cloned().chain([allow_rest]);
@@ -124,7 +129,8 @@ fn networks(reader: &mut AnnotationReader<'_>, value: &Setting<'_>) -> Option<Cl
         return reader.invalid(value, "it lists no address");
     }
 
-    // A list of all addresses, as cert-manager's solver has, does not depend on the client's address being right.
+    // A list that covers all addresses (`0.0.0.0/0`) works even if we see the wrong client address. cert-manager puts
+    // such a list on the Ingresses that respond to its challenges.
     let depends_on_address = networks.iter().any(|network| network.prefix_len() > 0);
     if depends_on_address && let Some(problem) = client_address_problem(reader) {
         return reader.invalid(value, problem);
@@ -132,8 +138,11 @@ fn networks(reader: &mut AnnotationReader<'_>, value: &Setting<'_>) -> Option<Cl
     Some(networks.into())
 }
 
-/// An error message if the ConfigMap makes ingress-nginx take the client's address from a load balancer, and one of the
-/// Ingress's listeners does not do so. An allow list of private networks would then admit everyone.
+/// An error message if one of the Ingress's listeners would see a load balancer's address instead of the client's.
+///
+/// That is the case if the ConfigMap tells ingress-nginx to take the client's address from a header or from the PROXY
+/// protocol, and the listener is not set up to do the same. Every request would then seem to come from the load
+/// balancer, so an allow list of private networks would admit everyone.
 pub(super) fn client_address_problem(reader: &mut AnnotationReader<'_>) -> Option<String> {
     let key = CLIENT_ADDRESS_KEYS.into_iter().find(|key| reader.is_configured(*key, false))?;
 
@@ -212,7 +221,7 @@ fn client_limit(
     status_key: ConfigKey,
 ) -> Option<ClientLimit> {
     let value = reader.get(name).filter(|value| value.text != "0")?;
-    // Text that is no number is reported as out of range.
+    // Text that is not a number is treated as 0, so that the next line reports it as out of range.
     let number: i64 = value.text.parse().unwrap_or(0);
     let requests = reader.validator.integer(&value.path, number, 1..=MAX_LIMIT_REQUESTS)?;
 
@@ -224,7 +233,7 @@ fn client_limit(
     Some(ClientLimit { requests, exempt, status: limit_status(reader, status_key) })
 }
 
-/// The status of a request that exceeds a limit.
+/// The status of the response to a request that exceeds a limit, from the ConfigMap's `key`. nginx's default is 503.
 pub(super) fn limit_status(reader: &mut AnnotationReader<'_>, key: ConfigKey) -> u16 {
     let status = reader.config(key).and_then(|value| read_limit_status(reader, &value));
     status.unwrap_or(503)
@@ -246,8 +255,10 @@ pub(super) fn read_limit_status(reader: &mut AnnotationReader<'_>, value: &Setti
     Some(429)
 }
 
-/// The body limit of a path from `proxy-body-size`, in bytes. Every path has its own limit, so the limit in a server
-/// snippet covers only the snippet's locations.
+/// The body limit of the Ingress's paths from `proxy-body-size`, in bytes.
+///
+/// There is a default, so every path has a limit of its own, and never inherits the limit of a server snippet. Only
+/// the locations that the server snippet itself defines inherit that.
 pub(super) fn body_size(reader: &mut AnnotationReader<'_>) -> u64 {
     let Some(value) = reader.inherited(Annotation::ProxyBodySize) else { return DEFAULT_BODY_BYTES };
     let limit = size(value.text).or_else(|| reader.ignored(&value, "it is not a size such as 8m"));
@@ -287,6 +298,8 @@ pub(super) fn basic_auth(reader: &mut AnnotationReader<'_>) -> Option<Filter> {
 
     let secret = reader.object(&value, Kind::Secret)?;
     let validator = &mut reader.validator;
+
+    // By default the Secret holds an htpasswd file under the key `auth`.
     if !is_map {
         return basic_auth::filter(validator, &value.path, &secret, "auth", None);
     }

@@ -1,7 +1,7 @@
 //! Cookie affinity and consistent hashing, which keep a client on one endpoint.
 //!
-//! In ingress-nginx both belong to a Service's port, whichever Ingress sets them. Here the Ingresses of one host share
-//! them.
+//! In ingress-nginx, both are properties of a Service's port: if one Ingress sets them, they apply to every Ingress with
+//! that backend. Here they spread less far, only to the Ingresses of the same host.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -68,7 +68,8 @@ impl Affinity {
     }
 }
 
-/// A path whose Ingress keeps clients on the endpoints of its backend.
+/// A path whose Ingress has cookie affinity or a consistent hash. Other paths of the host with the same backend adopt
+/// these settings from it.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) struct StickyPath {
     pub(super) host: Arc<str>,
@@ -108,8 +109,9 @@ impl StickyPath {
         *self.namespace == *namespace
     }
 
-    /// This path's affinity, if browsers also send its cookie with the requests for `path`. Otherwise each of those
-    /// requests would replace the cookie.
+    /// The affinity of this sticky path, if another `path` can share it. For that, `path` must be within the cookie's `Path`.
+    /// Otherwise browsers would not send the cookie, so each request for `path` would start a new session, and overwrite
+    /// the cookie of the existing one.
     fn affinity_for(&self, path: &str) -> Option<&Affinity> {
         let affinity = self.affinity.as_ref()?;
         let cookie_path = affinity.cookie_path(&self.path).trim_end_matches('/');
@@ -119,8 +121,8 @@ impl StickyPath {
     }
 }
 
-/// Adds to the `filters` of `path` the session of the first sticky path that has the same backend, and whose cookie
-/// reaches `path`.
+/// Lets `path` join the sessions of another path, by adding a session filter to its `filters`. The other path is the
+/// first of `sticky_paths` that has the same backend, and whose cookie browsers also send for `path`.
 pub(super) fn share_session<'s>(
     filters: &mut Vec<Filter>,
     path: &str,
@@ -140,6 +142,8 @@ pub(super) fn share_session<'s>(
 /// Makes a rule's `filters` add attributes, such as `; Secure`, to the cookie `name` in responses.
 pub(super) fn add_cookie_attributes(filters: &mut Vec<Filter>, name: &Arc<str>, attributes: &Arc<str>) {
     let edit = Directive::Response(ResponseEdit::CookieAttributes(Arc::clone(name), Arc::clone(attributes)));
+
+    // Add the edit to the rule's `Directives` filter, and create that filter only if there is none.
     for filter in &mut *filters {
         if let Filter::Directives(directives) = filter {
             Arc::make_mut(directives).location.push(edit);
@@ -189,7 +193,8 @@ fn hash_key(text: &str) -> Option<HashKey> {
     }
 }
 
-/// Validates the name of a cookie. It is a token, like a header's name, but keeps its case.
+/// Validates the name of a cookie. The same characters are allowed as in a header name, so `HeaderName` does the check.
+/// Its result is not used, because it is in lower case and cookie names are case-sensitive.
 pub(super) fn cookie_name(reader: &mut AnnotationReader<'_>, value: &Setting<'_>) -> Option<Arc<str>> {
     if HeaderName::new(value.text).is_none() {
         return reader.ignored(value, "it is not the name of a cookie");
@@ -197,6 +202,7 @@ pub(super) fn cookie_name(reader: &mut AnnotationReader<'_>, value: &Setting<'_>
     Some(value.text.into())
 }
 
+/// Whether `text` can be a cookie's `Path`: an absolute path of letters, digits and the other unreserved URL characters.
 fn is_cookie_path(text: &str) -> bool {
     text.starts_with('/') && text.bytes().all(|byte| byte.is_ascii_alphanumeric() || b"/-._~".contains(&byte))
 }

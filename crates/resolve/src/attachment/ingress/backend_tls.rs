@@ -49,6 +49,7 @@ pub(super) fn read(
     }
     UpstreamTls {
         origin: origin(reader.key),
+        // Without a name, the empty map of names per endpoint means that no SNI is sent.
         server_name: name.map_or(UpstreamName::OfEndpoints(BTreeMap::new()), UpstreamName::Given),
         names: Vec::new(),
         trust: trust.map_or(Trust::Unchecked, Trust::Given),
@@ -64,6 +65,8 @@ pub(super) fn read(
 fn identity(reader: &mut AnnotationReader<'_>, secret_name: &Setting<'_>) -> Option<Arc<Certificate>> {
     let view = reader.validator.view;
     let key = reader.object(secret_name, Kind::Secret)?;
+
+    // A Secret without `tls.crt` only provides CAs. That is no error. A missing Secret is reported below.
     if view.secret(&key).is_some() && entry(view, &key, "tls.crt").is_err() {
         return None;
     }
@@ -71,7 +74,9 @@ fn identity(reader: &mut AnnotationReader<'_>, secret_name: &Setting<'_>) -> Opt
     reader.valid(secret_name, loaded.map_err(|problem| format!("{key} {problem}")))
 }
 
-/// The settings of an Ingress with `proxy-ssl-secret`, for the Ingresses of its hosts that have none.
+/// The backend TLS settings of an Ingress with `proxy-ssl-secret`. They also apply to the other Ingresses of the same
+/// hosts, unless those have a `proxy-ssl-secret` of their own.
+/// The Ingress that the settings come from.
 #[derive(Debug, PartialEq, Eq)]
 pub(super) struct HostBackendTls {
     pub(super) owner: ObjectKey,
@@ -98,7 +103,8 @@ impl HostBackendTls {
 
     /// Applies these settings of the host to `own`, the settings of the reader's Ingress.
     ///
-    /// Fails, and closes that Ingress, if the host's verification cannot be enforced.
+    /// Fails if the owner asks for verification and that cannot be enforced. The error is also reported on the reader's
+    /// Ingress, whose paths then respond with an error rather than use an unverified backend.
     pub(super) fn cover(
         &self,
         reader: &mut AnnotationReader<'_>,
@@ -113,11 +119,14 @@ impl HostBackendTls {
         let mut tls = own.clone();
         tls.trust = shared.trust.clone();
         tls.options.min_version = shared.options.min_version.max(own.options.min_version);
+
+        // The server name is what the certificate is verified against, so with verification the owner's name must be used.
         if self.verifies() || !matches!(own.server_name, UpstreamName::Given(_)) {
             tls.server_name = shared.server_name.clone();
         }
 
-        // With the client certificate, another namespace could log in to any backend that it can name.
+        // Share the client certificate only within the owner's namespace. An Ingress of another namespace could use it to log
+        // in to any backend that it can name.
         if self.owner.namespace == reader.key.namespace {
             tls.identity.clone_from(&shared.identity);
         }

@@ -1,6 +1,8 @@
 //! The backends of an Ingress, and the annotations about how they are reached.
 //!
-//! A *cluster variant* is a Service's cluster with the TLS and traffic settings of one Ingress.
+//! A *cluster* is a set of endpoints with the settings for connecting to them, as in Envoy. The *plain* cluster of a
+//! Service port is shared by all routes. An Ingress with TLS or traffic settings of its own needs a copy with those
+//! settings, which is called a *variant*.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -33,7 +35,8 @@ pub(super) struct BackendResolver<'a> {
     ingress: &'a ObjectKey,
     protocol: UpstreamProtocol,
     tls: Option<Arc<UpstreamTls>>,
-    /// What replaces `tls` on the current host, and the Ingress that it comes from.
+    /// The TLS settings to use instead of `tls` on the host that is being resolved, and the Ingress that they come from.
+    /// Set by `enter_host`.
     host_tls: Option<(ObjectKey, Arc<UpstreamTls>)>,
     /// The Service of `default-backend`, which replaces a backend without endpoints.
     fallback: Option<EndpointsKey>,
@@ -93,8 +96,10 @@ impl<'a> BackendResolver<'a> {
             .collect();
     }
 
-    /// Applies a host's `proxy-ssl-` settings to the backends that are resolved next, if they use TLS and the Ingress has
-    /// no `proxy-ssl-secret` of its own. An error closes the Ingress's paths on that host.
+    /// Prepares to resolve the backends of one host. `shared` holds the `proxy-ssl-` settings that another Ingress has for
+    /// that host. They apply if this Ingress's backends use TLS, and it has no `proxy-ssl-secret` of its own.
+    ///
+    /// On an error, the Ingress's paths on that host must respond with an error.
     pub(super) fn enter_host(
         &mut self,
         reader: &mut AnnotationReader<'_>,
@@ -127,18 +132,20 @@ impl<'a> BackendResolver<'a> {
         weighted(service, endpoints, |key| self.cluster(key, traffic))
     }
 
-    /// The Service of `default-backend`, while it takes the place of a backend without endpoints.
+    /// The Service of `default-backend`, if it has to replace `backend` because that is unresolved or has no endpoints.
     pub(super) fn replacement(&self, backend: &IngressBackend) -> Option<EndpointsKey> {
         let fallback = self.fallback.as_ref()?;
         let (_, endpoints) = service_endpoints(self.view, self.ingress, backend, self.allows_external_names);
         let is_down = match endpoints {
             Ok(key) => self.view.get(&EndpointsOf { key }).endpoints.is_empty(),
+            // `BackendGuarded` means that the backend has a protection that we cannot enforce. Its requests must fail.
             Err(error) => error.reason != FailureReason::BackendGuarded,
         };
         is_down.then(|| fallback.clone())
     }
 
-    /// A backend of a canary of the Ingress. `None` if it cannot be used, or is known to have no endpoints.
+    /// Resolves a backend of `canary`, an Ingress that takes a share of this Ingress's requests. The backend gets this
+    /// Ingress's settings. `None` if it cannot be used, or is known to have no endpoints.
     pub(super) fn resolve_canary(
         &mut self,
         canary: &ObjectKey,
@@ -159,7 +166,8 @@ impl<'a> BackendResolver<'a> {
         backend: &IngressBackend,
         protocol: UpstreamProtocol,
     ) -> WeightedBackend {
-        let (service, endpoints) = service_endpoints(self.view, self.ingress, backend, false);
+        let allows_external_names = false;
+        let (service, endpoints) = service_endpoints(self.view, self.ingress, backend, allows_external_names);
         weighted(service, endpoints, |key| ClusterKey::new(key, protocol))
     }
 
@@ -177,6 +185,8 @@ impl<'a> BackendResolver<'a> {
         }
 
         let plain = self.view.get(&ClusterOf { key: key.clone() });
+
+        // The variant is named after the Ingresses whose settings it has, so that different settings get different keys.
         let (variant, tls) = match &self.host_tls {
             Some((owner, tls)) => (format!("{};{owner}", self.ingress), Some(Arc::clone(tls))),
             None => (self.ingress.to_string(), self.tls.clone()),
@@ -216,7 +226,8 @@ fn backend_protocol(reader: &mut AnnotationReader<'_>) -> BackendProtocol {
 
 /// Whether a Service is known to have no endpoints.
 ///
-/// Manifests usually have no EndpointSlices, which says nothing about the endpoints that their Services will have.
+/// When objects are read from files, a Service usually comes without EndpointSlices. That says nothing about the
+/// endpoints that it will have in a cluster, so such a Service does not count as having none.
 fn lacks_endpoints(view: &View<'_>, key: &EndpointsKey) -> bool {
     let service = ObjectKey::new(Kind::Service, &key.origin.namespace, Arc::clone(&key.origin.name));
     let is_known =
@@ -234,6 +245,7 @@ fn weighted(
     let target = match endpoints {
         Ok(key) => Target::Cluster(cluster(key)),
         Err(UnresolvedBackend { reason, message, .. }) => {
+            // 503 is for a backend that is unavailable, and 500 for one with a protection that we cannot enforce.
             let status = if reason == FailureReason::BackendGuarded { 500 } else { 503 };
             Target::Fail(Failure { status, reason, message })
         }
@@ -280,17 +292,18 @@ fn service_endpoints(
     (origin(&service), endpoints)
 }
 
-/// The endpoints of a Service's first port, which is what ingress-nginx takes of a default backend.
+/// The endpoints of a Service's first port. A default backend is named without a port, and ingress-nginx uses the first.
 pub(super) fn first_port(view: &View<'_>, service: &ObjectKey) -> Option<EndpointsKey> {
     let object = view.service(service)?;
     let ports = object.spec.as_ref()?.ports.as_ref()?;
     let port = ports.first()?.port.try_into().ok()?;
     let backend = IngressBackend::Service(Arc::clone(&service.name), BackendPort::Number(port));
-    let (_, endpoints) = service_endpoints(view, service, &backend, false);
+    let allows_external_names = false;
+    let (_, endpoints) = service_endpoints(view, service, &backend, allows_external_names);
     endpoints.ok()
 }
 
-/// The default backend of the class, which the annotations of an Ingress do not reach.
+/// The default backend of the IngressClass. The annotations of the Ingress do not apply to it.
 pub(super) fn backend_of_class(reader: &AnnotationReader<'_>) -> Option<WeightedBackend> {
     let endpoints = first_port(reader.validator.view, reader.class.default_backend.as_ref()?)?;
     let service = endpoints.origin.clone();

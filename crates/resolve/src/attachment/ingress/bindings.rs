@@ -1,7 +1,9 @@
-//! The nginx variables whose values are known before any request, such as `$namespace` and `$server_port`.
+//! Replaces the nginx variables whose values are known before any request, such as `$namespace` and `$server_port`, by
+//! their values, so that the proxy need not know them.
 //!
-//! A variable that has one value for the whole Ingress becomes text at once. Any other is a *placeholder* until its rule
-//! is built. It is then *bound*: replaced by its value for the rule's backend or listener.
+//! A variable that has one value for the whole Ingress is replaced as soon as it is parsed. If the value depends on the
+//! backend or the listener, the variable stays in its template as a *placeholder*. When a rule is built, the placeholder
+//! is *bound*: replaced by its value for that rule's backend or listener.
 
 use std::sync::Arc;
 
@@ -22,19 +24,23 @@ pub(super) fn part(reader: &AnnotationReader<'_>, name: &str) -> Option<Template
     let text = |text: &str| Some(TemplatePart::Text(text.into()));
     let placeholder = || Some(TemplatePart::Variable(format!("{PLACEHOLDER_PREFIX}{name}").into()));
     match name {
-        // Placeholders in the key of a rate limit would never be bound.
+        // The key of a rate limit is not among the templates that `Binder` visits, so it cannot hold placeholders.
         "server_port" | "https" if reader.uses.is_in_limit_key => None,
         "server_port" | "https" => placeholder(),
+        // We have no response cache, and nginx leaves this variable empty when it uses none.
         "upstream_cache_status" => text(""),
+        // Known only if the Ingress has a single host, without a wildcard.
         "server_name" => match &*reader.ingress.hosts() {
             [host] if !host.is_empty() && !host.starts_with('*') => text(host),
             _ => None,
         },
-        // ingress-nginx sets the others in the location of a path.
+        // ingress-nginx sets the remaining variables in the `location` block of each path. So they are not available in a
+        // server snippet, or in the key of a rate limit.
         _ if reader.uses.is_in_server || reader.uses.is_in_limit_key => None,
         "namespace" => text(&reader.key.namespace),
         "ingress_name" => text(&reader.key.name),
         _ => {
+            // A variable about the backend needs a placeholder only if it differs between the Ingress's backends.
             let mut values = backends(reader.ingress)
                 .map(|backend| backend_variable(&reader.key.namespace, backend, name));
             let first = values.next().flatten()?;
@@ -70,7 +76,8 @@ pub(super) fn placeholder_name(part: &TemplatePart) -> Option<&str> {
     name.strip_prefix(PLACEHOLDER_PREFIX)
 }
 
-/// Whether Envoy can write a template as a request header, once its placeholders are text.
+/// Whether a template can be written in Envoy's format for header values. Placeholders are left out of the check,
+/// because they will be plain text by then.
 pub(super) fn has_format(template: &Template) -> bool {
     let parts = template.0.iter().filter(|part| placeholder_name(part).is_none());
     Template(parts.cloned().collect()).to_format().is_some()
@@ -95,7 +102,8 @@ pub(super) fn bind_listeners(
     hosts: &[Host],
     mut routes: Vec<HostRoute>,
 ) -> Vec<HostRoute> {
-    // A server snippet may come from another Ingress, whose placeholders this reader has not seen.
+    // Binding visits every rule, so it is skipped if there can be no placeholder. The reader knows only about its own
+    // Ingress's placeholders. A host's server snippet may come from another Ingress, and so may hold further ones.
     let has_server_snippet = hosts.iter().any(|host| host.shared.protections.server.is_some());
     if reader.uses.has_placeholders || has_server_snippet {
         routes.iter_mut().for_each(bind_listener);
@@ -126,7 +134,8 @@ fn bind_listener(route: &mut HostRoute) {
 struct Binder<'v>(&'v dyn Fn(&str) -> Option<String>);
 
 impl Binder<'_> {
-    /// Binds all templates of a filter. A filter that does not change stays shared with other rules.
+    /// Binds all templates of a filter. It works on a copy, and keeps the original if nothing changed, so that the original
+    /// can go on sharing its memory with other rules.
     fn bind_filter(&self, filter: &mut Filter) {
         let mut bound = filter.clone();
         match &mut bound {

@@ -22,7 +22,7 @@ use crate::base::causes::INGRESS_HOST_NOT_OWNED;
 
 /// The lowest `canary-weight-total`. As in ingress-nginx, a lower one counts as this.
 const MIN_TOTAL_WEIGHT: u32 = 100;
-/// What the name of the session cookie ends in for a canary's sessions.
+/// Appended to the name of the main Ingress's session cookie, to name the cookie of the canary's sessions.
 const SESSION_COOKIE_SUFFIX: &str = "-canary";
 
 /// Which requests a canary gets.
@@ -41,6 +41,7 @@ pub(super) enum Condition {
     Cookie(CookieMatch),
 }
 
+/// Which of the two Ingresses a request goes to.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Side {
     Main,
@@ -69,8 +70,11 @@ impl Canary {
         Canary { conditions, weight: weight.min(total_weight), total_weight }
     }
 
-    /// The rules that replace a rule of the main Ingress: one for the sessions of each side, one for each condition, and
-    /// last one with the weights.
+    /// Splits a rule of the main Ingress into rules that divide its requests between the two sides. In order of precedence:
+    ///
+    /// 1. If the rule has sticky sessions, a rule for each side, which keeps existing sessions on that side.
+    /// 2. A rule for each header or cookie condition.
+    /// 3. A rule that divides the remaining requests by weight.
     pub(super) fn split(&self, mut rule: HostRule, backends: &CanaryBackends) -> Vec<HostRule> {
         let sessions = Sessions::take(&mut rule.filters);
         let backend_for = |side, weight| {
@@ -107,8 +111,9 @@ fn forwarding(mut rule: HostRule, mut backends: Vec<WeightedBackend>) -> HostRul
     HostRule { action: Action::Forward(Forward { backends }), ..rule }
 }
 
-/// The sticky sessions of a path with a canary. Each side has a cookie of its own, because a rule can match a cookie's name,
-/// but cannot read its value.
+/// The sticky sessions of a path with a canary. A client must stay on the side where its session began. A rule's match
+/// cannot decode a session cookie to learn the side, but it can test whether a cookie is present. So each side has a
+/// cookie with a different name.
 struct Sessions {
     main: SessionPersistence,
     main_cookie: Arc<str>,
@@ -144,8 +149,10 @@ impl Sessions {
         Filter::Session(session)
     }
 
-    /// The conditions that keep a client with a session cookie on its side. The main side comes first: a client has both
-    /// cookies only if it moved there while the canary was away.
+    /// The conditions that keep a client with a session cookie on that cookie's side.
+    ///
+    /// The main side comes first. A client has both cookies only if it began on the canary, and moved to the main side
+    /// while the canary was unavailable. Its main session is then the newer one.
     fn conditions(&self) -> Vec<(Condition, Side)> {
         let cookie_condition = |side| {
             let value = ValueMatch::Regex(Pattern::new(".+").ok()?);
@@ -155,8 +162,8 @@ impl Sessions {
     }
 }
 
-/// The conditions of `canary-by-header`. A `-value` takes precedence over a `-pattern`. Without either, the header's
-/// values are `always` and `never`.
+/// The conditions of `canary-by-header`. The header must equal `canary-by-header-value`, or, if that is not set, match
+/// `canary-by-header-pattern`. If neither is set, the value `always` selects the canary, and `never` the main Ingress.
 fn header_conditions(reader: &mut AnnotationReader<'_>) -> Option<Vec<(Condition, Side)>> {
     let name = reader.get(Annotation::CanaryByHeader)?;
     let name = reader.validator.header_name(&name.path, name.text)?;
@@ -168,7 +175,8 @@ fn header_conditions(reader: &mut AnnotationReader<'_>) -> Option<Vec<(Condition
     let Some(value) = reader.get(Annotation::CanaryByHeaderPattern) else {
         return Some(always_and_never(condition).into());
     };
-    match search(value.text, false) {
+    let ignores_case = false;
+    match search(value.text, ignores_case) {
         Ok(pattern) => Some(vec![(condition(ValueMatch::Regex(pattern)), Side::Canary)]),
         Err(error) => reader.ignored(&value, error),
     }
@@ -212,6 +220,8 @@ pub(super) fn check(reader: &mut AnnotationReader<'_>, hosts: &[Host]) {
                 continue;
             };
 
+            // A canary's requests pass only the protections of the main Ingress. So the main Ingress must be required to have
+            // every protection that is required of the canary. Only the first violation is reported.
             if unmet_requirement.is_none() {
                 unmet_requirement = main_keys.clone().find_map(|main| check_canary(view, reader.key, main));
             }
@@ -228,7 +238,7 @@ pub(super) fn check(reader: &mut AnnotationReader<'_>, hosts: &[Host]) {
     reader.validator.add(unmet_requirement);
 }
 
-/// The Ingresses of a host that are no canaries, and have the same Gateway as the reader's.
+/// The Ingresses of a host that are not canaries, and that are served by the same Gateway as the reader's Ingress.
 fn main_ingresses(reader: &AnnotationReader<'_>, host: &Arc<str>) -> Vec<(ObjectKey, Arc<Ingress>)> {
     let view = reader.validator.view;
     let mut mains = Vec::new();

@@ -1,6 +1,7 @@
-//! Path expressions that name no path of their own, such as `/(.*)`.
+//! Detects *catch-all* path expressions: regular expressions that require no particular text, such as `/(.*)`.
 //!
-//! nginx prefers the longest text, so such an expression would take a whole host from other namespaces.
+//! ingress-nginx tries the longest path expression first. On a host that several namespaces share, a long catch-all would
+//! thus take every request from the other namespaces' paths. So the caller gives it only the precedence of `/`.
 
 use regex_syntax::ParserBuilder;
 use regex_syntax::hir::{Class, ClassBytesRange, Hir, HirKind, Literal};
@@ -12,12 +13,12 @@ pub(super) fn is_catch_all(expression: &str) -> bool {
     !parsed.is_ok_and(|hir| requires_text(&hir))
 }
 
-/// Whether every match of an expression has literal text other than slashes. The parser limits the depth of the
-/// recursion.
+/// Whether every match of an expression contains literal text other than slashes. The recursion is bounded, because the
+/// parser limits how deeply an expression may nest.
 fn requires_text(hir: &Hir) -> bool {
     match hir.kind() {
         HirKind::Literal(Literal(bytes)) => bytes.iter().any(|byte| *byte != b'/'),
-        // After `(?i)`, a letter is a class of two.
+        // After `(?i)`, the parser turns a letter into a class of its two cases. So a class of up to two bytes counts as text.
         HirKind::Class(Class::Bytes(class)) => class.iter().map(ClassBytesRange::len).sum::<usize>() <= 2,
         HirKind::Concat(parts) => parts.iter().any(requires_text),
         HirKind::Alternation(parts) => parts.iter().all(requires_text),
