@@ -76,9 +76,9 @@ fn identity(reader: &mut AnnotationReader<'_>, secret_name: &Setting<'_>) -> Opt
 
 /// The backend TLS settings of an Ingress with `proxy-ssl-secret`. They also apply to the other Ingresses of the same
 /// hosts, unless those have a `proxy-ssl-secret` of their own.
-/// The Ingress that the settings come from.
 #[derive(Debug, PartialEq, Eq)]
 pub(super) struct HostBackendTls {
+    /// The Ingress that the settings come from.
     pub(super) owner: ObjectKey,
     /// `None` if the owner asks for verification, but an error keeps it from being enforced.
     tls: Option<UpstreamTls>,

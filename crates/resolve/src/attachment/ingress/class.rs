@@ -1,7 +1,9 @@
-//! IngressClasses, and the ConfigMap of ingress-nginx.
+//! Reads an IngressClass, and the ConfigMap that holds its global settings in the format of ingress-nginx.
 //!
-//! A class names the ConfigMap in an annotation. Its other annotations, listed below, are flags. An error *closes* all
-//! Ingresses of the class: their paths respond with an error, rather than being served without a protection.
+//! A class names the ConfigMap in an annotation. The annotations listed below are boolean flags of the class.
+//!
+//! An error (`validator.invalid`) *closes* all Ingresses of the class: their paths respond with an error, because the
+//! setting in error may have been meant to protect them. `ignored` and `partly_ignored` only warn.
 
 use std::sync::Arc;
 
@@ -81,13 +83,14 @@ pub(crate) struct ManagedIngressClass {
     pub(crate) gateway: ObjectKey,
     config_map: Option<ObjectKey>,
     pub(super) config: NginxConfig,
-    /// Whether the settings for a whole host cover the Ingresses of all namespaces.
+    /// Whether the settings that an Ingress makes for a whole host also apply to other namespaces' Ingresses of that host.
     pub(super) shares_hosts: bool,
     pub(super) allows_external_names: bool,
-    /// False for an ingress-nginx that ran without `--enable-ssl-passthrough`.
+    /// Whether `ssl-passthrough` has an effect. Turning it off imitates an ingress-nginx that runs without
+    /// `--enable-ssl-passthrough`.
     pub(super) allows_passthrough: bool,
     pub(super) waf: Waf,
-    /// The highest risk that an annotation may have.
+    /// The highest risk that an annotation may have, on ingress-nginx's scale for `annotations-risk-level`.
     pub(super) risk_level: Risk,
     pub(super) http_snippet: HttpSnippet,
     pub(crate) publishes_status: bool,
@@ -105,7 +108,8 @@ pub(crate) struct ManagedIngressClass {
 }
 
 impl ManagedIngressClass {
-    /// The findings as diagnostics. One about a key of the ConfigMap is located in the ConfigMap, any other in the class.
+    /// The findings as diagnostics. A finding about a key of the ConfigMap points to that key in the ConfigMap. All other
+    /// findings point to the class.
     pub(crate) fn diagnostics(&self) -> impl Iterator<Item = Diagnostic> {
         self.findings.iter().map(|finding| {
             if let Some(map) = &self.config_map
@@ -137,6 +141,8 @@ impl Query for ClassOf {
 
         let mut validator = Validator::new(view).with_causes(&CAUSES);
         report_unknown_annotations(&mut validator, &class);
+
+        // A class that still names ingress-nginx as its controller probably relies on that controller's ConfigMap.
         let has_our_controller = class_controller(&class) != NGINX_CONTROLLER;
         if !has_our_controller && class_config_map(&class).is_none() {
             validator.add([unset_config_map()]);
@@ -196,14 +202,14 @@ pub(crate) fn ingress_class(view: &View<'_>, ingress: &Ingress) -> Option<Arc<Ma
     Option::clone(&view.get(&ClassOf { key: ingress.class_key() }))
 }
 
-/// The keys under which the Ingresses that may attach to an object are indexed.
+/// The keys of the classes whose Ingresses may attach to `parent`. The store indexes Ingresses by these keys.
 pub(crate) fn class_keys(view: &View<'_>, parent: &ObjectKey) -> Vec<ObjectKey> {
     if parent.kind != Kind::Gateway {
         return Vec::new();
     }
     let mut keys = view.attached(Kind::IngressClass, parent);
     if !keys.is_empty() {
-        // Ingresses without a class are indexed under the empty name. One of these classes may be the default.
+        // One of these classes may be the default class, so add the key of Ingresses without a class. It has an empty name.
         keys.push(Ingress::default().class_key());
     }
     keys
@@ -220,6 +226,8 @@ fn report_unknown_annotations(validator: &mut Validator<'_>, class: &IngressClas
     let known = [CONFIG_MAP_ANNOTATION, DEFAULT_BACKEND_ANNOTATION];
     for (key, value) in class.metadata.annotations.iter().flatten() {
         let path = annotation_field(key);
+
+        // Find the known annotation that is at most 4 edits away from this key.
         match nearest_within(4, key, known.into_iter().chain(FLAGS)) {
             Some(CONFIG_MAP_ANNOTATION) if key != CONFIG_MAP_ANNOTATION => {
                 validator.invalid::<()>(&path, format_args!("did you mean {CONFIG_MAP_ANNOTATION}?"));
@@ -235,7 +243,8 @@ fn report_unknown_annotations(validator: &mut Validator<'_>, class: &IngressClas
     }
 }
 
-/// The protection that an unknown key may be meant as.
+/// The protective key, such as an allow list, that the user may have meant by the unknown key `name`. The name may be
+/// that of the corresponding annotation, or a misspelling by up to 2 edits.
 fn intended_protection(name: &str) -> Option<ConfigKey> {
     let name = name.strip_prefix(ANNOTATION_PREFIX).unwrap_or(name);
     match Annotation::from_name(name) {
@@ -261,8 +270,8 @@ fn read_config(validator: &mut Validator<'_>, class: &IngressClass) -> Option<Ng
     Some(NginxConfig::new(&map))
 }
 
-/// Reads `annotations-risk-level`. Without the key nothing is limited, so that `allow-snippet-annotations` is enough for
-/// snippets.
+/// Reads `annotations-risk-level`. Without that key, annotations of any risk are allowed. Snippets, which have the
+/// highest risk, then need only `allow-snippet-annotations`.
 fn risk_level(validator: &mut Validator<'_>, config: &NginxConfig) -> Risk {
     let Some(text) = config.get(ConfigKey::AnnotationsRiskLevel) else { return Risk::Critical };
     let level = Risk::ALL.into_iter().find(|risk| risk.name().eq_ignore_ascii_case(text));
@@ -304,6 +313,7 @@ fn report_keys(validator: &mut Validator<'_>, config: &NginxConfig, configures_g
     for (name, value) in config.entries() {
         let path = config_field(name);
         let Some(key) = ConfigKey::from_name(name) else {
+            // A misnamed protection is an error, since it silently would not apply, unless the right key is set as well.
             match intended_protection(name).filter(|intended| !config.has(*intended)) {
                 Some(intended) => {
                     validator.invalid::<()>(&path, format_args!("it is unknown: did you mean {intended}?"));
@@ -317,6 +327,7 @@ fn report_keys(validator: &mut Validator<'_>, config: &NginxConfig, configures_g
             continue;
         };
 
+        // A key that configures listeners takes effect only if the class has the flag `configure-gateway`.
         let needs_flag = key.definition().scope == Scope::Gateway && !configures_gateway && !is_off(value);
         if !needs_flag {
             report_support(validator, key, value, waf);
@@ -327,13 +338,14 @@ fn report_keys(validator: &mut Validator<'_>, config: &NginxConfig, configures_g
         if key != ConfigKey::SslProtocols {
             validator.partly_ignored(&path, problem);
         } else if requires_tls13(config) {
-            // Without its effect, this key would allow a version of TLS that it is meant to exclude.
+            // Ignoring `ssl-protocols` matters only if it excludes TLS 1.2. The listener would then allow a version that the
+            // user has forbidden, so this is an error.
             validator.invalid::<()>(&path, problem);
         }
     }
 }
 
-/// Reports a known key of the ConfigMap, as far as it is not supported.
+/// Reports a known key of the ConfigMap if we do not fully support it with this value.
 fn report_support(validator: &mut Validator<'_>, key: ConfigKey, value: &str, waf: Waf) {
     let Definition { support, note, .. } = *key.definition();
     let path = config_field(key);

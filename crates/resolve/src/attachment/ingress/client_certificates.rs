@@ -1,4 +1,4 @@
-//! The `auth-tls-` annotations: mTLS for a whole host.
+//! The `auth-tls-` annotations, with which an Ingress requires client certificates (mTLS) for a whole host.
 
 use std::sync::Arc;
 
@@ -18,7 +18,8 @@ use crate::references::ca_bundles::{CRL_KEY, CaBundleOf, entry, revocation_lists
 /// How a host checks client certificates.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) struct HostClientAuth {
-    /// Makes the handshake ask for a certificate and check it. Any client passes the handshake.
+    /// Makes the TLS handshake ask for a certificate and verify it. The handshake succeeds whatever the result, so that the
+    /// client can be given an HTTP error or a redirect.
     pub(super) validation: Arc<ClientValidation>,
     /// Enforces the result of that check on each request.
     pub(super) filter: Filter,
@@ -43,7 +44,8 @@ pub(super) fn read(reader: &mut AnnotationReader<'_>) -> Option<HostClientAuth> 
         },
     };
     let Some(secret_name) = secret_name else {
-        // Without any of the three annotations, the Ingress asks for no certificate.
+        // If neither of the other two annotations is set, the Ingress asks for no certificate, and `?` returns `None`.
+        // Otherwise the one that is set lacks its Secret.
         let needs_secret = verify.or(subject)?;
         return reader.invalid(&needs_secret, "it needs auth-tls-secret");
     };
@@ -65,6 +67,8 @@ pub(super) fn read(reader: &mut AnnotationReader<'_>) -> Option<HostClientAuth> 
         if has_crls { reader.valid(&secret_name, revocation_lists(view, &secret))? } else { Vec::new() };
     let checks = Arc::new(CertificateChecks { crls, ..CertificateChecks::default() });
     let authorities = authorities(reader, &secret_name)?;
+
+    // The handshake lets every client through. The mode that the user chose is enforced by `filter`.
     let validation =
         Arc::new(ClientValidation { mode: ClientMode::AllowInsecureFallback, authorities, checks });
     Some(HostClientAuth { validation, filter })
@@ -75,7 +79,8 @@ fn error_page(reader: &mut AnnotationReader<'_>) -> Option<Template> {
     let value = reader.get(Annotation::AuthTlsErrorPage)?;
     let parsed = variables::parse_for_ingress(reader, value.text);
     let url = reader.valid(&value, parsed)?;
-    // The certificate is checked before any directive runs.
+    // A `Variable` part gets its value from the directives of a snippet. The certificate is checked before those run, so
+    // the value would be missing.
     if url.0.iter().any(|part| matches!(part, TemplatePart::Variable(_))) {
         return reader.ignored(&value, "one of its variables is supported only in a snippet");
     }

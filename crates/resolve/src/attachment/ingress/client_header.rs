@@ -1,6 +1,8 @@
-//! `real_ip_header` in a server snippet: one host's own header for the client's address.
+//! The nginx directive `real_ip_header` in a server snippet. It names the header from which one host takes the client's
+//! address, in place of the header that the Gateway's listeners use.
 //!
-//! In this file, `snippet` is the setting that holds the directive, and `source` is the directive's argument.
+//! In this file, `snippet` is the annotation or ConfigMap key that holds the directive, and `source` is the directive's
+//! argument: a header name, or `proxy_protocol`.
 
 use std::sync::Arc;
 
@@ -15,8 +17,10 @@ use crate::attachment::route_attachment::ingress_attachment;
 use crate::base::causes::INGRESS_SETTING_UNKNOWN;
 use crate::base::view::View;
 
-/// Whether the client's address is the same without the directive. If that is because ingress-nginx would trust no peer,
-/// a warning says so.
+/// Whether the directive can be skipped, because the client's address would be the same without it. There are two cases:
+///
+/// - The ConfigMap trusts no load balancer, so ingress-nginx would ignore the directive too. This gets a warning.
+/// - The listeners already take the address from `source`.
 pub(super) fn changes_nothing(
     reader: &mut AnnotationReader<'_>,
     snippet: &Setting<'_>,
@@ -31,8 +35,8 @@ pub(super) fn changes_nothing(
     class.defaults.as_ref().is_some_and(|defaults| defaults.finds_clients_in(source))
 }
 
-/// The header with the client's address, which counts only from the peers that the listeners trust anyway. `None` after
-/// reporting an error.
+/// Reads the directive. The header is believed only if it comes from a peer that the listeners already trust to report
+/// client addresses. `None` after reporting an error.
 pub(super) fn read(
     reader: &mut AnnotationReader<'_>,
     snippet: &Setting<'_>,
@@ -45,6 +49,8 @@ pub(super) fn read(
     let name = header_name(reader, snippet, source)?;
     reader.require_native_for(snippet, "a real_ip_header that differs from the Gateway's")?;
 
+    // The trusted peers come from this class's ConfigMap. So the listeners must already read some header, and they must
+    // have their settings from this class and not from another class of the Gateway.
     let class = reader.class;
     let gateway_defaults = reader.validator.view.get(&DefaultsOf(class.gateway.clone()));
     let reads_header = gateway_defaults
@@ -62,7 +68,7 @@ pub(super) fn read(
     Some(ClientHeader { name, networks: trusted_networks(&class.config)? })
 }
 
-/// Why a policy on one of the Ingress's listeners does not allow another header.
+/// An error message if a policy on one of the Ingress's listeners rules out taking the address from a different header.
 fn policy_conflict(reader: &AnnotationReader<'_>) -> Option<String> {
     let view = reader.validator.view;
     let gateway = &reader.class.gateway;
@@ -74,7 +80,8 @@ fn policy_conflict(reader: &AnnotationReader<'_>) -> Option<String> {
                 first.policy
             ));
         }
-        // A tenant could name a header that the load balancer passes on unchecked, and so choose any address.
+        // A tenant (an Ingress outside the Gateway's namespace) could name a header that the load balancer passes on
+        // unchecked. Clients could then claim any address, and so evade the Gateway owner's policy.
         if is_tenant && let Some(policy) = policy_by_address(view, gateway, &listener) {
             return Some(format!(
                 "only namespace {} may set real_ip_header, because {policy} may decide by the client's address",
@@ -89,6 +96,7 @@ fn policy_conflict(reader: &AnnotationReader<'_>) -> Option<String> {
 fn policy_by_address(view: &View<'_>, gateway: &ObjectKey, listener: &Arc<str>) -> Option<ObjectKey> {
     for kind in [Kind::SecurityPolicy, Kind::EnvoyExtensionPolicy, Kind::BackendTrafficPolicy] {
         for attached in listener_policies(view, kind, gateway, listener).iter() {
+            // A BackendTrafficPolicy uses the address only for rate limits. For the other kinds, assume that they use it.
             let may_read_address = match view.object(&attached.policy) {
                 Some(Object::BackendTrafficPolicy(policy)) => policy.spec.rate_limit.is_some(),
                 _ => true,

@@ -12,8 +12,8 @@ use super::reader::{AnnotationReader, Setting};
 /// The default of ingress-nginx's `gzip-min-length`, in bytes.
 const GZIP_MIN_LENGTH: u32 = 256;
 
-/// The settings of one content coding in one of nginx's contexts: the ConfigMap, a server or a location. What is not set
-/// is inherited.
+/// The settings of one content coding (gzip or Brotli) at one of nginx's levels: the ConfigMap, a server or a location.
+/// A field that is `None` is inherited from the level before.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(super) struct CodingSettings {
     is_on: Option<bool>,
@@ -114,7 +114,8 @@ impl CompressionSettings {
             return None;
         }
 
-        // The filter has one list of types for all codings, and an empty list stands for the default types.
+        // The filter has one list of types for all codings, and an empty list stands for the default types. If one coding lists
+        // types and the other uses the defaults, the list is not empty, so the defaults have to be spelled out.
         if uses_default_types && !media_types.is_empty() {
             media_types.extend(Compression::default_media_types().map(Arc::from));
         }

@@ -1,4 +1,4 @@
-//! The entries of ingress-nginx's ConfigMap.
+//! Access to the entries of the ConfigMap that holds ingress-nginx's global settings.
 
 use std::collections::BTreeMap;
 
@@ -7,7 +7,8 @@ use portcullis_api::k8s_openapi::api::core::v1::ConfigMap;
 
 use super::reader::parse_flag;
 
-/// The keys of ingress-nginx 1.15 that are no [`ConfigKey`].
+/// The keys of ingress-nginx 1.15 for which we have no [`ConfigKey`], separated by spaces. They are listed so that a
+/// warning can tell an unsupported key from one that does not exist.
 const UNSUPPORTED_KEYS: &str = "\
     access-log-params access-log-path allow-cross-namespace-resources app-root bind-address-ipv4 bind-address-ipv6 \
     debug-connections default-type disable-http-access-log disable-ipv6 disable-proxy-intercept-errors \
@@ -25,8 +26,8 @@ const UNSUPPORTED_KEYS: &str = "\
     stream-access-log-path syslog-host syslog-port upstream-hash-by upstream-hash-by-subset \
     upstream-hash-by-subset-size use-port-in-redirects";
 
-/// Whether ingress-nginx reads a key that we do not. That includes our keys in another case, because ingress-nginx
-/// ignores the case of most keys.
+/// Whether ingress-nginx would read `name`, a key that is unknown to us. That is also true of one of our own keys written
+/// in a different case, such as `Use-Gzip`, because ingress-nginx ignores the case of most keys.
 pub(super) fn is_known_to_ingress_nginx(name: &str) -> bool {
     let name = name.to_ascii_lowercase();
     UNSUPPORTED_KEYS.split(' ').any(|known| known == name) || ConfigKey::from_name(&name).is_some()

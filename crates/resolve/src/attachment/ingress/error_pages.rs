@@ -1,4 +1,7 @@
-//! `custom-http-errors`, and the `error_page` of snippets.
+//! Error pages, which replace responses with certain statuses: the annotation `custom-http-errors`, and the directive
+//! `error_page` in snippets.
+//!
+//! `intercepts` says whether the pages also replace error responses of the backend, and not only those of the proxy.
 
 use std::sync::Arc;
 
@@ -26,7 +29,8 @@ pub(super) fn read(reader: &mut AnnotationReader<'_>) -> ErrorPages {
         return ErrorPages { pages, intercepts: true };
     }
 
-    // The backend's errors pass unchanged, and the pages are left for the proxy's own errors.
+    // Interception is off: the backend's errors pass unchanged, and only the proxy's own errors get the pages. Envoy cannot
+    // make that distinction.
     if !reader.validator.view.engine().has(Capability::LocalOnlyErrorPages) {
         reader.validator.partly_ignored(&disable.path, "with Envoy, it turns off all error pages");
         return ErrorPages { pages: Vec::new(), intercepts: false };
@@ -55,8 +59,10 @@ fn custom_pages(reader: &mut AnnotationReader<'_>) -> Option<Vec<(Vec<u16>, Erro
     Some(vec![(statuses, page)])
 }
 
-/// Empty pages that hide those of the backend, which may show its internals. Redirects and authentication challenges need
-/// their headers, and so get no page.
+/// Empty pages, for when there is no Service to serve error pages. They still hide the backend's own error responses,
+/// which may reveal its internals.
+///
+/// Redirects (3xx) and authentication challenges (401, 407) are left alone, because clients need their headers.
 fn empty_pages(statuses: Vec<u16>) -> Vec<(Vec<u16>, ErrorPage)> {
     let hidden = statuses.into_iter().filter(|status| *status >= 400 && !matches!(status, 401 | 407));
     hidden.map(|status| (vec![status], ErrorPage::empty(status))).collect()
@@ -96,8 +102,8 @@ pub(super) fn name_backend(filters: &mut [Filter], backend: &IngressBackend) {
     }
 }
 
-/// The filter that tells `default-backend` that it stands in for a backend without endpoints. Without `X-Code` it would
-/// respond with 404.
+/// The filter for requests that go to the Service of `default-backend` because `backend` has no endpoints. Its headers
+/// ask that Service for a 503 page. Without `X-Code`, the Service would respond with 404.
 pub(super) fn outage_headers(ingress: &ObjectKey, backend: &IngressBackend) -> Filter {
     let mut headers = headers::fixed(&[
         ("x-code", "503"),
@@ -114,8 +120,10 @@ pub(super) fn statuses<'t>(texts: impl Iterator<Item = &'t str>) -> Option<Vec<u
     texts.map(|text| text.parse().ok().filter(|status| (300..600).contains(status))).collect()
 }
 
-/// The error page filter of a location: the pages of its snippet, or else of the server's, followed by `annotated`,
-/// those of the annotations. `None` if there are no pages, or one of them names a location that does not exist.
+/// The error page filter of a location. The pages of the location's snippet come first, or those of the server snippet if
+/// the location has none. The pages of the annotations, `annotated`, follow.
+///
+/// `None` if there are no pages, or if a page names a location that does not exist.
 pub(super) fn filter(
     reader: &mut AnnotationReader<'_>,
     annotated: &ErrorPages,

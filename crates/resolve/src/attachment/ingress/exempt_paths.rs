@@ -1,4 +1,5 @@
-//! `no-auth-locations` and `no-tls-redirect-locations`: the paths that the ConfigMap exempts from a check.
+//! The paths that the ConfigMap exempts from authentication (`no-auth-locations`), or from the redirect to HTTPS
+//! (`no-tls-redirect-locations`).
 
 use portcullis_api::ingress::ConfigKey;
 
@@ -20,8 +21,10 @@ impl<'a> ExemptPaths<'a> {
         }
     }
 
-    /// Whether a path, as its Ingress has it, is exempt. An expression such as `/open|/admin` is not, although it is in
-    /// ingress-nginx: it would let an Ingress exempt any path.
+    /// Whether a path is exempt. `path` is the text in the Ingress, which may be a regular expression.
+    ///
+    /// An expression with alternatives, such as `/open|/admin`, is never exempt, although ingress-nginx would exempt it.
+    /// Otherwise an Ingress could exempt any path by putting an exempt prefix in front of it.
     pub(super) fn contains(&self, path: &str) -> bool {
         match self {
             ExemptPaths::Challenges => is_challenge_path(path),

@@ -1,4 +1,7 @@
 //! Forward authentication: `auth-url` and the annotations that go with it.
+//!
+//! For each request, the proxy first sends a *check request* to the authentication service at that URL. The service's
+//! response decides whether the request may go on to the backend.
 
 use std::sync::Arc;
 
@@ -26,9 +29,10 @@ const CHECK_HEADERS: [(&str, &str); 10] = [
     ("x-sent-from", "nginx-ingress-controller"),
     ("x-real-ip", "$remote_addr"),
     ("x-forwarded-for", "$remote_addr"),
-    // Services choose their rules by it, so it is the host that was routed, even with `use-forwarded-headers`.
+    // Authentication services choose their access rules by this header. So it must be the host by which we routed the
+    // request, and never a value from the client, even with `use-forwarded-headers`.
     ("x-forwarded-host", "$http_host"),
-    // An empty value removes the client's own, which services for Traefik would believe.
+    // An empty value removes the header. Services written for Traefik trust these two, so the client must not supply them.
     (X_FORWARDED_METHOD, ""),
     (X_FORWARDED_URI, ""),
 ];
@@ -40,12 +44,14 @@ pub(super) fn filter(
     host: &HostPattern,
     snippet: &Snippet,
 ) -> Option<Filter> {
+    // An Ingress without an `auth-url` of its own uses the ConfigMap's `global-auth-url`, unless it has opted out.
     let is_global =
         reader.is_on(Annotation::EnableGlobalAuth, true) && !reader.ingress.has(Annotation::AuthUrl);
     let mut source = AuthReader { reader, is_global };
     let url = source.get(Annotation::AuthUrl)?;
 
-    // All annotations are read before any error returns, so that one error does not make the others seem unused.
+    // Read all annotations before returning on any error. Annotations that were never read are reported as unused, so
+    // an early return would cause false warnings.
     let method = source.method();
     let headers = source.headers();
     let response_headers = source.response_headers();
@@ -89,7 +95,7 @@ pub(super) fn filter(
 /// Replaces a leading `$host` or `$http_host` in an authority by the rule's host, if that is a single name.
 fn substitute_host(authority: &str, host: &HostPattern) -> String {
     let after_variable = authority.strip_prefix("$host").or_else(|| authority.strip_prefix("$http_host"));
-    // With a name character next, it is another variable, such as `$hostname`.
+    // If a name character follows, this is a longer variable, such as `$hostname`.
     if let Some(port) = after_variable
         && !port.starts_with(is_name_character)
         && let HostPattern::Exact(name) = host
@@ -98,13 +104,16 @@ fn substitute_host(authority: &str, host: &HostPattern) -> String {
     }
     authority.to_owned()
 }
-/// Whether the host of an authority is the DNS name of a Service, for which no public CA issues certificates.
+
+/// Whether the host of an authority has the form `NAME.NAMESPACE.svc…`. That is the DNS name of a Service, for which no
+/// public CA issues certificates.
 fn is_in_cluster(authority: &str) -> bool {
     let host = authority.split_once(':').map_or(authority, |(host, _)| host);
     host.split('.').nth(2) == Some("svc")
 }
 
-/// The authority and the target of a URL without its scheme. `$request_uri` brings its own slash.
+/// Splits a URL without its scheme into the authority and the request target. The target gets a leading `/` if it has
+/// none, unless it starts with `$request_uri`, whose value begins with a slash.
 fn split_target(url: &str) -> (&str, String) {
     let starts = [url.find(['/', '?']), url.find("$request_uri")];
     let target_start = starts.into_iter().flatten().min();
@@ -149,6 +158,8 @@ impl<'a> AuthReader<'_, 'a> {
     /// error.
     fn headers(&mut self) -> Option<ProxyHeaders> {
         let mut headers = headers::fixed(&CHECK_HEADERS);
+
+        // The listener maintains the list in `X-Forwarded-For`. Do not overwrite it with the client's address alone.
         if forwarding::keeps_address_list(self.reader) {
             headers.0.retain(|(name, _)| name.as_str() != "x-forwarded-for");
         }

@@ -1,8 +1,9 @@
-//! What backends are told about the client and its URL, for every combination of the ConfigMap's keys about load
-//! balancers.
+//! The headers, such as `X-Forwarded-*`, that tell a backend about the client and the URL that it requested. They depend
+//! on how far the ConfigMap trusts a load balancer in front: `use-forwarded-headers`, `use-proxy-protocol` and
+//! `enable-real-ip`.
 //!
-//! The listener finds the address and the scheme: see [`gateway_defaults`](mod@super::gateway_defaults). The rest belongs to
-//! the rule.
+//! The listener determines the client's address and scheme: see [`gateway_defaults`](mod@super::gateway_defaults). This
+//! module builds the remaining settings, which are part of each rule.
 
 use std::sync::{Arc, LazyLock};
 
@@ -23,7 +24,7 @@ const WITHOUT_CERTIFICATE: [(&str, &str); 4] = [
     ("ssl-client-cert", ""),
 ];
 
-/// The settings that all forwarding rules of an Ingress share.
+/// The settings for all those rules of an Ingress that forward requests to a backend.
 pub(super) struct ForwardingSettings {
     pub(super) option: Forwarding,
     /// The filter that removes the backend's `Server`.
@@ -35,6 +36,8 @@ impl ForwardingSettings {
         let trusts_headers = reader.is_configured(ConfigKey::UseForwardedHeaders, false);
         let sets_host = headers.host.is_some()
             || headers.request.0.iter().any(|(name, _)| name.as_str() == "x-forwarded-host");
+
+        // What becomes of a trusted `X-Forwarded-Host`: it replaces `Host`, unless the Ingress sets either header itself.
         let host = if !trusts_headers {
             ForwardedHost::Ignored
         } else if sets_host {
@@ -65,8 +68,11 @@ fn hides_server(reader: &mut AnnotationReader<'_>) -> Option<Filter> {
     Some(Filter::ResponseHeaders(HeaderModifier { remove, ..HeaderModifier::default() }))
 }
 
-/// Warns if `force-ssl-redirect` may loop with `use-proxy-protocol`. Only a listener can take the scheme from the PROXY
-/// header, and the key alone does not configure listeners.
+/// Warns if `force-ssl-redirect` may loop with `use-proxy-protocol`.
+///
+/// Behind a load balancer that terminates TLS, only port 443 in the PROXY header shows that the client used HTTPS. The
+/// listener has to be set up to read that port, which the key alone does not do. Otherwise every request seems to be
+/// plain HTTP, and is redirected again.
 fn report_redirect_loop(reader: &mut AnnotationReader<'_>) {
     let defaults = reader.validator.view.get(&DefaultsOf(reader.class.gateway.clone()));
     let finds_scheme = defaults.as_deref().is_some_and(|defaults| defaults.client.scheme.uses_proxy_port);
@@ -83,14 +89,15 @@ pub(super) fn may_be_offloaded(reader: &mut AnnotationReader<'_>) -> bool {
         || reader.is_configured(ConfigKey::UseProxyProtocol, false)
 }
 
-/// Whether `X-Forwarded-For` is the listener's list, and not only the client's address.
+/// Whether `X-Forwarded-For` keeps the whole list of addresses, as the listener builds it. Otherwise it is overwritten
+/// with the client's address alone.
 pub(super) fn keeps_address_list(reader: &mut AnnotationReader<'_>) -> bool {
     reader.is_configured(ConfigKey::UseForwardedHeaders, false)
         && reader.is_configured(ConfigKey::ComputeFullForwardedFor, false)
 }
 
-/// The request headers that ingress-nginx sends to a backend, as far as neither the listener nor the rule's
-/// [`Forwarding`] sets them in the same way.
+/// The request headers that ingress-nginx sends to a backend. Those that the listener or the rule's [`Forwarding`] already
+/// sets in the same way are left out.
 pub(super) fn default_headers(reader: &mut AnnotationReader<'_>, is_tls: bool) -> Arc<ProxyHeaders> {
     static DEFAULTS: LazyLock<[Arc<ProxyHeaders>; 2]> = LazyLock::new(|| {
         ["80", "443"].map(|port| {
@@ -101,6 +108,7 @@ pub(super) fn default_headers(reader: &mut AnnotationReader<'_>, is_tls: bool) -
                 ("x-forwarded-port", port),
                 ("x-forwarded-scheme", "$scheme"),
                 ("x-scheme", "$scheme"),
+                // An empty value removes the header. CGI backends would take it for the `HTTP_PROXY` variable ("httpoxy").
                 ("proxy", ""),
             ]))
         })
@@ -117,7 +125,8 @@ pub(super) fn default_headers(reader: &mut AnnotationReader<'_>, is_tls: bool) -
     if may_be_offloaded(reader) {
         leave_out(&mut headers, "x-forwarded-port");
     } else if reader.is_configured(ConfigKey::EnableRealIp, false) {
-        // That key trusts the load balancer only with the address, but the listener also keeps its scheme.
+        // `enable-real-ip` trusts the load balancer for the client's address, and not for the scheme. But the listener
+        // believes both, so overwrite the scheme with that of the actual connection.
         let scheme = if is_tls { "https" } else { "http" };
         let names = ["x-forwarded-proto", "x-forwarded-scheme", "x-scheme"];
         for (name, value) in fixed(&names.map(|name| (name, scheme))).0 {
@@ -146,8 +155,11 @@ fn custom_address_header(reader: &AnnotationReader<'_>) -> Option<HeaderName> {
     (name.as_str() != "x-forwarded-for").then_some(name)
 }
 
-/// Replaces the headers about a client certificate, for the backend and the authentication service of a host that has
-/// `auth-tls-secret` but asks for none. Both may trust those headers, so the client must not supply them.
+/// Overwrites the `ssl-client-*` headers with values that say "no certificate", in the requests to the backend and to the
+/// authentication service.
+///
+/// This is for a host that has `auth-tls-secret`, but does not ask clients for a certificate. Its services may trust
+/// those headers, so a client must not be able to supply them.
 pub(super) fn deny_certificate(filters: &mut [Filter]) {
     for filter in filters {
         let headers = match filter {

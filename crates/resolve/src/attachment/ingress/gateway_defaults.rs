@@ -1,5 +1,7 @@
-//! The keys of ingress-nginx's ConfigMap that configure listeners. They affect the Gateway's other routes too, so a class
-//! has to ask for them with `portcullis.dev/configure-gateway`.
+//! The keys of ingress-nginx's ConfigMap that configure listeners. They become defaults for a Gateway's listeners.
+//!
+//! These keys would also affect the Gateway's routes that are not Ingresses. So they apply only if the IngressClass opts
+//! in with `portcullis.dev/configure-gateway`.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -28,14 +30,14 @@ use crate::references::envoy_proxy::SettingsOf;
 pub(super) const CLIENT_ADDRESS_KEYS: [ConfigKey; 3] =
     [ConfigKey::UseProxyProtocol, ConfigKey::UseForwardedHeaders, ConfigKey::EnableRealIp];
 
-/// What `real_ip_header` calls the PROXY header.
+/// The argument with which nginx's `real_ip_header` selects the PROXY protocol header instead of an HTTP header.
 pub(super) const PROXY_PROTOCOL: &str = "proxy_protocol";
 
 /// The settings that the ConfigMap gives the listeners of a Gateway.
 #[derive(Debug, PartialEq, Eq)]
 pub(crate) struct GatewayDefaults {
-    /// The client options of listeners without a ClientTrafficPolicy. The other listeners take only what concerns the
-    /// PROXY header.
+    /// The client options of listeners without a ClientTrafficPolicy. A listener with such a policy takes only the options
+    /// about the PROXY header from here.
     pub(crate) client: Arc<ClientOptions>,
     pub(crate) min_version: TlsVersion,
     /// The access logs of a Gateway whose EnvoyProxy has none.
@@ -154,7 +156,8 @@ fn limit_connections(validator: &mut Validator<'_>, config: &NginxConfig, client
 
 /// Sets where the listener finds the client's address and scheme.
 ///
-/// With both `use-proxy-protocol` and `use-forwarded-headers`, the PROXY header names a proxy, whose headers name the client.
+/// With both `use-proxy-protocol` and `use-forwarded-headers`, there are two hops in front of us. The PROXY header gives the
+/// address of an HTTP proxy, and that proxy's HTTP headers give the address of the client.
 fn find_clients(validator: &mut Validator<'_>, config: &NginxConfig, client: &mut ClientOptions) {
     let has_proxy_header = config.is_on(ConfigKey::UseProxyProtocol);
     let trusts_headers = config.is_on(ConfigKey::UseForwardedHeaders);
@@ -191,9 +194,10 @@ pub(super) fn trusted_networks(config: &NginxConfig) -> Option<Vec<IpNet>> {
     entries.map(str::trim).filter(|entry| !entry.is_empty()).map(parse_network).collect()
 }
 
-/// The peers whose PROXY header is trusted. `None` for the default, which stands for all.
+/// The peers whose PROXY header is trusted. `None` means all peers, which is what the default `0.0.0.0/0` stands for.
 ///
-/// An unusable list trusts nobody, and is an error: address lists would be applied to the load balancer.
+/// If the list is unusable, no peer is trusted. That is an error and not a warning, because all requests would seem to come
+/// from the load balancer, and allow and deny lists would check the wrong address.
 fn proxy_protocol_peers(validator: &mut Validator<'_>, config: &NginxConfig) -> Option<ClientNetworks> {
     let networks = trusted_networks(config).unwrap_or_default();
     if networks.is_empty() {
@@ -215,7 +219,7 @@ fn client_ip_source(
         real_ip_header(config).or_else(|| HeaderName::new(config.get(ConfigKey::ForwardedForHeader)?));
     match header.filter(|name| name.as_str() != "x-forwarded-for") {
         None => Ok(ClientIpSource::TrustedCidrs(networks)),
-        // Every peer is trusted, which all engines support.
+        // A `/0` network trusts every peer. The header then need not be limited to some peers, so any engine can read it.
         Some(name) if networks.iter().any(|network| network.prefix_len() == 0) => {
             Ok(ClientIpSource::Header { name, fail_closed: false })
         }

@@ -1,4 +1,5 @@
-//! Where the settings of the Gateway's owner override what an Ingress asks for.
+//! Warnings for the cases in which a Gateway's own configuration overrides what an Ingress asks for: the Gateway's access
+//! logs cannot be turned off, and its SecurityPolicies apply even to ACME challenges.
 
 use std::sync::Arc;
 
@@ -15,8 +16,8 @@ use crate::base::protocol::Protocol;
 use crate::base::view::View;
 use crate::references::envoy_proxy::SettingsOf;
 
-/// Whether the setting `at`, which turns off the access log, has that effect. No Ingress can hide requests from the logs
-/// of an EnvoyProxy, so a warning is reported in that case.
+/// Whether the setting `at` may turn off the access log. It may not if the Gateway's EnvoyProxy configures access logs,
+/// because an Ingress must not hide requests from the Gateway's owner. A warning is reported in that case.
 pub(super) fn may_skip_access_log(reader: &mut AnnotationReader<'_>, at: &Setting<'_>) -> bool {
     let settings = reader.validator.view.get(&SettingsOf { gateway: reader.class.gateway.clone() });
     if settings.access_logs.is_empty() {
@@ -27,7 +28,8 @@ pub(super) fn may_skip_access_log(reader: &mut AnnotationReader<'_>, at: &Settin
     false
 }
 
-/// Warns if a SecurityPolicy stands between a CA and the path of an HTTP-01 challenge, such as cert-manager's.
+/// Warns if the Ingress has a path for ACME HTTP-01 challenges, as cert-manager creates, and a SecurityPolicy may deny the
+/// CA's requests to that path. No certificate could be issued then.
 pub(super) fn report_protected_challenge(reader: &mut AnnotationReader<'_>) {
     let view = reader.validator.view;
     let gateway = &reader.class.gateway;
@@ -35,7 +37,7 @@ pub(super) fn report_protected_challenge(reader: &mut AnnotationReader<'_>) {
     let Some(attachment) = ingress_attachment(view, reader.key) else { return };
     let Ok(attached) = attachment.listeners else { return };
 
-    // The CA sends its request in plaintext.
+    // Only HTTP listeners matter, because the CA sends its request in plaintext.
     let declared = view.get(&DeclaredListeners { owner: gateway.clone() });
     for listener in declared.iter().filter(|listener| listener.protocol == Some(Protocol::Http)) {
         let name = listener.name.shared();
@@ -53,7 +55,7 @@ pub(super) fn report_protected_challenge(reader: &mut AnnotationReader<'_>) {
     }
 }
 
-/// The indexes of the rule and the path of an Ingress's first path for ACME challenges.
+/// The position of an Ingress's first path for ACME challenges: the index of its rule, and its index in that rule.
 fn first_challenge_path(ingress: &Ingress) -> Option<(usize, usize)> {
     for (rule_index, rule) in ingress.rules.iter().enumerate() {
         if let Some(path_index) = rule.paths.iter().position(|path| is_challenge_path(&path.path)) {
