@@ -1,4 +1,8 @@
-//! The `$geoip2_` variables. Their databases are those of the Gateway's EnvoyProxy.
+//! ingress-nginx's `$geoip2_` variables, such as `$geoip2_country_code`, which describe where a client is.
+//!
+//! The proxy looks up only the variables that are used. So `note_variables` collects them while templates are parsed,
+//! and `take_directives` turns them into the directives that do the lookups. The databases are configured in the
+//! Gateway's EnvoyProxy.
 
 use std::sync::Arc;
 
@@ -12,7 +16,8 @@ use crate::references::envoy_proxy::geo_ip_databases;
 
 const PREFIX: &str = "geoip2_";
 
-/// Each variable without the prefix, the databases that have it in order of preference, and its field.
+/// For each variable: its name without `PREFIX`, the databases that can provide it in order of preference, and the
+/// field of the database record that holds its value.
 ///
 /// Source: ingress-nginx's template, and the record formats of MaxMind's GeoIP2 databases.
 const VARIABLES: [(&str, &[GeoDatabase], &str); 25] = [
@@ -88,6 +93,8 @@ fn database(
     if !reader.is_configured(ConfigKey::UseGeoip2, false) {
         return reader.invalid(at, format_args!("${name} needs use-geoip2 in the ConfigMap"));
     }
+
+    // The lookup needs our own proxy, not Envoy, and it needs the client's real address.
     reader.require_native(at)?;
     if let Some(problem) = client_address_problem(reader) {
         return reader.invalid(at, problem);

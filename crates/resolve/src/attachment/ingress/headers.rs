@@ -23,8 +23,8 @@ use crate::references::object_data;
 /// The most headers that an Ingress may change in one direction.
 pub(super) const MAX_HEADERS: usize = 64;
 
-/// The header that holds a Host with variables until it is copied to `Host`. The router does that, because it is the last
-/// to change a request.
+/// A helper header for a `Host` whose value has variables. The expanded value is first written to this header. The router
+/// then copies it to `Host`, as the last change to the request.
 const HOST_CARRIER: &str = "x-upstream-vhost";
 
 // The defaults of ingress-nginx.
@@ -33,7 +33,8 @@ const CORS_HEADERS: &str = "DNT,Keep-Alive,User-Agent,X-Requested-With,If-Modifi
 const CORS_MAX_AGE_SECONDS: u32 = 1_728_000;
 const HSTS_MAX_AGE_SECONDS: u32 = 31_536_000;
 
-/// Headers whose names and values are our own constants.
+/// Builds headers from names and values that are constants in our code, and so known to be valid. A value may hold nginx
+/// variables.
 pub(super) fn fixed(entries: &[(&str, &str)]) -> ProxyHeaders {
     let mut headers = Vec::new();
     for (name, value) in entries {
@@ -69,7 +70,7 @@ pub(super) enum BackendHost {
 }
 
 impl HeaderSettings {
-    /// Reads the annotations and ConfigMap keys about headers. A later one overrides an earlier one.
+    /// Reads the annotations and ConfigMap keys about headers. If two of them set the same header, the one read later wins.
     pub(super) fn read(reader: &mut AnnotationReader<'_>) -> HeaderSettings {
         let mut headers = HeaderSettings::default();
         if let Some(value) = reader.get(Annotation::XForwardedPrefix) {
@@ -101,14 +102,14 @@ impl HeaderSettings {
         headers
     }
 
-    /// Sets `X-Forwarded-Prefix`. In its value, `$1` to `$9` are the groups of the path, once `rewrite-target` has
-    /// matched it.
+    /// Sets `X-Forwarded-Prefix`. Its value may hold `$1` to `$9`: the groups that the path's regular expression captures
+    /// for `rewrite-target`.
     fn set_prefix(&mut self, reader: &mut AnnotationReader<'_>, at: &Setting<'_>) -> Option<()> {
         let value = with_groups(reader, at, at.text)?;
         self.set_template(reader, at, HeaderName::new("x-forwarded-prefix")?, value)
     }
 
-    /// Whether a request header has one of `$1` to `$9`.
+    /// Whether a request header refers to a capture group of the path (`$1` to `$9`).
     pub(super) fn reads_groups(&self) -> bool {
         let mut parts = self.request.0.iter().flat_map(|(_, value)| &value.0);
         parts.any(|part| match part {
@@ -141,8 +142,8 @@ impl HeaderSettings {
         Some(())
     }
 
-    /// Takes the headers of `add-headers` that depend on the request, as edits. Those that the Ingress replaces are left
-    /// out.
+    /// Takes out the headers of `add-headers` whose values have variables, and returns them as edits of the response. A
+    /// header is left out if `response` also sets it, because that value takes precedence.
     pub(super) fn take_response_edits(&mut self) -> Vec<ResponseEdit> {
         let mut headers = std::mem::take(&mut self.variable_response);
         for (replaced, _) in self.response.iter().flat_map(|modifier| &modifier.set) {
@@ -191,6 +192,7 @@ impl HeaderSettings {
     /// Sets the Host that the backend receives. That changes only the header, and never the endpoint or the name that TLS
     /// verifies.
     fn set_host(&mut self, reader: &mut AnnotationReader<'_>, at: &Setting<'_>, text: &str) -> Option<()> {
+        // Discard what an earlier setting of the Host may have left behind.
         self.request.0.retain(|(name, _)| name.as_str() != HOST_CARRIER);
         let value = read_template(reader, at, text)?;
         if value.0.is_empty() || !value.0.iter().all(may_be_in_host) {
@@ -288,8 +290,8 @@ fn may_be_in_host(part: &TemplatePart) -> bool {
     }
 }
 
-/// Warns if a header's value has a time, as `X-Request-Start` does, and returns whether it has. The caller then leaves the
-/// header out, since it only serves measurements.
+/// Returns whether a header's value uses a variable for the current time, as is common for `X-Request-Start`, and warns if
+/// so. We do not support those variables. Such a header only serves measurements, so the caller can safely leave it out.
 fn warn_of_time_variable(
     reader: &mut AnnotationReader<'_>,
     at: &Setting<'_>,
@@ -398,8 +400,8 @@ pub(super) fn cors(reader: &mut AnnotationReader<'_>) -> Option<Filter> {
     let origins = cors_origins(reader, &origins);
 
     Some(Filter::Cors(Cors {
-        // nginx sends the origin `*` together with credentials, which browsers refuse. Our filter would name each origin,
-        // and so allow credentials for all of them.
+        // For the origin `*`, nginx responds with a literal `*`, and browsers then refuse to send credentials. Our filter
+        // would echo the request's origin instead, which would allow credentials from every site. So turn them off.
         credentials: reader.is_on(Annotation::CorsAllowCredentials, true) && origins != Origins::Any,
         origins,
         methods: cors::methods(&mut reader.validator, &methods.path, &methods.items),
@@ -437,6 +439,7 @@ fn cors_origins(reader: &mut AnnotationReader<'_>, list: &CorsList) -> Origins {
 
 /// Whether `text` is an origin that a browser could send. The host's first label may be `*`.
 fn is_origin(text: &str) -> bool {
+    // Browsers send the origin `null` from sandboxed frames and local files.
     let Some((scheme, authority)) = text.split_once("://") else { return text == "null" };
     let without_wildcard = authority.strip_prefix("*.").unwrap_or(authority);
     !scheme.contains(['*', '$']) && !without_wildcard.contains(['*', '$', '/'])

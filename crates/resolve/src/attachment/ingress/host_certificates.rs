@@ -1,4 +1,4 @@
-//! The certificate that an Ingress has for a host.
+//! Chooses, among the entries of an Ingress's `spec.tls`, the certificate for one of its hosts.
 
 use std::sync::Arc;
 
@@ -12,8 +12,10 @@ use crate::base::finding::Finding;
 use crate::base::view::View;
 use crate::references::certificates::SecretCertificate;
 
-/// The certificate of the entry of `spec.tls` that lists a host. If no entry lists it, the first certificate that is
-/// valid for the host, or else the error of the first entry. `None` if there is no such entry with a Secret.
+/// The certificate that an Ingress has for `host`, or why it cannot be used.
+///
+/// If an entry of `spec.tls` lists the host, that entry decides. Otherwise this is the first certificate that is valid for
+/// the host, or, if none is, the error of the first entry. `None` if the entries in question name no Secret.
 pub(super) fn certificate(
     view: &View<'_>,
     ingress: &Ingress,
@@ -25,7 +27,7 @@ pub(super) fn certificate(
         return load(index);
     }
 
-    // Successes sort before errors, and the first of equal results is chosen.
+    // This takes the first success, or else the first error: `Ok` has the smaller key, and the first minimum wins.
     let entry_count = ingress.tls.len().min(MAX_PATHS);
     (0..entry_count).filter_map(load).min_by_key(Result::is_err)
 }
@@ -56,7 +58,8 @@ fn load_entry(
 
 /// Whether a certificate is valid for all names that `host` matches. A wildcard in a certificate stands for one label.
 pub(crate) fn is_valid_for(certificate: &Certificate, host: &HostPattern) -> bool {
-    // `covering` gives the pattern itself, and then ever wider wildcards.
+    // `covering` gives the pattern itself, and then ever wider wildcards: `a.b.c`, `*.b.c`, `*.c`. A certificate is valid
+    // for an exact name if it has one of the first two. For a wildcard, it must have that very wildcard.
     let candidate_count = match host {
         HostPattern::Exact(_) => 2,
         HostPattern::Suffix(_) => 1,

@@ -1,7 +1,11 @@
 //! What each Ingress contributes to its hosts: its *claim*.
 //!
-//! In ingress-nginx, some annotations of one Ingress affect all Ingresses of the same host. Those Ingresses read only its
-//! claim. To *close* a host is to make its paths respond with an error, rather than serve them without a protection.
+//! In ingress-nginx, some annotations of one Ingress affect all Ingresses of the same host. The claim collects those
+//! settings. The other Ingresses read the claim and not the whole Ingress, so they are resolved again only when the claim
+//! changes.
+//!
+//! To *close* a host is to make its paths respond with an error, rather than serve them without a protection. A *canary*
+//! is an Ingress that only takes a share of another Ingress's requests.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -47,7 +51,7 @@ pub(super) struct HostClaim {
     pub(super) backend_tls: Option<Arc<HostBackendTls>>,
     /// Whether the Ingress has an annotation that its class does not allow. Such a canary gets no requests.
     pub(super) is_forbidden: bool,
-    /// Whether the Ingress has nothing but the paths of ACME challenges, like the solver of cert-manager.
+    /// Whether the Ingress only responds to ACME challenges, like the temporary Ingresses that cert-manager creates.
     pub(super) is_solver: bool,
 }
 
@@ -85,7 +89,7 @@ impl HostProtections {
         self.server.is_some() || self.client_auth.is_some()
     }
 
-    /// Whether `in_effect` has every one of these protections unchanged.
+    /// Whether `in_effect` has every one of these protections unchanged. It does if laying these over it changes nothing.
     pub(super) fn is_part_of(&self, in_effect: &HostProtections) -> bool {
         self.clone().or(in_effect) == *in_effect
     }
@@ -106,12 +110,13 @@ impl HostClaim {
         &self.order.key.namespace
     }
 
-    /// Whether the Ingress has lasting rules of its own. A canary has none, and those of a solver are temporary.
+    /// Whether the Ingress counts as a user of its hosts. A canary does not, because it has no rules of its own. Nor does an
+    /// ACME solver, because its rules are temporary.
     pub(super) fn uses_hosts(&self) -> bool {
         self.canary.is_none() && !self.is_solver
     }
 
-    /// What the Gateway's list of host owners lets the Ingress's namespace serve of a host.
+    /// How much of `host` the Ingress's namespace may serve, given the hostnames that the Gateway reserves for namespaces.
     pub(super) fn access(&self, view: &View<'_>, host: &HostPattern) -> HostAccess {
         host_access(view, &self.gateway, self.namespace(), host)
     }
@@ -128,13 +133,14 @@ struct ClaimOf(ObjectKey);
 impl Query for ClaimOf {
     type Value = Option<Arc<HostClaim>>;
 
-    /// The findings of the reader are dropped here. They are found again when the Ingress is lowered to routes.
+    /// The problems that the reader finds here are discarded. They are found again, and reported, when the Ingress is
+    /// translated to routes.
     fn compute(&self, view: &View<'_>) -> Self::Value {
         let ingress = view.ingress(&self.0)?;
         let class = ingress_class(view, &ingress)?;
         let reader = &mut AnnotationReader::new(view, &self.0, &ingress, &class);
 
-        // Only the host's protections have been read at this point, so an error is one of theirs.
+        // The protections are read first, so that any error at this point is an error in one of them.
         let (protections, server) = HostProtections::read(reader);
         let is_invalid = reader.validator.has_errors() || reader.is_forbidden(Annotation::ServerSnippet);
 
@@ -168,16 +174,19 @@ pub(super) fn claim_of(view: &View<'_>, key: &ObjectKey) -> Option<Arc<HostClaim
     Option::clone(&view.get(&ClaimOf(key.clone())))
 }
 
-/// Whether the settings of all namespaces count for a host, as they do in a class that shares hosts. They never do for a
-/// wildcard that covers a host with owners, because another namespace's canary would get that host's requests.
+/// Whether the Ingresses of all namespaces share their settings on `host`. An IngressClass can ask for that.
+///
+/// A wildcard is never shared if it covers a hostname that the Gateway reserves for some namespaces. Otherwise a canary
+/// from another namespace could take requests for the reserved hostname.
 pub(super) fn is_shared(reader: &AnnotationReader<'_>, host: &HostPattern) -> bool {
     let gateway = &reader.class.gateway;
     reader.class.shares_hosts
         && !host_access(reader.validator.view, gateway, &gateway.namespace, host).covers_listed_name
 }
 
-/// Whether the Ingress has a protection that cannot be enforced, and that may cover more than the paths that the Ingress
-/// is known to have.
+/// Whether all paths of the Ingress's hosts must be closed, and not only the paths of this Ingress. That is so if we may
+/// not know all of its paths, or if it has a misplaced or misspelt protection for whole hosts. Either way, requests
+/// that it was meant to protect could reach the paths of other Ingresses.
 fn closes_hosts(reader: &mut AnnotationReader<'_>) -> bool {
     let ingress = reader.ingress;
     reader.report_problems();
@@ -216,7 +225,8 @@ pub(super) fn aliases(reader: &mut AnnotationReader<'_>) -> Vec<Arc<str>> {
     names
 }
 
-/// Whether these rules of an Ingress have paths, and only those of ACME challenges.
+/// Whether each of these rules of an Ingress has paths, and all of them are paths of ACME challenges. Never true of an
+/// Ingress with a default backend or a server snippet, since those can serve other paths too.
 pub(super) fn has_only_challenges<'r>(
     ingress: &Ingress,
     mut rules: impl Iterator<Item = &'r IngressRule>,
@@ -292,8 +302,10 @@ impl Query for ClaimsOn {
     }
 }
 
-/// The first two distinct namespaces of a set. That is enough to name another namespace to each member, and it does not
-/// change as more are added, so statuses need no rewriting.
+/// The first two distinct namespaces that were added.
+///
+/// A warning to one namespace needs to name just one *other* namespace on the host, and one of any two is always another.
+/// Keeping only two also means that further namespaces do not change the value, so no status is written again.
 #[derive(Debug, Default, PartialEq, Eq)]
 pub(super) struct TwoNamespaces(Vec<Arc<str>>);
 

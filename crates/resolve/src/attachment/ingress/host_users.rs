@@ -1,12 +1,12 @@
-//! The namespaces that use a server name, and whose settings its TLS handshakes get.
+//! Decides whose certificate and mTLS settings apply to a server name (SNI) that several namespaces use.
 //!
-//! A *user* of a name is an Ingress, HTTPRoute or GRPCRoute that serves it. A handshake comes before the path is known,
-//! so it cannot have the settings of each user. Users take precedence in this order:
+//! A *user* of a name is an Ingress, HTTPRoute or GRPCRoute that serves it. The TLS handshake comes before the path is
+//! known, so all users of a name have to share one set of TLS settings. Users take precedence in this order:
 //!
-//! 1. those of the Gateway's namespace
-//! 2. the owners of a host that the name covers
-//! 3. those that have the name as a host, and not only as an alias
-//! 4. the oldest
+//! 1. users in the Gateway's namespace
+//! 2. users in a namespace for which the Gateway reserves a host that the name covers
+//! 3. users that have the name as a host, and not only in `server-alias`
+//! 4. the oldest user
 
 use std::sync::Arc;
 
@@ -39,7 +39,7 @@ pub(super) struct HostUsers {
     pub(super) namespaces: TwoNamespaces,
     /// The namespaces that have the name as a host, and not only as an alias.
     pub(super) naming: TwoNamespaces,
-    /// The namespaces with a route that is served over TLS, with a certificate that an Ingress can replace.
+    /// The namespaces with an HTTPRoute or GRPCRoute on a TLS listener whose certificate an Ingress can replace.
     pub(super) with_tls_routes: TwoNamespaces,
     /// The namespace whose certificate is presented. If that namespace has none, the listener's is presented.
     pub(super) certificate_owner: Option<Arc<str>>,
@@ -53,7 +53,7 @@ struct User {
     is_alias: bool,
     /// False for a route that only plaintext listeners serve.
     uses_tls: bool,
-    /// The claim of an Ingress. `None` for a route.
+    /// What an Ingress contributes to its hosts. `None` for an HTTPRoute or GRPCRoute.
     claim: Option<Arc<HostClaim>>,
 }
 
@@ -64,7 +64,8 @@ impl User {
 }
 
 impl HostUsers {
-    /// The other namespace, if any, whose rules take precedence over those that `namespace` has on this name as an alias.
+    /// For a `namespace` that uses this name as an alias: another namespace whose rules take precedence there, if any. That
+    /// is the namespace of the first user, or else one that has the name as a host.
     pub(super) fn ahead_of_alias(&self, namespace: &str) -> Option<&Arc<str>> {
         let first = self.namespaces.first().filter(|first| ***first != *namespace);
         first.or_else(|| self.naming.other_than(namespace))
@@ -86,6 +87,8 @@ impl Query for UsersOf {
                 result.with_tls_routes.add(user.namespace());
             }
         }
+
+        // No Ingress can replace a certificate that a listener has for this very name, so the routes are unaffected.
         if result.with_tls_routes.first().is_some() && self.is_named_by_listener(view) {
             result.with_tls_routes = TwoNamespaces::default();
         }
@@ -104,7 +107,8 @@ impl Query for UsersOf {
 }
 
 impl UsersOf {
-    /// The users of the name in order of precedence, without those to which the host owners deny it.
+    /// The users of the name in order of precedence. If the Gateway reserves the name for some namespaces, users in other
+    /// namespaces are left out.
     fn users(&self, view: &View<'_>) -> Vec<User> {
         let claims_as_host =
             view.get(&ClaimsOn { gateway: self.gateway.clone(), host: Arc::clone(&self.name) });
@@ -139,11 +143,14 @@ impl UsersOf {
         users
     }
 
-    /// The namespace whose certificate is presented: that of the first user with a certificate, unless the very first
-    /// user relies on the listener's certificate.
+    /// The namespace whose certificate is presented.
     ///
-    /// The very first user relies on it if it is valid for the name, or if that user is of the Gateway's namespace and
-    /// older than the one with a certificate.
+    /// Normally that is the namespace of the first user that has a certificate. But the user with the highest precedence may
+    /// have no certificate because it relies on the listener's. Then that user's namespace is the owner, so that the
+    /// listener's certificate stays. We assume such reliance in two cases:
+    ///
+    /// - The listener's certificate is valid for the name.
+    /// - The user is in the Gateway's namespace, and is older than the first user with a certificate.
     fn certificate_owner<'u>(&self, view: &View<'_>, users: &'u [User]) -> Option<&'u Arc<str>> {
         let mut tls_users = users.iter().filter(|user| user.uses_tls);
         let first = tls_users.clone().next()?;
@@ -175,7 +182,8 @@ impl UsersOf {
         self.listener_certificates(view).iter().any(|(_, certificate)| is_valid_for(certificate, &name))
     }
 
-    /// Whether a listener or its certificate has this very name. No Ingress replaces such a certificate.
+    /// Whether a listener with a certificate has exactly this name as its hostname, or in that certificate. An Ingress's
+    /// certificate never replaces such a certificate.
     fn is_named_by_listener(&self, view: &View<'_>) -> bool {
         let name = HostPattern::parse(&self.name);
         let mut certificates = self.listener_certificates(view).into_iter();
@@ -201,7 +209,8 @@ impl UsersOf {
     }
 }
 
-/// Query: how a Gateway serves a route. `None` if it does not. Most edits of the route leave the result unchanged.
+/// Query: how a Gateway serves an HTTPRoute or GRPCRoute. `None` if it does not. Most edits of the route leave this result
+/// unchanged, and so do not cause the users of its hostnames to be computed again.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 struct RouteUseOf {
     route: ObjectKey,

@@ -1,9 +1,11 @@
-//! What the Ingresses of one namespace share on a host.
+//! Combines the settings that several Ingresses make for the same host.
 //!
-//! Paths of all namespaces merge. Settings for a whole host cover the paths of their own namespace, whatever another one
-//! does. Only those of the Gateway's namespace cover the paths of others too.
+//! Some annotations, such as `server-snippet`, apply to a whole host. Ingresses of several namespaces may have paths on one
+//! host, and all those paths are served. But a setting for the whole host covers only the paths of its own namespace, so
+//! that tenants cannot affect each other. The exception is the Gateway's namespace: the others *inherit* its settings.
 //!
-//! A *claim* is what one Ingress contributes to its hosts. A *main* Ingress is one that is not a canary.
+//! A *claim* is what one Ingress contributes to its hosts. A *main* Ingress is one that is not a canary. A *protection* is
+//! a setting that restricts access. If one cannot be enforced, the host is *closed*: its paths respond with an error.
 
 use std::sync::Arc;
 
@@ -36,7 +38,7 @@ pub(super) struct Host {
 pub(super) struct HostSettings {
     /// Whether the host is in regex mode, where every path is a regular expression.
     pub(super) is_regex: bool,
-    /// Whether ingress-nginx, which knows no namespaces on a host, would be in regex mode.
+    /// Whether an Ingress of any namespace asks for regex mode. In ingress-nginx, that would put the whole host in that mode.
     pub(super) is_regex_in_any_namespace: bool,
     /// Whether an Ingress of the host has `spec.tls`, or an Ingress of the wildcard that covers the host.
     pub(super) has_tls: bool,
@@ -56,7 +58,7 @@ pub(super) struct HostSettings {
     pub(super) closed_by: Option<ObjectKey>,
     /// Another namespace that has paths on the host.
     pub(super) neighbour: Option<Arc<str>>,
-    /// Another namespace whose restrictions for the whole host do not cover this one.
+    /// Another namespace that restricts access to the whole host. Its restrictions do not cover this namespace's paths.
     restricted_neighbour: Option<Arc<str>>,
 }
 
@@ -88,7 +90,7 @@ impl SettingsOf {
         self.namespace.as_ref().map_or(&claims.all, |namespace| claims.in_namespace(namespace))
     }
 
-    /// The claims of the Gateway's namespace, unless they are the namespace's own.
+    /// The claims that the namespace inherits from the Gateway's namespace. Empty if `own` already includes them.
     fn inherited<'c>(&self, claims: &'c HostClaims) -> &'c [Arc<HostClaim>] {
         let is_tenant = self.namespace.as_ref().is_some_and(|namespace| *namespace != self.gateway.namespace);
         if is_tenant { claims.in_namespace(&self.gateway.namespace) } else { &[] }
@@ -134,7 +136,8 @@ impl SettingsOf {
         certificate(view, &ingress, &self.host)?.ok()
     }
 
-    /// Whether the wildcard for the host's first label has `spec.tls`, and so a certificate for the host.
+    /// Whether an Ingress with `spec.tls` has the wildcard that covers this host, such as `*.example` for `a.example`. Its
+    /// certificate then serves this host too.
     fn has_wildcard_tls(&self, view: &View<'_>) -> bool {
         let Some((_, parent)) = self.host.split_once('.') else { return false };
         let claims = self.claims_on(view, &format!("*.{parent}").into());
@@ -161,8 +164,9 @@ impl Query for SettingsOf {
         let inherited_mains = self.inherited(&claims).iter().filter(|claim| claim.canary.is_none());
         let mains = own_mains.clone().chain(inherited_mains.clone());
 
-        // Where the namespace's own protection would replace one of the Gateway's namespace, the host is closed, because
-        // neither namespace may lose its protection to that of the other.
+        // A host has only one server snippet and one mTLS setting, and the namespace's own come first. If they would displace
+        // those of the Gateway's namespace, one of the two namespaces would lose its protection. So close the host instead.
+        // `overridden` is an inherited claim whose protections would be in effect, were it not for the namespace's own.
         let protections = combined_protections(mains.clone());
         let inherited_protections = combined_protections(inherited_mains.clone());
         let overridden = inherited_mains.clone().find(|claim| {
@@ -206,6 +210,7 @@ fn combined_protections<'c>(claims: impl Iterator<Item = &'c Arc<HostClaim>>) ->
     }
     protections
 }
+
 /// A host with `www.` if it has none, and otherwise without.
 fn www_counterpart(host: &str) -> Arc<str> {
     host.strip_prefix("www.").map_or_else(|| format!("www.{host}").into(), Arc::from)
@@ -223,7 +228,7 @@ pub(super) fn attached(reader: &mut AnnotationReader<'_>) -> Vec<Host> {
             continue;
         }
         let pattern = HostPattern::parse(&name);
-        // A host that the host owners deny is reported with the Ingress's attachment.
+        // Skip a host that the Gateway reserves for other namespaces. The code that attaches the Ingress reports that.
         if claim.access(view, &pattern).is_denied() {
             continue;
         }
@@ -255,8 +260,8 @@ pub(super) fn attached(reader: &mut AnnotationReader<'_>) -> Vec<Host> {
 
 /// Whether clients may request a rule's host. The empty name stands for all hosts.
 ///
-/// A name with an underscore is an error in the Ingress, but clients do send such names. It is kept, so that its requests
-/// do not reach a broader host.
+/// A name with an underscore is an error in the Ingress, but clients do send such names. The host is kept anyway, so that
+/// its requests get that error and do not reach a wildcard host. Replacing `_` by a letter lets the name pass `is_host`.
 fn can_be_requested(name: &str) -> bool {
     name.is_empty() || is_host(&name.replace('_', "x"))
 }
@@ -293,7 +298,7 @@ fn report_unserved_aliases(reader: &mut AnnotationReader<'_>, claim: &HostClaim,
     }
 }
 
-/// Warns if the name that an annotation adds is listed for other namespaces. Returns whether it is.
+/// Warns if the Gateway reserves the hostname `name`, which `annotation` adds, for other namespaces. Returns whether it does.
 fn report_excluded(
     reader: &mut AnnotationReader<'_>,
     claim: &HostClaim,
@@ -307,7 +312,8 @@ fn report_excluded(
     true
 }
 
-/// Warns of the settings that would cover all paths of the host in ingress-nginx, and here do not.
+/// Warns of the settings that would cover all paths of the host in ingress-nginx, but here stop at the border of their
+/// namespace: first those of another namespace that miss this Ingress, then those of this Ingress that miss other namespaces.
 fn report_neighbours(
     reader: &mut AnnotationReader<'_>,
     claim: &HostClaim,

@@ -1,4 +1,5 @@
-//! The ConfigMap's `http-snippet`: the variables and zones that it defines, and the directives that every host inherits.
+//! The ConfigMap's `http-snippet`, which holds directives for nginx's `http` block: the variables and rate limit zones
+//! that it defines, and the directives that every host (`server` block) inherits.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -13,15 +14,16 @@ use super::snippets::{report_other, words};
 use super::variables::template;
 use crate::base::validator::Validator;
 
-/// The directives that mean in `http` what they mean in `server`.
+/// The directives that mean the same in `http` as in `server`, and so can simply be copied to every host.
 const INHERITED: &str = "add_header client_max_body_size gzip gzip_min_length gzip_types modsecurity \
     modsecurity_rules modsecurity_rules_file more_clear_headers more_set_headers proxy_hide_header";
 
-/// The directives that only define something for another directive to use. That other directive is reported where it
-/// stands.
+/// Unsupported directives that only define something for another directive to use, as `proxy_cache_path` does for
+/// `proxy_cache`. A definition alone protects nothing, so it is only a warning. Its use is reported separately.
 const DEFINITIONS: [&str; 4] = ["limit_conn_zone", "log_format", "lua_shared_dict", "proxy_cache_path"];
 
-/// The variables that ingress-nginx's own template reads, so that a map which sets one would change its behaviour.
+/// Variables that a snippet may not define. ingress-nginx's own configuration reads them, so setting one there would have
+/// side effects that we do not reproduce.
 const RESERVED: [&str; 4] = ["block_ref", "block_ua", "full_x_forwarded_for", "limit_rate"];
 
 #[derive(Debug, Default, PartialEq, Eq)]
@@ -33,7 +35,8 @@ pub(super) struct HttpSnippet {
     zones: BTreeMap<String, Source>,
     /// The directives that every server inherits.
     pub(super) inherited: Vec<Source>,
-    /// The `limit_req` directives. They are apart from `inherited`, since a server's own replace them.
+    /// The `limit_req` directives. They are kept apart from `inherited`, because a server inherits them only if it has no
+    /// `limit_req` of its own.
     pub(super) request_limits: Vec<Source>,
 }
 
@@ -113,6 +116,8 @@ fn new_variable(word: &str) -> Option<Arc<str>> {
     if !name.starts_with(|c: char| c.is_ascii_alphabetic() || c == '_') {
         return None;
     }
+
+    // A variable is built in if it parses in a template for which no variables have been defined.
     let is_built_in = template(word, &[]).is_ok();
     if is_built_in || RESERVED.contains(&name.as_str()) {
         return None;
