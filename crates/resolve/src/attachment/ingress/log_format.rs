@@ -9,13 +9,13 @@ use serde_json::{Map, Value};
 
 use super::variables::{is_name_character, split_variable, template};
 
-/// The variables that only logs have, or that are written differently there, each with its operator. Variables that share
-/// an operator are separated by spaces.
+/// nginx's variables, each with the operator that logs it. These are the variables that exist only in logs, or that
+/// translate differently there than in a header. Several names that share an operator are separated by spaces.
 const OPERATORS: [(&str, &str); 17] = [
     ("body_bytes_sent bytes_sent upstream_response_length", "%BYTES_SENT%"),
     ("content_length", "%REQ(content-length)%"),
     ("content_type", "%REQ(content-type)%"),
-    // `$proxy_upstream_name` names a canary itself.
+    // nginx logs a canary's backend here. We log nothing, because our `$proxy_upstream_name` already names the canary's.
     ("proxy_alternative_upstream_name", ""),
     ("proxy_protocol_port remote_port", "%DOWNSTREAM_REMOTE_PORT%"),
     ("msec", "%START_TIME(%s.%3f)%"),
@@ -23,6 +23,7 @@ const OPERATORS: [(&str, &str); 17] = [
     ("proxy_upstream_name service_name", "%UPSTREAM_CLUSTER%"),
     ("request", "%REQ(:method)% %REQ(:path)% %PROTOCOL%"),
     ("request_length", "%BYTES_RECEIVED%"),
+    // nginx logs seconds, and `%DURATION%` is in milliseconds. The exponent converts it: `12e-3` is 0.012.
     ("request_time upstream_response_time", "%DURATION%e-3"),
     ("server_protocol", "%PROTOCOL%"),
     ("status upstream_status", "%RESPONSE_CODE%"),
@@ -32,7 +33,8 @@ const OPERATORS: [(&str, &str); 17] = [
     ("uri", "%REQ(:path)%"),
 ];
 
-/// The variables that the native engine logs as pseudo-headers: each with that header, and Envoy's operator if it has one.
+/// The variables that our own proxy (the *native* engine) offers to logs as made-up request headers, such as `:query`.
+/// Each entry has the variable, that pseudo-header, and the operator to use on Envoy instead, if there is one.
 const PSEUDO_HEADERS: [(&str, &str, Option<&str>); 11] = [
     ("args", ":query", None),
     ("ingress_name", ":route-name", None),
@@ -127,6 +129,7 @@ impl Translator {
 
     /// Translates text with variables. A variable without an operator is logged as `-`.
     fn text(&mut self, text: &str) -> Option<FormatString> {
+        // `%` starts an operator, so a literal one is doubled.
         let text = text.replace('%', "%%");
         let mut pieces = text.split('$');
         let mut format = pieces.next()?.to_owned();
@@ -189,7 +192,7 @@ fn operator(name: &str) -> Option<String> {
         return Some(format!("%RESP({})%", header.replace('_', "-")));
     }
 
-    // Any other variable means the same as in a request header.
+    // Any other variable means the same in a log as in the value of a header, so use the translation for headers.
     let parsed = template(&format!("${name}"), &[]).ok()?;
     Some(parsed.to_format()?.as_str().to_owned())
 }

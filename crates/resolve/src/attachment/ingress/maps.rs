@@ -1,7 +1,10 @@
-//! The `map` and `geo` variables of the `http-snippet`, as `set` and `if` at the start of the block that uses them.
+//! Translates the `map` and `geo` blocks of the ConfigMap's `http-snippet`. Each defines a variable by a lookup table.
 //!
-//! nginx evaluates such a variable when it is first read. Evaluating it at the start of the block gives the same value,
-//! unless its input changes in between. So an input that may change is an error.
+//! Our proxy has no such tables. So each one becomes a series of `set` and `if` directives, which is put at the start of
+//! every server or location block that uses the variable.
+//!
+//! nginx evaluates such a variable later, when it is first read. Both ways give the same value only if the table's input
+//! does not change in between. So an input that may change is an error.
 //!
 //! Source: the documentation of `ngx_http_map_module` and `ngx_http_geo_module`.
 
@@ -18,15 +21,15 @@ use super::reader::{AnnotationReader, Setting};
 use super::snippets::{as_compared, is_comparable, with_groups, words};
 use super::variables;
 
-/// The most entries of a block that is used.
+/// The most entries of a `map` or `geo` block. Only blocks whose variable is used are checked.
 const MAX_ENTRIES: usize = 128;
-/// The most maps that one block may use, directly or through others.
+/// The most maps that one server or location block may use, directly or through other maps.
 const MAX_MAPS: usize = 8;
-/// The error for a key that cannot be compared with the encoded path.
+/// The error for a key that cannot be compared with the request's path. nginx decodes the path first, and we do not.
 const ENCODED_KEY: &str = "only a plain key for $uri alone can have spaces, or what is not ASCII";
 
-/// Notes the maps that a template of the setting `at` reads, for [`take_directives`]. Returns `None` after reporting a map
-/// that cannot be evaluated exactly.
+/// Translates the maps that a template of the setting `at` uses, and keeps the result for [`take_directives`]. Returns
+/// `None` after reporting a map that we cannot evaluate exactly as nginx would.
 pub(super) fn note_variables(
     reader: &mut AnnotationReader<'_>,
     at: &Setting<'_>,
@@ -81,7 +84,8 @@ impl MapReader<'_, '_> {
             return self.unsupported("it has more than keys with their values");
         };
 
-        // The variable is open while its definition is read, which may read other maps.
+        // A definition may use other maps, which leads back into this method. `open_maps` is the stack of the definitions being
+        // read, by which a cycle is detected above.
         self.reader.uses.open_maps.push(Arc::clone(name));
         let directives = match *words(definition) {
             ["map", input, _] => self.map(input, &entries),
@@ -92,8 +96,11 @@ impl MapReader<'_, '_> {
         directives
     }
 
-    /// Translates a `map`. In nginx, a plain key wins over a regular expression, and the first expression wins over later
-    /// ones. Here a later directive overrides an earlier one, so the expressions are reversed, and the plain keys come last.
+    /// Translates a `map`.
+    ///
+    /// In nginx, a plain key wins over a regular expression, and an earlier expression wins over a later one. Among our
+    /// directives, the last `set` that runs wins. So the result has the default first, then the expressions in reverse order,
+    /// and then the plain keys.
     fn map(&mut self, input: &str, entries: &[(&str, &str)]) -> Option<Vec<Directive>> {
         let input = variables::read(self.reader, self.at, input)?;
         self.require_constant(&input)?;
@@ -137,7 +144,8 @@ impl MapReader<'_, '_> {
         Some(directives)
     }
 
-    /// Translates a `geo` of the client's address. The narrowest network comes last, and so wins.
+    /// Translates a `geo` of the client's address. In nginx the narrowest matching network wins. Here the last `set` wins,
+    /// so the networks are sorted from wide to narrow. Each is tested with a regular expression on the text of the address.
     fn geo(&mut self, entries: &[(&str, &str)]) -> Option<Vec<Directive>> {
         if let Some(problem) = client_address_problem(self.reader) {
             return self.unsupported(&problem);
@@ -212,8 +220,9 @@ fn may_change(reader: &AnnotationReader<'_>, part: &TemplatePart) -> bool {
         | TemplatePart::Parameter(_) => {
             reader.ingress.has(Annotation::RewriteTarget) || snippets_contain(reader, "rewrite")
         }
-        // As in `more_set_input_headers` and `more_clear_input_headers`.
+        // This finds the directives `more_set_input_headers` and `more_clear_input_headers`, which change request headers.
         TemplatePart::Header(_) | TemplatePart::Cookie(_) => snippets_contain(reader, "_input_headers"),
+        // A variable that a snippet sets may change. `$1` to `$9` are exempt: a map's values use them for its own groups.
         TemplatePart::Variable(name) => {
             reader.variables.contains(name) && !Substitution::GROUP_NAMES.contains(&name.as_ref())
         }

@@ -12,8 +12,8 @@ use super::reader::AnnotationReader;
 use super::schemes::HostRule;
 use crate::base::origin::origin;
 
-/// Gives the metric labels of a path to those `rules` that have none yet. Without a path, the rules count as `/` of the
-/// default backend.
+/// Gives the metric labels of a path to those `rules` that have none yet. Does nothing unless the class asks for these
+/// metrics. If `path` is `None`, the rules are labelled with the path `/` and the Ingress's default backend.
 pub(super) fn label_rules<'r>(
     reader: &AnnotationReader<'_>,
     host: &Host,
@@ -28,7 +28,8 @@ pub(super) fn label_rules<'r>(
         Some(IngressBackend::Other) | None => Arc::default(),
     };
 
-    // The proxy tells a canary from the main backend by its Service, so a canary with the same Service gets no label.
+    // A canary is an Ingress that takes a share of this path's requests. The proxy recognizes those requests only by the
+    // Service that they go to. So a canary with the same Service as the main backend cannot be labelled.
     let mut canaries = path.map(|path| canary_labels(reader, host, path)).unwrap_or_default();
     canaries
         .retain(|canary| canary.service.name != service || canary.service.namespace != reader.key.namespace);

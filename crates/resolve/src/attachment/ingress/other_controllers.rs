@@ -1,7 +1,10 @@
-//! The annotations of other Ingress controllers. ingress-nginx ignores them too, but their author may rely on one.
+//! Warns of annotations that are meant for other Ingress controllers and seem to restrict access.
+//!
+//! We ignore them, as ingress-nginx does. But their author may believe that the Ingress is protected.
 
 use super::reader::{AnnotationReader, annotation_field, is_off};
 
+/// The prefixes of other controllers' annotations.
 const PREFIXES: [&str; 15] = [
     "alb.ingress.kubernetes.io",
     "appgw.ingress.kubernetes.io",
@@ -24,7 +27,8 @@ const PREFIXES: [&str; 15] = [
 const PROTECTING_WORDS: &str = "allow allowed allowlist auth blacklist blocklist cidrs deny denylist jwt limit \
     middlewares plugins policies policy protect snippet snippets waf wafv2 whitelist";
 
-/// Whether the part of a key before its slash is that of another controller, and so no misspelling.
+/// Whether `prefix`, the part of an annotation's key before the slash, belongs to another controller. If so, it is not a
+/// misspelling of ingress-nginx's prefix.
 pub(super) fn is_prefix(prefix: &str) -> bool {
     PREFIXES.contains(&prefix)
 }
@@ -42,7 +46,7 @@ pub(super) fn report_protections(reader: &mut AnnotationReader<'_>) {
 /// Whether an annotation's key is another controller's, and its name suggests that it restricts requests.
 fn is_protection(key: &str) -> bool {
     let Some((prefix, name)) = key.split_once('/') else { return false };
-    // Names about CORS and TLS have words such as `allow` and `policy` too.
+    // Annotations about CORS and TLS also contain words such as `allow` and `policy`, so they are excluded.
     is_prefix(prefix)
         && PROTECTING_WORDS.split_whitespace().any(|word| has_word(name, word))
         && !has_word(name, "cors")

@@ -1,4 +1,5 @@
-//! `ssl-passthrough`: the connections of a host go to the backend of its root path.
+//! `ssl-passthrough`: the proxy does not terminate TLS for a host, but passes its connections, still encrypted, to the
+//! backend of the path `/`.
 
 use std::sync::Arc;
 
@@ -41,8 +42,9 @@ fn listener_hostnames(
     accepting.map(|listener| listener.hostname.clone()).collect()
 }
 
-/// Whether the Ingress asks for passthrough, and its class allows that. Any value that is not false asks for it. A host
-/// without a passthrough listener is reported as an error.
+/// Whether the Ingress asks for passthrough, and its class allows that. Any value other than false asks for it.
+///
+/// If so, this also reports an error for each host that is a wildcard, or that no passthrough listener accepts.
 pub(super) fn is_on(reader: &mut AnnotationReader<'_>) -> bool {
     let Some(value) = reader.get(Annotation::SslPassthrough) else { return false };
     if parse_flag(value.text) == Some(false) {
@@ -92,7 +94,8 @@ pub(super) fn report_bypass(
 /// The route that passes the connections for `hostnames` to the backend of the path `/`. `None` if there are no hostnames,
 /// or the Ingress has an error.
 ///
-/// `is_protected` is whether the Ingress has a check that needs to see requests, which is an error here.
+/// `is_protected` is whether the Ingress has access control. That is an error, because the proxy cannot check requests that
+/// it does not decrypt.
 pub(super) fn route(
     reader: &mut AnnotationReader<'_>,
     backends: &BackendResolver<'_>,

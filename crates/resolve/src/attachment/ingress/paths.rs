@@ -1,5 +1,8 @@
-//! Translates the paths of an Ingress to the `location` blocks that ingress-nginx would make of them, and nginx's regular
-//! expressions to patterns that match a whole text.
+//! Translates the paths of an Ingress so that they match, and take precedence, as they do in ingress-nginx.
+//!
+//! ingress-nginx turns each path into an nginx `location` block. A `Location` here is the equivalent of such a block's
+//! head. This module also converts nginx's regular expressions, which may match any part of a text, to our `Pattern`s,
+//! which must match the whole text.
 
 use std::borrow::Cow;
 use std::cmp::Reverse;
@@ -39,12 +42,14 @@ pub(super) enum LocationError {
 pub(super) struct Location {
     pub(super) path: PathMatch,
     pub(super) rank: PathRank,
-    /// The rule's precedence against another namespace that uses the host, if the location names no path of its own.
+    /// Set if the location matches without requiring any particular path, as `/(.*)` does. It is then the lower precedence
+    /// that the rule has against the rules of other namespaces on the host.
     pub(super) catch_all: Option<CatchAll>,
 }
 
 impl Location {
-    /// `length` ranks the location among those that match a request: nginx prefers the longest.
+    /// `length` ranks the location among those that match a request: nginx prefers the longest. `source` breaks ties. Exact
+    /// matches pass a length of 0, since they win regardless of length.
     fn new(path: PathMatch, length: usize, source: PathSource) -> Location {
         let rank = PathRank { length: u32::try_from(length).unwrap_or(u32::MAX), source };
         Location { path, rank, catch_all: None }
@@ -76,7 +81,8 @@ impl Location {
             PathType::Exact if !is_regex => {
                 Ok(Location::new(PathMatch::Exact(encoded(path)?.into()), 0, source))
             }
-            // nginx gets such a path with a final slash, and so prefers it to a `location` of the same text.
+            // ingress-nginx writes the prefix `/a` as `location /a/`. That is longer than a snippet's `location /a`, and so wins
+            // over it. The slash in `source` gives the same order.
             PathType::Prefix | PathType::ImplementationSpecific if !path.ends_with('/') => {
                 let source = PathSource::Path(Reverse(format!("{path}/").into()));
                 Ok(Location::new(PathMatch::Prefix(encoded(path)?.into()), path.len(), source))
@@ -96,8 +102,8 @@ impl Location {
         Ok(Location::new(PathMatch::Regex(pattern), length, source))
     }
 
-    /// The location for a path that cannot be compiled. It covers whatever the path may have meant: all paths that start
-    /// with its literal beginning.
+    /// The location for a path whose regular expression cannot be compiled. Its requests must not reach another rule, so the
+    /// location covers whatever the expression may have meant: all paths that start with its literal beginning.
     pub(super) fn widened(path: &Arc<str>) -> Location {
         let matched = match Pattern::new(&format!("(?i){}.*", literal_start(path))) {
             Ok(pattern) => PathMatch::Regex(pattern),
@@ -156,7 +162,8 @@ pub(super) fn literal_start(expression: &str) -> String {
     start
 }
 
-/// The replacement of a whole path by a `rewrite-target`.
+/// The substitution for `rewrite-target`: it replaces the whole path of a request by `target`, in which `$1` to `$9` are
+/// the groups of the expression `path`.
 pub(super) fn substitution(path: &str, target: &str) -> Result<Substitution, LocationError> {
     let is_printable = target.bytes().all(|byte| byte.is_ascii_graphic() && byte != b'\\');
     let mut after_dollars = target.split('$').skip(1);
@@ -165,12 +172,15 @@ pub(super) fn substitution(path: &str, target: &str) -> Result<Substitution, Loc
     }
 
     let pattern = format!("^{}", from_start(path)?);
+
+    // The model writes a group as `\1`, where nginx writes `$1`.
     let replacement = limited(target)?.replace('$', r"\");
     if let Ok(substitution) = Substitution::new(&pattern, &replacement) {
         return Ok(substitution);
     }
 
-    // The target may name a group that does not exist, which in nginx is empty. Nine empty groups provide for that.
+    // The target may refer to a group that the expression lacks. nginx treats that group as empty, but `Substitution`
+    // rejects it. Appending nine empty groups makes all of `$1` to `$9` exist.
     let padded_pattern = pattern + &"()".repeat(9);
     Ok(Substitution::new(&padded_pattern, &replacement)?)
 }
@@ -181,8 +191,8 @@ pub(super) fn search(text: &str, ignores_case: bool) -> Result<Pattern, Location
     Ok(Pattern::new(&format!("{flags}.*(?:{}).*", checked(text)?))?)
 }
 
-/// Compiles an expression whose groups are needed. The model has groups only in a substitution, so the result is one with
-/// an empty replacement.
+/// Compiles an expression whose capture groups are needed. A `Pattern` has no groups, so this returns a `Substitution`,
+/// whose replacement is empty and unused.
 pub(super) fn capturing(text: &str, ignores_case: bool) -> Result<Substitution, LocationError> {
     let flags = if ignores_case { "(?i)" } else { "" };
     Ok(Substitution::new(&format!("{flags}{}", checked(text)?), "")?)
@@ -211,8 +221,10 @@ fn from_start(path: &str) -> Result<String, LocationError> {
     Ok(if has_alternatives(path) { format!("(?i).*?(?:^{path}).*") } else { format!("(?i)(?:{path}).*") })
 }
 
-/// Checks that an expression is valid by itself, so that it cannot close a group around it, and too small to need a memory
-/// budget.
+/// Checks two things about an expression that the caller will embed in a larger one:
+///
+/// - It is valid by itself. Otherwise a text like `a)|(b` could break out of the group that the caller puts around it.
+/// - It compiles to so little that it need not be charged to the memory budget for patterns.
 fn checked(text: &str) -> Result<&str, LocationError> {
     if Pattern::repetition_bytes(limited(text)?) > Pattern::FREE_REPETITION_BYTES {
         return Err(LocationError::TooLarge);
@@ -221,8 +233,8 @@ fn checked(text: &str) -> Result<&str, LocationError> {
     Ok(text)
 }
 
-/// Checks an expression for paths. nginx matches decoded paths and we encoded ones, so an expression with a character that
-/// gets encoded would miss paths that nginx matches.
+/// Checks that an expression for paths has no character that is percent-encoded in a URL. nginx matches the decoded
+/// path, and we match the encoded path. So with such a character we would miss requests that nginx matches.
 fn for_path(text: &str) -> Result<&str, LocationError> {
     let has_named_group = text.contains("(?<") || text.contains("(?P<");
     let has_encoded_character = text.contains(|c: char| !c.is_ascii_graphic() || c == '"');
@@ -266,7 +278,8 @@ fn seems_to_have_alternatives(text: &str) -> bool {
     false
 }
 
-/// The canonical, percent-encoded form of a configured path. nginx compares decoded paths, and we canonical ones.
+/// The canonical, percent-encoded form of a configured path. nginx compares decoded paths, so the configured text is taken
+/// literally, even a `%`. We compare encoded paths, so the text has to be encoded as it would be in a request.
 fn encoded(path: &str) -> Result<String, LocationError> {
     let mut text = String::new();
     for character in limited(path)?.chars() {

@@ -20,14 +20,17 @@ const RETRIABLE_STATUSES: [u16; 7] = [403, 404, 429, 500, 502, 503, 504];
 
 pub(super) struct ProxySettings {
     pub(super) proxying: IngressProxying,
-    /// The longest of nginx's timeouts. It applies to the client and to upgraded connections. An older proxy, which does
-    /// not know `proxying`, has only this timeout, so it must cut none of nginx's short.
+    /// The longest of nginx's read, send and client body timeouts. It applies to the client and to upgraded connections.
+    ///
+    /// A proxy of an older version does not know `proxying`, and applies only this timeout. Taking the longest means that
+    /// such a proxy never times out earlier than nginx would.
     pub(super) idle_timeout: Duration,
     pub(super) retry: Retry,
 }
 
 impl ProxySettings {
-    /// Reads the annotations about proxying. `location` is the snippet that has the paths' limit on request bodies.
+    /// Reads the annotations about proxying. `location` holds the settings of the Ingress's paths, of which only the limit on
+    /// request bodies is needed.
     pub(super) fn read(reader: &mut AnnotationReader<'_>, location: &Snippet) -> ProxySettings {
         let read_timeout = seconds(reader, Annotation::ProxyReadTimeout).unwrap_or(DEFAULT_TIMEOUT);
         let send_timeout = seconds(reader, Annotation::ProxySendTimeout).unwrap_or(DEFAULT_TIMEOUT);
@@ -57,13 +60,14 @@ fn buffers_bodies(reader: &mut AnnotationReader<'_>, location: &Snippet) -> bool
         }
     }
 
-    // nginx buffers nothing for these backends, whatever the request's Content-Type.
+    // nginx never buffers requests to a gRPC backend, whatever the request's Content-Type.
     let protocol = reader.ingress.value_of(Annotation::BackendProtocol).unwrap_or_default();
     if ["GRPC", "GRPCS"].iter().any(|grpc| protocol.eq_ignore_ascii_case(grpc)) {
         return false;
     }
 
-    // Envoy cannot go on to stream a body that outgrows its buffer. It would reject one that the Ingress allows.
+    // Envoy rejects a body that outgrows its buffer, even if the Ingress allows that size. So on Envoy we buffer only if
+    // the body limit guarantees that every body fits.
     let buffered_sizes = 1..=u64::from(IngressProxying::MAX_BUFFER_BYTES);
     let always_fits = location.body_limit.is_some_and(|limit| buffered_sizes.contains(&limit));
     if always_fits || reader.validator.view.engine().has(Capability::BodySpooling) {
@@ -79,7 +83,7 @@ fn buffers_bodies(reader: &mut AnnotationReader<'_>, location: &Snippet) -> bool
 
 /// The retries that `proxy-next-upstream` asks for. Failed connections are retried unless the conditions are `off`.
 fn retry(reader: &mut AnnotationReader<'_>) -> Retry {
-    // In nginx 0 tries every endpoint, whose number is not known here.
+    // In nginx, 0 tries means one for every endpoint. The number of endpoints is not known here, so 0 is not accepted.
     let tries = reader.number(Annotation::ProxyNextUpstreamTries, 1..=Retry::MAX_ATTEMPTS);
     let conditions = reader.inherited(Annotation::ProxyNextUpstream);
     let conditions = conditions.map_or(DEFAULT_RETRY_CONDITIONS, |value| value.text);
@@ -95,7 +99,8 @@ fn retry(reader: &mut AnnotationReader<'_>) -> Retry {
         any_method: has("non_idempotent"),
     };
 
-    // Statuses that are retried for every method go to the ordinary `codes`, which older proxies know too.
+    // `resend.codes` is needed only to limit retries to idempotent methods. If every method is retried, the statuses move to
+    // `Retry::codes`, which proxies of older versions understand too.
     let codes = if resend.any_method { std::mem::take(&mut resend.codes) } else { Vec::new() };
     let options = RetryOptions { resend: (attempts > 0).then_some(resend), ..RetryOptions::default() };
     Retry { codes, attempts, backoff: Retry::DEFAULT_BACKOFF, options }

@@ -1,7 +1,9 @@
-//! Reads the annotations of an Ingress, and reports those that nothing has read.
+//! Reads the annotations of an Ingress. The reader remembers which annotations were asked for, so that at the end it can
+//! report the remaining ones as having no effect.
 //!
-//! A value that cannot be parsed is an error if the annotation may protect the Ingress. An error *closes* the Ingress: its
-//! paths respond with an error. Any other such value is a warning, and the default applies, as in ingress-nginx.
+//! A *protection* is an annotation that restricts access, such as an allow list. If its value cannot be parsed, that is an
+//! error, which *closes* the Ingress: all its paths respond with an error. For other annotations, such a value is only a
+//! warning, and the default applies, as in ingress-nginx.
 
 use std::fmt::Display;
 use std::ops::RangeInclusive;
@@ -53,7 +55,7 @@ pub(super) struct AnnotationReader<'a> {
     pub(super) class: &'a ManagedIngressClass,
     /// The variables that the snippets set, as far as they have been read.
     pub(super) variables: Vec<Arc<str>>,
-    /// The GeoIP variables that have been used, and that no directive sets yet.
+    /// The GeoIP variables that templates have used, and for which no lookup directive has been generated yet.
     pub(super) geo_ip_variables: Vec<GeoIpVariable>,
     pub(super) uses: VariableUses,
     /// The annotations that have been read.
@@ -82,7 +84,8 @@ impl<'a> AnnotationReader<'a> {
         }
     }
 
-    /// The value of an annotation, which then counts as having an effect. `None` if it is absent or not supported.
+    /// The value of an annotation. `None` if it is absent or not supported. This marks the annotation as read, so it is not
+    /// reported as having no effect.
     pub(super) fn get(&mut self, annotation: Annotation) -> Option<Setting<'a>> {
         let text = self.ingress.value_of(annotation)?;
         if !self.is_supported(annotation.definition()) {
@@ -101,7 +104,7 @@ impl<'a> AnnotationReader<'a> {
         Some(Setting { text, path: config_field(key) })
     }
 
-    /// Whether a setting is read with this engine.
+    /// Whether a setting is supported with the current engine, which is Envoy or our own (*native*) proxy.
     fn is_supported(&self, Definition { support, .. }: &Definition) -> bool {
         let is_ignored = *support == Support::NativeOrIgnored
             && !self.validator.view.engine().has(Capability::AllNginxSettings);
@@ -118,7 +121,7 @@ impl<'a> AnnotationReader<'a> {
         parse_flag(value.text).or_else(|| self.ignored(value, "it is neither true nor false"))
     }
 
-    /// An [inherited](Self::inherited) flag.
+    /// The boolean value of an annotation, or else of its [default in the ConfigMap](Self::inherited), or else `default`.
     pub(super) fn is_on(&mut self, annotation: Annotation, default: bool) -> bool {
         self.inherited(annotation).and_then(|value| self.flag(&value)).unwrap_or(default)
     }
@@ -128,7 +131,7 @@ impl<'a> AnnotationReader<'a> {
         self.config(key).and_then(|value| self.flag(&value)).unwrap_or(default)
     }
 
-    /// An [inherited](Self::inherited) number.
+    /// The number in an annotation, or else in its [default in the ConfigMap](Self::inherited).
     pub(super) fn number(&mut self, annotation: Annotation, range: RangeInclusive<u32>) -> Option<u32> {
         let value = self.inherited(annotation)?;
         self.in_range(&value, range)
@@ -200,8 +203,8 @@ impl<'a> AnnotationReader<'a> {
         None
     }
 
-    /// Reports what admission found wrong with an Ingress from a file. In a cluster the API server has validated the
-    /// Ingress, and may know more fields than we do.
+    /// Reports the schema violations that were found when the Ingress was loaded from a file. In a cluster they are not
+    /// reported: the API server has accepted the Ingress, and a field that seems unknown may just be newer than we are.
     pub(super) fn report_problems(&mut self) {
         if self.validator.view.engine().source != Source::Files {
             return;
@@ -240,8 +243,8 @@ impl<'a> AnnotationReader<'a> {
         self.ingress.nginx_annotations().any(|(name, value)| self.prohibition(name, value).is_some())
     }
 
-    /// Reports each annotation that the class does not allow as an error. Such an annotation is still read, since it may
-    /// decide which paths are closed.
+    /// Reports each annotation that the class does not allow as an error. `get` still returns such an annotation, because it
+    /// may determine which requests the Ingress matches, and so which requests must get the error.
     pub(super) fn report_forbidden(&mut self) {
         for (name, value) in self.ingress.nginx_annotations() {
             if let Some(problem) = self.prohibition(name, value) {
@@ -275,7 +278,8 @@ impl<'a> AnnotationReader<'a> {
         let Definition { support, role, note, value: value_type, .. } = *annotation.definition();
         let path = nginx_field(annotation);
         let validator = &mut self.validator;
-        // An empty snippet or deny list means what it says.
+        // An empty protection is probably a mistake, and so an error. The exceptions are a snippet and a deny list, which
+        // can sensibly be empty.
         let may_be_empty = value_type == ValueType::Snippet || annotation == Annotation::DenylistSourceRange;
         if value.is_empty() && role == Role::Protection && !may_be_empty {
             validator.invalid::<()>(
@@ -329,7 +333,8 @@ impl<'a> AnnotationReader<'a> {
     }
 }
 
-/// The protections that are misspelt, have another prefix, or are among the labels, each with its right name.
+/// Finds the *stray* protections: keys that seem meant as a protective annotation, but are misspelt, have a wrong prefix, or
+/// are among the labels. Each comes with the annotation that was probably meant.
 pub(super) fn stray_protections(ingress: &Ingress) -> Vec<(FieldPath, Annotation)> {
     let mut strays = Vec::new();
     for (field, entries) in
@@ -353,16 +358,16 @@ pub(super) fn stray_protections(ingress: &Ingress) -> Vec<(FieldPath, Annotation
     strays
 }
 
-/// Splits a key into its prefix and name, even if the slash between them is missing or another character. A key without
-/// any prefix counts as having `ingress`.
+/// Splits a key into its prefix and name, even if the slash between them is missing or is another character. A key
+/// without any prefix gets the prefix `ingress`, so that `stray_protections` examines it.
 fn split_key(key: &str) -> (&str, &str) {
     let parts = key.rsplit_once('/').or_else(|| key.split_once(".io")).or_else(|| key.rsplit_once('.'));
     let (prefix, name) = parts.unwrap_or(("ingress", key));
     (prefix, name.trim_start_matches(|c: char| c.is_ascii_punctuation()))
 }
 
-/// The protective annotation that `name` may be meant as. `None` if the Ingress has that annotation anyway, or `value` would
-/// protect nothing under it.
+/// The protective annotation whose name is at most 2 edits away from `name`. `None` if the mistake does no harm: the Ingress
+/// also has the right annotation, or `value` is a snippet that protects nothing.
 fn intended_protection(ingress: &Ingress, name: &str, value: &str) -> Option<Annotation> {
     let nearest = nearest_within(2, name, Annotation::protections().map(Annotation::name))?;
     let intended = Annotation::from_name(nearest).filter(|intended| !ingress.has(*intended))?;
@@ -405,12 +410,14 @@ fn prerequisite(annotation: Annotation) -> Option<Annotation> {
 
 /// The annotation to suggest for an unknown name.
 fn intended_annotation(name: &str) -> Option<Annotation> {
-    // The nearest name would be `limit-whitelist`, which restricts nobody.
+    // By spelling alone, such a name would lead to `limit-whitelist`. That only exempts clients from rate limits, and the user
+    // most likely wants to restrict access.
     if !name.starts_with("limit") && (name.contains("whitelist") || name.contains("allowlist")) {
         return Some(Annotation::AllowlistSourceRange);
     }
     if matches!(name, "secure-backends" | "grpc-backend") {
-        return Some(Annotation::BackendProtocol); // their successor
+        // `backend-protocol` has replaced these two annotations.
+        return Some(Annotation::BackendProtocol);
     }
     Annotation::from_name(nearest(name, Annotation::ALL.iter().map(|annotation| annotation.name()))?)
 }
@@ -420,7 +427,7 @@ pub(super) fn is_off(value: &str) -> bool {
     ["", "0", "false", "off"].iter().any(|off| value.eq_ignore_ascii_case(off))
 }
 
-/// Parses a boolean as Go's `strconv.ParseBool` does.
+/// Parses a boolean as ingress-nginx does, that is, like Go's `strconv.ParseBool`.
 pub(super) fn parse_flag(text: &str) -> Option<bool> {
     match text {
         "1" | "t" | "T" | "true" | "True" | "TRUE" => Some(true),

@@ -1,4 +1,5 @@
-//! The reference page that says what becomes of each annotation and ConfigMap key.
+//! Generates the tables in the documentation that say how far each annotation and ConfigMap key of ingress-nginx is
+//! supported.
 
 use std::fmt::Write;
 
@@ -19,6 +20,8 @@ fn table(definitions: &[&Definition]) -> String {
         definitions.chunk_by(|previous, next| previous.support == next.support && previous.note == next.note)
     {
         let Some(Definition { support, note, .. }) = group.first() else { continue };
+
+        // The two cells for the native engine and for Envoy. `500` means that the Ingress's paths respond with that status.
         let engines = match support {
             Support::Both => "yes | yes",
             Support::Native => "yes | 500",
