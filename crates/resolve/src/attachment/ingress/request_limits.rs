@@ -1,4 +1,5 @@
-//! `limit_req`, with the zones that the `http-snippet` defines.
+//! Translates nginx's rate limits in snippets. A `limit_req_zone` in the ConfigMap's `http-snippet` defines a *zone*: a
+//! rate, and a key by which requests are counted. A `limit_req` applies a zone to a server or location.
 //!
 //! A parameter `at` is the snippet at which problems are reported. A function that takes it returns `None` after reporting
 //! an error.
@@ -23,7 +24,7 @@ const MAX_LIMITS: usize = 8;
 /// The allowed values of `burst` and `delay`.
 const BURSTS: RangeInclusive<u32> = 0..=MAX_LIMIT_REQUESTS;
 
-/// One `limit_req`, which may be the one that ingress-nginx writes for an annotation.
+/// One rate limit, from a `limit_req` directive or from an annotation such as `limit-rps`.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) struct RequestLimit {
     limit: Arc<ClientRateLimit>,
@@ -44,7 +45,8 @@ pub(super) struct RuleLimits {
     pub(super) keys: Vec<LimitKey>,
 }
 
-/// The limits of a location. As in nginx, a block inherits `limit_req` only if it has none.
+/// The limits of a location. As in nginx, they come from the innermost level that has any: the location, else its server,
+/// else the class's `http-snippet`.
 pub(super) fn in_effect(location: &Snippet, server: &Snippet, class_limits: &[RequestLimit]) -> RuleLimits {
     let levels = [&*location.request_limits, &*server.request_limits, class_limits];
     let innermost = levels.into_iter().find(|limits| !limits.is_empty()).unwrap_or_default();
@@ -112,21 +114,26 @@ pub(super) fn add(
         exempt: Vec::new().into(),
         status: limit_status(reader, ConfigKey::LimitReqStatusCode),
     };
-    // A limit per client address needs no key, and so works on older proxies too.
+    // Counting by client address is the default, so that key is left out. The limit then also works on proxies of older
+    // versions, which do not know keys.
     let is_per_client = key.value.0 == [TemplatePart::ClientIp];
     let key = if is_per_client { None } else { Some(key) };
     limits.push(RequestLimit { limit: Arc::new(limit), key });
     Some(())
 }
 
-/// Parses the key of a zone. It is evaluated before any snippet runs, so it gets its own copy of the maps that it reads.
+/// Parses the key of a zone.
+///
+/// The proxy evaluates the key before it runs any snippet's directives. So if the key uses a `map` variable, the key must
+/// carry its own copy of the directives that set that variable.
 fn read_key(
     reader: &mut AnnotationReader<'_>,
     at: &Setting<'_>,
     text: &str,
     zone: &Origin,
 ) -> Option<LimitKey> {
-    // What the block has used so far is set aside while the key is read, and then restored.
+    // The reader collects the maps and GeoIP variables that templates use. Set aside those of the surrounding block, so that
+    // only the key's are collected, and put them back afterwards.
     let maps_of_block = mem::take(&mut reader.uses.maps);
     let geo_ip_of_block = mem::take(&mut reader.geo_ip_variables);
     reader.uses.is_in_limit_key = true;
@@ -217,7 +224,7 @@ impl<'w> ZoneUse<'w> {
     }
 }
 
-/// A `limit_req_zone`. Its size does not matter, since the proxy bounds its buckets itself.
+/// A `limit_req_zone`. The size of its memory is ignored, because the proxy has its own bound on the number of counters.
 struct Zone<'w> {
     key: &'w str,
     requests: u32,

@@ -1,4 +1,4 @@
-//! The annotations that rewrite `Location` and `Set-Cookie`.
+//! The annotations that rewrite the `Location` and `Set-Cookie` headers of a backend's responses.
 
 use std::sync::Arc;
 
@@ -11,7 +11,8 @@ use super::reader::{AnnotationReader, Setting};
 use super::variables::template;
 use crate::base::engine::Capability;
 
-/// The response edits of the `proxy-redirect-` and `proxy-cookie-` annotations, and the attributes of `session_cookie`.
+/// The response edits of the `proxy-redirect-` and `proxy-cookie-` annotations. If the Ingress has a cookie for sticky
+/// sessions, `session_cookie` is its name, and a further edit adds attributes such as `Secure` to that cookie.
 pub(super) fn read(
     reader: &mut AnnotationReader<'_>,
     session_cookie: Option<&Arc<str>>,
@@ -94,7 +95,8 @@ fn parse_replacement(from: &str, to: &str) -> Option<(ValuePattern, Template)> {
     Some((ValuePattern::Matching(pattern), template(to, &groups).ok()?))
 }
 
-/// The attributes of the session cookie that its filter does not write, each after a semicolon. `None` if there are none.
+/// The `Domain`, `SameSite` and `Secure` attributes for the cookie of sticky sessions, each after a semicolon. The session
+/// filter does not write these itself. `None` if there are none.
 pub(super) fn session_attributes(reader: &mut AnnotationReader<'_>) -> Option<Arc<str>> {
     let mut attributes = String::new();
     if let Some(value) = reader.get(Annotation::SessionCookieDomain) {

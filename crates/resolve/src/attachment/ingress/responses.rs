@@ -1,4 +1,4 @@
-//! The responses that an Ingress gives itself: redirects, and nginx's `return`.
+//! The responses that an Ingress gives without asking a backend: redirects, and nginx's `return`.
 
 use portcullis_api::ingress::Annotation;
 use portcullis_model::{
@@ -12,7 +12,7 @@ use super::snippets::Snippet;
 use super::variables;
 use crate::base::engine::Capability;
 
-/// The redirect that the annotations ask for, if any. A temporal one takes precedence over a permanent one.
+/// The redirect that the annotations ask for, if any. `temporal-redirect` takes precedence over `permanent-redirect`.
 pub(super) fn redirect(reader: &mut AnnotationReader<'_>) -> Option<Action> {
     if let Some(url) = reader.get(Annotation::TemporalRedirect) {
         let status = annotated_status(reader, Annotation::TemporalRedirectCode).unwrap_or(302);
@@ -79,8 +79,11 @@ pub(super) fn redirect_to(
         .or_else(|| reader.invalid(at, "one of its variables is supported only in a snippet"))
 }
 
-/// A response that needs no directive. `text` is the Location of a redirect, and otherwise the body. `None` if `text` has a
-/// variable without a command operator.
+/// A response that the rule can give as its action, without running a `return` directive. `text` is the `Location` of a
+/// redirect, and otherwise the body.
+///
+/// `None` if `text` has a variable with no equivalent among Envoy's command operators, such as `%REQ(:path)%`. Such an
+/// action can hold only those.
 pub(super) fn fixed_response(status: u16, text: &Template) -> Option<Action> {
     let mut response = CustomResponse {
         status: Some(status),
@@ -102,7 +105,7 @@ pub(super) fn fixed_response(status: u16, text: &Template) -> Option<Action> {
     Some(Action::Respond(Box::new(response)))
 }
 
-/// Whether nginx takes a target for a URL to redirect to.
+/// Whether nginx treats the target of a `rewrite` or `return` as a URL to redirect to, and not as a path.
 pub(super) fn is_url(text: &str) -> bool {
     ["http://", "https://", "$scheme"].iter().any(|start| text.starts_with(start))
 }

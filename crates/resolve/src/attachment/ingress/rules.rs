@@ -1,7 +1,11 @@
 //! Builds the rules of each host of an Ingress.
 //!
-//! A *closed* rule responds with 500. It stands in for one that has an error, so that its requests are neither served
-//! without a protection nor handed to a broader rule.
+//! A *closed* rule responds with 500. It stands in for a rule that has an error, so that the requests are neither served
+//! without a protection (access control) nor handed to a broader rule.
+//!
+//! The terms are nginx's: a *server* is a host, and a *location* matches some of its paths. A `Snippet` holds the settings
+//! of either. A *canary* is an Ingress that only takes a share of another Ingress's requests. A *tenant* is a namespace
+//! other than the Gateway's. A rule marked with a `CatchAll` has a lower precedence against other namespaces' rules.
 
 use std::sync::Arc;
 
@@ -38,7 +42,7 @@ use crate::base::causes::{
 };
 use crate::base::origin::origin;
 
-/// Lowers the reader's Ingress, which is no canary, to the routes for its `hosts`.
+/// Translates the reader's Ingress to the routes for its `hosts`. The Ingress must not be a canary.
 pub(super) fn lower(reader: &mut AnnotationReader<'_>, hosts: &[Host]) -> IngressRoutes {
     let mut settings = IngressSettings::read(reader);
     let backend_name =
@@ -48,7 +52,7 @@ pub(super) fn lower(reader: &mut AnnotationReader<'_>, hosts: &[Host]) -> Ingres
     let forward_auth: Vec<_> =
         hosts.iter().map(|host| forward_auth::filter(reader, &host.pattern, &settings.location)).collect();
     snippets::define_variables(reader, &mut settings.location);
-    // Some annotations are read once for each host. Without a host they would all seem unused.
+    // Some annotations are read only for a host. If there is no host, they would wrongly be reported as having no effect.
     if !hosts.is_empty() {
         reader.report_unread("it needs another annotation, or another takes precedence");
     }
@@ -85,6 +89,8 @@ pub(super) fn lower(reader: &mut AnnotationReader<'_>, hosts: &[Host]) -> Ingres
         builder.add_all();
 
         let mut rules = builder.rules;
+
+        // The rules of paths already have their metric labels. This labels the remaining rules.
         label_rules(reader, host, None, &mut rules);
         let has_catch_all = rules.iter().any(|rule| rule.location.catch_all.is_some());
         let names = ServerNames::for_host(reader, host, has_catch_all);
@@ -101,8 +107,8 @@ pub(super) fn lower(reader: &mut AnnotationReader<'_>, hosts: &[Host]) -> Ingres
     }
 }
 
-/// Reports and returns why an Ingress that is valid in itself is closed on a host. `own` are the protections that it sets
-/// for its hosts.
+/// Reports and returns why an Ingress that is valid in itself must be closed on a host, because of another Ingress there.
+/// `None` if there is no such conflict. `own` are the protections that this Ingress sets for whole hosts.
 fn host_error(reader: &mut AnnotationReader<'_>, host: &Host, own: &HostProtections) -> Option<Arc<str>> {
     let Host { pattern, shared, .. } = host;
     let path;
@@ -158,7 +164,8 @@ impl<'b, 'a> HostBuilder<'b, 'a> {
             return;
         }
 
-        // The locations of the Gateway's namespace cover the paths of all namespaces. Those of any other give way.
+        // A server snippet of the Gateway's namespace applies to the whole host. The locations in a tenant's snippet must not
+        // take requests from other namespaces, so they get the lowest precedence.
         let is_tenant = self.reader.key.namespace != self.reader.class.gateway.namespace;
         let catch_all = is_tenant.then_some(CatchAll::Fallback);
         for (location, snippet) in &self.settings.server.locations {
@@ -182,6 +189,7 @@ impl<'b, 'a> HostBuilder<'b, 'a> {
         } else if self.rules.is_empty()
             && let Some(error) = &self.error
         {
+            // The Ingress is closed and has no rule yet, so we may not know its paths. Close the whole host.
             self.rules.push(HostRule::new(Location::root(PathSource::Implied), closed(Arc::clone(error))));
         } else if self.host.pattern != HostPattern::Any {
             let rule = self.implied_root();
@@ -189,8 +197,10 @@ impl<'b, 'a> HostBuilder<'b, 'a> {
         }
     }
 
-    /// `spec.defaultBackend`, unless an older Ingress has the host, whose protections would not cover this backend. That
-    /// case is reported.
+    /// The Ingress's `spec.defaultBackend`, if it applies to this host.
+    ///
+    /// Only the oldest Ingress of a host decides what happens to unmatched requests. Otherwise a newer Ingress could serve them
+    /// without the protections of the oldest. A default backend that is ignored for this reason is reported.
     fn default_backend(&mut self) -> Option<&'a IngressBackend> {
         let backend = self.reader.ingress.default_backend.as_ref()?;
         let Host { pattern, shared, .. } = self.host;
@@ -205,8 +215,8 @@ impl<'b, 'a> HostBuilder<'b, 'a> {
         }
     }
 
-    /// The path `/` that ingress-nginx adds to a host, with the annotations of its Ingress. It leads to the default backend
-    /// of the class, or to 404.
+    /// The rule for `/` that ingress-nginx adds to a host without one. It has the Ingress's annotations, and leads to the
+    /// default backend of the class, or to 404.
     fn implied_root(&mut self) -> HostRule {
         let root = Location::root(PathSource::Implied);
         if self.error.is_some() {
@@ -215,7 +225,7 @@ impl<'b, 'a> HostBuilder<'b, 'a> {
 
         if let Some(backend) = backend_of_class(self.reader) {
             let mut rule = self.path_rule(root, "/", forward(vec![backend]));
-            // The session cookie for this backend would replace that for the Ingress's own backends.
+            // Start no sticky session here. Its cookie would overwrite the cookie of a session with the Ingress's own backends.
             rule.filters.retain(|filter| !matches!(filter, Filter::Session(_)));
             return rule;
         }
@@ -228,7 +238,8 @@ impl<'b, 'a> HostBuilder<'b, 'a> {
             return self.path_rule(root, "/", not_found());
         }
 
-        // A 404 needs no protection, but the server's directives may yet find a path for the request.
+        // A plain 404 needs no filters. But if the server snippet responds or has directives, it must run: it may rewrite the
+        // request to a path that does exist.
         let server = self.server();
         let rule = if server.action.is_some() || !server.directives.is_empty() {
             self.location_rule(root, &Snippet::default(), not_found())
@@ -238,8 +249,10 @@ impl<'b, 'a> HostBuilder<'b, 'a> {
         HostRule { allows_plaintext: self.settings.without_https_redirect.contains("/"), ..rule }
     }
 
-    /// Whether the host's other requests go on to broader routes, because the Ingress only responds to ACME challenges for
-    /// one of those routes.
+    /// Whether this Ingress must add no rule for unmatched requests, so that they reach other routes, such as a wildcard's.
+    ///
+    /// That is so if it has only paths for ACME challenges on this host, and the host has no protection. cert-manager creates
+    /// such Ingresses temporarily, and they must not turn the host's other paths into 404s.
     fn falls_through(&self) -> bool {
         let ingress = self.reader.ingress;
         let rules = ingress.rules.iter().filter(|rule| rule.host == self.host.name);
@@ -290,8 +303,8 @@ impl<'b, 'a> HostBuilder<'b, 'a> {
         }
     }
 
-    /// Notes that a protected path is matched by whole segments. Its author may expect it to cover all paths that start with
-    /// its text, as it did in 0.2.0.
+    /// Notes that a protected `ImplementationSpecific` path is matched by whole segments: `/a` covers `/a/x`, but not `/a-x`.
+    /// Version 0.2.0 of Portcullis matched it as a prefix of the text, so its author may expect more to be protected.
     fn report_whole_segments(
         &mut self,
         IngressPath { path, path_type, .. }: &IngressPath,
@@ -306,7 +319,7 @@ impl<'b, 'a> HostBuilder<'b, 'a> {
         }
     }
 
-    /// Gives `$service_name` and the like their values.
+    /// Replaces the variables that describe the rule's backend, such as `$service_name`, by their values.
     fn bind_backend(&self, rule: &mut HostRule, backend: &IngressBackend) {
         if self.reader.uses.has_placeholders {
             let filters = rule.filters.iter_mut().chain(rule.proxy_headers.iter_mut().flatten());
@@ -314,7 +327,8 @@ impl<'b, 'a> HostBuilder<'b, 'a> {
         }
     }
 
-    /// The location of a path. If it cannot be compiled, adds a rule that closes what it may have meant.
+    /// The location of a path. If the path cannot be compiled, this returns `None`, and adds a closed rule for all the
+    /// requests that the path may have been meant to match.
     fn location(
         &mut self,
         path: &IngressPath,
@@ -323,6 +337,7 @@ impl<'b, 'a> HostBuilder<'b, 'a> {
     ) -> Option<Location> {
         let text = &*path.path;
         match Location::from_path(path, is_regex) {
+            // An expression such as `/(.*)` matches nearly everything. It must not outrank the paths of other namespaces.
             Ok(location) if is_regex && text != "/" && is_catch_all(text) => {
                 if let Some(other) = &self.host.shared.neighbour {
                     let host = &self.host.pattern;
@@ -336,7 +351,8 @@ impl<'b, 'a> HostBuilder<'b, 'a> {
             Ok(location) => Some(location),
             Err(error) => {
                 self.reader.validator.invalid::<()>(&field(), &error);
-                // A guess that names no path, or that may stand for no protection, gives way to other namespaces.
+                // The closed rule is only a guess at the path, and may take requests from other namespaces. That is acceptable
+                // only if the guess is narrower than `/`, and the Ingress may have something to protect.
                 let names_no_path = literal_start(text).len() <= 1;
                 let gives_way = names_no_path || !self.may_protect();
                 let catch_all = gives_way.then_some(CatchAll::Fallback);
@@ -347,12 +363,13 @@ impl<'b, 'a> HostBuilder<'b, 'a> {
         }
     }
 
-    /// Whether the Ingress may restrict requests on this host. An error counts, because it may stand for a protection.
+    /// Whether the Ingress may restrict requests on this host. An error counts too, because the setting in error may be a
+    /// protection.
     fn may_protect(&self) -> bool {
         self.settings.has_access_control() || self.forward_auth.is_some() || self.error.is_some()
     }
 
-    /// The server snippet in effect. Without one of an Ingress, that is the ConfigMap's.
+    /// The server snippet in effect: that of an Ingress of the host, or else the ConfigMap's.
     fn server(&self) -> &'b Snippet {
         self.host.shared.protections.server.as_deref().unwrap_or(&self.settings.server)
     }
@@ -387,7 +404,8 @@ impl<'b, 'a> HostBuilder<'b, 'a> {
         rule.filters.extend(snippet.headers.filters());
         rule.filters.extend(error_pages);
 
-        // nginx responds before it checks access, but after `block-user-agents` and `block-referers`.
+        // nginx runs `return` before its access checks, so those do not apply to a fixed response. Only `block-user-agents`
+        // and `block-referers` come earlier. Empty snippets for the location and the server leave just these two.
         if matches!(rule.action, Action::Respond(_)) {
             let empty = Snippet::default();
             rule.filters.extend(access::address_filter(&self.reader.class.blocked_headers, &empty, &empty));
@@ -446,7 +464,7 @@ impl<'b, 'a> HostBuilder<'b, 'a> {
         rule.filters.extend(settings.filters.iter().cloned());
         rule.filters.extend(settings.compression.filter(&settings.location.gzip, &self.server().gzip));
         if is_challenge_path(path) {
-            // A CA has no client certificate.
+            // The CA that validates an ACME challenge has no client certificate, so this path must not require one.
             rule.filters.retain(|filter| !matches!(filter, Filter::ClientCertificate(_)));
         }
         if !settings.without_auth.contains(path) {
@@ -461,8 +479,12 @@ impl<'b, 'a> HostBuilder<'b, 'a> {
 
     /// Adds the `rewrite-target` of a path to its `filters`. `None` after reporting an error.
     ///
-    /// A target that both engines can write becomes a filter of its own. Any other becomes a `rewrite` directive, and so
-    /// does one that has to follow a snippet's directives.
+    /// If possible, the rewrite becomes a `DynamicRewrite` filter, which Envoy supports too. It becomes a `rewrite` directive,
+    /// which only our own proxy can run, in these cases:
+    ///
+    /// - It has to run after the directives of a snippet.
+    /// - A request header uses the groups that it captures.
+    /// - The target is a URL, or has more than plain text and `$1` to `$9`.
     fn add_rewrite(&mut self, filters: &mut Vec<Filter>, path: &str, target: &Setting<'_>) -> Option<()> {
         let existing_directives = filters.iter_mut().find_map(|filter| match filter {
             Filter::Directives(directives) => Some(directives),

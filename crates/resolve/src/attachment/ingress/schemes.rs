@@ -1,4 +1,5 @@
-//! Turns the rules of a host into two routes: one for HTTP, which may redirect, and one for HTTPS, with HSTS.
+//! Turns the rules that an Ingress has for a host into two routes: one for HTTP, which may redirect to HTTPS, and one for
+//! HTTPS, which adds HSTS.
 
 use std::sync::Arc;
 
@@ -25,6 +26,7 @@ enum Scheme {
     Http,
     Https,
 }
+
 /// A rule, as far as it is the same for both schemes.
 #[derive(Clone)]
 pub(super) struct HostRule {
@@ -45,6 +47,7 @@ pub(super) struct HostRule {
 
 impl HostRule {
     pub(super) fn new(location: Location, action: Action) -> HostRule {
+        // An error response is the same over HTTPS, so a redirect would gain nothing.
         let allows_plaintext = matches!(action, Action::Fail(_));
         HostRule {
             location,
@@ -96,12 +99,14 @@ impl<'s> RouteBuilder<'s> {
                 Redirect { scheme: None, hostname: Some(name.clone()), port: None, path: None, status };
             let redirect = HostRule::new(Location::root(PathSource::Implied), Action::Redirect(to_host));
             let rule = self.rule(www, &redirect);
+
+            // One route for HTTP, and one for HTTPS.
             self.add_route(vec![www.pattern.clone()], vec![rule.clone()], None);
             self.add_route(vec![www.pattern.clone()], vec![rule], Some(www.tls.clone()));
         }
     }
 
-    /// Adds both routes for a name, which also serve the aliases that have the same settings.
+    /// Adds the HTTP route and the HTTPS route for `name`. The `aliases` become further hostnames of the same two routes.
     fn add_name(&mut self, host: &Host, name: &ServerName, aliases: &[&ServerName], rules: &[HostRule]) {
         let redirect = &self.settings.https_redirect;
         let has_tls = (self.has_tls || host.shared.has_tls) && host.pattern != HostPattern::Any;
@@ -114,6 +119,8 @@ impl<'s> RouteBuilder<'s> {
             let base = self.rule(name, source);
             let mut tls_rule = self.for_scheme(base.clone(), source, Scheme::Https);
             let mut plaintext_rule = self.for_scheme(base.clone(), source, Scheme::Http);
+
+            // The host has a client CA, but asks for no certificate. Clients must not forge the headers that describe one.
             if protections.has_client_ca && protections.client_auth.is_none() {
                 forwarding::deny_certificate(&mut tls_rule.filters);
                 forwarding::deny_certificate(&mut plaintext_rule.filters);
@@ -131,8 +138,8 @@ impl<'s> RouteBuilder<'s> {
                 }
             }
 
-            // With passthrough, the backend may check client certificates, so it gets no request that the proxy has
-            // decrypted.
+            // With `ssl-passthrough`, the backend may rely on checking client certificates itself. A request that the proxy has
+            // decrypted would bypass that check, so it gets 421 instead.
             tls_rules.push(if protections.is_passthrough { misdirected(tls_rule) } else { tls_rule });
         }
 
@@ -165,6 +172,8 @@ impl<'s> RouteBuilder<'s> {
         let catch_all = source.location.catch_all;
         let mut options = RuleOptions {
             path_rank: Some(source.location.rank.clone()),
+            // How far the rule gives way to other namespaces on this name. If all rules must give way, they get the rank
+            // `Alias`, unless they already have the still lower `Fallback`.
             catch_all: match name.sharing {
                 Sharing::Unrestricted => None,
                 Sharing::Shared => catch_all,
@@ -219,7 +228,8 @@ impl<'s> RouteBuilder<'s> {
     fn add_route(&mut self, hostnames: Vec<HostPattern>, rules: Vec<Rule>, tls: Option<HostTls>) {
         let is_tls = tls.is_some();
 
-        // Rules are numbered through all hosts, since a listener tells them apart by their index.
+        // A listener identifies a rule by its Ingress and its index. So the numbering continues across all routes of the
+        // Ingress for this scheme.
         let same_scheme = self.routes.iter().filter(|other| other.is_tls == is_tls);
         let first_index: usize = same_scheme.map(|other| other.route.rules.len()).sum();
         let numbered = rules.into_iter().enumerate().map(|(offset, mut rule)| {
@@ -247,24 +257,27 @@ impl<'s> RouteBuilder<'s> {
     }
 }
 
-/// Whether an alias can be another hostname of its host's route. A wildcard cannot, because its rules have a condition for
-/// its number of labels.
+/// Whether an alias can be just another hostname of its host's route. For that, their settings must be the same, and
+/// neither may be a wildcard. The rules of a wildcard have an extra match on `Host`, which other names would fail.
 fn can_share_route(alias: &ServerName, host: &ServerName) -> bool {
     let has_same_settings = alias.sharing == host.sharing && alias.tls == host.tls;
     let are_exact = matches!((&alias.pattern, &host.pattern), (HostPattern::Exact(_), HostPattern::Exact(_)));
     has_same_settings && are_exact
 }
 
-/// For a wildcard, the match on `Host` that limits it to one label. The wildcard of an Ingress stands for one label, but
-/// that of a route for any number.
+/// For a wildcard host, an extra match on `Host` that lets `*` stand for only one label. An Ingress's wildcard means one
+/// label, whereas the hostname of a route in the model matches any number.
 fn single_label_match(host: &HostPattern) -> Option<HeaderMatch> {
     let HostPattern::Suffix(suffix) = host else { return None };
+
+    // The hostname already checks the suffix, so the pattern only counts labels. It allows a final dot and a port.
     let labels = r"\.[^.:]+".repeat(suffix.as_str().split('.').count());
     let pattern = Pattern::new(&format!(r"[^.]+{labels}\.?(?::.*)?")).ok()?;
     Some(HeaderMatch { name: HeaderName::new("host")?, value: ValueMatch::Regex(pattern) })
 }
 
-/// The rule for requests whose TLS a load balancer has terminated. As in ingress-nginx, their responses have no HSTS.
+/// Restricts a rule to requests with `X-Forwarded-Proto: https`. A load balancer has terminated their TLS, so they are
+/// served and not redirected. As in ingress-nginx, their responses have no HSTS.
 fn behind_tls_proxy(mut rule: Rule) -> Option<Rule> {
     let is_https =
         HeaderMatch { name: HeaderName::new("x-forwarded-proto")?, value: ValueMatch::Exact("https".into()) };
@@ -287,7 +300,8 @@ fn without_forwarding(mut rule: Rule, action: Action) -> Rule {
     if let Some(options) = &mut rule.options {
         let options = Arc::make_mut(options);
         options.forwarding = None;
-        // Extras that cannot be parsed stay as they are, and so the engines fail the rule.
+        // The rate limit filters are removed below, so drop their keys. If the extras cannot be parsed, they are left as they
+        // are, and the proxy will fail the rule.
         if let Ok(mut extras) = options.parse_extras() {
             extras.limit_keys.clear();
             options.set_extras(&extras);

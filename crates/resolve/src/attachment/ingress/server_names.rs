@@ -13,14 +13,16 @@ use super::hosts::{Alias, Host};
 use super::reader::{AnnotationReader, nginx_field};
 use crate::base::causes::INGRESS_HOST_NOT_OWNED;
 
-/// How the rules of a namespace rank against those of others.
+/// How the rules of a namespace rank against those of other namespaces on the same name. Each variant gives way more than
+/// the one before.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) enum Sharing {
     /// By their own precedence: no other namespace uses the name, or the class shares hosts.
     Unrestricted,
-    /// Rules that name no path of their own give way to other namespaces.
+    /// Catch-all rules, which require no particular path, such as `/(.*)`, give way to other namespaces.
     Shared,
-    /// All rules give way: the name is an alias on which another namespace comes first, or a guess at an invalid host.
+    /// All rules give way. The name is an alias on which another namespace takes precedence, or it was guessed from an
+    /// invalid `host` value.
     Yielding,
 }
 
@@ -46,7 +48,8 @@ fn users(reader: &AnnotationReader<'_>, name: &Arc<str>) -> Option<Arc<HostUsers
     Some(reader.validator.view.get(&query))
 }
 
-/// The namespace whose `auth-tls-secret` keeps that of the host from being used.
+/// The namespace that takes precedence on the host with a different `auth-tls-secret`, if any. A handshake can use only one
+/// set of CAs, so this Ingress's mTLS cannot be enforced then.
 pub(super) fn client_auth_rival(reader: &AnnotationReader<'_>, host: &Host) -> Option<Arc<str>> {
     let wanted = host.shared.protections.client_auth.as_ref()?;
     let (namespace, first) = users(reader, &host.name)?.client_auth.clone()?;
@@ -54,8 +57,8 @@ pub(super) fn client_auth_rival(reader: &AnnotationReader<'_>, host: &Host) -> O
 }
 
 impl ServerNames {
-    /// The names of a host, with warnings about a contested certificate or alias. `has_catch_all` is whether one of the
-    /// host's rules names no path of its own.
+    /// The names of a host, with warnings about a certificate or alias on which another namespace takes precedence.
+    /// `has_catch_all` is whether one of the host's rules is a catch-all (see `Sharing::Shared`).
     pub(super) fn for_host(
         reader: &mut AnnotationReader<'_>,
         host: &Host,
@@ -66,7 +69,8 @@ impl ServerNames {
             clients: host.shared.protections.client_auth.as_ref().map(|auth| Arc::clone(&auth.validation)),
         };
 
-        // Most hosts have nothing to contest. They do not read their users, and so do not depend on them.
+        // A host without a catch-all or TLS settings cannot conflict with another namespace. Skip the lookup of who else uses
+        // the name, so that this Ingress is not resolved again whenever that changes.
         let mut host_name = if has_catch_all || wanted != HostTls::default() {
             server_name(reader, &host.name, &wanted)
         } else {
@@ -91,7 +95,8 @@ impl ServerNames {
     }
 }
 
-/// Whether the host is only a guess at an invalid value, such as a URL, in an Ingress outside the Gateway's namespace.
+/// Whether the host was guessed from an invalid `host` value, such as a URL. Always false in the Gateway's namespace,
+/// whose rules never have to give way.
 fn is_guessed(reader: &AnnotationReader<'_>, host: &Host) -> bool {
     if reader.key.namespace == reader.class.gateway.namespace {
         return false;
@@ -112,8 +117,8 @@ fn unrestricted(name: &str, wanted: &HostTls) -> ServerName {
     ServerName { pattern: HostPattern::parse(name), sharing: Sharing::Unrestricted, tls: wanted.clone() }
 }
 
-/// A name, with as much of the `wanted` TLS settings as other namespaces leave to this one. Warns of a contested
-/// certificate.
+/// A name with the `wanted` TLS settings, except for those settings in which another namespace takes precedence. Warns if
+/// the certificate is not used, or replaces a certificate that another namespace's routes rely on.
 fn server_name(reader: &mut AnnotationReader<'_>, name: &Arc<str>, wanted: &HostTls) -> ServerName {
     let mut served = unrestricted(name, wanted);
     let namespace = &reader.key.namespace;
@@ -156,7 +161,8 @@ fn alias_name(
     host_sharing: Sharing,
 ) -> ServerName {
     let mut served = server_name(reader, &alias.name, wanted);
-    // The namespaces of the host meet on an alias of the Gateway's namespace too, so it is shared if the host is.
+    // An alias from the Gateway's namespace serves the paths of all namespaces on the host. So rules must give way on the
+    // alias at least as much as they do on the host.
     served.sharing = served.sharing.max(host_sharing);
 
     let is_tenant = alias.namespace != reader.class.gateway.namespace;
