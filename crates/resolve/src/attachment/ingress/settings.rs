@@ -1,4 +1,7 @@
-//! The annotations of an Ingress in the model's terms, independently of its hosts and paths.
+//! Reads those settings of an Ingress that are the same for all of its hosts and paths, and converts them to the model.
+//!
+//! As in nginx, a *server* is a host and a *location* matches some of its paths. A `Snippet` holds the settings of one
+//! such block, whether they come from annotations or from nginx directives.
 
 use portcullis_api::FieldPath;
 use portcullis_api::ingress::{Annotation, ConfigKey};
@@ -22,8 +25,8 @@ use super::{access, error_pages, gateway_owner, response_rewrites, tracing};
 use crate::base::causes::INGRESS_SETTING_UNKNOWN;
 use crate::base::finding::Finding;
 
-/// The limit on the bytes of an Ingress's annotations and response headers, times its number of paths. Every rule has a
-/// copy of them.
+/// Every rule gets its own copy of the Ingress's settings. This bounds the memory for those copies, which is estimated as
+/// the bytes of the annotations and response headers, times the number of paths.
 const MAX_COPIED_BYTES: usize = 4 << 20;
 /// The default of `http-redirect-code`.
 const DEFAULT_REDIRECT_STATUS: u16 = 308;
@@ -39,7 +42,7 @@ pub(super) struct IngressSettings<'a> {
     pub(super) without_https_redirect: ExemptPaths<'a>,
     /// The directives of every path. If they have an action, it replaces forwarding.
     pub(super) location: Snippet,
-    /// The server snippet, whose locations include that of `app-root`.
+    /// The server snippet. The redirect of `app-root` is added to its locations.
     pub(super) server: Snippet,
     pub(super) protections: HostProtections,
     /// The rules of the ConfigMap's `block-` keys.
@@ -70,7 +73,8 @@ pub(super) struct HttpsRedirect {
 }
 
 impl<'a> IngressSettings<'a> {
-    /// Whether the Ingress's paths check addresses, passwords or certificates, or may respond themselves.
+    /// Whether the Ingress's paths may restrict access. They may if they check addresses, passwords or certificates, or if
+    /// a redirect or a snippet may respond in place of the backend.
     pub(super) fn has_access_control(&self) -> bool {
         let directives = Directives { location: self.location.directives.clone(), ..Directives::default() };
         if self.location.action.is_some() || directives.may_protect() {
@@ -83,8 +87,8 @@ impl<'a> IngressSettings<'a> {
         checks.into_iter().flatten().any(Filter::is_access_control)
     }
 
-    /// Whether `block-cidrs` or the server snippet denies requests. Both apply to the whole host, and so are no reason
-    /// for one path to precede another.
+    /// Whether `block-cidrs` or the server snippet denies requests. This is separate from `has_access_control`, because both
+    /// apply to the whole host, and so do not protect one path more than another.
     pub(super) fn has_host_denial(&self) -> bool {
         let blocked = access::address_filter(&self.blocked, &Snippet::default(), &Snippet::default());
         blocked.is_some_and(|filter| filter.is_guard())
@@ -198,7 +202,7 @@ fn report_redirects_without_rules(reader: &mut AnnotationReader<'_>) {
     }
 }
 
-/// Whether a block has `deny`, or `return` with an error.
+/// Whether a server or location block has `deny`, or a `return` with an error status.
 fn denies_requests(snippet: &Snippet) -> bool {
     let addresses = access::address_filter(&[], snippet, &Snippet::default());
     let directives = Directives { location: snippet.directives.clone(), ..Directives::default() };
@@ -207,7 +211,7 @@ fn denies_requests(snippet: &Snippet) -> bool {
         || snippet.action.as_ref().is_some_and(Action::denies_every_request)
 }
 
-/// The location of every path: the directives that ingress-nginx writes for annotations, and then those of snippets.
+/// The settings that every path of the Ingress has: first those from annotations, then those from the snippets for paths.
 fn path_snippet(reader: &mut AnnotationReader<'_>, has_basic_auth: bool) -> Snippet {
     let mut headers = HeaderSettings::read(reader);
     let addresses = access::address_rules(reader);
@@ -235,7 +239,8 @@ fn check_whole_ingress(reader: &mut AnnotationReader<'_>, headers: &HeaderSettin
     let ingress = reader.ingress;
     let class = reader.class;
 
-    // These two annotations take effect through the host's settings. They are read here for their diagnostics.
+    // These two annotations take effect through the settings that a host's Ingresses share. They are read here only to
+    // report invalid values, and so that they are not reported as unused.
     host_claims::aliases(reader);
     reader.is_on(Annotation::FromToWwwRedirect, false);
 
@@ -249,7 +254,8 @@ fn check_whole_ingress(reader: &mut AnnotationReader<'_>, headers: &HeaderSettin
         reader.validator.partly_ignored(&field("ingressClassName"), problem);
     }
 
-    // A dash too many in YAML splits one rule into a host without paths, and paths without a host.
+    // Detect a common YAML mistake. A dash before `http:` splits one rule into two: a host without paths, followed by paths
+    // without a host.
     for (index, pair) in ingress.rules.windows(2).enumerate() {
         if let [rule, next] = pair
             && rule.paths.is_empty()

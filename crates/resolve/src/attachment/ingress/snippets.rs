@@ -1,8 +1,11 @@
-//! Translates the nginx directives of snippets to filters and rules. A directive that is neither supported nor known to be
-//! harmless is an error, since it may protect.
+//! Translates *snippets*, the raw nginx configuration in annotations and ConfigMap keys, to filters and rules.
 //!
-//! [`block`] reads one context, and [`rewrite_module`] the directives that run for each request. A block without
-//! conditions becomes filters that Envoy has too.
+//! A directive that we neither support nor know to be harmless is an error. It may be meant to *protect*, that is, to
+//! restrict access, and so must not be skipped.
+//!
+//! [`block`] reads one block, such as a server or a location. [`rewrite_module`] reads the directives that run for each
+//! request. Only our own (*native*) engine can run those, so a block without conditions is converted to filters that
+//! Envoy has too.
 //!
 //! A `Source` is a directive as it is written, and a `Directive` is one of the model. A parameter `at` is the annotation or
 //! ConfigMap key that holds the snippet, at which problems are reported.
@@ -39,7 +42,7 @@ use crate::base::validator::Validator;
 /// The most directives of a snippet, with those in its blocks.
 const MAX_DIRECTIVES: usize = 128;
 
-/// The directives that tune what the proxy does not have.
+/// The directives that tune internals of nginx which our proxy does not have. They are skipped with a note.
 const TUNING: &str = "chunked_transfer_encoding client_body_buffer_size client_header_buffer_size etag \
     gzip_buffers gzip_comp_level gzip_http_version gzip_proxied gzip_vary \
     large_client_header_buffers limit_req_log_level log_not_found proxy_buffer_size proxy_buffering proxy_buffers proxy_busy_buffers_size \
@@ -48,7 +51,7 @@ const TUNING: &str = "chunked_transfer_encoding client_body_buffer_size client_h
     proxy_headers_hash_max_size proxy_max_temp_file_size sendfile server_names_hash_bucket_size tcp_nodelay tcp_nopush \
     types_hash_max_size variables_hash_bucket_size variables_hash_max_size";
 
-/// The other directives that neither route nor protect.
+/// Further directives that neither route nor protect. Where we do not support them, they are skipped with a warning.
 const HARMLESS: &str = "access_log client_body_timeout client_header_timeout error_log expires grpc_read_timeout \
     grpc_send_timeout gzip gzip_min_length gzip_types keepalive_timeout proxy_connect_timeout proxy_read_timeout proxy_send_timeout send_timeout \
     charset charset_types keepalive_requests override_charset proxy_ignore_headers proxy_no_cache source_charset";
@@ -62,12 +65,12 @@ const ORDINARY_HEADERS: &str = "connection host upgrade x-forwarded-for x-forwar
 pub(super) struct Snippet {
     pub(super) headers: HeaderSettings,
     pub(super) addresses: Vec<AuthorizationRule>,
-    /// The methods of `limit_except`, and the rules for all others.
+    /// The methods that `limit_except` lists, and its `allow` and `deny` rules, which apply to all other methods.
     pub(super) limit_except: Option<(Vec<Arc<str>>, Vec<AuthorizationRule>)>,
     pub(super) request_limits: Vec<RequestLimit>,
     /// The value of `limit_req_status`.
     pub(super) limit_status: Option<u16>,
-    /// The `real_ip_header` of a server, unless the listener reads the same.
+    /// The header that a server's `real_ip_header` names. `None` if the listener already reads that header.
     pub(super) client_header: Option<ClientHeader>,
     /// The directives that run for each request. Most of them need the native engine.
     pub(super) directives: Vec<Directive>,
@@ -99,7 +102,8 @@ pub(super) enum ErrorTarget {
     Named(String),
 }
 
-/// Adds the ConfigMap's `location-snippet` and `configuration-snippet` to what the other annotations set.
+/// Adds the `configuration-snippet` annotation and the ConfigMap's `location-snippet` to `snippet`, which holds what the
+/// other annotations set for every path.
 pub(super) fn configuration(reader: &mut AnnotationReader<'_>, mut snippet: Snippet) -> Snippet {
     let blocks = parse_snippets(reader, Annotation::ConfigurationSnippet, ConfigKey::LocationSnippet);
     read_blocks(reader, &blocks, Context::Path, &mut snippet);
@@ -110,7 +114,8 @@ pub(super) fn configuration(reader: &mut AnnotationReader<'_>, mut snippet: Snip
     snippet
 }
 
-/// The `server-snippet` of the Ingress and of the ConfigMap, after what they inherit from the `http-snippet`.
+/// Reads the server block: the directives inherited from the `http-snippet`, then the `server-snippet` of the Ingress and
+/// that of the ConfigMap.
 pub(super) fn server(reader: &mut AnnotationReader<'_>) -> Snippet {
     let mut blocks = parse_snippets(reader, Annotation::ServerSnippet, ConfigKey::ServerSnippet);
     let inherited = &reader.class.http_snippet.inherited;
@@ -125,7 +130,8 @@ pub(super) fn server(reader: &mut AnnotationReader<'_>) -> Snippet {
     read_blocks(reader, &blocks, Context::Server, &mut snippet);
     reader.uses.is_in_server = false;
 
-    // Other Ingresses of the host run the server's directives too, so it must set the variables that it uses itself.
+    // These directives are also copied into the rules of the host's other Ingresses. So the server block must itself set
+    // the GeoIP and `map` variables that it uses, and cannot rely on this Ingress's paths for that.
     define_variables(reader, &mut snippet);
     snippet
 }
@@ -161,7 +167,7 @@ fn parse_snippets<'a>(
     blocks
 }
 
-/// Reads several snippets into one block. What concerns the block as a whole is reported at the first snippet.
+/// Reads several snippets into one `Snippet`. A problem of the combined block is reported at the first of them.
 fn read_blocks(
     reader: &mut AnnotationReader<'_>,
     blocks: &[(Setting<'_>, Vec<Source>)],
@@ -218,7 +224,8 @@ fn declared_variables(block: &[Source]) -> Vec<Arc<str>> {
     all_directives(block).into_iter().filter_map(declared).collect()
 }
 
-/// Whether a text is a snippet that only tunes nginx or sets ordinary headers, also within locations.
+/// Whether `text` is a valid snippet that only tunes nginx or sets ordinary headers, even within its locations. Losing
+/// such a snippet, for example to a misspelt annotation, exposes nothing.
 pub(super) fn protects_nothing(text: &str) -> bool {
     snippet::parse(text).is_ok_and(|block| block.iter().all(is_harmless))
 }
@@ -232,7 +239,8 @@ fn is_harmless(directive: &Source) -> bool {
 
     match (&*words, &directive.block) {
         (["location", ..], Some(block)) => block.iter().all(is_harmless),
-        // Any other header may be one that the backend trusts, and that the client must not supply.
+        // Setting any other request header may be a protection: the backend may trust that header, and rely on the client's
+        // value being overwritten.
         (["proxy_set_header", name, _], None) => is_listed_ignoring_case(ORDINARY_HEADERS, name),
         (["add_header" | "more_set_headers" | "client_max_body_size", ..], None) => true,
         ([name, ..], None) => {
@@ -242,13 +250,13 @@ fn is_harmless(directive: &Source) -> bool {
     }
 }
 
-/// Whether any word of a directive is the name of a protecting one. After a missing semicolon, a protection becomes
-/// arguments of the directive before it.
+/// Whether any word of a directive, even an argument, is the name of a protecting directive. If a semicolon is missing, as
+/// in `gzip on deny all;`, the protection is parsed as arguments of the harmless directive before it.
 fn has_protecting_word(words: &[&str]) -> bool {
     words.iter().any(|word| snippet::PROTECTING_DIRECTIVES.contains(word))
 }
 
-/// Whether a list that spaces separate has `name`.
+/// Whether the space-separated `list` has `name`.
 fn is_listed(list: &str, name: &str) -> bool {
     list.split(' ').any(|listed| listed == name)
 }

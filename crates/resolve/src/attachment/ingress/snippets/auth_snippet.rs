@@ -1,7 +1,9 @@
-//! `auth-snippet`, which ingress-nginx puts into the location of the check request.
+//! `auth-snippet`: nginx directives for the *check request*, which is sent to the authentication service of `auth-url`.
 //!
-//! nginx runs `auth_request_set` only in a location that has `auth_request`. In this one it declares a variable that stays
-//! empty. Vouch Proxy's usual annotations rely on that declaration, since their `auth-signin` reads such variables.
+//! Besides `proxy_set_header`, we accept `auth_request_set` here, although it never runs. nginx runs it only in the
+//! location of the client's request, and ingress-nginx puts this snippet into the location of the check request. But it
+//! still declares its variable, which then stays empty. The usual annotations for Vouch Proxy rely on that: their
+//! `auth-signin` uses such variables.
 
 use std::sync::Arc;
 
@@ -43,7 +45,7 @@ pub(in crate::attachment::ingress) fn auth_headers(
     Some(headers)
 }
 
-/// The variables that an `auth-snippet` declares, and that no other snippet sets.
+/// The variables that are always empty: an `auth-snippet` declares them, and no other snippet sets them.
 pub(in crate::attachment::ingress) fn empty_variables(
     ingress: &Ingress,
     config: &NginxConfig,

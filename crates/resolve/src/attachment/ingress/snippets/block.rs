@@ -61,9 +61,12 @@ impl BlockReader<'_, '_> {
         }
     }
 
-    /// Completes a block once all of its directives are read. If they all have an equivalent that both engines support,
-    /// they are replaced by it. Reports what is left for the native engine alone, if the engine is another.
+    /// Completes a block once all of its directives are read.
+    ///
+    /// Only our own (*native*) engine runs directives. If the block has nothing but fixed headers and responses, those are
+    /// converted to a form that Envoy supports too. If other directives remain and the engine is Envoy, that is an error.
     pub(super) fn finish(&mut self) {
+        // Nested locations have become conditions. Put them first, in the order in which nginx tries locations.
         let mut nested = std::mem::take(&mut self.snippet.nested_locations);
         nested.sort_by_key(|(precedence, _)| *precedence);
         self.snippet.directives.splice(..0, nested.into_iter().map(|(_, directive)| directive));
@@ -87,6 +90,8 @@ impl BlockReader<'_, '_> {
         let mut snippet = Snippet::default();
         let mut inner = BlockReader { reader: self.reader, at: self.at, context, snippet: &mut snippet };
         inner.read(block);
+
+        // The other kinds of inner block become part of the enclosing block, and are completed with that.
         if context == Context::Location {
             inner.finish();
         }
@@ -160,7 +165,7 @@ impl BlockReader<'_, '_> {
             }
             ["proxy_hide_header", name] => {
                 let edit = ResponseEdit::Set(header_name(reader, at, name)?, Default::default());
-                // The directive hides only the backend's header, so it precedes the headers that are added.
+                // This must hide only the header from the backend, and not one that the snippet adds. So it runs first.
                 self.snippet.directives.insert(0, Directive::Response(edit));
             }
             [name @ ("more_set_headers" | "more_clear_headers"), ref lines @ ..] => {
@@ -206,7 +211,7 @@ impl BlockReader<'_, '_> {
         }
     }
 
-    /// Reads one of the directives that cannot stand in `if`.
+    /// Reads a directive that sets an option of its block. None of these can stand in `if` or in a named location.
     fn setting(&mut self, words: &[&str]) -> Option<()> {
         let reader = &mut *self.reader;
         let snippet = &mut *self.snippet;
@@ -262,7 +267,7 @@ impl BlockReader<'_, '_> {
             ["modsecurity", "on"] | ["modsecurity_rules" | "modsecurity_rules_file", _] => {
                 reader.class.waf.report_setting(&mut reader.validator, &at.path);
             }
-            // These say what applies anyway.
+            // These only state what we do anyway.
             ["real_ip_recursive", "on"] | ["modsecurity" | "proxy_ssl_verify" | "proxy_redirect", "off"] => {}
             _ => return None,
         }
@@ -273,7 +278,8 @@ impl BlockReader<'_, '_> {
         if client_header::changes_nothing(self.reader, self.at, source) {
             return Some(());
         }
-        // In a location, nginx would read it only for the requests in which the server's header names no client.
+        // In a location, nginx would use this header only for requests in which the server's header gives no address. We do not
+        // reproduce that.
         if self.context != Context::Server {
             let problem = "real_ip_header works only for a whole host: put it into server-snippet, outside any location";
             return self.reader.invalid(self.at, problem);
@@ -358,7 +364,8 @@ struct FixedEffects {
     action: Option<Action>,
 }
 
-/// `None` unless every directive is a fixed response header, or a `return` with a fixed response.
+/// Converts `directives` to `FixedEffects`. `None` unless each one is a fixed response header, or a `return` with a fixed
+/// response.
 fn fixed_effects(directives: &[Directive]) -> Option<FixedEffects> {
     let mut effects = FixedEffects { headers: Vec::new(), action: None };
     for directive in directives {
@@ -374,8 +381,8 @@ fn fixed_effects(directives: &[Directive]) -> Option<FixedEffects> {
     Some(effects)
 }
 
-/// The names and values in the arguments of a directive of the headers-more module. A directive that clears headers gives
-/// empty values. `None` if it has an option, such as `-s`.
+/// Parses the `Name: value` arguments of a directive of nginx's headers-more module, such as `more_set_headers`. For a
+/// `more_clear_` directive, the values are empty. `None` if there is an option, such as `-s`, which we do not support.
 fn header_lines<'l>(directive: &str, lines: &[&'l str]) -> Option<Vec<(&'l str, &'l str)>> {
     let clears = directive.contains("clear");
     let mut headers = Vec::new();

@@ -1,9 +1,10 @@
-//! `proxy_cookie_flags`, as far as it adds attributes to a cookie that it names.
+//! nginx's `proxy_cookie_flags`. We support it only for adding attributes, such as `Secure`, to a cookie of a fixed name.
 
 use portcullis_model::{HeaderName, ResponseEdit};
 
 /// The edit for a name and its flags. `None` for a regular expression, and for a flag that removes an attribute.
 pub(super) fn edit(name: &str, flags: &[&str]) -> Option<ResponseEdit> {
+    // `~` starts a regular expression, and `$` a variable. A cookie's name allows the same characters as a header's.
     if name.contains(['~', '$']) || HeaderName::new(name).is_none() {
         return None;
     }

@@ -1,7 +1,7 @@
-//! `location` inside a path's snippet.
+//! A `location` block inside the snippet of an Ingress's path.
 //!
-//! Such a location does not inherit `proxy_pass`, so its requests never reach the backend. That makes it a condition whose
-//! block ends in a response.
+//! In nginx, such a location does not inherit `proxy_pass`, so its requests never reach the backend. We can therefore
+//! translate it to an `if` on the request's path, whose block ends by responding.
 
 use std::cmp::Reverse;
 
@@ -23,8 +23,11 @@ pub(in crate::attachment::ingress) enum Precedence {
     Prefix(Reverse<usize>),
 }
 
-/// The directives of a location's block without `deny all`, and the status for a request that passes them: 403 if the block
-/// has `deny all`, and else 404. `None` if a directive would send the request on.
+/// Returns the directives of a location's block without any `deny all`, and the status to respond with if they do not
+/// respond themselves. That status is 403 if the block has `deny all`, and otherwise 404.
+///
+/// `None` if the block has `rewrite … break`. That would leave the block before the response, and so send the request on
+/// to the backend.
 pub(super) fn content(block: &[Source]) -> Option<(Vec<Source>, u16)> {
     if has_break(block) {
         return None;

@@ -13,7 +13,8 @@ use crate::attachment::ingress::reader::{AnnotationReader, Setting};
 use crate::attachment::ingress::responses::is_url;
 use crate::attachment::ingress::variables::{is_name_character, template};
 
-/// The starts of the variables through which a snippet could steer ingress-nginx itself.
+/// The prefixes of variables that a snippet may not set. In ingress-nginx, such variables steer the proxy itself, which we
+/// do not reproduce.
 const RESERVED: [&str; 5] = ["pass_", "proxy_", "limit_rate", "ssl_", "upstream_"];
 
 /// A regular expression as nginx has it.
@@ -28,6 +29,8 @@ pub(super) fn variable_name(word: &str) -> Option<Arc<str>> {
     let name = word.strip_prefix('$')?.to_ascii_lowercase();
     let is_well_formed =
         name.starts_with(|c: char| !c.is_ascii_digit()) && name.chars().all(is_name_character);
+
+    // A variable is built in if it parses in a template for which no variables have been declared.
     let is_built_in = template(word, &[]).is_ok();
     let is_reserved = RESERVED.iter().any(|start| name.starts_with(start));
     if !is_well_formed || is_built_in || is_reserved {
@@ -49,7 +52,7 @@ pub(super) fn directive(
         ["return", code] => Some(Directive::Return(parse_status(code)?, Template::default())),
         ["return", code, text] => {
             let status = parse_status(code)?;
-            // A template cannot have line breaks, so a body without variables is taken as it is.
+            // The parser of templates rejects line breaks. A body without variables bypasses the parser, and so may have them.
             let is_literal = !text.contains('$') && !Directive::REDIRECT_STATUSES.contains(&status);
             let text = if is_literal {
                 Template(vec![TemplatePart::Text(text.into())])
@@ -64,7 +67,7 @@ pub(super) fn directive(
     }
 }
 
-/// Translates `rewrite PATTERN TARGET FLAG`. An empty `flag` is none.
+/// Translates `rewrite PATTERN TARGET FLAG`. `flag` is empty if the directive has none.
 pub(in crate::attachment::ingress) fn rewrite(
     reader: &mut AnnotationReader<'_>,
     at: &Setting<'_>,
@@ -110,7 +113,8 @@ pub(super) fn conditional(
             Some(with_test(ValueTest::Equals(with_groups(reader, at, &other)?)))
         }
         [operator @ ("~" | "~*" | "!~" | "!~*"), text] => {
-            // A negative look-ahead becomes a condition around the test, which inverting the test would not invert.
+            // `with_pattern` turns a negative look-ahead into a separate, outer condition. Only the inner test would be
+            // inverted, which gives the wrong result, so this combination is not supported.
             if invert && text.contains("(?!") {
                 return None;
             }
@@ -154,8 +158,11 @@ fn without_parentheses<'w>(words: &[&'w str]) -> Option<Vec<&'w str>> {
     Some(words)
 }
 
-/// The form of `text` that can be compared with `value`. For `$uri` alone, that is percent-encoded. `None` if `value`
-/// has `$uri` among other parts, and `text` would need encoding.
+/// Converts the literal `text` to the form in which it can be compared with `value`.
+///
+/// nginx's `$uri` is the decoded path, but ours keeps some characters percent-encoded. So if `value` is just `$uri`, `text`
+/// is encoded likewise. If `value` has `$uri` among other parts, we cannot tell which part of `text` to encode, so the
+/// result is `None` if `text` would need encoding.
 pub(in crate::attachment::ingress) fn as_compared(value: &Template, text: &str) -> Option<String> {
     if value.0 != [TemplatePart::Path] {
         return is_comparable(value, text).then(|| text.to_owned());
@@ -168,8 +175,8 @@ pub(in crate::attachment::ingress) fn as_compared(value: &Template, text: &str) 
     Some(text.bytes().map(spelling).collect())
 }
 
-/// Whether `text` can match `value` as it is written. `$uri` keeps some characters encoded, so a text with them would never
-/// match it.
+/// Whether `text`, a literal or a regular expression, can be matched against `value` without encoding it. It cannot if
+/// `value` includes `$uri`, and `text` has spaces (even as `\s`) or non-ASCII characters, which our `$uri` keeps encoded.
 pub(in crate::attachment::ingress) fn is_comparable(value: &Template, text: &str) -> bool {
     !value.0.contains(&TemplatePart::Path)
         || (text.bytes().all(|byte| byte.is_ascii_graphic()) && !text.contains(r"\s"))
@@ -177,7 +184,8 @@ pub(in crate::attachment::ingress) fn is_comparable(value: &Template, text: &str
 
 /// Compiles an expression that is matched against `value`, and builds a `directive` with it.
 ///
-/// Our patterns have no look-ahead. So a leading `^/(?!prefix)` becomes a condition around the directive.
+/// Our regular expressions have no look-ahead, but `^/(?!prefix)rest` is common in snippets. It is translated to "if the
+/// value does not match `^/prefix`, then run the directive with `^/rest`".
 fn with_pattern(
     reader: &mut AnnotationReader<'_>,
     at: &Setting<'_>,
@@ -217,6 +225,7 @@ pub(in crate::attachment::ingress) fn with_groups(
     at: &Setting<'_>,
     text: &str,
 ) -> Option<Template> {
+    // Declare the groups as variables just for this text.
     let declared_count = reader.variables.len();
     reader.variables.extend(Substitution::GROUP_NAMES.map(Arc::from));
     let result = read_template(reader, at, text);

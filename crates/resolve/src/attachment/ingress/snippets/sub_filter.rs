@@ -1,4 +1,4 @@
-//! `sub_filter`, and the directives that go with it.
+//! nginx's `sub_filter`, which replaces text in response bodies, and the directives that go with it.
 
 use std::sync::Arc;
 
@@ -43,7 +43,7 @@ impl SubFilters {
                 let replacement = if replacement.contains('$') {
                     read_template(reader, at, replacement)?
                 } else {
-                    // Taken as it is, the replacement may have line breaks, which a template cannot.
+                    // The parser of templates rejects line breaks. Text without variables bypasses the parser, and so may have them.
                     Template(vec![TemplatePart::Text(replacement.into())])
                 };
                 self.replacements.push((text.into(), replacement));
@@ -68,6 +68,7 @@ impl SubFilters {
         let listed = if self.media_types.is_empty() { &server.media_types } else { &self.media_types };
         Some(BodyRewrite {
             replacements: replacements.clone(),
+            // As in nginx, `sub_filter_once` is on by default, and HTML is always filtered.
             once: self.once.or(server.once).unwrap_or(true),
             media_types: listed.iter().cloned().chain(["text/html".into()]).collect(),
         })
