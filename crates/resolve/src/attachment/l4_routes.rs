@@ -19,10 +19,11 @@ use crate::base::route_kinds::{RouteKind, RouteProtocol, l4_rules};
 use crate::base::view::View;
 use crate::references::backends::{self, UnresolvedBackend};
 
-/// Resolves an L4 route. `None` if it does not exist.
+/// Resolves a TLSRoute, TCPRoute or UDPRoute. `None` if it does not exist. `blocked` says why the route must forward
+/// nothing, if that is so.
 ///
-/// Only the first rule is used. Only v1alpha2 allows several, and since rules have no matches, the first gets all
-/// traffic.
+/// Only the first rule is used. API version v1alpha2 allows several, but such rules have no matches, so the first would get
+/// all traffic anyway.
 pub(crate) fn read(view: &View<'_>, key: &ObjectKey, blocked: Option<&RouteBlock>) -> Option<ResolvedRoute> {
     let common = CommonRouteSpec::read(view, key)?;
     let rules = l4_rules(view.object(key)?)?;
@@ -75,7 +76,8 @@ impl Reader<'_> {
         let passthrough = self.read(RouteProtocol::Passthrough);
         let route = ServedRoute::Tls { terminated: terminated.route, passthrough: passthrough.route };
 
-        // A sole dynamic resolver is an error only where TLS is terminated, so that error is kept apart.
+        // A dynamic resolver backend connects to the server that the client's SNI names, which works only with passthrough.
+        // So its error must count only on listeners that terminate TLS, and is kept apart from the other findings.
         let has_sole_backend = self.references.len() == 1;
         let termination_error = terminated
             .unresolved
@@ -89,7 +91,7 @@ impl Reader<'_> {
         }
     }
 
-    /// Resolves the route for backends that get this protocol.
+    /// Resolves the route for one way of forwarding: as a stream, as TLS passed through, or as datagrams.
     fn read(&self, route_protocol: RouteProtocol) -> Resolution {
         let has_several_backends = self.references.len() > 1;
         let is_udp = route_protocol == RouteProtocol::Datagrams;
@@ -118,7 +120,7 @@ impl Reader<'_> {
                 },
                 Err(UnresolvedBackend { cause, reason, message }) => {
                     let finding = Finding::new(cause, self.path.index(index), message.clone());
-                    // Only a cause with a condition reason affects ResolvedRefs.
+                    // A cause with a `reason` makes the ResolvedRefs condition false. Other causes are only reported.
                     if !cause.reason.is_empty() {
                         unresolved.push(finding.clone());
                     }

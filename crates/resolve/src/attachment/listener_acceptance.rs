@@ -1,7 +1,10 @@
-//! Which listeners keep a port that they share, and which Gateways and ListenerSets are therefore served.
+//! Decides which listeners keep a port that several of them ask for, and so which Gateways and ListenerSets are served.
 //!
-//! [`conflicts`] applies the rule for two listeners to the [`contenders`] for a port, and [`decisions`] has the result for
-//! each listener. [`listener_sets`] belong here because they attach only to a Gateway that has an accepted listener.
+//! - [`contenders`] finds the ListenerSets that may have a conflict on a port.
+//! - [`conflicts`] decides which of the listeners on the port lose.
+//! - [`decisions`] has the result for each listener.
+//! - [`listener_sets`] decides whether a ListenerSet attaches. It is here because a ListenerSet can attach only to a
+//!   Gateway that has an accepted listener.
 
 mod conflicts;
 mod contenders;

@@ -1,4 +1,5 @@
-//! Each listener on its own: parsing and validation ([`declared`]), what it claims of a port ([`claim`]), and its [`filters`].
+//! What can be said about each listener without looking at the others: its parsed and validated spec ([`declared`]), the
+//! port, protocol and hostname that it asks for ([`claim`]), and its [`filters`].
 //!
 //! [`listener_acceptance`](crate::attachment::listener_acceptance) then decides between listeners, and
 //! [`served_listeners`](crate::assembly::served_listeners) adds their certificates, routes and policies.

@@ -1,4 +1,6 @@
-//! The keys and annotations for OpenTelemetry traces.
+//! ingress-nginx's ConfigMap keys and annotations for OpenTelemetry traces.
+//!
+//! The ConfigMap sets up tracing on the Gateway's listeners. An annotation then turns it on or off for one Ingress.
 
 use std::collections::BTreeMap;
 
@@ -10,11 +12,13 @@ use super::reader::{AnnotationReader, config_field};
 use crate::base::validator::Validator;
 use crate::references::backends::ServiceCluster;
 
-/// The denominator for `otel-sampler-ratio`.
+/// `otel-sampler-ratio` is converted to a fraction with this denominator.
 const MILLION: u32 = 1_000_000;
 
-/// The tracing of listeners, if the ConfigMap names a collector. Without `enable-opentelemetry`, it samples only the
-/// Ingresses that ask for it.
+/// The tracing settings for listeners, if the ConfigMap names a collector.
+///
+/// `random_share` holds the sampler's ratio, and `overall_share` serves as the on/off switch. It is off unless the ConfigMap
+/// has `enable-opentelemetry`. Even then tracing is set up, so that single Ingresses can turn it on.
 pub(super) fn for_listeners(validator: &mut Validator<'_>, config: &NginxConfig) -> Option<Tracing> {
     let is_enabled = config.is_on(ConfigKey::EnableOpentelemetry);
     let collector = collector(validator, config);
@@ -30,10 +34,11 @@ pub(super) fn for_listeners(validator: &mut Validator<'_>, config: &NginxConfig)
         return None;
     };
 
+    // Traces are sent by OTLP over gRPC.
     cluster.protocol = UpstreamProtocol::Http2;
     Some(Tracing {
         collector: cluster,
-        // A sampler would override the shares, and so the annotation.
+        // Set no `sampler`. It would override the shares below, and with them the annotation of an Ingress.
         tracer: Tracer::OpenTelemetry { headers: Vec::new(), attributes: BTreeMap::new(), sampler: None },
         service_name: config.get(ConfigKey::OtelServiceName).unwrap_or("nginx").into(),
         client_share: SamplingFraction::NONE,
@@ -49,7 +54,8 @@ fn collector(validator: &Validator<'_>, config: &NginxConfig) -> Option<ServiceC
     let host = config.get(ConfigKey::OtlpCollectorHost)?;
     let port = config.get(ConfigKey::OtlpCollectorPort).unwrap_or("4317");
     let path = config_field(ConfigKey::OtlpCollectorHost);
-    // An invalid collector must not close the class's Ingresses, so its findings are dropped.
+    // Use a throwaway validator. An error in the real one would make all Ingresses of the class fail, which is too much for a
+    // bad collector. The caller reports a warning instead.
     ServiceCluster::from_url(&mut Validator::new(validator.view), &path, &format!("http://{host}:{port}"))
 }
 

@@ -22,25 +22,28 @@ pub(super) enum TemplateError {
     TooManyVariables,
 }
 
-/// What the strings of an Ingress need, as far as they have been read.
+/// The state of parsing an Ingress's strings: where the parser is, and what the strings parsed so far have used.
 #[derive(Default)]
 pub(super) struct VariableUses {
     /// Whether a server snippet is being read.
     pub(super) is_in_server: bool,
     /// Whether the key of a `limit_req_zone` is being read.
     pub(super) is_in_limit_key: bool,
-    /// The variables that are declared, and that nothing sets.
+    /// The variables that are always empty, because a snippet declares them but nothing sets them.
     pub(super) empty: Vec<Arc<str>>,
-    /// Whether a string has a [placeholder](bindings).
+    /// Whether a string has a [placeholder](bindings): a variable whose value is filled in when each rule is built.
     pub(super) has_placeholders: bool,
-    /// The [maps] that are being lowered, the outermost first.
+    /// The [maps] (nginx `map` blocks) that are being translated, the outermost first. One map may use another.
     pub(super) open_maps: Vec<Arc<str>>,
-    /// The maps that no block evaluates yet, each after those that it reads.
+    /// The maps that were used, with the directives that evaluate them, until those are added to a block. Each map comes
+    /// after the maps that it uses.
     pub(super) maps: Vec<(Arc<str>, Vec<Directive>)>,
 }
 
-/// Parses a string of the setting `at`, with all the variables that the Ingress can use, and notes which ones it uses.
-/// `None` after reporting an error, which closes the Ingress.
+/// Parses a string of the setting `at`, with all the variables that the Ingress can use. It also records in the reader
+/// which GeoIP and `map` variables the string uses, so that directives to set them can be generated.
+///
+/// `None` after reporting an error, which makes the Ingress's paths respond with 500.
 pub(super) fn read(reader: &mut AnnotationReader<'_>, at: &Setting<'_>, text: &str) -> Option<Template> {
     let parsed = parse_for_ingress(reader, text);
     let template = reader.valid(at, parsed)?;
@@ -50,8 +53,8 @@ pub(super) fn read(reader: &mut AnnotationReader<'_>, at: &Setting<'_>, text: &s
     Some(template)
 }
 
-/// Parses a string with all the variables that the Ingress can use. Unlike `read`, it neither reports errors nor notes the
-/// variables, so no directive will set those that need one.
+/// Parses a string with all the variables that the Ingress can use. Unlike `read`, it neither reports errors nor records
+/// the variables. So nothing will set a GeoIP or `map` variable in the result.
 pub(super) fn parse_for_ingress(
     reader: &AnnotationReader<'_>,
     text: &str,
@@ -59,13 +62,13 @@ pub(super) fn parse_for_ingress(
     parse(text, |name| ingress_variable(reader, name))
 }
 
-/// What a variable stands for that the Ingress or its class defines. `None` if `name` is no such variable.
+/// The template part for a variable that the Ingress or its class defines. `None` if `name` is not such a variable.
 fn ingress_variable(reader: &AnnotationReader<'_>, name: &str) -> Option<TemplatePart> {
     let is_mapped = reader.class.http_snippet.map(name).is_some();
     if is_mapped || reader.variables.iter().any(|declared| **declared == *name) {
         return Some(TemplatePart::Variable(name.into()));
     }
-    // A key is only compared, so the text of the address serves as well as its bytes.
+    // The key of a rate limit only has to tell clients apart, so the address as text is as good as its binary form.
     if reader.uses.is_in_limit_key && name == "binary_remote_addr" {
         return Some(TemplatePart::ClientIp);
     }
@@ -116,7 +119,7 @@ pub(super) fn time_variable(text: &str) -> Option<&str> {
     text.split('$').skip(1).map(|rest| split_variable(rest).0).find(|name| TIMES.contains(name))
 }
 
-/// A `rewrite-target` with `$1` to `$9` in place of the names that the groups of its path have.
+/// Replaces named groups in a `rewrite-target` by their numbers. With the path `/a/(?<rest>.*)`, `/$rest` becomes `/$1`.
 pub(super) fn with_numbered_groups(path: &str, target: &str) -> String {
     let names = group_names(path);
     let mut pieces = target.split('$');
@@ -155,7 +158,8 @@ fn group_names(expression: &str) -> Vec<Option<&str>> {
     names
 }
 
-/// Splits what follows a `$` into the variable's name and the rest. The name may be in braces. That of a group is one digit.
+/// Splits what follows a `$` into the variable's name and the rest. The name may be in braces. The name of a capture group
+/// is a single digit, so `$12` is `$1` followed by `2`.
 pub(super) fn split_variable(text: &str) -> (&str, &str) {
     if let Some(braced) = text.strip_prefix('{')
         && let Some(parts) = braced.split_once('}')

@@ -60,11 +60,12 @@ impl FoundConflicts {
         }
     }
 }
+
 /// The listeners accepted so far, indexed for conflict lookup.
 pub(crate) struct AcceptedListeners<'a> {
     /// How two Gateways are related.
     relation: &'a dyn Fn(GatewayIndex, GatewayIndex) -> Relation,
-    /// A hostname that no listener has, used to find the conflicts that do not depend on hostnames.
+    /// A hostname that no listener can have. A conflict with a claim on this hostname does not depend on hostnames.
     unused_hostname: HostPattern,
     /// The protocol and Gateway of the accepted listeners, by hostname.
     by_host: HashMap<HostPattern, Vec<(Protocol, GatewayIndex)>, FixedState>,
@@ -126,25 +127,28 @@ impl<'a> AcceptedListeners<'a> {
         if one == other { Relation::Merged } else { (self.relation)(one, other) }
     }
 
-    /// Evaluates objects in order of precedence. An earlier object's listener wins; within one object, all
-    /// conflicting listeners lose. The remaining listeners that are not rejected join the accepted set.
+    /// Decides the conflicts of `claimants`, which must be in order of precedence, and returns the listeners that lose.
+    ///
+    /// Between two objects, the listener of the earlier one wins. Within one object, all conflicting listeners lose. The
+    /// listeners that neither lose nor are invalid are added to the accepted ones, which later calls check against too.
     ///
     /// Source: GEP-1713 (precedence between objects), `Gateway.spec.listeners` "Handling indistinct
     /// Listeners" (no winner inside an object).
     pub(crate) fn evaluate(&mut self, claimants: &[Claimant]) -> Losses {
         let mut losses = Losses::new();
         for (claimant_index, claimant) in claimants.iter().enumerate() {
-            // First against the earlier objects.
+            // First check the object's listeners against those of the earlier objects.
             let mut remaining: Vec<&Candidate> = Vec::new();
             for entry in &claimant.entries {
                 match self.loss(&entry.claim, claimant.gateway) {
                     Some(loss) => losses.push((claimant_index, Arc::clone(&entry.name), loss)),
+                    // An invalid listener is never served, so it must not make another listener lose.
                     None if entry.rejected => {}
                     None => remaining.push(entry),
                 }
             }
 
-            // Then against each other.
+            // Then check the remaining listeners against each other.
             for (index, entry) in remaining.iter().enumerate() {
                 let others = remaining.iter().enumerate().filter(|(other, _)| *other != index);
                 let conflicts = others.filter_map(|(_, other)| conflict(&entry.claim, &other.claim));

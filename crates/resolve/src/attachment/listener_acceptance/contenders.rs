@@ -1,5 +1,7 @@
-//! Finds the ListenerSets that need a conflict check on a port. A set can be skipped if no other listener claims
-//! its hostnames and all protocols can share the port.
+//! Finds the ListenerSets that need a conflict check on a port.
+//!
+//! A Gateway may have thousands of ListenerSets, and checking them all after every edit would be slow. A set can be
+//! skipped if no other listener claims its hostnames, and all protocols on the port can share it.
 //!
 //! The types, from smallest to largest:
 //!
@@ -38,8 +40,8 @@ pub(super) fn candidates(view: &View<'_>, owner: &ObjectKey) -> BTreeMap<u16, Ve
     by_port
 }
 
-/// The ListenerSets of a group that may conflict on a port, with each other or with `gateways`, in order of
-/// precedence.
+/// The ListenerSets that may have a conflict on a port, in order of precedence. `group` holds the Gateways that share the
+/// port's addresses, and `gateways` holds their own listeners on the port.
 pub(super) fn contenders(view: &View<'_>, group: &Group, port: u16, gateways: &[Claimant]) -> Vec<Claimant> {
     let port_claims = view.get(&AggregateOf(AllPortClaims { gateways: group.gateways() }));
     let Some(port_claims) = port_claims.combined.get(&port) else { return Vec::new() };
@@ -81,7 +83,7 @@ impl Query for PortClaimsOf {
         let rank = view.get(&RankOf { owner: self.set.clone() });
         let Some(rank) = rank.as_ref() else { return Vec::new() };
         let port_claim = |mut entries: Vec<Candidate>| {
-            // The claim stays in the index, and there may be thousands of sets.
+            // Save memory: this list stays in the index, and there may be thousands of sets.
             entries.shrink_to_fit();
             Arc::new(PortClaim { rank: Arc::clone(rank), entries })
         };
@@ -104,8 +106,10 @@ struct PortClaims {
 }
 
 impl PortClaims {
-    /// The sets that may conflict, in order of precedence. If all protocols on the port can share it, only equal
-    /// hostnames conflict, so these are the sets with a contested hostname or a Gateway's. Otherwise it is all sets.
+    /// The sets that may have a conflict, in order of precedence.
+    ///
+    /// If all protocols on the port can share it, only listeners with equal hostnames conflict. Then a set is included only
+    /// if another listener, of a set or of one of the `gateways`, has one of its hostnames. Otherwise all sets are included.
     fn contenders(&self, gateways: &[Claimant]) -> Vec<&Arc<PortClaim>> {
         let gateway_claims =
             || gateways.iter().flat_map(|gateway| &gateway.entries).map(|entry| &entry.claim);
@@ -175,7 +179,8 @@ fn apply_claims(by_port: &mut BTreeMap<u16, PortClaims>, change: Change, port_cl
     }
 }
 
-/// The claims of these Gateways' ListenerSets, by port.
+/// The index of the claims of these Gateways' ListenerSets, by port. As an `Aggregate`, it is updated in place: when one
+/// set changes, `replace` removes that set's old claims and adds its new ones.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 struct AllPortClaims {
     gateways: Arc<[ObjectKey]>,

@@ -18,14 +18,17 @@ use crate::attachment::listeners::DeclaredListeners;
 use crate::base::memo::{Barrier, Query};
 use crate::base::view::View;
 
-/// Whether a listener is accepted, before any report from the engine.
+/// Whether a listener is accepted, judging by the configuration alone. The proxy may still fail to bind its port.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub(crate) enum Decision {
     Accepted,
     /// The listener lost a conflict with another one.
     Lost(Loss),
-    /// The listener keeps its port and hostname but serves nothing. Every handshake fails if its minimum TLS version
-    /// cannot be enforced or it has no usable client CA. Every request fails if a filter cannot be run.
+    /// The listener has an error in a security setting, so it serves nothing. It keeps its port and hostname, so that a
+    /// broader listener does not serve its clients without that setting.
+    ///
+    /// Every handshake fails if its minimum TLS version cannot be enforced, or it has no usable client CA. Every request
+    /// fails if a filter cannot be run.
     FailClosed,
     /// The listener's own spec is invalid.
     Rejected,
@@ -80,9 +83,11 @@ impl Query for Decisions {
     }
 }
 
-/// Query: the listeners that lost a conflict on a port: those of Gateways, or those of ListenerSets, which are
-/// evaluated after all Gateways. Only losers are listed, so that adding or removing a listener without conflicts
-/// invalidates nothing else.
+/// Query: the listeners that lost a conflict on a port. `for_listener_sets` selects the listeners of ListenerSets, which
+/// rank after all Gateways. Otherwise it is the Gateways' own.
+///
+/// Only losers are listed. So adding or removing a listener without conflicts leaves the result unchanged, and no
+/// decision about another listener has to be computed again.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub(crate) struct Losses {
     pub(crate) group_key: ObjectKey,
@@ -96,6 +101,8 @@ type LossesByListener = HashMap<(ObjectKey, Arc<str>), Loss, FixedState>;
 impl Query for Losses {
     type Value = LossesByListener;
 
+    /// Thousands of ListenerSets may read this result. As a barrier, it is recomputed at once after a change, and its
+    /// readers are invalidated only if it differs.
     fn barrier(&self) -> Option<Barrier> {
         self.for_listener_sets.then_some(Barrier::Losses)
     }
@@ -104,8 +111,8 @@ impl Query for Losses {
         let group = view.get(&GroupOf { gateway: self.group_key.clone() });
         let group: &Group = &group;
         if group.key() != Some(&self.group_key) {
-            // A [`Barrier`] query is refreshed eagerly, even after its group has merged into another and its key is
-            // stale.
+            // This key no longer identifies a group, for example because its group has merged into another. Nobody needs the
+            // result, but a barrier query is recomputed even then.
             return LossesByListener::default();
         }
 
@@ -113,7 +120,7 @@ impl Query for Losses {
         let gateway_claims = view.get(&Claims { group_key: self.group_key.clone() });
         let gateway_claims = gateway_claims.get(&self.port).map(Vec::as_slice).unwrap_or_default();
         let mut accepted = AcceptedListeners::new(&relation);
-        // The Gateways are evaluated for ListenerSets too: that records their accepted listeners, which sets can lose to.
+        // Evaluate the Gateways even for ListenerSets. That fills `accepted` with the listeners to which a set can lose.
         let losses = accepted.evaluate(gateway_claims);
         if !self.for_listener_sets {
             return by_listener(gateway_claims, losses);
@@ -161,8 +168,8 @@ impl Query for Claims {
     }
 }
 
-/// Query: whether a Gateway is served once it has an address: it is eligible and one of its own listeners is
-/// accepted. Only then can ListenerSets attach.
+/// Query: whether a Gateway is served, provided that it gets an address. That requires valid settings (`is_eligible`), and
+/// at least one accepted listener of its own. Only then can ListenerSets attach to it.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub(crate) struct IsServed {
     pub(crate) gateway: ObjectKey,

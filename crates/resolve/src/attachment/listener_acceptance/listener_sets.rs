@@ -51,18 +51,19 @@ impl Query for SetAttachmentOf {
     }
 }
 
-/// What decides precedence before age does.
+/// The first criterion of precedence, before age. Earlier variants win.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum Tier {
     Gateway,
-    /// A set that serves a host which the Gateway's host owners list for it. It comes before other sets, because an older
-    /// set could otherwise close the host, by holding its port with another protocol or other settings.
+    /// A set with a listener for a hostname that the Gateway reserves for the set's namespace. It comes before other sets.
+    /// Otherwise an older set of another namespace could block that hostname, by holding the port with a conflicting
+    /// protocol or other settings.
     SetWithListedHost,
     Set,
 }
 
-/// The precedence of an object's listeners: all Gateways before all ListenerSets, among those the ones that serve a
-/// host with owners, then oldest first.
+/// The precedence of a Gateway's or ListenerSet's listeners in a conflict. The smaller rank wins: first by tier, and then
+/// the older object.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) struct Rank {
     pub(crate) tier: Tier,

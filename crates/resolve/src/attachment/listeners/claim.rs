@@ -20,12 +20,13 @@ pub(crate) struct Claim {
 pub(crate) struct Candidate {
     pub(crate) name: Arc<str>,
     pub(crate) claim: Claim,
-    /// Whether the listener is rejected anyway, for example for an unsupported protocol. It can still lose to
-    /// earlier objects, but makes no other listener lose.
+    /// Whether the listener is invalid in itself, for example because the engine does not support its protocol. It can still
+    /// be reported as losing a conflict, but it makes no other listener lose.
     pub(crate) rejected: bool,
 }
 
-/// Why two listeners are not distinct. If both apply, `Protocol` is reported.
+/// Why two listeners cannot share a port. The order matters: if a listener has both kinds of conflict, the greater one,
+/// `Protocol`, is reported.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub(crate) enum Conflict {
     Hostname,
@@ -43,13 +44,17 @@ pub(crate) fn conflict(one: &Claim, other: &Claim) -> Option<Conflict> {
         return None;
     }
     match (one.protocol.over_tcp(), other.protocol.over_tcp()) {
+        // One of the two does not use TCP, so they can conflict only on UDP.
         (None, _) | (_, None) => {
             let are_both_on_udp = one.protocol.over_udp() && other.protocol.over_udp();
             are_both_on_udp.then_some(Conflict::Protocol)
         }
+
+        // Plain TCP has nothing by which to tell listeners apart, so it needs the port to itself.
         (Some(Raw), _) | (_, Some(Raw)) => Some(Conflict::Protocol),
         (Some(Http), Some(Tls)) | (Some(Tls), Some(Http)) => Some(Conflict::Protocol),
         (Some(Http), Some(Https)) | (Some(Https), Some(Http)) => None,
+        // What remains is told apart by hostname: two listeners of one protocol, or HTTPS beside TLS.
         (a, b) if one.hostname == other.hostname => {
             Some(if a == b { Conflict::Hostname } else { Conflict::Protocol })
         }

@@ -44,7 +44,7 @@ pub(crate) struct DeclaredListener {
     /// `None` for an unknown protocol.
     pub(crate) protocol: Option<Protocol>,
     pub(crate) hostname: HostPattern,
-    /// Whether the listener matches a host that host ownership lists for its namespace.
+    /// Whether the listener matches a hostname that the Gateway reserves for the listener's namespace.
     pub(crate) serves_listed_host: bool,
     /// The route kinds that the listener accepts.
     pub(crate) kinds: Vec<Kind>,
@@ -116,8 +116,8 @@ impl Query for DeclaredListeners {
         for (index, listener) in listeners.iter().enumerate() {
             let mut declared = reader.read(listener, list_path.index(index));
             reader.check_host_owners(&mut declared);
-            // A rejected ListenerSet keeps its hostnames. Otherwise a broader listener would serve them
-            // unprotected.
+            // If the whole object was found invalid when it was loaded, its listeners serve nothing, but keep their hostnames.
+            // Otherwise a broader listener would serve those hostnames without their protections.
             if let Some(why) = rejection.as_deref() {
                 declared.fail_closed.push(Finding::new(
                     &UNSUPPORTED_LISTENER_VALUE,
@@ -210,7 +210,8 @@ impl Reader<'_> {
             &self.view.engine().capabilities,
             &path.fields("allowedRoutes.kinds"),
         );
-        // By default, Ingresses go where HTTPRoutes do. A list of kinds has to name them.
+        // Without `allowedRoutes.kinds`, a listener accepts Ingresses if it accepts HTTPRoutes. With that list, it accepts
+        // them only if the list names Ingress.
         let required_kind =
             if listener.allowed_routes.kinds.is_empty() { Kind::HttpRoute } else { Kind::Ingress };
         declared.accepts_ingresses = declared.kinds.contains(&required_kind);
@@ -242,8 +243,8 @@ impl Reader<'_> {
         }
     }
 
-    /// Rejects a listener whose hostname is listed for other namespaces. A listener whose wildcard only covers such names
-    /// stays, with a note that it does not get them.
+    /// Rejects a listener whose hostname the Gateway reserves for other namespaces. If the listener's wildcard merely covers
+    /// some such names, the listener is kept, with a note that it does not get their requests.
     fn check_host_owners(&self, declared: &mut DeclaredListener) {
         let Some(gateway) = &self.gateway else { return };
         let access = host_access(self.view, gateway, &self.owner.namespace, &declared.hostname);
@@ -259,7 +260,8 @@ impl Reader<'_> {
         }
     }
 
-    /// Whether a ClientTrafficPolicy adds HTTP/3 to an HTTPS listener.
+    /// Whether a ClientTrafficPolicy adds HTTP/3 to an HTTPS listener. The engine must support HTTP/3, and the listener must
+    /// allow TLS 1.3, which QUIC requires.
     fn gains_http3(&self, declared: &DeclaredListener) -> bool {
         self.view.engine().capabilities.protocols.contains(&Protocol::Http3)
             && declared.tls.as_ref().is_some_and(|tls| tls.options.max_version == TlsVersion::V1_3)
@@ -270,6 +272,8 @@ impl Reader<'_> {
     fn lacks_client_ca(&self, port: u16) -> bool {
         let Some(gateway) = self.gateway.clone() else { return false };
         let required = self.view.get(&ClientValidationOf { gateway, port });
+
+        // The outer `Option` says whether validation is required. `validation` is `None` if none of the CAs is usable.
         Option::as_ref(&required).is_some_and(|required| required.validation.is_none())
     }
 
