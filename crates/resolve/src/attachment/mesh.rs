@@ -1,8 +1,10 @@
-//! Services as the parents of routes.
+//! The service mesh: routes whose parent is a Service, and not a Gateway.
 //!
-//! Each TCP port of a Service is a *frontend*. It has a listener for the routes of the Service's namespace (*producer*
-//! routes), which serves all clients, and one for each other namespace with routes (*consumer* routes), which replaces that
-//! for its own pods.
+//! Each TCP port of such a Service is a *frontend*, which gets made-up listeners for the routes to attach to:
+//!
+//! - One listener for the *producer* routes, which are in the Service's own namespace. It serves all clients.
+//! - One listener for each other namespace that has routes, which are called *consumer* routes. For the pods of that
+//!   namespace, it replaces the producer listener.
 //!
 //! Source: GEP-1294.
 
@@ -25,7 +27,8 @@ use crate::base::view::View;
 /// `disabled` on a pod, that pod is not.
 pub const MESH_LABEL: &str = "portcullis.dev/mesh";
 
-/// The most ports that a parentRef without `port` and `sectionName` takes. Every enrolled pod has an entry for each.
+/// The most Service ports that a route can attach to with a parentRef that names neither `port` nor `sectionName`. They are
+/// limited because every pod in the mesh needs an entry for each port.
 pub const MAX_MESH_PORTS: usize = 64;
 
 /// The Gateway API features of the mesh, for `XMesh.status.supportedFeatures`.
@@ -52,11 +55,12 @@ pub const MESH_FEATURES: [&str; 18] = [
     "ReferenceGrant",
 ];
 
-/// The name of the mesh's proxies among the [fleets](portcullis_model::Model::fleets).
+/// The name under which the model lists the mesh's proxies among its [fleets](portcullis_model::Model::fleets). A fleet is
+/// a set of proxies with the same configuration.
 ///
-/// Its ports are the frontends, by cluster IP. In each, the client's namespace
-/// [selects the listener](portcullis_model::Port::mesh_listener). A Service without a cluster IP, as in most files,
-/// has an address in 100::/64.
+/// The ports of this fleet are the frontends, each on the cluster IP of its Service. On each port, the client's namespace
+/// [selects the listener](portcullis_model::Port::mesh_listener). A Service read from a file usually has no cluster IP,
+/// and gets a stand-in address in `100::/64`.
 #[must_use]
 pub fn mesh_fleet() -> Origin {
     Origin { kind: "XMesh".into(), namespace: Arc::default(), name: "portcullis".into() }
@@ -85,12 +89,12 @@ fn listener_name(port: u16, consumer: Option<&ConsumerNamespace>) -> Arc<str> {
     }
 }
 
-/// The port in a [`listener_name`]. Routes attach to listeners by name alone.
+/// Recovers the port from a [`listener_name`]. A route's attachment records only the names of its listeners.
 pub(crate) fn port_of_listener(name: &str) -> Option<u16> {
     name.split('.').next()?.parse().ok()
 }
 
-/// The controller that the statuses for Service parents name. `None` if the mesh is off.
+/// The controller name for the status entries of Service parents. `None` if the mesh is off.
 pub(crate) fn controller(view: &View<'_>) -> Option<ControllerName> {
     let is_mesh_on = view.engine().mesh.is_some();
     if !is_mesh_on {
@@ -124,7 +128,7 @@ pub(crate) fn listeners(
     }
 }
 
-/// The TCP ports that a parentRef names. Without `port` and `sectionName`, those are all.
+/// The TCP ports of a Service that a parentRef selects. If it has neither `port` nor `sectionName`, it selects them all.
 pub(crate) fn named_ports<'s>(
     service: &'s Service,
     reference: &ParentRef,
@@ -146,8 +150,9 @@ fn has_cluster_ip(service: &Service) -> bool {
     })
 }
 
-/// Query: whether `namespace` is enrolled in the mesh. If it is `None`, whether any namespace is. Files need not define
-/// their namespaces, so for files the result is always true.
+/// Query: whether `namespace` is enrolled in the mesh, or, if it is `None`, whether any namespace is.
+///
+/// Always true if objects are read from files, because files need not include their Namespace objects.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub(crate) struct HasClients {
     pub(crate) namespace: Option<Arc<str>>,

@@ -1,15 +1,22 @@
-//! What all policy kinds share once [`policy_targets`](crate::references::policy_targets) has found their targets. Nothing here
-//! converts a policy's settings.
+//! What all kinds of policy have in common: their precedence, their status, and what happens if they cannot be enforced.
 //!
-//! [`ancestors`] gives a policy's status entries, and [`ancestor_limit`] is Gateway API's rule for those that do not fit.
+//! [`policy_targets`](crate::references::policy_targets) has already found each policy's targets. The settings of each
+//! kind are converted elsewhere.
 //!
-//! For Envoy Gateway's kinds, [`policy_hierarchy`](crate::attachment::policy_hierarchy) decides among the policies of a rule,
-//! route, listener and Gateway. The result is a [`stack`], which is recorded by [`mod@provenance`]. [`status`] writes their
-//! conditions, from [`target_state`] and [`overrides`], and [`replaced_settings`] warns about what a policy takes away from a
-//! wider one.
+//! A policy's status has an entry for each *ancestor*, usually a Gateway. [`ancestors`] finds them, and [`ancestor_limit`]
+//! applies the Gateway API's rule for when there are too many.
 //!
-//! A security-relevant policy that admission rejects, or that names a section that does not exist, blocks the traffic of
-//! its whole target ([`blocks`]). Precedence is not considered, since its intent is unknown.
+//! For Envoy Gateway's kinds of policy:
+//!
+//! - [`policy_hierarchy`](crate::attachment::policy_hierarchy) decides among the policies of a rule, its route, its
+//!   listener and its Gateway. Those that apply form a [`stack`].
+//! - [`mod@provenance`] records which policy of the stack each field came from.
+//! - [`status`] writes a policy's conditions, from [`target_state`] and [`overrides`].
+//! - [`replaced_settings`] warns if a specific policy removes settings of a wider one.
+//!
+//! A security-relevant policy that is invalid, or that names a section that does not exist, blocks the traffic that it
+//! targets ([`blocks`]). That holds even if another policy would take precedence, because we cannot know what the broken
+//! policy was meant to do.
 
 mod ancestor_limit;
 mod ancestors;

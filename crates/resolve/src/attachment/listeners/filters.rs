@@ -29,7 +29,8 @@ pub(crate) fn is_supported_on(protocol: Protocol) -> bool {
     }
 }
 
-/// Reports filters on an L4 listener. Admission rejects them on Gateways but not on ListenerSets.
+/// The error for filters on a listener that does not carry HTTP. A Gateway with this mistake is already rejected when it is
+/// loaded, but a ListenerSet is not.
 pub(super) fn misplaced(protocol: &listener::Protocol, path: FieldPath) -> Finding {
     let message = format!("filters are supported on HTTP and HTTPS listeners, not on {protocol}");
     Finding::new(&LISTENER_FILTER_INVALID, path, message)
@@ -142,10 +143,12 @@ struct Reader<'a> {
 }
 
 impl Reader<'_> {
-    /// Resolves a filter. Returns why its reference cannot be used, if it cannot.
+    /// Resolves a filter, and records its findings. Returns the error if the filter refers to something unusable, and `None`
+    /// if it is fine.
     fn read(&mut self, filter: &ListenerFilter, index: usize, path: &FieldPath) -> Option<Finding> {
         let finding = match (&filter.external_auth, &filter.extension_ref) {
             (Some(source), _) => self.external_auth(source, index, path)?,
+            // No kind of extension is supported on a listener.
             (None, Some(extension)) => {
                 let what = extension_ref::unsupported(extension).to_string();
                 Finding::new(&INVALID_LISTENER_FILTER_REF, path.field("extensionRef"), at_index(index, &what))
@@ -153,7 +156,7 @@ impl Reader<'_> {
             (None, None) => return None,
         };
 
-        // Only a cause with a condition reason affects ResolvedRefs.
+        // A cause with a `reason` makes the ResolvedRefs condition false. Other causes are only notes.
         if finding.cause.reason.is_empty() {
             self.outcome.notes.push(finding.clone());
         } else {
@@ -177,12 +180,14 @@ impl Reader<'_> {
         match external_auth::resolve(self.view, self.owner, source) {
             Ok(auth) => {
                 self.outcome.notes.extend(external_auth::empty_list_warning(&auth, path));
+
+                // The Gateway's owner may restrict which addresses a ListenerSet's services can have.
                 let restrictions = self.view.get(&RestrictionsOf { parent: self.owner.clone() });
                 let error = restrictions.check_addresses(self.view, &auth.cluster, path);
                 self.auths.push(auth);
                 error
             }
-            // The function `errors` has reported these.
+            // These are errors in the filter itself, which `compute` has already collected from `errors`.
             Err(FilterError::Invalid(..) | FilterError::Unresolved(..)) => None,
             Err(FilterError::RequiredBackend(backend) | FilterError::OptionalBackend(backend)) => {
                 let UnresolvedBackend { cause, message, .. } = backend;

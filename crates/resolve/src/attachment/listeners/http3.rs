@@ -1,5 +1,7 @@
-//! The HTTPS listeners to which a ClientTrafficPolicy adds HTTP/3. Port conflicts depend on it, so it is read before the
-//! rest of the policy.
+//! Finds the HTTPS listeners to which a ClientTrafficPolicy adds HTTP/3.
+//!
+//! Such a listener also needs its port on UDP, which can conflict with other listeners. So this one field of the policy
+//! is read before listeners are accepted, and the rest of the policy only afterwards.
 
 use std::sync::Arc;
 
@@ -15,6 +17,8 @@ pub(crate) fn enables_http3(view: &View<'_>, owner: &ObjectKey, name: &Arc<str>)
     if !any_exists(view, Kind::ClientTrafficPolicy) {
         return false;
     }
+
+    // The first policy is the most specific one, and so the one in effect.
     let policies = listener_policies(view, Kind::ClientTrafficPolicy, owner, name);
     policies.first().is_some_and(|policy| has_http3(view, policy))
 }

@@ -15,7 +15,8 @@ fn compatible_kinds(protocol: Protocol, engine: &Capabilities) -> Vec<Kind> {
     kinds.filter(|kind| engine.route_kinds.contains(kind)).collect()
 }
 
-/// The kinds that a listener accepts, and a finding for each listed kind that it cannot accept.
+/// The kinds that a listener accepts, for its `status.supportedKinds`. `listed` is its `allowedRoutes.kinds`. Also returns
+/// a finding for each listed kind that the listener cannot accept.
 pub(super) fn supported(
     listed: &[RouteGroupKind],
     protocol: Protocol,
@@ -28,13 +29,13 @@ pub(super) fn supported(
         return (compatible, Vec::new());
     }
 
-    // Terminated TLS carries plain TCP, so TCPRoutes may attach, but only if listed explicitly and never in
-    // Passthrough mode.
+    // From here on, `compatible` also gets the kinds that count only if they are listed. A TLS listener that terminates TLS
+    // forwards a plain TCP stream, so it may list TCPRoute.
     if protocol == Protocol::Tls && terminates_tls {
         compatible.extend(compatible_kinds(Protocol::Tcp, engine));
     }
-    // Ingress may be listed wherever HTTPRoute may. It is accepted there by default too, but `supportedKinds` has it only
-    // if it is listed. A passthrough listener accepts Ingresses only if it lists them.
+    // Ingress may be listed wherever HTTPRoute may, and on a passthrough listener, for `ssl-passthrough`. A listener with no
+    // list accepts Ingresses along with HTTPRoutes, but does not show that in `supportedKinds`.
     let is_passthrough = protocol == Protocol::Tls && !terminates_tls;
     if compatible.contains(&Kind::HttpRoute) || is_passthrough {
         compatible.push(Kind::Ingress);

@@ -1,7 +1,7 @@
-//! The limit of 16 entries in `status.ancestors`, for enforced policies.
+//! Handles policies that concern more Gateways than the 16 that fit into `status.ancestors`.
 //!
-//! A policy is not in effect for a Gateway that does not fit into its status. Its targets must not be reached without
-//! it, so that Gateway's traffic to them fails.
+//! The Gateway API says that such a policy is not in effect for the Gateways that do not fit. But the policy's targets must
+//! not be reached without it, for example without TLS. So the traffic from those Gateways to the targets fails.
 //!
 //! Source: `PolicyStatus.ancestors` field documentation.
 
@@ -16,7 +16,7 @@ use crate::base::memo::{Barrier, Query};
 use crate::base::view::View;
 use crate::references::policy_targets::all_targets;
 
-/// The policy kinds that are enforced, and so are subject to the limit.
+/// The kinds of policy to which this module applies the rule. Below they are called *enforced* policies.
 const ENFORCED_KINDS: [Kind; 1] = [Kind::BackendTlsPolicy];
 
 /// The status of an enforced policy, with the same conditions for each ancestor that fits.
@@ -84,7 +84,8 @@ impl Query for Overflow {
     }
 }
 
-/// Query: the part of `Overflow` that comes from one namespace's policies. A change there thus revisits no other namespace.
+/// Query: the part of `Overflow` that comes from one namespace's policies. It is a query of its own, so that a change to
+/// a policy does not revisit the policies of other namespaces.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 struct OverflowIn {
     namespace: Arc<str>,

@@ -1,4 +1,5 @@
-//! The ancestors of a policy's targets, and its `status.ancestors`.
+//! Finds the *ancestors* of a policy's targets: the objects, usually Gateways, through which a target gets its traffic. A
+//! policy's `status.ancestors` has one entry for each. XBackends and InferencePools have a similar status.
 //!
 //! Source: `PolicyAncestorStatus` field documentation.
 
@@ -59,8 +60,11 @@ impl Ancestor {
     }
 }
 
-/// The managed ancestors of a target: the Gateways that use a backend, the parents of a route (each with its
-/// parentRef's section), or else the target itself.
+/// The ancestors of a target that this controller manages:
+///
+/// - for a backend, the Gateways that use it,
+/// - for a route, its parents, each with the section that the parentRef names,
+/// - for any other target, the target itself.
 pub(crate) fn ancestors_of(view: &View<'_>, Target { object, section }: &Target) -> Vec<Ancestor> {
     match object.kind {
         Kind::Service | Kind::Backend | Kind::XBackend | Kind::InferencePool => {
@@ -97,7 +101,8 @@ fn route_parents(view: &View<'_>, key: &ObjectKey) -> Vec<Ancestor> {
     parents.collect()
 }
 
-/// The number of entries that other controllers leave free in the status of a policy or XBackend.
+/// How many entries we may write to the status of a policy or XBackend. The list has a maximum length, which we share with
+/// other controllers.
 pub(crate) fn capacity(view: &View<'_>, policy: &ObjectKey) -> usize {
     let other_controllers_entries =
         view.ancestors(policy).iter().filter(|entry| !view.engine().owns(&entry.controller));
@@ -141,7 +146,8 @@ pub(crate) fn is_backend_used(view: &View<'_>, backend: &ObjectKey) -> bool {
     !view.get(&GatewaysUsing { backend: backend.clone() }).is_empty()
 }
 
-/// Query: the managed Gateways and parent Services that use a backend, through a route, a listener filter, a policy or a pool.
+/// Query: the managed Gateways that use a backend, through a route, a listener filter, a policy or an InferencePool. In the
+/// mesh, a Service that is the parent of a route counts like a Gateway.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 struct GatewaysUsing {
     backend: ObjectKey,
@@ -158,6 +164,7 @@ impl Query for GatewaysUsing {
             return users;
         }
 
+        // A pool refers to the Service of its endpoint picker. Whoever uses the pool uses that Service too.
         for pool in view.referring(Kind::InferencePool, &self.backend) {
             users.extend(view.get(&GatewaysUsing { backend: pool }).iter().cloned());
         }
@@ -218,8 +225,8 @@ impl GatewaysUsing {
     }
 }
 
-/// Whether a route's kind and the ReferenceGrants let it use a pool. A route that may not must not take up the entries of
-/// the pool's status.
+/// Whether a route may use a pool: its kind supports pools, and no ReferenceGrant is missing. Without this check, routes
+/// with no right to the pool could fill up the limited entries of its status.
 fn may_use_pool(view: &View<'_>, route: &ObjectKey, pool: &ObjectKey) -> bool {
     matches!(route.kind, Kind::HttpRoute | Kind::GrpcRoute)
         && permits(

@@ -22,11 +22,12 @@ use crate::references::policy_targets::{
 /// A security-relevant policy that cannot be enforced on an object, or on one of its listeners or rules.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) struct PolicyBlock {
-    /// Why the traffic is blocked. It names the policy, unless the status that shows it must not.
+    /// Why the traffic is blocked. This names the policy, except in a status whose readers must not learn of that policy.
     pub(crate) message: Arc<str>,
     policy: Kind,
     /// The listener or rule that is blocked. `None` stands for all.
     section: Option<Arc<str>>,
+    /// Which traffic the policy was meant to protect, and is therefore blocked.
     protection: ProtectedTraffic,
 }
 
@@ -38,8 +39,9 @@ impl PolicyBlock {
 
     /// The block of a listener by an invalid ClientTrafficPolicy.
     ///
-    /// `is_inherited` is whether a ListenerSet has the policy from its Gateway. The set's status must not name such a
-    /// policy. `fails_handshakes` is whether TLS handshakes must fail too.
+    /// `is_inherited` is whether the listener is a ListenerSet's, and the policy its Gateway's. The message then omits the
+    /// policy's name, because a set's status must not reveal the Gateway owner's objects. `fails_handshakes` is whether TLS
+    /// handshakes must fail too.
     pub(crate) fn for_invalid(policy: &ObjectKey, is_inherited: bool, fails_handshakes: bool) -> PolicyBlock {
         let name = if is_inherited { format!("the Gateway's {}", policy.kind) } else { policy.to_string() };
         PolicyBlock {
@@ -54,7 +56,8 @@ impl PolicyBlock {
         }
     }
 
-    /// The block of a listener whose port is governed by an older ListenerSet's policy. The message must not name that policy.
+    /// The block of a listener that cannot have the settings of its ClientTrafficPolicy, because the policy of an older
+    /// ListenerSet configures their common port. That policy may be another tenant's, so the message does not name it.
     pub(crate) fn for_displaced() -> PolicyBlock {
         PolicyBlock {
             message: PORT_SETTINGS_OF_OLDER_SET.rule.summary.into(),
@@ -64,7 +67,8 @@ impl PolicyBlock {
         }
     }
 
-    /// The block of an object that a policy in an unwatched namespace may select.
+    /// The block of an object that a ReferenceGrant opens to policies from a namespace that we do not watch. We cannot see
+    /// whether such a policy exists, and so must assume that it does.
     fn for_unwatched(Referrer { kind, namespace }: &Referrer) -> PolicyBlock {
         let message = format!(
             "a {kind} of the namespace {namespace} may select it, but this controller does not watch that namespace, so its traffic is blocked"
@@ -107,7 +111,8 @@ impl PolicyBlock {
     }
 }
 
-/// The policies that block a listener. A policy on a whole Gateway covers its ListenerSets too; one on a listener does not.
+/// The policies that block a listener. A policy on a whole Gateway covers the listeners of its ListenerSets too. A policy on
+/// one listener of the Gateway does not.
 pub(crate) fn blocks_on_listener(
     view: &View<'_>,
     owner: &ObjectKey,
@@ -139,7 +144,7 @@ pub(crate) fn blocks_on(view: &View<'_>, target: &ObjectKey) -> Vec<PolicyBlock>
     view.get(&BlocksOn { target: target.clone() }).to_vec()
 }
 
-/// Query: whether any policy of a protecting kind may exist. Without one, routes need no query of their own.
+/// Query: whether any security-relevant policy may exist. If not, `blocks_on` is spared a `BlocksOn` query for every route.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 struct AnyProtectingKind;
 
@@ -171,12 +176,12 @@ impl Query for BlocksOn {
         let mut blocks = BTreeSet::new();
         for kind in protecting_kinds() {
             for PolicyAttachment { policy, section, protection } in attachments(view, kind, target) {
-                // A section that does not exist may be a typo, so the whole target is blocked.
+                // The policy names a listener or rule that does not exist. That may be a typo for any of them, so all are blocked.
                 let is_mistargeted = section.as_ref().is_some_and(|section| !has_section(object, section));
                 if !is_mistargeted && is_enforced(view, &policy) {
                     continue;
                 }
-                // A policy without a protection blocks nothing.
+                // A policy that has no security-relevant setting blocks nothing.
                 let Some(protection) = protection else { continue };
                 let blocked_section = if is_mistargeted { None } else { section };
                 blocks.insert(PolicyBlock::new(&policy, blocked_section, protection));
@@ -193,15 +198,17 @@ impl Query for BlocksOn {
     }
 }
 
-/// Whether all that a policy's author wrote is enforced, which is so unless admission has rejected it. The last valid version
-/// then stays in effect, but the rejected edit may be stricter. In a ClientTrafficPolicy, only the TLS settings matter for
-/// that.
+/// Whether the policy is enforced as its author last wrote it.
+///
+/// It is not if its latest edit was rejected as invalid. The last valid version then stays in effect, but the edit may have
+/// been stricter. A ClientTrafficPolicy is an exception if the edit has no `tls`, since only that field protects anything.
 fn is_enforced(view: &View<'_>, policy: &ObjectKey) -> bool {
     let Some(error) = view.admission_error(policy) else { return true };
     policy.kind == Kind::ClientTrafficPolicy && error.written.pointer("/spec/tls").is_none()
 }
 
-/// Tells the owner of a listener or route why its traffic is blocked. The condition is written only while True.
+/// Sets the condition that tells the owner of a listener or route why its traffic is blocked. Without any block, the
+/// condition is left out, and not set to False.
 pub(crate) fn report_blocks(conditions: &mut Conditions, blocks: &[PolicyBlock]) {
     let messages: BTreeSet<&str> = blocks.iter().map(|block| &*block.message).collect();
     if !messages.is_empty() {

@@ -17,7 +17,7 @@ use crate::references::policy_targets::Target;
 pub(crate) struct CoveredListener {
     pub(crate) owner: ObjectKey,
     pub(crate) name: Arc<str>,
-    /// The kind of the listener's routes, unless they carry HTTP.
+    /// The kind of the listener's routes if they are TLS, TCP or UDP routes. `None` if they carry HTTP.
     pub(crate) l4_route_kind: Option<Kind>,
     /// The listener's protocol. `None` if the policy is on a route.
     pub(super) protocol: Option<Protocol>,
@@ -49,10 +49,11 @@ impl CoveredListener {
     }
 }
 
-/// The listeners on which one use of the policy `key` is in effect.
+/// The listeners on which the policy `key` is in effect through `policy_use`: one of its targets, under one ancestor.
 ///
-/// For a policy on a route, those are the route's listeners under one ancestor. If it is merged into a listener's policy,
-/// only the listeners with that policy count. For a policy on a Gateway or ListenerSet, they are those on which it wins.
+/// - If the target is a route, these are the route's listeners in that ancestor. If the policy is merged into a
+///   listener's policy there (`merged_into`), only the listeners with that policy count.
+/// - If the target is a Gateway or ListenerSet, these are its listeners on which no other policy takes precedence.
 pub(crate) fn covered_listeners(
     view: &View<'_>,
     key: &ObjectKey,

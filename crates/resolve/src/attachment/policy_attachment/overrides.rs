@@ -37,7 +37,7 @@ impl TargetList {
         self.count == 0
     }
 
-    /// Adds `count` targets, of which `first` yields the first few or all.
+    /// Adds `count` targets. `first` need only yield the first few of them, since no more than `MAX_LISTED` are kept.
     pub(super) fn add(&mut self, first: impl IntoIterator<Item = Target>, count: usize) {
         let room = Self::MAX_LISTED.saturating_sub(self.listed.len());
         self.listed.extend(first.into_iter().take(room));
@@ -47,6 +47,7 @@ impl TargetList {
     fn add_routes(&mut self, routes: &RouteSet) {
         self.add(routes.keys().map(|route| Target::new(route.clone(), None)), routes.len());
     }
+
     pub(super) fn append(&mut self, other: &TargetList) {
         self.add(other.listed.iter().cloned(), other.count);
     }
@@ -63,7 +64,7 @@ impl fmt::Display for TargetList {
     }
 }
 
-/// The targets below a policy's own that have other policies.
+/// The more specific targets that have policies of their own, which either replace the wider policy or merge with it.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(super) struct Overrides {
     pub(super) replacing: TargetList,
@@ -92,7 +93,8 @@ impl Overrides {
     }
 }
 
-/// Query: the overrides of a policy on one object, on its sections and on the routes of its listeners.
+/// Query: what overrides the policy `wider` within one object: policies on the object, on its sections, and on the routes
+/// of its listeners. `object` is the policy's target, or a ListenerSet of that target.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 struct OverridesIn {
     wider: AttachedPolicy,
@@ -175,6 +177,7 @@ impl RouteRelations {
         self.relations.iter().filter(move |(other, _)| other == owner).map(|(_, relation)| relation)
     }
 }
+
 impl Query for RelationsOf {
     type Value = RouteRelations;
 
@@ -212,7 +215,8 @@ impl Query for RelationsOf {
     }
 }
 
-/// The routes of a Gateway's or ListenerSet's own listeners that have policies, by their relation to wider ones.
+/// An index of the routes with policies of their own on a Gateway's or ListenerSet's listeners, by the wider policy that
+/// they replace or merge with. As an `Aggregate`, it is updated in place when one route changes.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 struct OverridingRoutes {
     owner: ObjectKey,

@@ -1,4 +1,5 @@
-//! Which policy each effective field came from, for `explain` and `status`.
+//! When several policies apply to the same traffic, this records which of them each field of the result came from. The
+//! `explain` and `status` commands show that.
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, LazyLock};
@@ -30,8 +31,10 @@ pub(crate) fn skip_annotation<'v>(view: &'v View<'_>, policy: &ObjectKey) -> Opt
     policy.metadata.annotations.as_ref()?.get(SKIP_AUTHENTICATION_ANNOTATION).map(String::as_str)
 }
 
-/// Attributes each field of `effective` to the first of `in_effect` that sets it. Both lists of policies begin with
-/// the most specific. A field that has its default is left out, unless it replaces another value.
+/// Records, for each field of the `effective` settings, the first policy of `in_effect` that sets it.
+///
+/// `in_effect` are the policies that were merged into `effective`, and `overridden` those that were replaced entirely. Both
+/// lists begin with the most specific. A field with its default value is left out, unless it replaces another value.
 pub(crate) fn provenance(
     view: &View<'_>,
     effective: &Value,
@@ -84,8 +87,8 @@ fn effective_field(
     let mut setters = written.iter().filter_map(|policy| Some((policy.key, policy.value_at(path)?)));
     let (winner, winner_value) = setters.next()?;
 
-    // An effective value that differs from the winner's is a list with the entries of the parent policy too. The winner
-    // then overrides only the policies that are not in effect.
+    // If the effective value differs from the winner's, it is a list to which the other policies in effect have contributed
+    // entries. Those policies are then not overridden in this field. Only the policies that are not in effect are.
     let is_merged = winner_value != value;
     let replaced: Vec<_> = setters.filter(|(policy, _)| !is_merged || !in_effect.contains(policy)).collect();
     if is_default(winner.kind, &path.to_string(), value) && replaced.iter().all(|(_, other)| *other == value)
