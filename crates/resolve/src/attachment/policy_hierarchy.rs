@@ -1,8 +1,10 @@
 //! Which of Envoy Gateway's policies applies to a listener or to a route rule.
 //!
-//! From the most specific to the least: the rule, the route, the listener, its ListenerSet, the Gateway. A policy on a
-//! Gateway's listener never reaches a ListenerSet. The most specific policy applies whole, unless it is on a route or
-//! rule and has a `mergeType`: then it is merged into the closest policy of the listener.
+//! The targets, from the most specific to the least, are: the rule, the route, the listener, its ListenerSet, and the
+//! Gateway. A policy on one listener of a Gateway never applies to a ListenerSet.
+//!
+//! Only the most specific policy applies, and the others are ignored entirely. The exception is a policy with `mergeType`
+//! on a route or rule: it is merged into the most specific policy of the listener.
 //!
 //! Source: Envoy Gateway's "Policy Attachment" concepts, and the `mergeType` field documentation.
 
@@ -19,7 +21,7 @@ use crate::references::policy_targets::{Target, winner};
 pub(crate) const ROUTE_POLICY_KINDS: [Kind; 3] =
     [Kind::SecurityPolicy, Kind::EnvoyExtensionPolicy, Kind::BackendTrafficPolicy];
 
-/// A policy together with a target on which it wins.
+/// A policy together with a target on which it wins over the other policies of its kind that have the same target.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub(crate) struct AttachedPolicy {
     pub(crate) policy: ObjectKey,
@@ -79,7 +81,8 @@ pub(crate) fn has_merge_type(view: &View<'_>, policy: &ObjectKey) -> bool {
 pub(crate) fn listener_owners(view: &View<'_>, target: &Target) -> impl Iterator<Item = ObjectKey> {
     let is_whole_gateway = target.object.kind == Kind::Gateway && target.section.is_none();
     let whole_gateway = is_whole_gateway.then_some(&target.object);
-    // `flat_map` defers the read, on which the calling query would otherwise always depend.
+    // A query depends on everything that it reads. `flat_map` is lazy, so a caller that stops early does not read the list
+    // of ListenerSets, and is not recomputed when that list changes.
     let sets = whole_gateway.into_iter().flat_map(|gateway| view.attached(Kind::ListenerSet, gateway));
     std::iter::once(target.object.clone()).chain(sets)
 }
@@ -106,7 +109,7 @@ impl Query for ListenerPolicies {
     type Value = Vec<AttachedPolicy>;
 
     fn compute(&self, view: &View<'_>) -> Vec<AttachedPolicy> {
-        // A policy on a Service is about it as a backend, not as the parent of routes.
+        // In the mesh, a Service has listeners too. But a policy on a Service applies to it as a backend, and not to those.
         if self.owner.kind == Kind::Service {
             return Vec::new();
         }
@@ -147,7 +150,7 @@ fn policy_on(view: &View<'_>, kind: Kind, target: Target) -> Option<AttachedPoli
     winner(view, kind, target.clone()).map(|policy| AttachedPolicy { policy, target })
 }
 
-/// Whether any policy of a kind exists. Without one, routes need no queries of their own.
+/// Whether any policy of a kind exists. Callers check this first, to save a query for each route if there is none.
 pub(crate) fn any_exists(view: &View<'_>, kind: Kind) -> bool {
     *view.get(&AnyPolicy { kind })
 }

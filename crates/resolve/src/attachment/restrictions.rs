@@ -1,5 +1,11 @@
-//! The annotations by which owners restrict what is served: the protections that rules must have, and the namespaces whose
-//! objects may name backend addresses. A mistake in such an annotation fails closed: it allows nothing.
+//! The annotations with which the owner of a shared Gateway restricts its routes:
+//!
+//! - `portcullis.dev/require` lists *requirements*: protections, such as authentication, that every rule must have. A
+//!   second annotation lists the hosts and routes that are exempt.
+//! - Another annotation lists the namespaces that may *name addresses*, that is, point a backend at an IP address or
+//!   DNS name of their choice. The proxy could otherwise be made to reach anything on its network.
+//!
+//! A mistake in such an annotation fails closed: it allows nothing.
 
 mod annotation;
 
@@ -39,8 +45,8 @@ pub struct Restrictions {
 pub struct ParentRequirements {
     /// Whether a Gateway or a ListenerSet has these requirements.
     pub kind: Kind,
-    /// The required protections, whose sections are the object's own listeners. `None` if the annotation is invalid, which
-    /// no route meets.
+    /// The required protections. If one is limited to a section, that names a listener of this object. `None` if the
+    /// annotation is invalid. No route then meets the requirements.
     pub required: Option<Requirements>,
     /// What is exempt from these requirements. An exemption applies to no other object's requirements.
     pub exemptions: Exemptions,
@@ -85,8 +91,8 @@ impl Restrictions {
         Some(Finding::new(&ADDRESS_NOT_PERMITTED, path.clone(), message))
     }
 
-    /// Adds the requirements of `parent`, with the exemptions in its annotation. `annotated` is what `requirements` gives
-    /// for it.
+    /// Adds the requirements of `parent`, with the exemptions in its annotation. `annotated` is the result of the function
+    /// `requirements` for `parent`.
     fn add_requirements(
         &mut self,
         view: &View<'_>,
@@ -101,7 +107,7 @@ impl Restrictions {
                 self.findings.push(error);
                 None
             }
-            // Whoever lists what is public takes the rest to be protected, so exemptions alone are a mistake.
+            // Exemptions without requirements are an error. Whoever lists what is public believes that the rest is protected.
             None if exemption_list.is_some() => {
                 let problem = format!("this object has no {REQUIRE_ANNOTATION}");
                 self.findings.push(annotation::invalid(REQUIRE_EXCEPT_ANNOTATION, problem));
@@ -121,8 +127,9 @@ impl Restrictions {
         self.requirements.push(Arc::new(ParentRequirements { kind: parent.kind, required, exemptions }));
     }
 
-    /// Narrows the namespaces that may name addresses to those that `owner` lists, and its own. `annotated` is its
-    /// annotation, if it has one. An erroneous annotation lists nothing.
+    /// Narrows the namespaces that may name addresses to those that `owner` lists, plus the namespace of `owner` itself.
+    ///
+    /// `annotated` is the annotation of `owner`. If it has none, nothing changes. If it is in error, it counts as an empty list.
     fn limit_addresses(&mut self, owner: &ObjectKey, annotated: Option<Result<&str, Finding>>) {
         let text = match annotated {
             Some(Ok(text)) => text,
@@ -165,7 +172,7 @@ impl Restrictions {
     }
 }
 
-/// The value of an object's annotation, or what is wrong with an attempt to write it. `None` if there is no such attempt.
+/// The value of an object's annotation. `Err` if it is misspelt or misplaced, and `None` if there is no trace of it.
 fn find_annotation<'v>(
     view: &View<'v>,
     key: &ObjectKey,
@@ -221,8 +228,10 @@ fn parse_requirements(text: &str, kind: Kind, object: &Object) -> Result<Require
     Ok(required)
 }
 
-/// Why a canary Ingress must get no requests, if its requirements are not met. Its requests pass the protections of the main
-/// Ingress, which must therefore require as much.
+/// An error if the requirements of a `canary` Ingress are not met. The canary must then get no requests.
+///
+/// A canary takes a share of the requests of the `main` Ingress, and those pass only the main Ingress's protections. So the
+/// main Ingress must have every requirement that the canary has.
 pub(crate) fn check_canary(view: &View<'_>, canary: &ObjectKey, main: &ObjectKey) -> Option<Finding> {
     let required = match requirements(view, canary)? {
         Ok(required) => required,
@@ -268,7 +277,8 @@ impl Query for RestrictionsOf {
             return Restrictions::for_gateway(view, &self.parent, &gateway);
         }
 
-        // A ListenerSet adds to its Gateway's restrictions, but does not repeat the Gateway's mistakes.
+        // A ListenerSet starts from its Gateway's restrictions, and can only add to them. Errors in the Gateway's annotations
+        // are reported on the Gateway alone.
         let Some(gateway) = parent_of(view, &self.parent) else { return Restrictions::default() };
         let mut restrictions = Restrictions::clone(&view.get(&RestrictionsOf { parent: gateway }));
         restrictions.findings.clear();

@@ -1,8 +1,11 @@
 //! Warns about the settings of a wider policy that a more specific one takes away.
 //!
-//! The most specific policy applies whole, so adding one to a route silently ends whatever else its Gateway's policy did
-//! there. Giving a setting another value is deliberate, and is not reported. Lists of protections are the exception, because
-//! even merging replaces a list.
+//! Of several policies of one kind, only the most specific applies. So adding a policy to a route silently switches off,
+//! for that route, every setting of its Gateway's policy that the new one does not repeat.
+//!
+//! Giving a setting another value is taken as deliberate, and is not reported. The exception is a list of *protections*
+//! (settings that restrict access), such as authorization rules. A user may expect two lists to add up, but the more
+//! specific list replaces the wider one, even with `mergeType`.
 //!
 //! In this file, `wider` are the settings of the wider policy as JSON, and `own` those of the more specific one.
 
@@ -23,14 +26,14 @@ use crate::base::memo::Query;
 use crate::base::protocol::Protocol;
 use crate::base::view::View;
 
-/// The fields of a SecurityPolicy that authenticate. A route may exchange one for another.
+/// The fields of a SecurityPolicy that authenticate clients. Replacing one of them by another is not reported as a loss.
 const AUTHENTICATION: [&str; 5] = ["apiKeyAuth", "basicAuth", "extAuth", "jwt", "oidc"];
 
-/// The hint for settings that `mergeType` would not keep. Merging replaces lists, and joins only a route's or rule's policy
-/// with one that covers its listener.
+/// The hint for when `mergeType` would not help. It does not if the lost settings are in a list, which merging replaces.
+/// Nor does it for other pairs of policies than that of a route or rule and that of its listener.
 const REPEAT_HINT: &str = "to keep both, repeat these settings in this policy; mergeType would not keep them";
 
-/// The warnings for one use of an admitted policy.
+/// The warnings for the policy `key` on one of its targets, under one Gateway or ListenerSet.
 pub(super) fn warnings(view: &View<'_>, key: &ObjectKey, policy_use: &PolicyUse<'_>) -> Vec<Finding> {
     let PolicyUse { target, merged_into, .. } = *policy_use;
     // Nothing is wider than a policy on a whole Gateway, and a policy on a backend covers no listener.
@@ -62,13 +65,14 @@ pub(super) fn warnings(view: &View<'_>, key: &ObjectKey, policy_use: &PolicyUse<
     warnings
 }
 
-/// Whether a policy is of a kind that protects, and is empty.
+/// Whether a policy is empty, although it is of a kind that exists to protect traffic.
 fn sets_nothing(view: &View<'_>, policy: &ObjectKey) -> bool {
     matches!(policy.kind, Kind::SecurityPolicy | Kind::EnvoyExtensionPolicy)
         && *view.get(&IsEmpty { policy: policy.clone() })
 }
 
-/// Query: whether a policy has no settings, and skips no authentication. Its targets share the result.
+/// Query: whether a policy has neither settings nor the annotation `skip-authentication`. As a query, it is computed only
+/// once for all the targets of the policy.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 struct IsEmpty {
     policy: ObjectKey,
@@ -86,7 +90,7 @@ impl Query for IsEmpty {
 #[derive(PartialEq, Eq, PartialOrd, Ord)]
 struct WiderPolicy {
     policy: ObjectKey,
-    /// Whether the policy covers the listener, rather than the route of a rule.
+    /// Whether this is a policy of the listener. Otherwise it is a route's policy, which a rule's policy replaces.
     covers_listener: bool,
 }
 
@@ -100,7 +104,8 @@ fn replaced_policies(
     let mut replaced = Vec::new();
     let mut reaches_listener = true;
 
-    // A policy on a rule replaces its route's, which hides the listener's unless one of them merges.
+    // A policy on a rule replaces the policy on its route, if there is one. The listener's policy then matters only if one
+    // of those two merges with it. Otherwise the route's policy had already replaced it.
     let is_on_rule = target.object.kind.is_route() && target.section.is_some();
     if is_on_rule
         && let Some(on_route) = section_policies(view, key.kind, &target.object, None).pop()
@@ -131,7 +136,8 @@ impl Traffic {
     }
 }
 
-/// Query: the warnings for a `stack` of policies that takes the place of a wider policy. All of its targets share them.
+/// Query: the warnings for a `stack` (a policy, and the one that it is merged into) that takes the place of a wider policy.
+/// As a query, it is computed only once for all targets with the same policies.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 struct LostSettings {
     stack: PolicyStack,
@@ -201,7 +207,7 @@ impl LostSettings {
             names.join(", ")
         );
 
-        // The cause's own hint recommends `mergeType`.
+        // Without a hint of its own, the finding shows the default hint of its cause, which recommends `mergeType`.
         let would_merging_keep_all = self.could_merge && losses.iter().all(|loss| loss.is_unset);
         let hint = if would_merging_keep_all { None } else { Some(REPEAT_HINT.into()) };
         Finding { hint, ..Finding::new(cause, FieldPath::of("spec"), message) }
@@ -214,11 +220,12 @@ impl LostSettings {
         match (self.wider.kind, field, own_settings.get(field)) {
             (Kind::SecurityPolicy, "authorization", Some(own)) => authorization_losses(wider, own),
             (Kind::ClientTrafficPolicy, "tls", own) if has_tls => tls_losses(wider, own),
+            // These settings never applied to a listener without TLS, so nothing is lost.
             (Kind::ClientTrafficPolicy, "tls" | "http3", _) if !has_tls => Vec::new(),
-            // An L4 route inherits the settings that apply to it.
+            // A TLS, TCP or UDP route still inherits the wider policy's settings that apply to it, so nothing is lost.
             _ if !is_http => Vec::new(),
             (Kind::EnvoyExtensionPolicy, _, Some(own)) => extension_losses(field, wider, own),
-            // A service that inspects bodies is usually a WAF, for which no other authentication is a substitute.
+            // An `extAuth` that gets request bodies is usually a WAF. Other authentication is no substitute for that.
             (Kind::SecurityPolicy, "extAuth", own) if wider.get("bodyToExtAuth").is_some() => match own {
                 None => vec![Loss::unset(field, true)],
                 Some(own) if auth_service(own) != auth_service(wider) => {
@@ -226,7 +233,7 @@ impl LostSettings {
                 }
                 Some(_) => Vec::new(),
             },
-            // Another value is deliberate, and so is another kind of authentication.
+            // Giving the field another value is deliberate. So is replacing one kind of authentication by another.
             (_, _, Some(_)) => Vec::new(),
             (Kind::SecurityPolicy, _, None)
                 if AUTHENTICATION.contains(&field) && authenticates(own_settings) =>
@@ -260,6 +267,7 @@ fn extension_losses(field: &str, wider: &Value, own: &Value) -> Vec<Loss> {
     }
     losses
 }
+
 /// The reference to the backends of an `extAuth`.
 fn auth_service(ext_auth: &Value) -> Option<&Value> {
     let service = ext_auth.get("http").or_else(|| ext_auth.get("grpc"))?;
@@ -279,8 +287,11 @@ fn tls_losses(wider: &Value, own: Option<&Value>) -> Vec<Loss> {
     losses
 }
 
-/// What is lost of the wider policy's `authorization`: the Deny rules that are not repeated, and a denial by default that
-/// no longer holds, or that admits further addresses.
+/// What is lost of the wider policy's `authorization`:
+///
+/// - each Deny rule that `own` does not repeat,
+/// - its `defaultAction: Deny`, if `own` allows by default,
+/// - its list of allowed addresses, if both deny by default, but `own` allows further addresses.
 fn authorization_losses(wider: &Value, own: &Value) -> Vec<Loss> {
     let mut losses = Vec::new();
     for (index, rule) in rules_with_action(wider, "Deny") {
@@ -325,6 +336,8 @@ fn denies_by_default(authorization: &Value) -> bool {
 fn admits_further_addresses(wider: &Value, own: &Value) -> bool {
     let Some(wider_networks) = admitted_networks(wider) else { return false };
     let Some(own_networks) = admitted_networks(own) else { return true };
+
+    // `own` adds an address exactly if joining its networks to those of `wider` changes the result.
     let union = IpNet::aggregate(&[wider_networks.as_slice(), &own_networks].concat());
     union != wider_networks
 }

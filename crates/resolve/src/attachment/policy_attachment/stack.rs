@@ -1,7 +1,8 @@
-//! The policies of one kind whose settings combine on a rule.
+//! A *stack* is the policies of one kind whose settings are combined for a route rule.
 //!
-//! The most specific policy wins. With `mergeType` it is merged into a parent policy, such as its Gateway's. On L4
-//! routes, the settings that are still unset come from wider policies: those with a less specific target.
+//! Normally that is just the most specific policy. With `mergeType`, that policy is merged into a parent policy, such as
+//! its Gateway's. On TLS, TCP and UDP routes, the settings that are still unset then come from *wider* policies, that is,
+//! policies with a less specific target.
 
 use std::fmt;
 
@@ -37,7 +38,7 @@ impl PolicyStack {
         [&self.policy].into_iter().chain(&self.merged_into).chain(&self.fallbacks).cloned().collect()
     }
 
-    /// The response of the stack's rules while its policy is invalid.
+    /// The response that the rules covered by this stack give while its policy is invalid.
     pub(crate) fn failure(&self) -> Failure {
         let message = format!("{} is invalid", self.policy).into();
         Failure { status: 500, reason: FailureReason::FilterUnresolved, message }

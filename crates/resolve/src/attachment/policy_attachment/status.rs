@@ -1,4 +1,4 @@
-//! The status and diagnostics of an Envoy Gateway policy that is enforced.
+//! The status and diagnostics of the kinds of Envoy Gateway policy that we implement.
 //!
 //! The status has an entry for each *ancestor*: a Gateway or ListenerSet, or a listener of one, that the policy targets or
 //! that is the parent of a route that it targets. A merged policy has an entry for each listener too.
@@ -32,16 +32,18 @@ pub(crate) struct PolicyUse<'a> {
     pub(crate) merged_into: Option<&'a ObjectKey>,
 }
 
-/// The status and diagnostics of a policy, rejected or not. In a cluster it gets none if all its targets belong to
-/// other controllers.
+/// The status and diagnostics of a policy. In a cluster, the policy gets no status if all its targets belong to other
+/// controllers.
 ///
-/// `validate` reports on the settings of an admitted policy. An error makes it `Accepted=False` for that ancestor, and
-/// any other finding that has a condition reason makes it `Warning=True`.
+/// `validate` checks the policy's settings for one place where it is in effect. An error makes the policy `Accepted=False`
+/// for that ancestor, and any other finding that has a condition reason makes it `Warning=True`.
 pub(crate) fn policy_outcome(
     view: &View<'_>,
     key: &ObjectKey,
     validate: &dyn Fn(&PolicyUse<'_>) -> Vec<Finding>,
 ) -> Outcome {
+    // A policy that failed schema validation (*admission*) is not among the objects. What could be salvaged of it, such as
+    // its targets, is enough to give it a status. Its settings are not validated.
     let Some(object) = view.object(key).or_else(|| view.salvaged(key)) else { return Outcome::default() };
     let warnings = general_warnings(view, key, object);
     let is_admitted = view.object(key).is_some();
@@ -74,14 +76,15 @@ pub(crate) fn policy_outcome(
     }
 
     if entries.0.is_empty() && view.engine().source != Source::Files {
-        // A target that does not exist belongs to no controller, so nobody else would report it.
+        // None of the targets is ours, so the policy's problems are for another controller to report. The exception is a
+        // target that does not exist: it belongs to no controller, so nobody else would report it.
         findings.retain(|finding| *finding.cause == POLICY_NO_TARGET);
         return Outcome::new(key, None, &[findings, target_warnings].concat());
     }
     findings.extend(entries.0.values().flat_map(|entry| &entry.findings).chain(&warnings).cloned());
     findings.extend(target_warnings);
 
-    // An admission error goes only into the status. The source of the objects reports it as a diagnostic.
+    // An admission error is added only to the status. The code that loaded the object has already reported it as a diagnostic.
     if let Some(error) = view.admission_error(key) {
         let rejection = Finding::new(&POLICY_INVALID, FieldPath::ROOT, admission_message(&error.diagnostics));
         for entry in entries.0.values_mut() {
@@ -156,8 +159,8 @@ impl Entries {
         }
     }
 
-    /// The status, with at most `capacity` entries. If the entries do not fit, those that are not accepted are kept first,
-    /// and then those that are overridden. The policy is in effect for the omitted ancestors all the same.
+    /// The status, with at most `capacity` entries. If not all fit, the most informative are kept: first the entries that are
+    /// not accepted, and then the overridden ones. The policy is in effect for the omitted ancestors all the same.
     fn into_status(self, generation: i64, capacity: usize) -> PolicyStatus {
         let mut entries: Vec<(Ancestor, Entry)> = self.0.into_iter().collect();
         let omitted = entries.len().saturating_sub(capacity);
@@ -186,7 +189,8 @@ impl Entry {
     /// The most findings that are kept, since a policy can conflict on thousands of targets.
     const MAX_FINDINGS: usize = 256;
 
-    /// Adds the findings that are new. Beyond `MAX_FINDINGS`, only a first error is added, because it decides `Accepted`.
+    /// Adds those findings that the entry does not have yet. Once it is full, an error is still added if it is the entry's
+    /// first, because an error decides the `Accepted` condition.
     fn add(&mut self, findings: impl IntoIterator<Item = Finding>) {
         for finding in findings {
             let has_room = self.findings.len() < Self::MAX_FINDINGS
@@ -197,7 +201,7 @@ impl Entry {
         }
     }
 
-    /// The conditions of the entry. If `omitted_ancestors` is not 0, one of them says that so many do not fit.
+    /// The conditions of the entry. If `omitted_ancestors` is not 0, an `Aggregated` condition reports that number.
     fn conditions(&self, generation: i64, omitted_ancestors: usize) -> Vec<Condition> {
         let mut conditions = Conditions::for_generation(generation);
         let with_reason = self.findings.iter().filter(|finding| !finding.cause.reason.is_empty());

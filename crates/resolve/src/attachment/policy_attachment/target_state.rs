@@ -1,4 +1,4 @@
-//! The state of a policy on one of its targets, before its settings are considered.
+//! Whether a policy attaches to one of its targets, and how it relates to other policies there. Its settings play no part.
 //!
 //! The state is a query of its own, so that editing one of a policy's thousands of targets does not revisit the others.
 
@@ -28,7 +28,8 @@ pub(super) struct TargetStateOf {
 
 #[derive(Debug, PartialEq, Eq)]
 pub(super) struct TargetState {
-    /// Empty if the target does not exist or belongs to another controller.
+    /// The Gateways or listeners under which the policy's status reports on this target. Empty if the target does not exist,
+    /// or belongs to another controller.
     pub(super) ancestors: Arc<[Ancestor]>,
     /// The error says why the policy does not attach.
     pub(super) attachment: Result<TargetAttachment, Box<Finding>>,
@@ -38,8 +39,8 @@ pub(super) struct TargetState {
 #[derive(Debug, PartialEq, Eq)]
 pub(super) struct TargetAttachment {
     pub(super) overrides: Overrides,
-    /// Where the policy is merged: each listener of a route whose policy has a `mergeType`, or each Gateway of a backend.
-    /// Each comes with the policy that this one is merged into there, if there is one.
+    /// The places where this policy is merged, each with the policy that it is merged into there, if any. For a policy with
+    /// `mergeType` on a route, the places are the route's listeners. For a policy on a backend, they are its Gateways.
     pub(super) merges: Vec<(Ancestor, Option<ObjectKey>)>,
 }
 
@@ -48,7 +49,7 @@ impl Query for TargetStateOf {
 
     fn compute(&self, view: &View<'_>) -> TargetState {
         thread_local! {
-            /// The routes of one parent have the same ancestors, and so share one list.
+            /// The routes of one Gateway have equal lists of ancestors. Reusing a recent list saves a copy for each route.
             static RECENT: Recent<[Ancestor]> = const { Recent::new() };
         }
         let ancestors = RECENT.with(|recent| recent.intern(ancestors_of(view, &self.target).into()));
@@ -57,8 +58,10 @@ impl Query for TargetStateOf {
 }
 
 impl TargetStateOf {
-    /// The state, given how many targets the policy has. The state of a policy on a single route is not cached: there can
-    /// be thousands of such policies, and a change has no other targets to skip.
+    /// The state, given how many targets the policy has.
+    ///
+    /// Caching pays off only by sparing a policy's other targets when one of them changes. So it is skipped for a policy on a
+    /// single route. There can be thousands of those, and their cache entries would only take memory.
     pub(super) fn get(&self, view: &View<'_>, target_count: usize) -> Arc<TargetState> {
         if target_count == 1 && self.target.object.kind.is_route() {
             Arc::new(self.compute(view))
@@ -102,7 +105,8 @@ impl TargetStateOf {
         Ok(TargetAttachment { overrides, merges })
     }
 
-    /// Each listener of the target route, with the listener's policy unless that is this one.
+    /// Each listener of the target route, with the policy to merge into there. That is the listener's most specific policy,
+    /// unless it has none, or that is this very policy.
     fn route_merges(&self, view: &View<'_>) -> Vec<(Ancestor, Option<ObjectKey>)> {
         let mut merges = Vec::new();
         for attachment in view.get(&Attachments { route: self.target.object.clone() }).iter() {

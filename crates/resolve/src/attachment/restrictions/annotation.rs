@@ -1,4 +1,6 @@
-//! Finds an annotation that must not go unnoticed if it is misspelt or misplaced.
+//! Finds an annotation that restricts access, and detects attempts at it that are misspelt or misplaced.
+//!
+//! Kubernetes accepts any annotation, so such a mistake would otherwise silently leave the restriction out.
 
 use portcullis_api::FieldPath;
 use portcullis_api::gateway::{REQUIRE_ANNOTATION, REQUIRE_EXCEPT_ANNOTATION};
@@ -12,7 +14,8 @@ use crate::base::finding::Finding;
 /// The most edits by which a key counts as a misspelling.
 const MAX_TYPOS: usize = 4;
 
-/// The value of the annotation, or what is wrong with an attempt to write it. `None` if there is no such attempt.
+/// The value of the annotation `name`. `Err` if the object has it misspelt, or among its labels. `None` if there is no trace
+/// of it.
 pub(super) fn find<'m>(metadata: &'m ObjectMeta, name: &'static str) -> Option<Result<&'m str, Finding>> {
     let mut correct_value = None;
     for (field, entries) in [("annotations", &metadata.annotations), ("labels", &metadata.labels)] {
@@ -34,28 +37,29 @@ pub(super) fn find<'m>(metadata: &'m ObjectMeta, name: &'static str) -> Option<R
 
 /// Whether `key` is the annotation `name`, or seems to be an attempt to write it.
 pub(super) fn is_meant_as(key: &str, name: &'static str) -> bool {
-    // A misspelling keeps one of these fragments of `portcullis.dev/require` or `-namespaces`. Looking for them is cheaper
-    // than the edit distance, and rules out nearly all other keys.
+    // A quick filter: these are fragments of `portcullis.dev/require` and `…-namespaces`, and a misspelling still has at
+    // least one of them. This is cheaper than the edit distance below, and rules out nearly all other keys.
     if !["ort", "ull", "equ", "ORT", "-namespaces"].iter().any(|part| key.contains(part)) {
         return false;
     }
 
-    // The annotation for exemptions is a candidate too, so that it does not count as a misspelling of `name`.
+    // The annotation for exemptions has a similar name. Make it a candidate too, so that it is not taken for a misspelling.
     match nearest_within(MAX_TYPOS, key, [name, REQUIRE_EXCEPT_ANNOTATION].into_iter()) {
         Some(nearest) => nearest == name,
         None => key.starts_with(name) || has_wrong_prefix(key, name),
     }
 }
 
-/// Whether a key is the annotation `name` under another of the prefixes that we read. A key without a prefix is the user's
-/// own.
+/// Whether `key` is the annotation `name` under a wrong prefix that is still one of ours or of ingress-nginx. A key with a
+/// foreign prefix, or with none, may mean something else, and does not count.
 fn has_wrong_prefix(key: &str, name: &str) -> bool {
     let Some((prefix, local)) = key.split_once('/') else { return false };
     let is_read_here = prefix.contains("portcullis") || prefix.ends_with("ingress.kubernetes.io");
     is_read_here && name.split_once('/').is_some_and(|(_, expected)| expected == local)
 }
 
-/// Whether an annotation without a prefix has a value that only a requirement would have.
+/// Whether an annotation is `portcullis.dev/require` without its prefix. A bare `require` could be anybody's, so it counts
+/// only if its value parses as requirements.
 fn lacks_prefix(key: &str, value: &str, name: &str) -> bool {
     name == REQUIRE_ANNOTATION && key == "require" && value.parse::<Requirements>().is_ok()
 }
