@@ -1,4 +1,7 @@
-//! Which routes attach to which listeners.
+//! Decides which routes attach to which listeners, and why not.
+//!
+//! Besides the Gateway API's own rules, *host ownership* can keep a route from attaching: a Gateway may reserve hostnames
+//! for certain namespaces.
 
 mod default_gateways;
 mod ingress_classes;
@@ -39,7 +42,8 @@ pub(crate) struct AttachPoints {
     pub(crate) parent: RouteParent,
 }
 
-/// The listeners of a Gateway or ListenerSet, as far as they decide which routes attach.
+/// The listeners of a Gateway or ListenerSet, reduced to the fields that decide which routes attach. An edit of any other
+/// field thus does not cause the routes to be attached again.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct ParentListeners {
     /// The Gateway or ListenerSet. All of its routes share this key, to save memory.
@@ -57,8 +61,8 @@ impl ParentListeners {
         self.attach_points.iter().find(|point| *point.name == *listener).map(|point| &point.hostname)
     }
 
-    /// How a route with these `hostnames` attaches through one parentRef. The result has the `index` 0, which the caller
-    /// replaces for any other parentRef than the first.
+    /// How a route with these `hostnames` attaches through one parentRef. The `index` of the result is always 0. The caller
+    /// sets it to the position of the parentRef.
     fn attach(
         &self,
         view: &View<'_>,
@@ -75,7 +79,7 @@ impl ParentListeners {
         }
 
         let listeners = match matching {
-            // Only host ownership can have emptied the list.
+            // `matching_listeners` never returns an empty list, so host ownership has removed every listener.
             Ok(points) if points.is_empty() => Err(&HOST_NOT_OWNED),
             Ok(points) => Ok(points.iter().map(|point| Arc::clone(&point.name)).collect()),
             Err(cause) => Err(cause),
@@ -121,6 +125,7 @@ impl AttachPoint {
         self.kinds.contains(&route.kind) && self.namespaces.admits(view, &route.namespace)
     }
 }
+
 impl Query for AttachPoints {
     type Value = Option<ParentListeners>;
 
@@ -150,7 +155,7 @@ pub(crate) struct Attachments {
 /// The result of attaching a route to one parent.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct Attachment {
-    /// The index in `parentRefs`, continued by any default Gateways.
+    /// The index in the route's `parentRefs`. The default Gateways that the route uses are numbered as if they followed.
     pub(crate) index: usize,
     pub(crate) parent: RouteParent,
     pub(crate) controller: ControllerName,
@@ -182,6 +187,7 @@ impl Query for Attachments {
         let mut attachments = Vec::with_capacity(parent_refs.len());
         for (index, reference) in parent_refs.iter().enumerate() {
             let Some(parent) = RouteParent::from_reference(reference, &self.route) else {
+                // The parent is not a Gateway or ListenerSet. It may be a Service in the mesh.
                 attachments.extend(service_attachment(view, index, reference, &self.route));
                 continue;
             };
@@ -219,8 +225,10 @@ pub(crate) fn ingress_attachment(view: &View<'_>, key: &ObjectKey) -> Option<Att
     Some(listeners.attach(view, &ancestor_reference(&gateway)?, key, &hostnames))
 }
 
-/// Filters the listeners by section and port, then by `allowedRoutes`, then by hostname. The step that leaves none
-/// gives the reason. One matching listener is enough.
+/// The listeners to which a route attaches through one parentRef. The result is never empty.
+///
+/// The listeners are filtered by section and port, then by `allowedRoutes`, and then by hostname. If a step leaves no
+/// listener, that step determines the reason in the route's status.
 ///
 /// Source: `RouteConditionReason` documentation, `ParentReference` field documentation.
 fn matching_listeners<'p>(

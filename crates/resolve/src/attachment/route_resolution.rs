@@ -36,6 +36,7 @@ impl Query for ResolvedRouteOf {
         Some(resolved_route)
     }
 
+    /// Shares what is unchanged with the previous result. Engines then see by pointer which rules need no recompiling.
     fn reuse(new: &mut Option<ResolvedRoute>, old: &Option<ResolvedRoute>) {
         if let (Some(new), Some(old)) = (new, old) {
             new.route.reuse(&old.route);

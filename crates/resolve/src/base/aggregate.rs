@@ -1,5 +1,7 @@
-//! Incremental aggregation over the objects attached to some parents, such as a Gateway's ListenerSets or routes.
-//! There may be thousands, and an update processes only those that changed.
+//! Combines the results for many objects into one value, and keeps that value up to date cheaply.
+//!
+//! A parent, such as a Gateway, may have thousands of *children*: the ListenerSets or routes attached to it. An ordinary
+//! query over them would process them all whenever one changes. An *aggregate* processes only those that changed.
 
 use std::collections::BTreeMap;
 use std::fmt::Debug;
@@ -61,7 +63,7 @@ pub(crate) struct AggregateValue<T: Aggregate> {
 }
 
 impl<T: Aggregate> PartialEq for AggregateValue<T> {
-    /// The contributions determine the combined value.
+    /// Compares only the contributions. They determine the combined value, which therefore needs no `PartialEq`.
     fn eq(&self, other: &Self) -> bool {
         self.contributions == other.contributions
     }
@@ -109,7 +111,7 @@ impl<T: Aggregate> Query for AggregateOf<T> {
         old: &AggregateValue<T>,
         changed: &Changes,
     ) -> Option<AggregateValue<T>> {
-        // If anything else than the contributions has changed, the aggregate is computed from scratch.
+        // If an input other than the contributions has changed, return `None`, so that the aggregate is computed from scratch.
         let changed_parts = changed.only::<T::Part>()?;
 
         // For each changed object, whether it contributes now.
@@ -128,6 +130,7 @@ impl<T: Aggregate> Query for AggregateOf<T> {
             if contributes {
                 self.set(&mut aggregated, object, Some(view.get(&part)));
             } else {
+                // The object has left. Drop the dependency on it, so that its later changes do not affect this aggregate.
                 view.forget(&part);
                 self.set(&mut aggregated, object, None);
             }

@@ -19,8 +19,8 @@ pub(crate) fn is_default_gateway(view: &View<'_>, key: &ObjectKey) -> bool {
     view.gateway(key).is_some_and(|gateway| gateway.spec.default_scope == Some(DefaultScope::All))
 }
 
-/// The parentRefs of a route that uses default Gateways: those that it has, then one for each default Gateway that these
-/// do not cover, as far as its status has room.
+/// The parentRefs of a route that uses default Gateways: its `written` ones, followed by one for each default Gateway that
+/// they do not already name as a whole. The list is cut off at the number of parents that fit into the route's status.
 pub(crate) fn with_default_gateways(
     view: &View<'_>,
     route: &ObjectKey,
@@ -42,7 +42,7 @@ fn names_whole_gateway(references: &[ParentRef], route: &ObjectKey, gateway: &Ob
     parents.any(|parent| parent.key() == gateway)
 }
 
-/// Query: the default Gateways that we manage, by name.
+/// Query: the default Gateways that we manage, sorted by name.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 struct DefaultGateways;
 

@@ -1,4 +1,5 @@
-//! The Gateway that the Ingresses of a class attach to.
+//! Finds the Gateway to which the Ingresses of an IngressClass attach. An Ingress has no parentRef, so its class names the
+//! Gateway.
 
 use portcullis_api::ingress::{IngressClass, class_controller, is_default_class, named_gateway};
 use portcullis_api::{Kind, ObjectKey};
@@ -36,14 +37,16 @@ pub(crate) fn claimed_gateway(view: &View<'_>, class: &IngressClass) -> Option<O
     is_ours.then_some(gateway)
 }
 
-/// Whether a GatewayClass has this controller name. An installation with a name of its own has that name in both its
-/// GatewayClasses and its IngressClasses.
+/// Whether a GatewayClass has this controller name.
+///
+/// An installation with a custom controller name has that name in both its GatewayClasses and its IngressClasses. When we
+/// read its objects from files, a match with a GatewayClass is how we recognize its IngressClasses.
 fn has_gateway_class(view: &View<'_>, controller: &str) -> bool {
     let mut classes = view.all(Kind::GatewayClass).into_iter().filter_map(|key| view.gateway_class(&key));
     classes.any(|class| class.spec.controller_name.as_str() == controller)
 }
 
-/// The default IngressClass. Of several, that is the newest, as for the API server.
+/// The default IngressClass. If several are marked as the default, the newest counts, as it does for the API server.
 pub(crate) fn default_class(view: &View<'_>) -> Option<ObjectKey> {
     let defaults = view.all(Kind::IngressClass).into_iter().filter_map(|key| {
         let class = view.ingress_class(&key)?;

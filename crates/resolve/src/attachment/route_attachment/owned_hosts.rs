@@ -1,4 +1,5 @@
-//! Leaves out the listeners on which host ownership denies a route all of its hosts.
+//! Applies *host ownership* to the attachment of a route. A Gateway may reserve hostnames for certain namespaces. A route
+//! does not attach to a listener on which all of its hosts are reserved for others.
 
 use std::sync::Arc;
 
@@ -12,8 +13,8 @@ use crate::base::view::View;
 /// The most reasons that a message gives.
 const MAX_REASONS: usize = 4;
 
-/// Keeps those `listeners` on which a route gets some host. Returns why the route does not get all of its hosts, or `None` if
-/// it does.
+/// Keeps those `listeners` on which the route may serve at least one host. Returns a message that says which hosts it may
+/// not serve, or `None` if it may serve them all.
 pub(super) fn retain_permitted(
     view: &View<'_>,
     gateway: &ObjectKey,
@@ -24,10 +25,12 @@ pub(super) fn retain_permitted(
     let mut reasons: Vec<Arc<str>> = Vec::new();
     listeners.retain(|listener| {
         let mut keeps_host = false;
+
+        // `meet` gives the hosts that both the route's hostname and the listener's match.
         for hosts in hostnames.iter().filter_map(|hostname| hostname.meet(&listener.hostname)) {
             let access = host_access(view, gateway, &route.namespace, hosts);
             keeps_host |= !access.is_denied();
-            // TCP and UDP have no hosts, so an exclusion matters there only if it is total.
+            // A TCP or UDP listener does not route by host. Losing some hosts means nothing there, and is not reported.
             let is_relevant = listener.has_hosts || access.is_denied();
             if is_relevant
                 && let Some(reason) = access.exclusion

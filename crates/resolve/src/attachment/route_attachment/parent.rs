@@ -38,7 +38,7 @@ impl RouteParent {
         &self.0
     }
 
-    /// The Gateway that serves the parent's routes, if any. A Service stands for itself.
+    /// The Gateway that serves the parent's routes, if any. A Service has no Gateway, and is returned in its place.
     pub(crate) fn gateway(&self, view: &View<'_>) -> Option<ObjectKey> {
         if self.is_service() { Some(self.0.clone()) } else { parent_of(view, &self.0) }
     }

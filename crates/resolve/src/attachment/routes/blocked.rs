@@ -1,5 +1,7 @@
-//! Routes and rules that keep their matches but fail closed: rejected ones, and those under a security-relevant
-//! policy that cannot be enforced.
+//! Routes and rules that are *blocked*: they respond with an error. A route is blocked if it is invalid, or if a
+//! security-relevant policy on it cannot be enforced.
+//!
+//! A blocked rule keeps its matches. If it were dropped, its requests could reach a broader rule that is not protected.
 
 use std::sync::Arc;
 
@@ -14,8 +16,9 @@ use crate::base::view::View;
 /// Why a route, or some of its rules, is blocked.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(crate) struct RouteBlock {
-    /// Why admission rejects the route.
+    /// Why the route failed validation when it was loaded (*admission*). This blocks all of its rules.
     pub(crate) rejection: Option<Arc<str>>,
+    /// The policies that cannot be enforced. Each blocks one rule, or all of them.
     pub(crate) policies: Vec<PolicyBlock>,
 }
 

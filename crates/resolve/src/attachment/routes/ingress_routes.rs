@@ -1,4 +1,4 @@
-//! The routes that an Ingress is lowered to.
+//! The routes of the model that an Ingress is translated to.
 
 use std::sync::Arc;
 

@@ -16,7 +16,7 @@ pub(crate) struct ResolvedRoute {
     pub(crate) blocked: Option<Box<RouteBlock>>,
     /// Why the route is not accepted: all of its rules are invalid. They keep their matches and respond with 500.
     pub(crate) rejection: Option<Box<RouteRejection>>,
-    /// Describes the invalid rules, if other rules are valid.
+    /// The message for the `PartiallyInvalid` condition, if some rules are invalid and others are valid.
     pub(crate) dropped: Option<Arc<str>>,
     /// References that do not resolve, the most severe first.
     pub(crate) unresolved: Vec<Finding>,
@@ -63,14 +63,15 @@ impl ResolvedRoute {
         }
     }
 
-    /// Whether the route counts in `attachedRoutes`: neither its rules nor admission reject it.
+    /// Whether the route counts in `attachedRoutes`. It does unless all of its rules are invalid, or the whole object failed
+    /// validation. A route that a policy blocks still counts.
     pub(crate) fn is_accepted(&self) -> bool {
         self.rejection.is_none() && self.blocked.as_ref().is_none_or(|blocked| blocked.rejection.is_none())
     }
 }
 
 impl ServedRoute {
-    /// The route object.
+    /// The Kubernetes object that the route comes from.
     pub(crate) fn origin(&self) -> &Origin {
         match self {
             ServedRoute::Http(route) | ServedRoute::Grpc(route) => &route.origin,
@@ -105,8 +106,8 @@ impl ServedRoute {
         }
     }
 
-    /// Shares the allocation of an equal earlier route, or those of its equal rules. Engines compare pointers to detect
-    /// that a route or rule is unchanged.
+    /// If this route equals `old`, makes it share the allocation of `old`. Otherwise does the same for each rule that is
+    /// unchanged. The proxy compares pointers to detect that a route or rule has not changed.
     pub(crate) fn reuse(&mut self, old: &ServedRoute) {
         use ServedRoute::{Grpc, Http};
         if self == old {
@@ -118,7 +119,7 @@ impl ServedRoute {
             return;
         };
         for rule in &mut Arc::make_mut(new_route).rules {
-            // Comparing the indexes first is only a shortcut.
+            // The `==` on rules covers the index too. Comparing the index first only makes most comparisons cheap.
             let unchanged = old_route
                 .rules
                 .iter()
