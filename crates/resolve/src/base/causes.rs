@@ -31,7 +31,7 @@ macro_rules! causes {
 }
 
 causes! {
-    // This code is in admission's range, and stays there because codes never change.
+    // Codes in the range PC02xx are otherwise those of schema validation. This one keeps its code, because codes never change.
     POLICY_NOT_ENFORCED = "PC0253" Error "Invalid",
         "a security-relevant setting cannot be enforced on the policy's target, so the target's traffic is blocked",
         "for TLS, TCP and UDP, keep only a SecurityPolicy's authorization by clientCIDRs";
@@ -600,7 +600,7 @@ causes! {
     ACME_SKIPPED = "PC0626" Info "",
         "this command contacts no CA, so it has not checked that the listener's certificate can be obtained",
         "no action needed: run orders it, and --admin shows its state in a running process";
-    // This code is in lint's range, because lint finds further cases of it.
+    // Codes in the range PC07xx are those of lints. This one is there because a lint finds further cases of it.
     MATCH_SHADOWED = "PC0701" Warning "RouteRulesOverlap",
         "a match is shadowed, so no request reaches it",
         "remove it, or make it more specific than the one that the message names";

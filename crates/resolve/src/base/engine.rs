@@ -1,4 +1,6 @@
-//! The inputs of resolution that are not objects: the engine's capabilities, and which GatewayClasses we manage.
+//! The inputs of resolution that are not Kubernetes objects: what the *engine* can do, and which GatewayClasses we manage.
+//!
+//! The engine is the proxy that will serve the configuration: either our own (*native*) proxy, or Envoy.
 
 mod bootstrap;
 mod capability;
@@ -28,7 +30,7 @@ pub use field_effects::FieldEffect;
 pub use ignored_fields::IgnoredField;
 pub use portcullis_api::gateway_class::{ENVOY_CONTROLLER, NATIVE_CONTROLLER};
 
-/// Envoy Gateway's `controllerName`. The objects of such a class mean what they mean there.
+/// Envoy Gateway's `controllerName`. If we manage a class with this name, we interpret its objects as Envoy Gateway does.
 pub(crate) const ENVOY_GATEWAY_CONTROLLER: &str = "gateway.envoyproxy.io/gatewayclass-controller";
 
 /// The data plane (native or Envoy) that will serve the model.
@@ -42,8 +44,8 @@ pub struct Engine {
     pub upstreams: UpstreamScope,
     /// Where the engine runs.
     pub placement: Placement,
-    /// Whether ports count as bound without a report from the engine, and downloads as skipped. For commands that show
-    /// statuses without serving.
+    /// Set by commands that show statuses without serving, where no engine will ever report. Ports then count as bound, and
+    /// downloads as skipped.
     pub assume_bound: bool,
     /// The service that counts global rate limits. Without one, a policy that has such a limit is invalid.
     pub rate_limit_service: Option<RateLimitService>,
@@ -84,7 +86,7 @@ impl RateLimitService {
             EndpointAddress::Socket(socket)
         } else {
             let (host, port) = address.rsplit_once(':')?;
-            // A DNS name has no colon: this is an IPv6 address without brackets, or without a port.
+            // A colon in the host means an IPv6 address that lacks its brackets or its port. It cannot be a DNS name.
             if host.contains(':') {
                 return None;
             }
@@ -141,9 +143,10 @@ pub struct Capabilities {
     pub checks_l4_addresses: bool,
     /// Whether a session that is kept in a header can have an absolute timeout.
     pub expires_header_sessions: bool,
-    /// Whether command operators hide an injected credential in any header, and not only in `Authorization`.
+    /// Whether an injected credential is hidden from format strings, such as those of access logs, whichever header it is
+    /// in. Otherwise it is hidden only in `Authorization`.
     pub redacts_any_credential: bool,
-    /// Whether a fallback backend has its own filters, and can hold sessions.
+    /// Whether a fallback backend can have filters of its own, and sticky sessions.
     pub filters_fallback_backends: bool,
     /// The supported Gateway API features, for `GatewayClass.status.supportedFeatures`.
     pub features: BTreeSet<&'static str>,
@@ -165,8 +168,8 @@ pub struct Capabilities {
 
 /// The Gateway API features that the native data plane supports.
 ///
-/// Source: the feature names of the Gateway API v1.7.1 (`pkg/features`). The list is the same for files and
-/// clusters, although infrastructure labels have nothing to apply to if a Gateway has no Service.
+/// Source: the feature names of the Gateway API v1.7.1 (`pkg/features`). The list is the same for files and clusters. It
+/// includes `GatewayInfrastructure` even where a Gateway has no Service to put the infrastructure labels on.
 const NATIVE_FEATURES: &[&str] = &[
     "BackendTLSPolicy",
     "BackendTLSPolicySANValidation",
@@ -272,6 +275,7 @@ impl Capabilities {
             ignored_policy_fields: IGNORED_BY_NATIVE,
         }
     }
+
     /// The capabilities of Envoy.
     #[must_use]
     pub fn envoy() -> Capabilities {
@@ -365,8 +369,8 @@ impl Engine {
         }
     }
 
-    /// Makes the engine manage only the GatewayClasses and IngressClasses with this controller name. With `None`, nothing
-    /// changes. Nor does it from files, where every class is managed already.
+    /// Makes the engine manage only the GatewayClasses and IngressClasses with this controller name. Has no effect if `name`
+    /// is `None`, or if objects come from files, where every class is managed.
     #[must_use]
     pub fn with_own_controller_name(mut self, name: Option<&Arc<str>>) -> Engine {
         if let (Source::Cluster(managed), Some(name)) = (&mut self.source, name) {
@@ -383,8 +387,8 @@ impl Engine {
         }
     }
 
-    /// Whether the IngressClasses with this `controller` are meant for this installation. From files, callers also accept
-    /// those whose `controller` is the `controllerName` of a GatewayClass.
+    /// Whether the IngressClasses with this `controller` are meant for this installation. When objects come from files,
+    /// callers additionally accept a `controller` that is the `controllerName` of some GatewayClass.
     #[must_use]
     pub fn owns_ingress_classes(&self, controller: &str) -> bool {
         match self.own_controller_name() {
@@ -403,8 +407,8 @@ impl Engine {
         self
     }
 
-    /// Whether the engine is Envoy, which alone has all of Envoy's log operators. For what an engine can do, see
-    /// [`Self::has`].
+    /// Whether the engine is Envoy. No field records that directly, so this tests a capability that only Envoy has. To ask
+    /// what an engine can do, use [`Self::has`].
     #[must_use]
     pub fn is_envoy(&self) -> bool {
         self.capabilities.envoy_log_operators

@@ -1,5 +1,7 @@
-//! What only one of the engines can do. New capabilities go here, because the fields of
-//! [`Capabilities`](super::Capabilities) are public API and cannot grow.
+//! What only one of the two engines can do: our own (*native*) proxy, or Envoy.
+//!
+//! New capabilities go here, and not into [`Capabilities`](super::Capabilities). All fields of that struct are public, so
+//! adding one would break code that constructs it.
 
 use super::Engine;
 
@@ -13,7 +15,7 @@ pub enum Capability {
     AllNginxVariables,
     /// The metrics of ingress-nginx.
     NginxMetrics,
-    /// Error pages for the proxy's own errors, and not for a backend's.
+    /// Error pages that replace only the proxy's own errors, and leave a backend's errors alone.
     LocalOnlyErrorPages,
     /// Buffering a request body of any size, to learn its length.
     BodySpooling,
@@ -23,13 +25,13 @@ pub enum Capability {
     ReceivedForwardingHeaders,
     /// Reading the client's address from a custom header, only for some peers.
     TrustedCustomHeader,
-    /// Checking a client certificate's names or hashes only if there is one.
+    /// Checking a client certificate's names or hashes, while still admitting clients that have no certificate.
     OptionalNamedCertificates,
     /// Password hashes other than SHA-1.
     SlowPasswordHashes,
     /// Limits on what each namespace may use.
     NamespaceBudgets,
-    /// Telling a gRPC authorization service the client that a header names.
+    /// Giving a gRPC authorization service the client address that was taken from a header, and not the peer's.
     DetectedClientInChecks,
     /// Streaming the requests that the proxy serves to the command `tap`.
     Tap,
@@ -41,7 +43,8 @@ pub enum Capability {
     WholeCel,
     /// EnvoyPatchPolicies.
     Patches,
-    /// Headers that control the proxy, such as `x-envoy-max-retries`. Such a proxy removes those that clients send.
+    /// Request headers that control the proxy, such as `x-envoy-max-retries`. An engine that has them removes them from
+    /// clients' requests.
     ControlHeaders,
 }
 
