@@ -1,4 +1,5 @@
-//! Reports configuration that an engine rejected on the object that it came from.
+//! When the proxy rejects some of its configuration (an xDS NACK), this reports the error on the Kubernetes object from
+//! which that configuration was generated.
 
 use portcullis_api::{FieldPath, ObjectKey};
 
@@ -19,7 +20,7 @@ pub(crate) fn findings(view: &View<'_>, object: &ObjectKey) -> Vec<Finding> {
     findings
 }
 
-/// Adds the `portcullis.dev/Refused` condition, which is written only while True.
+/// Adds the `portcullis.dev/Refused` condition if there are findings. Otherwise it is left out, and not set to False.
 pub(crate) fn add_condition(conditions: &mut Conditions, findings: &[Finding]) {
     if !findings.is_empty() {
         conditions.set_true(condition::REFUSED, ENGINE_REJECTED.reason, messages(findings));

@@ -1,7 +1,8 @@
-//! Findings about an object, and the conditions and diagnostics that they become.
+//! A *finding* is a problem or remark about one field of an object. It is shown in two ways: as a diagnostic (in logs and
+//! by `check`), and as part of a condition in the object's status.
 //!
-//! A [`Cause`] is one kind of problem: `reason` is its condition reason, empty if it affects no condition, and
-//! `rule` is its diagnostic (code, summary and hint).
+//! Each finding has a [`Cause`], which is its kind of problem. The cause's `reason` is the reason for conditions, and is
+//! empty if it affects no condition. Its `rule` describes the diagnostic: the code, summary and hint.
 
 use std::borrow::Cow;
 use std::sync::Arc;
@@ -168,7 +169,7 @@ pub(crate) mod condition {
     pub(crate) const INSECURE_FRONTEND: &str = "InsecureFrontendValidationMode";
 }
 
-/// Joins the admission errors, each with its field path.
+/// The status message for an object that failed schema validation (*admission*): all its errors, each with its field path.
 pub(crate) fn admission_message(diagnostics: &[Diagnostic]) -> String {
     let mut errors = Vec::new();
     for error in diagnostics.iter().filter(|diagnostic| diagnostic.is_error()) {

@@ -1,13 +1,14 @@
-//! Memoised queries whose dependencies are recorded while they run.
+//! Incremental computation: after a change to one object, only the results that depend on it are computed again.
 //!
-//! A [`Query`] is a pure function of what it reads through the [`View`]: inputs (objects, missing objects, index
-//! buckets, reports) and other queries. The memo records every read. When inputs change, invalidation marks what
-//! may be stale. A query runs again only if something that it read has actually changed, and an equal result stops
-//! the propagation. Results that are no longer read are dropped.
+//! Resolution is split into queries, whose results are cached. A [`Query`] is a pure function of what it reads through
+//! the [`View`]. That can be other queries, or *inputs*: objects (or their absence), entries of the store's indexes, and
+//! reports from the engine. Every read is recorded, which makes the query a *reader* of what it has read.
 //!
-//! This is the usual three-colour scheme of incremental computation. A changed input makes its readers *dirty* and
-//! their transitive readers *maybe dirty*. A maybe-dirty query first refreshes its dependencies, and becomes clean
-//! if none of them changed. A [`Barrier`] stops the propagation where it would reach thousands of queries.
+//! This is the usual three-colour scheme. A changed input makes its readers *dirty*, and their transitive readers *maybe
+//! dirty*. A dirty query runs again. A maybe-dirty query first refreshes its dependencies, and becomes *clean* without
+//! running if none of their results has changed. A [`Barrier`] stops the marking where it would reach thousands of queries.
+//!
+//! Results that are no longer read are dropped.
 
 mod context;
 mod graph;
@@ -26,8 +27,8 @@ pub(crate) use context::{Input, View};
 use graph::Graph;
 pub(crate) use graph::NodeId;
 
-/// A pure function of what it reads through the view. The value of the type holds its arguments and is its cache
-/// key.
+/// A pure function of what it reads through the view. The fields of the implementing type are the function's arguments,
+/// and the whole value is the key under which the result is cached.
 pub(crate) trait Query: Clone + Eq + Hash + Debug + Send + Sync + 'static {
     /// The result. If a new result equals the old one, the old allocation is kept.
     type Value: PartialEq + Send + Sync + 'static;
@@ -49,9 +50,10 @@ pub(crate) trait Query: Clone + Eq + Hash + Debug + Send + Sync + 'static {
     /// Whether the query implements [`Query::update_incrementally`].
     const INCREMENTAL: bool = false;
 
-    /// Updates the old result incrementally, given that only `changed` has changed. New reads are added to the
-    /// earlier ones, until [`View::forget`]. The result must equal that of [`Query::compute`]. With `None`, the query is
-    /// computed from scratch.
+    /// Computes the new result from the `old` one, given that only `changed` has changed. The result must equal that of
+    /// [`Query::compute`]. Returning `None` has the query computed from scratch.
+    ///
+    /// The query keeps all its earlier dependencies, and gains those that it reads here. It drops one with [`View::forget`].
     fn update_incrementally(
         &self,
         view: &View<'_>,
@@ -63,9 +65,14 @@ pub(crate) trait Query: Clone + Eq + Hash + Debug + Send + Sync + 'static {
     }
 }
 
-/// An invalidation barrier, or "firewall" query: one that has thousands of dependencies and readers but rarely
-/// changes. Propagating through it would mark all of its readers on every change. Barriers are refreshed before all
-/// other queries and in this order, so each may depend, even indirectly, only on earlier ones.
+/// An invalidation barrier, or "firewall" query: a query with thousands of dependencies and readers, whose result rarely
+/// changes.
+///
+/// Normally, every change to one of its dependencies would mark all of its readers as maybe dirty. A barrier is instead
+/// refreshed at once, and its readers are marked only if its result has changed.
+///
+/// Barriers are refreshed before all other queries, in the order of these variants. So a barrier may depend, even
+/// indirectly, only on earlier ones.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum Barrier {
     /// What a Gateway requires of all its routes.
@@ -177,7 +184,7 @@ impl Memo {
         let value = self.graph.borrow().value(node);
         match value.and_then(|value| value.downcast::<Q::Value>().ok()) {
             Some(value) => value,
-            // A refreshed node has a value of its query's type, so this only stands in for a panic.
+            // This cannot happen, because a refreshed node has a value of its query's type. Compute it rather than panic.
             None => Arc::new(query.compute(view)),
         }
     }
@@ -191,8 +198,8 @@ impl Memo {
         }
     }
 
-    /// Keeps a query's result even if no other query reads it. [`Memo::invalidate`] returns it when it may be
-    /// stale.
+    /// Makes a query a root of the graph: its result is kept even if no other query reads it. [`Memo::invalidate`] returns
+    /// its node whenever the result may be stale.
     pub(crate) fn pin<Q: Query>(&self, query: &Q) -> NodeId {
         let mut graph = self.graph.borrow_mut();
         let node = graph.query_node(query);
@@ -261,10 +268,11 @@ impl Memo {
 
     /// Brings a node up to date. Its query runs only if something that it has read has changed.
     fn refresh(&self, view: &View<'_>, node: NodeId) {
-        // A dependency whose result changes marks this node as dirty.
+        // First refresh the dependencies that may have changed. If one really has, that marks this node as dirty.
         let (maybe_dirty, is_incremental) = self.graph.borrow_mut().take_maybe_dirty(node);
         for dependency in maybe_dirty {
-            // A query that runs from scratch may no longer read the others. An incremental one must learn of all changes.
+            // Once the node is dirty, an ordinary query runs from scratch, and may no longer read the remaining dependencies.
+            // An incremental query needs to know every change, so for it they are all refreshed.
             if self.graph.borrow().is_dirty(node) && !is_incremental {
                 break;
             }

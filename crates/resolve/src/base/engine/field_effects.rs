@@ -1,4 +1,7 @@
-//! The effect of each EnvoyProxy field on each engine. `FieldEffect::Takes` means that the field takes effect.
+//! Which fields of an EnvoyProxy each engine supports, so that users can be told about those without an effect.
+//!
+//! The *engine* is our own (*native*) proxy or Envoy. `native` and `envoy` build the basic table for each. The `adjust_`
+//! functions then adapt a table to how the engine is deployed. `FieldEffect::Takes` means that the field takes effect.
 
 use std::collections::BTreeMap;
 
@@ -12,7 +15,7 @@ pub enum FieldEffect {
     OtherEngine,
     /// The field is not supported yet.
     NotYet,
-    /// Only a policy that the engine lacks uses the field. Neither of the two engines has such a field.
+    /// The field matters only to a kind of policy that the engine lacks. No table uses this variant.
     ForPolicies,
     /// The field applies only to fleets: groups of proxy pods that are dedicated to one Gateway.
     ForFleets,
@@ -95,7 +98,7 @@ pub(crate) fn envoy() -> BTreeMap<&'static str, FieldEffect> {
                 FieldEffect::Takes
             }
 
-            // What is left of the fields that the native engine leaves to Envoy is not implemented for Envoy either.
+            // The remaining fields that only Envoy could support are not implemented in the basic table.
             (_, FieldEffect::OtherEngine) => FieldEffect::NotYet,
             ("telemetry.accessLog.settings[].sinks[].als", _) => FieldEffect::Takes,
             (_, effect) => effect,
@@ -112,7 +115,7 @@ pub(crate) fn adjust_for_fleets(
         *effect = match (*path, *effect) {
             (path, _) if PROCESS_FIELDS.contains(&path) => FieldEffect::Takes,
             ("provider.host", _) => FieldEffect::OtherEngine,
-            // `extraArgs` is `NotYet` only for Envoy. The native engine keeps `OtherEngine`.
+            // Envoy's fleets support `extraArgs`, and the native engine's do not. Matching on `NotYet` selects Envoy's table.
             ("extraArgs", FieldEffect::NotYet) | (_, FieldEffect::ForFleets) => FieldEffect::Takes,
             (_, effect) => effect,
         };

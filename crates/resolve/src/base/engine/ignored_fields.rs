@@ -9,7 +9,8 @@ pub struct IgnoredField {
     pub kind: Kind,
     /// The field's path below `spec`. `[]` stands for every item of a list.
     pub path: &'static str,
-    /// A value, as JSON, that the engine does honour, or that admission fills in.
+    /// A value, as JSON, that gets no warning: either the engine behaves that way anyway, or it is the CRD's default, which is
+    /// filled in even if the user has not set the field.
     pub except: Option<&'static str>,
     /// Why the engine cannot honour the field.
     pub reason: &'static str,

@@ -1,4 +1,4 @@
-//! What a running query is given, and what it can read from outside resolution.
+//! The `View` that a running query is given, and the inputs that it can read through that view.
 
 use portcullis_api::ObjectKey;
 use portcullis_store::{Bucket, ReportKey, Store};
@@ -13,7 +13,7 @@ pub(crate) enum Input {
     Object(ObjectKey),
     /// The members of a bucket: one entry of a store index, such as all objects of a kind in a namespace.
     Bucket(Bucket),
-    /// The children of an object, for a query that is told which were added or removed
+    /// The objects attached to a parent. Unlike with `Bucket`, the query is also told which of them were added or removed
     /// ([`Changes`](super::Changes)).
     Children(Bucket),
     /// A report from an engine, or its absence.
@@ -21,8 +21,10 @@ pub(crate) enum Input {
 }
 
 impl Input {
-    /// The input by which a report is tracked. A rejection is tracked as a change of its object. That saves a graph node per
-    /// route, since every route checks for a rejection and few have one.
+    /// The input under which a dependency on a report is recorded.
+    ///
+    /// A report that an object was rejected counts as a change of that object. Every route checks for such a report, and
+    /// already depends on its own object, so this saves one graph node for each route.
     pub(crate) fn for_report(report: ReportKey) -> Input {
         match report {
             ReportKey::EngineRefused(object) | ReportKey::Refused(object) => Input::Object(object),

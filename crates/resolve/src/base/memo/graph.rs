@@ -31,12 +31,12 @@ pub(crate) struct Graph {
     nodes: Nodes,
     /// Finds a node by the digest of its input or query. The keys themselves are stored only in the nodes.
     by_key: HashTable<NodeId>,
-    /// Nodes that have lost their last reader.
+    /// Nodes that have lost their last reader. `collect` drops them, unless they are in use again by then.
     orphans: Vec<NodeId>,
     invalidation: invalidation::Invalidation,
-    /// The downloads among the inputs.
+    /// The downloads whose reports some query reads. These are the ones that the controller should fetch.
     pub(super) downloads: Arc<BTreeSet<DownloadKey>>,
-    /// The automatic certificates among the inputs.
+    /// The ACME certificates whose reports some query reads. These are the ones that the controller should obtain.
     pub(super) acme_requests: Arc<BTreeSet<AcmeKey>>,
 }
 

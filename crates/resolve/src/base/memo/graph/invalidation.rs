@@ -1,5 +1,7 @@
-//! Invalidation: a change makes its readers dirty and their transitive readers maybe dirty. Propagation pauses at a
-//! [`Barrier`] query until its result is known to have changed.
+//! Marks the cached query results that a change may have made stale.
+//!
+//! The queries that have read the changed input (its *readers*) become *dirty*, and their transitive readers *maybe
+//! dirty*. The marking pauses at a [`Barrier`] query, and goes on only if that query's result turns out to have changed.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::mem;
@@ -14,7 +16,7 @@ use crate::base::memo::{Barrier, Changes};
 /// The nodes that invalidation has reached.
 #[derive(Default)]
 pub(super) struct Invalidation {
-    /// The pinned queries that may be out of date.
+    /// The pinned queries (the roots, whose results the resolver uses) that may be out of date.
     pinned: Vec<NodeId>,
     /// The queries at which propagation has paused, in the order in which they are refreshed.
     barriers: BTreeSet<(Barrier, NodeId)>,

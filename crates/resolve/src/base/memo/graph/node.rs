@@ -1,5 +1,7 @@
-//! A node: an input or a query, with its edges. Each route has four nodes, so a typical node stores its edges
-//! inline.
+//! A node of the dependency graph: an input or a query, with its edges.
+//!
+//! Each route has four nodes, and there may be many thousands of routes. So a node is kept small, and a typical one stores
+//! its edges inline, without an allocation.
 
 use std::hash::{BuildHasher, Hash};
 use std::sync::Arc;
@@ -31,8 +33,8 @@ pub(super) enum NodeKind {
 pub(super) struct QueryEntry {
     pub(super) query: Arc<dyn ErasedQuery>,
     pub(super) value: Option<Value>,
-    /// The nodes that the query has read. For a query that updates incrementally, this may include dependencies that it has
-    /// since dropped. Their `readers` are authoritative.
+    /// The nodes that the query has read. For a query that updates incrementally, this may still list nodes on which it no
+    /// longer depends. It depends on a node only if that node's `readers` contain it.
     pub(super) reads: SmallVec<[NodeId; 4]>,
 }
 
@@ -87,7 +89,7 @@ impl Node {
     }
 }
 
-/// 32 bits of the hash of an input or query, so that it fits in one word with the node's flags.
+/// The hash of an input or query, cut to 32 bits so that it shares one machine word with the node's flags.
 #[derive(Clone, Copy)]
 pub(super) struct Digest(u32);
 
@@ -96,7 +98,8 @@ impl Digest {
         Digest((FixedState::default().hash_one(key) >> 32) as u32)
     }
 
-    /// The hash for the table of nodes. It repeats the digest, because the table uses both the high and the low bits.
+    /// The 64-bit hash for the table of nodes. The digest goes into both halves, because the table takes its bucket index from
+    /// the low bits and its tag from the high bits.
     pub(super) fn hash(self) -> u64 {
         u64::from(self.0) << 32 | u64::from(self.0)
     }

@@ -1,4 +1,6 @@
-//! Node storage. It is chunked, so that growing neither copies megabytes nor leaves them unused.
+//! Storage for the nodes of the dependency graph, by ID.
+//!
+//! It grows in fixed-size chunks. A single `Vec` would double in size, which copies megabytes and leaves as many unused.
 
 use super::{Node, NodeId};
 

@@ -1,16 +1,17 @@
-//! The readers of a node. Nearly all nodes have a handful, and a few have thousands.
+//! The set of a node's *readers*: the queries that depend on it. Nearly all nodes have a handful, and a few have thousands.
+//! To save memory, the set has three representations.
 
 use foldhash::fast::FixedState;
 use hashbrown::HashSet;
 
 use super::NodeId;
 
-/// The number of readers that fit inline in the space of a pointer.
+/// The number of readers that fit inline, without making `Readers` larger than its variants with a `Box` need it to be.
 const INLINE_CAPACITY: usize = 3;
-/// The number of readers that fit in an allocation of 32 bytes. The smallest hash set for four takes 112.
+/// The number of readers that fit in an allocation of 32 bytes. A hash set with four readers would already take 112 bytes.
 const BOXED_CAPACITY: usize = 8;
 
-/// A set of nodes, in the smallest of three representations that has held them.
+/// A set of nodes. It moves to a larger representation when it is full, and moves back only when it becomes empty.
 pub(super) enum Readers {
     Inline(ArraySet<INLINE_CAPACITY>),
     Boxed(Box<ArraySet<BOXED_CAPACITY>>),
@@ -90,7 +91,7 @@ impl Readers {
     }
 }
 
-/// Up to `N` nodes in no particular order, followed by [`VACANT`] slots. A length would not fit inline.
+/// Up to `N` nodes in no particular order, followed by [`VACANT`] slots. There is no room for a field with the length.
 pub(super) struct ArraySet<const N: usize>([NodeId; N]);
 
 /// Marks an unused slot. No graph has this many nodes.

@@ -11,7 +11,8 @@ impl Graph {
     pub(crate) fn replace_reads(&mut self, id: NodeId, reads: &[NodeId]) {
         let Some(query_entry) = self.node_mut(id).and_then(Node::query_entry_mut) else { return };
 
-        // An incremental query may have dropped edges that are still in its list, so equal lists prove nothing for it.
+        // If the reads are the same as before, there is nothing to do. That does not hold for an incremental query: its list
+        // may still name nodes whose edges it has dropped, and those edges have to be restored.
         if *query_entry.reads == *reads && !query_entry.query.is_incremental() {
             return;
         }
@@ -27,13 +28,15 @@ impl Graph {
         }
     }
 
-    /// Adds dependencies to a query that updates incrementally. Those that it has dropped are purged when its list is full.
+    /// Adds dependencies to a query that updates incrementally.
+    ///
+    /// When such a query drops a dependency, that is removed only from the dependency's `readers`, and not from the query's
+    /// `reads`, which may be long. The stale entries are purged here, whenever `reads` would have to grow.
     pub(crate) fn add_reads(&mut self, id: NodeId, mut new_reads: Vec<NodeId>) {
         // This adds the edges to the dependencies' `readers`, and keeps only the edges that are new.
         new_reads.retain(|read| self.node_mut(*read).is_some_and(|read| read.readers.insert(id)));
 
         // The list is taken out of its node, because purging it reads other nodes.
-
         let Some(query_entry) = self.node_mut(id).and_then(Node::query_entry_mut) else { return };
         let mut reads = mem::take(&mut query_entry.reads);
         if reads.len() + new_reads.len() > reads.capacity() {
@@ -41,7 +44,7 @@ impl Graph {
             reads.sort_unstable();
             reads.dedup();
 
-            // Leave room for as many again, so that purging stays rare.
+            // Reserve as much free room as the list now takes, so that purging stays rare.
             reads.reserve(reads.len() + new_reads.len());
         }
         reads.extend(new_reads);
