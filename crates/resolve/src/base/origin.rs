@@ -1,4 +1,5 @@
-//! Converts object keys to the model's origins, and defaults the namespace of references.
+//! Converts between the ways of naming an object: its key in the store, its *origin* in the model (the proxy's
+//! configuration), and a reference to it in a spec or status.
 
 use std::sync::Arc;
 

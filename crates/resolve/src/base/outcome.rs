@@ -59,7 +59,8 @@ impl Outcome {
     }
 }
 
-/// Interns recent statuses, because the routes of one parent, and their policies, mostly have equal ones.
+/// Reuses the allocation of a recent equal status. That saves memory for routes and their policies, of which there can be
+/// thousands, mostly with equal statuses. Other kinds are few, and are not interned.
 fn intern_status(status: Status) -> Arc<Status> {
     thread_local! {
         static RECENT: Recent<Status> = const { Recent::new() };

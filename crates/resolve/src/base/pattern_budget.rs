@@ -1,10 +1,12 @@
-//! The memory budget for the regular expressions of routes, policies and HTTPRouteFilters.
+//! Limits the memory for the compiled regular expressions of routes, policies and HTTPRouteFilters, so that one tenant
+//! cannot exhaust it.
 //!
-//! An expression's compiled size is proportional to its text, except for counted repetitions. An expression is
-//! *large* if repetitions add more than [`Pattern::FREE_REPETITION_BYTES`]. Large expressions share
-//! [`PATTERN_BUDGET_BYTES`]; all others are always compiled, and their objects do not depend on the budget. Sizes
-//! are estimated from the text, so the outcome depends only on the objects. The patterns of a CEL expression count
-//! as one, with their whole size.
+//! An expression's compiled size is proportional to its text, except for counted repetitions such as `{1,1000}`. An
+//! expression is *large* if its repetitions add more than [`Pattern::FREE_REPETITION_BYTES`]. Large expressions are
+//! *charged* to a common budget, [`PATTERN_BUDGET_BYTES`]. All others are always compiled.
+//!
+//! Sizes are estimated from the text and not measured, so the same objects always give the same outcome. The patterns
+//! in one CEL expression are charged together, and with their whole size.
 
 use std::cell::RefCell;
 use std::collections::{BTreeMap, BTreeSet};
@@ -35,7 +37,8 @@ const KINDS: [Kind; 6] = [
 
 /// The most that one expression is charged, since compilation stops at its own size limit.
 const MAX_CHARGE: usize = 4 * Pattern::MAX_BYTES;
-/// The most that one CEL expression is charged: two automata of 1 MiB, with the slack of allocation.
+/// The most that one CEL expression is charged. It compiles to at most two automata of 1 MiB, and their allocations may
+/// be up to twice as large.
 const MAX_CONDITION_CHARGE: usize = 4 << 20;
 
 /// The bytes that a regular expression is charged. `None` unless it is large.
@@ -50,7 +53,8 @@ fn condition_charge(source: &str) -> Option<usize> {
     (bytes > Pattern::FREE_REPETITION_BYTES).then_some(bytes.min(MAX_CONDITION_CHARGE))
 }
 
-/// Checks that a CEL expression may be compiled: none of `objects` is charged for it, or one that is is within the budget.
+/// Checks that the CEL expression `source` may be compiled. It comes from one of `objects`. If it is large, an object that
+/// has it must be within the budget.
 pub(crate) fn check_condition_budget(
     view: &View<'_>,
     objects: &[ObjectKey],
@@ -73,7 +77,8 @@ fn is_charged(view: &View<'_>, object: &ObjectKey, text: &str) -> bool {
     Option::as_ref(&cost).is_some_and(|cost| cost.charges.contains_key(text))
 }
 
-/// Checks that an expression may be compiled: it is not large, or one of `objects` has it and is within the budget.
+/// Checks that the regular expression `text` may be compiled. It comes from one of `objects`. If it is large, an object
+/// that has it must be within the budget.
 pub(crate) fn check_budget(view: &View<'_>, objects: &[ObjectKey], text: &str) -> Result<(), String> {
     if is_within_budget(view, objects, text) { Ok(()) } else { Err(over_budget(&quoted(text))) }
 }
@@ -106,8 +111,11 @@ impl<'a> PatternCompiler<'a> {
         Self { view, route, replaced: RefCell::default() }
     }
 
-    /// Compiles an expression. One that is too large or over the budget becomes a cheap superset, so that its
-    /// requests do not fall through to another rule; [`Self::findings`] then fails the rule.
+    /// Compiles an expression.
+    ///
+    /// If it is too large or over the budget, the result is a cheap pattern that matches at least the same texts.
+    /// [`Self::findings`] then makes the rule invalid. The rule thus responds with an error, and its requests do not fall
+    /// through to another rule.
     pub(crate) fn compile(&self, text: &str) -> Result<Pattern, String> {
         self.compile_as(text, || quoted(text))
     }
@@ -136,15 +144,15 @@ impl<'a> PatternCompiler<'a> {
         Ok(superset)
     }
 
-    /// The finding about the first replaced expression, if any. It makes the rule invalid although its matches were resolved.
+    /// The error for the first expression that `compile` had to replace, if any. It makes the rule invalid.
     pub(crate) fn findings(self, rule: &FieldPath) -> Option<Finding> {
         let (cause, message) = self.replaced.into_inner().into_iter().next()?;
         Some(Finding::new(cause, rule.field("matches"), message))
     }
 }
 
-/// Query: whether the large expressions of an object are compiled. This query shields unaffected objects from budget
-/// changes.
+/// Query: whether the large expressions of an object are compiled. Objects read this and not the whole set, so they are
+/// resolved again only if their own result changes.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 struct IsWithinBudget(ObjectKey);
 
@@ -231,7 +239,8 @@ impl Query for ObjectsWithinBudget {
     }
 }
 
-/// Identifies a compiled expression. Equal texts share one, but each HTTPRouteFilter compiles its own rewrites.
+/// Identifies a compiled expression, so that it is charged only once. Equal texts share one compiled form, and the first
+/// element is then `None`. An HTTPRouteFilter compiles its own rewrites, so for it the first element is that filter.
 type CompiledId<'a> = (Option<&'a ObjectKey>, &'a str);
 
 /// The large expressions of an object, and their estimated bytes.

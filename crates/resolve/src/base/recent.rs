@@ -1,4 +1,7 @@
-//! Interning of recent results. The routes of one parent are mostly resolved together, and many results are equal.
+//! Saves memory by sharing equal results that are computed close together.
+//!
+//! The routes of one Gateway are mostly resolved one after another, and many of their results are equal. Remembering the
+//! last few values catches those, without the cost of a table of all values.
 
 use std::cell::RefCell;
 use std::collections::VecDeque;

@@ -85,7 +85,7 @@ pub(crate) enum RouteProtocol {
 }
 
 impl RouteProtocol {
-    /// The protocol of a kind of route. Other kinds reach their backends over HTTP.
+    /// The protocol of a kind of route. For other kinds that refer to backends, such as policies, it is HTTP.
     pub(crate) fn for_kind(kind: Kind) -> RouteProtocol {
         RouteKind::from_kind(kind).map_or(RouteProtocol::Http, RouteKind::protocol)
     }

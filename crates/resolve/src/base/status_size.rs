@@ -17,9 +17,10 @@ pub const MAX_STATUS_MESSAGE_BYTES: usize = 128 << 10;
 /// What a truncated message ends in.
 const TRUNCATION_SUFFIX: &str = "... (truncated)";
 
-/// Truncates the messages that exceed either limit. The longest are cut first, all to the same length.
+/// Truncates the messages of a status so that they meet both limits above. All messages beyond a certain length are cut to
+/// that length, and shorter ones stay whole.
 pub(crate) fn truncate(status: &mut Arc<Status>) {
-    // This is the lower limit, so messages that meet it together meet both.
+    // The limit for one message is the smaller of the two. If all messages together fit within it, both limits are met.
     if message_bytes(status) <= MAX_MESSAGE_BYTES {
         return;
     }
@@ -53,7 +54,7 @@ fn bytes_in_listeners(listeners: &[ListenerStatus]) -> usize {
     listeners.iter().map(|listener| bytes_in(&listener.conditions)).sum()
 }
 
-/// The greatest length at which messages of these lengths meet both limits.
+/// The greatest length to which messages of these `lengths` can be cut so that they meet both limits.
 fn limit(mut lengths: Vec<usize>) -> usize {
     // Shortest first: a message that needs less than an equal share leaves the rest to the longer ones.
     lengths.sort_unstable();

@@ -20,14 +20,16 @@ use names::{OptionValue, version};
 
 pub(crate) use acme::{AcmeOptions, DNS_PORT, DnsOptions, ProviderKind, Validation};
 
-/// The option prefixes that we recognise. They are equivalent.
+/// The prefixes of the options that we read. They are equivalent: the second lets manifests written for Airlock
+/// Microgateway work unchanged.
 const PREFIXES: [&str; 2] = ["portcullis.dev/", "microgateway.airlock.com/"];
 
 /// Parsed TLS options.
 #[derive(Clone, Debug, PartialEq)]
 pub(crate) struct Options {
     pub(crate) options: TlsOptions,
-    /// The application protocols of a TLS listener, if one of them is not a version of HTTP. `options.alpn` is then empty.
+    /// The ALPN list of a TLS listener, if it names a protocol other than HTTP. `options.alpn` can hold only versions of
+    /// HTTP, and is then empty.
     pub(crate) any_alpn: Option<Vec<Arc<str>>>,
     /// Set if the listener asks for an automatic certificate.
     pub(crate) acme: Option<AcmeOptions>,
@@ -125,8 +127,8 @@ fn read(
     }
 }
 
-/// Removes and returns the list of application protocols, if it is valid and names one that is not a version of HTTP.
-/// Any other list stays, to be parsed and reported as usual.
+/// Removes and returns the ALPN list, if it is valid and names a protocol other than HTTP. Any other list is left in
+/// `known_options`, where it is parsed and checked like the ALPN list of an HTTPS listener.
 fn take_any_alpn(known_options: &mut KnownOptions<'_>) -> Option<Vec<Arc<str>>> {
     let (_, value) = known_options.get(names::ALPN).copied()?;
     let protocols = items(value);
@@ -145,8 +147,8 @@ pub(crate) fn is_min_version(key: &str) -> bool {
     nearest_within(4, name, ["minimumVersion"].into_iter()).is_some()
 }
 
-/// Whether a key's prefix is a typo of one of ours. Treating it as another implementation's could drop a minimum
-/// TLS version.
+/// Whether a key's prefix is a typo of one of ours. Such a key is an error. If it were ignored as another
+/// implementation's, a minimum TLS version could silently be lost.
 fn is_misspelt(key: &str) -> bool {
     let prefix = key.split_inclusive('/').next().filter(|prefix| prefix.ends_with('/'));
     prefix.is_some_and(|prefix| nearest_within(2, prefix, PREFIXES.into_iter()).is_some())
@@ -157,7 +159,7 @@ fn items(value: &str) -> Vec<&str> {
     value.split(',').map(str::trim).collect()
 }
 
-/// Whether `ciphers` lists a suite that exists below TLS 1.2. None of the defaults does.
+/// Whether `ciphers` lists a CBC suite. TLS 1.0 and 1.1 work only with such a suite, and the default list has none.
 fn lists_cbc_suite(known_options: &KnownOptions<'_>) -> bool {
     let listed = known_options.get(names::CIPHERS).map(|(_, value)| items(value)).unwrap_or_default();
     listed.into_iter().filter_map(CipherSuite::parse).any(CipherSuite::is_cbc)
@@ -204,7 +206,8 @@ impl Parser<'_> {
         TlsOptions { alpn, min_version, max_version, cipher_suites, curves, signature_schemes }
     }
 
-    /// Parses a comma-separated list in order, dropping values for which `is_supported` is false.
+    /// Parses the comma-separated list in `option`, or returns `default` if that is not set. Valid values that the engine does
+    /// not support are left out, and recorded in `dropped`. It is an error if no value remains.
     fn list<T: OptionValue>(
         &mut self,
         known_options: &KnownOptions<'_>,
@@ -249,8 +252,10 @@ impl Parser<'_> {
         values
     }
 
-    /// The minimum and maximum version. A minimum that cannot be served is raised to TLS 1.2; such a maximum is an
-    /// error. An unset minimum is the lower of TLS 1.2 and the maximum.
+    /// The minimum and maximum TLS version. By default these are 1.2 and 1.3, and the minimum is never above the maximum.
+    ///
+    /// If the engine cannot offer a version as low as the minimum, the minimum is raised to TLS 1.2 with a warning. If it
+    /// cannot offer one as low as the maximum, that is an error.
     fn versions(&mut self, known_options: &KnownOptions<'_>, protocol: Protocol) -> (TlsVersion, TlsVersion) {
         let max = self.version(known_options, names::MAXIMUM).unwrap_or(TlsVersion::V1_3);
         let mut min = self.version(known_options, names::MINIMUM).unwrap_or(max.min(TlsVersion::V1_2));

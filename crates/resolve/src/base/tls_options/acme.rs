@@ -12,7 +12,7 @@ use super::names::{
 };
 use super::{KnownOptions, Parser};
 
-/// The longest directory URL, in bytes. It becomes a file name.
+/// The longest URL of a CA's directory, in bytes. It is limited because the URL becomes a file name in the state directory.
 const MAX_DIRECTORY_BYTES: usize = 255;
 
 pub(crate) const DNS_PORT: u16 = 53;
@@ -27,7 +27,7 @@ pub(crate) struct AcmeOptions {
     pub(crate) directory: Arc<str>,
     pub(crate) email: Option<Arc<str>>,
     pub(crate) validation: Validation,
-    /// The name of a ConfigMap with the CAs that the directory's server is verified by.
+    /// The name of a ConfigMap with the CA certificates to trust when connecting to the ACME server.
     pub(crate) ca_bundle: Option<Arc<str>>,
     /// The name of a Secret with the credentials for External Account Binding.
     pub(crate) external_account: Option<Arc<str>>,
@@ -70,7 +70,7 @@ impl Parser<'_> {
             return None;
         }
 
-        // An invalid directory returns only later, so that the other options are checked too.
+        // The `?` on `directory` comes last, so that errors in the other options are reported too.
         let directory = self.value(known_options, ACME_DIRECTORY, parse_directory);
         let email = self.value(known_options, ACME_EMAIL, parse_email);
         let validation = self.validation(known_options)?;
@@ -83,7 +83,8 @@ impl Parser<'_> {
         })
     }
 
-    /// Parses `acmeChallenge`, whose default is HTTP-01, and the options of DNS-01. `None` if that has no valid provider.
+    /// Parses `acmeChallenge`, whose default is HTTP-01, and the options of DNS-01. `None` if the challenge is DNS-01, and no
+    /// valid provider is set.
     fn validation(&mut self, known_options: &KnownOptions<'_>) -> Option<Validation> {
         let is_dns =
             text(known_options, ACME_CHALLENGE).is_some_and(|name| name.eq_ignore_ascii_case("dns-01"));

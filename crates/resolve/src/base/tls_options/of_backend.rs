@@ -1,5 +1,6 @@
 //! Converts the typed TLS fields of a Backend, EnvoyProxy or ClientTrafficPolicy (`minVersion`, `ciphers` and so on)
-//! to *TLS options*: the key-value map that Gateway API has in a listener's `tls.options` and in a BackendTLSPolicy.
+//! to *TLS options*: the key-value map that Gateway API has in a listener's `tls.options` and in a BackendTLSPolicy. One
+//! parser can then validate both forms, and they can be merged.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -24,7 +25,7 @@ const FIELDS: [(&str, &str); 5] = [
     ("signatureAlgorithms", SIGNATURES),
 ];
 
-/// The IANA and OpenSSL names of cipher suites.
+/// Cipher suites by their IANA name and their OpenSSL name. The typed fields accept both, but TLS options only the second.
 const SUITES: [(&str, &str); 14] = [
     ("TLS_ECDHE_ECDSA_WITH_AES_128_GCM_SHA256", "ECDHE-ECDSA-AES128-GCM-SHA256"),
     ("TLS_ECDHE_RSA_WITH_AES_128_GCM_SHA256", "ECDHE-RSA-AES128-GCM-SHA256"),
@@ -93,7 +94,7 @@ pub(crate) fn from_client_policy(tls: &ClientTls) -> RawOptions {
     configured(&settings).into_iter().map(|(option, value)| (prefixed_key(option).into(), value)).collect()
 }
 
-/// The options of `base` that `overrides` does not set under any prefix, plus `overrides`.
+/// Combines two sets of options. If both set an option, even under different prefixes, the value in `overrides` wins.
 pub(crate) fn overridden(base: &RawOptions, overrides: &RawOptions) -> RawOptions {
     let kept = base.iter().filter(|(key, _)| !has_same_option(overrides, key));
     kept.chain(overrides).map(|(key, value)| (Arc::clone(key), Arc::clone(value))).collect()
@@ -105,8 +106,8 @@ fn has_same_option(options: &RawOptions, key: &str) -> bool {
     option.is_some_and(|option| has_option(options, option))
 }
 
-/// Which settings a backend with these options inherits from the Gateway's defaults. Setting either version sets
-/// both.
+/// Which settings a backend inherits from the Gateway's defaults, because its `options` do not set them. The two versions
+/// go together: a backend that sets either one inherits neither.
 pub(crate) fn inherited(options: &RawOptions) -> InheritedTls {
     InheritedTls {
         versions: !has_option(options, MINIMUM) && !has_option(options, MAXIMUM),
@@ -121,7 +122,8 @@ fn has_option(options: &RawOptions, option: &str) -> bool {
     PREFIXES.iter().any(|prefix| options.contains_key(format!("{prefix}{option}").as_str()))
 }
 
-/// The field of a Backend's `tls` that corresponds to an option, given by its key under `portcullis.dev/`.
+/// The field of a Backend's `tls` that an option came from, so that an error can name that field. `option` is the whole key,
+/// with the prefix `portcullis.dev/`.
 pub(crate) fn field_of(option: &str) -> Option<&'static str> {
     FIELDS.iter().find(|(_, name)| prefixed_key(name) == option).map(|(field, _)| *field)
 }
