@@ -1,5 +1,7 @@
-//! Separates acknowledged warnings from other diagnostics. An object acknowledges a warning with an annotation that
-//! gives the reason for accepting it.
+//! Separates acknowledged warnings from other diagnostics.
+//!
+//! A user who accepts a warning about an object can acknowledge the warning with an annotation on that object. The
+//! annotation gives the user's reason. Commands list such warnings separately from the ones that still need attention.
 
 use portcullis_api::Diagnostic;
 use portcullis_controller_core::acknowledgements;

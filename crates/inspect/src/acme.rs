@@ -1,7 +1,9 @@
-//! The state of automatic certificates, which only the process that orders them knows.
+//! Lets commands such as `check` see the state of automatic (ACME) certificates.
 //!
-//! That process serves an [`AcmeReport`]. A command puts it in its own store, so that resolution words the conditions and
-//! diagnostics exactly as it does there.
+//! The manifests do not say whether a certificate has been issued. Only the running process that orders the
+//! certificates knows that, so it serves an [`AcmeReport`] on its admin address. A command fetches the report, adds the
+//! states to the command's own store of objects, and resolves the configuration again. The command then shows the same
+//! status conditions and diagnostics as the running process.
 
 use std::io;
 use std::net::SocketAddr;
@@ -41,12 +43,14 @@ struct ReportedCertificate {
     error: Option<Arc<str>>,
 }
 
-/// Identifies a certificate request, so that another process can find it among its own.
+/// Identifies a certificate request across processes. A command uses it to match each reported certificate with a
+/// request from the manifests that the command has read.
 #[derive(Debug, PartialEq, Eq, Deserialize, Serialize)]
 struct CertificateId {
     /// `namespace/name`.
     gateway: String,
     hostname: Arc<str>,
+    /// The directory URL of the ACME server.
     directory: Arc<str>,
     /// `None` for DNS-01, and if nothing can be ordered.
     challenge: Option<String>,
@@ -68,8 +72,8 @@ impl CertificateId {
 }
 
 impl AcmeReport {
-    /// The report's path on the admin address. The report names hosts and quotes the CA,
-    /// so it has the dashboard's access rule.
+    /// The report's path on the admin address. The report contains hostnames and the CA's error messages, so it is
+    /// under `/ui/`, where only clients that may open the dashboard can read it.
     pub const PATH: &str = "/ui/acme.json";
 
     pub(crate) fn from_snapshot(snapshot: &Snapshot) -> AcmeReport {
@@ -95,7 +99,8 @@ fn expiry(request: &AcmeRequest, state: &AcmeState) -> Option<Timestamp> {
 }
 
 impl ReportedCertificate {
-    /// The state to put in the store. A report has no keys, so a placeholder stands in for an issued certificate.
+    /// The state to put in the command's store. The store expects an issued certificate together with its private key.
+    /// A report has no keys, so a generated placeholder stands in for the certificate.
     fn to_state(&self) -> Result<AcmeState, rcgen::Error> {
         let certificate = self.not_after.map(|not_after| self.placeholder(not_after)).transpose()?;
         Ok(AcmeState { certificate, challenge_certificate: None, error: self.error.clone() })
@@ -119,8 +124,10 @@ impl Offline {
         !self.resolver.acme_requests().is_empty()
     }
 
-    /// Takes the state of automatic certificates from the process with this admin address. A certificate that the
-    /// process does not know still counts as issued. The process is only contacted if a listener asks for an automatic
+    /// Fetches the state of automatic certificates from the process with this admin address, and resolves again.
+    ///
+    /// Without a running process, every automatic certificate is assumed to be issued. That assumption remains for a
+    /// certificate that the process does not report. The process is only contacted if a listener asks for an automatic
     /// certificate.
     ///
     /// # Errors
@@ -148,14 +155,15 @@ impl Offline {
         Ok(())
     }
 
-    /// Warns of automatic certificates that have expired or cannot be renewed. They are still served, so no status
-    /// condition is false.
+    /// Warns of automatic certificates that have expired or cannot be renewed. The listener keeps serving such a
+    /// certificate, so its status conditions do not show the problem.
     pub fn acme_warnings(&self) -> Vec<Diagnostic> {
         let resolved = self.resolver.resolved();
         let ports: Vec<_> = resolved.model.ports.values().collect();
 
         let certificate_findings = lint::lint_certificates(&ports, Timestamp::now().as_second());
         let expired = certificate_findings.into_iter().filter(|finding| {
+            // A certificate in a Secret was supplied by the user, so it is not an automatic one.
             let is_in_secret = finding.object.as_ref().is_some_and(|object| object.kind == Kind::Secret);
             *finding.rule == lint::CERTIFICATE_EXPIRED && !is_in_secret
         });
@@ -194,6 +202,7 @@ pub(crate) fn listener_error(store: &Store, resolved: &Resolved, listener: &List
         _ => return None,
     };
 
+    // A diagnostic refers to a listener by its index in `spec.listeners`, not by its name.
     let index = listeners.iter().position(|declared| declared.name.as_str() == listener.name)?;
     let is_acme_error_of_listener = |diagnostic: &&Diagnostic| {
         ACME_CODES.contains(&diagnostic.rule.code)

@@ -16,8 +16,8 @@ use tokio::net::TcpStream;
 use tokio::runtime::Runtime;
 use tokio::time::timeout;
 
-/// How long to wait for the response head, and for each part of a body that is no stream. The proxy responds from
-/// memory.
+/// How long to wait for the response head, and for each chunk of the body (unless `into_stream` is called). The limit
+/// is short because the proxy responds from memory.
 const TIMEOUT: Duration = Duration::from_secs(5);
 
 /// The path at which the dashboard serves the state of endpoints, for either engine.
@@ -33,7 +33,8 @@ pub(crate) struct AdminResponse {
     /// What is left of the last chunk.
     unread: Bytes,
     read_timeout: Duration,
-    /// Drives the connection during a read only, so that a reader who pauses makes the proxy pause too.
+    /// Drives the connection, but only while `read` is running. A caller that stops reading therefore applies
+    /// backpressure to the proxy.
     runtime: Runtime,
 }
 
@@ -68,6 +69,8 @@ impl Read for AdminResponse {
         while self.unread.is_empty() {
             let next = async { timeout(self.read_timeout, self.body.frame()).await };
             let Some(frame) = self.runtime.block_on(next)? else { return Ok(0) };
+
+            // A frame of trailers has no data, so it leaves `unread` empty and the loop continues.
             self.unread = frame.map_err(io::Error::other)?.into_data().unwrap_or_default();
         }
         (&mut self.unread).reader().read(buffer)
@@ -84,15 +87,17 @@ async fn send(admin: SocketAddr, target: &str) -> io::Result<http::Response<Inco
     sender.send_request(request.map_err(io::Error::other)?).await.map_err(io::Error::other)
 }
 
-/// Fetches the live state of endpoints. `None` if the process does not know it.
+/// Fetches the live state of the backends' endpoints. `None` if the process responds with `null`, which means that it
+/// does not track that state.
 pub(crate) fn known_endpoints(admin: SocketAddr) -> Result<Option<EndpointsReport>, FatalError> {
     let failed =
         |error| FatalError::new(format!("cannot query the proxy at {admin}: {error}")).hint(ADDRESS_HINT);
 
-    // Only the native proxy serves `/endpoints`. It is tried first because it needs no access to the dashboard.
+    // `/endpoints` is tried first, because it works for clients that may not open the dashboard. Only the native proxy
+    // serves that path, so the dashboard's path is the fallback for Envoy.
     for path in ["/endpoints", DASHBOARD_ENDPOINTS_PATH] {
         let mut response = AdminResponse::get(admin, path).map_err(failed)?;
-        // After any other status the body stays empty and does not parse, so the next path is tried.
+        // Unless the status is 200, the body stays empty and does not parse, so the next path is tried.
         let mut body = Vec::new();
         if response.status() == 200 {
             response.read_to_end(&mut body).map_err(failed)?;

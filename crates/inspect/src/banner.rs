@@ -1,4 +1,7 @@
-//! The startup banner of `run`: sample commands for what is served.
+//! The banner that `portcullis run` prints at startup.
+//!
+//! The banner lists *samples*: commands (mostly `curl`) that the user can paste into a shell to try the served route
+//! rules. If there is no sample, the banner says why.
 
 mod samples;
 
@@ -16,8 +19,8 @@ use samples::{Sample, has_routes, samples};
 /// The most samples that are printed; more would scroll the first away.
 const MAX_SAMPLES: usize = 20;
 
-/// The message for a port that is not bound. It points to the log, because `check` and `status` assume that every port
-/// can be bound.
+/// The message for a port that is not bound. It points to the log, because only the log has the reason: `portcullis
+/// check` and `portcullis status` assume that every port can be bound.
 const PORT_UNBOUND: &str = "Not serving yet: see the log for ports that cannot be bound, and `portcullis check` for other problems.\n";
 
 /// There is no port to bind: no Gateway, or none with an accepted listener.
@@ -27,7 +30,7 @@ const NO_LISTENER: &str =
 /// Every port is bound, but no route is attached.
 const NO_ROUTE: &str = "Not serving yet: no route is served. Run `portcullis check` for details.\n";
 
-/// How far the configuration got. It selects the message if there is no sample.
+/// How close the configuration is to serving requests. If there is no sample to print, this selects the message.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Progress {
     NoListener,
@@ -39,15 +42,15 @@ enum Progress {
 /// The message for routes that are served but have no sample, such as gRPC routes and rules with regular expressions.
 const WITHOUT_SAMPLE: &str = "Serving. No sample curl command is available for these routes.\n";
 
-/// Whether a listener's access log goes to standard output. Nothing else may be printed there, since a program
-/// reads it.
+/// Whether a listener's access log goes to standard output. If so, the caller must not print the banner there, because
+/// it would confuse a program that parses the log.
 pub fn logs_to_stdout(model: &Model) -> bool {
     let listeners = model.ports.values().flat_map(|port| port.listeners.iter());
     let mut files = listeners.flat_map(|listener| &*listener.access_logs).flat_map(|log| &log.files);
     files.any(|path| Destination::of(Some(Path::new(&**path))) == Destination::Stdout)
 }
 
-/// The text that `run` prints at startup.
+/// The text that `run` prints at startup. `is_native` is true for the built-in proxy, and false for Envoy.
 pub fn banner(startup: &Startup, is_native: bool, paint: Paint) -> String {
     let model = &*startup.model;
     let is_bound = |address| startup.bound.contains(&address);
@@ -72,7 +75,7 @@ pub fn banner(startup: &Startup, is_native: bool, paint: Paint) -> String {
     )
 }
 
-/// The line with the dashboard's URL. Browsers refuse to open the unspecified address.
+/// The line with the dashboard's URL. Browsers refuse to open `0.0.0.0` and `[::]`, so `localhost` replaces those.
 fn dashboard_url(admin: SocketAddr) -> String {
     if admin.ip().is_unspecified() {
         format!("Dashboard: http://localhost:{}/ui/", admin.port())
@@ -90,7 +93,7 @@ fn admin_urls(admin: SocketAddr, is_native: bool) -> String {
     }
 }
 
-/// Formats the samples, ready to paste into a shell, and the admin URLs.
+/// Formats the whole banner: a headline, the samples, the number of echo backends, and the admin URLs.
 fn announcement(
     samples: impl IntoIterator<Item = Sample>,
     progress: Progress,

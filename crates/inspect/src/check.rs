@@ -1,4 +1,7 @@
-//! Validation of manifests: admission errors, resolution diagnostics and lint.
+//! The `check` command, which validates manifests.
+//!
+//! It collects diagnostics from three sources: admission (is each object valid by itself?), resolution (do the objects
+//! fit together?) and the lints (is something valid, but probably a mistake?).
 
 mod ingress_summary;
 mod no_objects;
@@ -21,8 +24,9 @@ use crate::{admin, lint, rules};
 /// The result of a check.
 #[derive(Debug)]
 pub struct Report {
-    /// The diagnostics, ordered by position and then severity, and capped per code. Acknowledged warnings are not among them.
+    /// The diagnostics, ordered by position and then severity. The number of diagnostics with the same code is capped.
     pub diagnostics: Vec<Diagnostic>,
+    /// The warnings that the user has accepted with an annotation on the object. They are not in `diagnostics`.
     pub(crate) acknowledged: Vec<Acknowledged>,
     /// The number of objects that were accepted.
     objects: usize,
@@ -43,8 +47,9 @@ impl<'a> CheckOptions<'a> {
         CheckOptions { input, admin: None }
     }
 
-    /// Also reports what only the `portcullis run` with this admin address knows: ports that are taken, backends that are down,
-    /// failed ACME orders, and listeners without a valid certificate. Manifests for a cluster have no such process.
+    /// Also queries the `portcullis run` process with this admin address, and reports what only that process knows: ports
+    /// that are taken, backends that are down, failed ACME orders, and listeners without a valid certificate. The address
+    /// is ignored if the manifests are meant for a cluster.
     #[must_use]
     pub fn admin(self, admin: SocketAddr) -> CheckOptions<'a> {
         CheckOptions { admin: Some(admin), ..self }
@@ -86,7 +91,8 @@ impl Report {
         let expired = lint::listeners_without_valid_certificate(&offline.resolver.resolved().model, now);
         diagnostics.extend(expired.into_iter().map(|finding| offline.sources.with_position(finding)));
 
-        // The diagnostics from the live state of backends replace the lint about missing endpoints.
+        // The lint about missing endpoints only sees the manifests. The running process knows the real state of each
+        // backend, so `backend_diagnostics` below replaces that lint.
         diagnostics.retain(|finding| *finding.rule != lint::NO_ENDPOINTS);
         let traffic_diagnostics = traffic::diagnostics(admin);
         let faults = admin::endpoint_faults(admin);
@@ -96,6 +102,7 @@ impl Report {
         Ok(Self::new(sorted(diagnostics), &offline))
     }
 
+    /// Checks manifests that are meant to be applied to a Kubernetes cluster.
     fn from_cluster(cluster: &ForCluster) -> Self {
         let diagnostics = cluster.adjust(findings(&cluster.offline, Timestamp::now().as_second()));
         Self::new(sorted(diagnostics), &cluster.offline)
@@ -113,7 +120,8 @@ impl Report {
             diagnostics.extend(no_objects::warning(&diagnostics));
         }
 
-        // The summary comes first, so that an Ingress with an acknowledged warning does not count as served whole.
+        // The Ingresses are counted before the acknowledged warnings are removed. Otherwise an Ingress whose warnings are
+        // all acknowledged would be counted as fully served.
         let ingresses = ingress_summary::summary(&offline.store, &diagnostics);
         let acknowledged = acknowledged::take(&mut diagnostics, &offline.store, resolved);
         Self {
@@ -149,6 +157,8 @@ fn findings(offline: &Offline, now: i64) -> Vec<Diagnostic> {
     let mut lints = lint::lint(&offline.store, resolved, now, &mut diagnostics);
     lints.extend(lint::path_aliases::lint(&resolved.model, &engine.source));
     lints.extend(lint::lint_fleets(&offline.store, &offline.resolver));
+
+    // Of the two engines (the native proxy and Envoy), only the native proxy has namespace budgets.
     if engine.has(Capability::NamespaceBudgets) {
         lints.extend(lint::lint_for_native(&resolved.model));
     } else {
@@ -168,7 +178,7 @@ fn sorted(mut diagnostics: Vec<Diagnostic>) -> Vec<Diagnostic> {
     diagnostics.sort_by(|one, other| {
         place(one).cmp(&place(other)).then_with(|| other.severity().cmp(&one.severity()))
     });
-    // IngressClasses that share a ConfigMap each report its keys.
+    // If several IngressClasses share a ConfigMap, a problem in that ConfigMap is reported once for each class.
     diagnostics.dedup();
     diagnostics
 }
@@ -207,7 +217,8 @@ fn text(
     format!("{entries}{objects} {plural}: {summary}{accepted}{unchecked}{rejection_note}\n")
 }
 
-/// How many things cannot be checked without rendering. A diagnostic that stands for omitted ones counts as that many.
+/// How many things cannot be checked until the input is rendered (by Helm or Kustomize). When diagnostics are capped,
+/// one diagnostic stands for all the omitted ones, and so it counts as that many.
 fn unchecked_count(diagnostics: &[Diagnostic]) -> usize {
     diagnostics
         .iter()
@@ -215,9 +226,11 @@ fn unchecked_count(diagnostics: &[Diagnostic]) -> usize {
         .map(|finding| finding.omitted.max(1))
         .sum()
 }
+
 /// Whether this is an admission diagnostic (`PC02xx`). Nothing can refer to an object that fails admission.
 fn is_admission(finding: &Diagnostic) -> bool {
-    // PC0253 is not an admission error: its policy is admitted. It stays in this range because codes never change.
+    // PC0253 has a code in the admission range, but the policy that it is about does pass admission. The diagnostic
+    // keeps its code because published codes never change.
     finding.rule.code.starts_with("PC02") && finding.rule.code != "PC0253"
 }
 

@@ -1,11 +1,13 @@
-//! Views of a configuration that serve no traffic: what is wrong with it, its statuses, and where a request would go.
+//! The commands that inspect a configuration without serving traffic: they show what is wrong with it, which statuses
+//! its objects get, and where a request would go.
 //!
-//! They use the controller's own resolution and the proxy's own routing tables, so they cannot disagree with what is served.
+//! The commands use the controller's own resolution (the step that turns Kubernetes objects into the proxy's
+//! configuration) and the proxy's own routing tables, so their results cannot disagree with what is served.
 //! Functions return values or text; printing is left to the caller.
 //!
-//! Start with [`Offline`] (files or a cluster, resolved once) and `trace` (what happens to a request). The modules form layers.
-//! A module imports only from its own layer and lower ones, without cycles, and no command imports another (checked by
-//! `xtask/tests/layers.rs`):
+//! Start with [`Offline`] (files or a cluster, resolved once) and `trace` (what happens to a request). The modules form
+//! layers. A module imports only from its own layer and lower ones, without cycles, and no command imports another
+//! (checked by `xtask/tests/layers.rs`):
 //!
 //! 1. Values and clients
 //!    - Objects and their policies: `acknowledged`, `credentials`, `effective_policies`, `ingresses`, `origin`

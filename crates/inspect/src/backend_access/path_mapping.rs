@@ -1,4 +1,6 @@
-//! How a rule rewrites paths, as far as one request shows it.
+//! Infers how a route rule rewrites paths, from the path of a single request before and after the rewrite.
+//!
+//! The result can be applied in reverse, to find what a client must request so that the backend gets a given path.
 
 /// A rule's replacement of one prefix by another. Neither ends in a slash.
 #[derive(Clone, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
@@ -8,8 +10,8 @@ pub(crate) struct PathMapping {
 }
 
 impl PathMapping {
-    /// Infers the mapping from the path of a request and the path that its backend gets, by removing the segments with
-    /// which both end.
+    /// Infers the mapping from the path of a request and the path that its backend gets. The trailing segments that
+    /// both paths share are removed, and what remains are the prefixes: `/api/users` and `/v1/users` give `/api` and `/v1`.
     pub(crate) fn between(client_path: &str, backend_path: &str) -> PathMapping {
         let mut client = client_path.trim_end_matches('/');
         let mut backend = backend_path.trim_end_matches('/');
@@ -26,6 +28,8 @@ impl PathMapping {
     /// The path to request so that the backend gets `backend_path`. `None` if that is outside the backend's prefix.
     pub(crate) fn client_path(&self, backend_path: &str) -> Option<String> {
         let rest = backend_path.strip_prefix(&self.backend_prefix)?;
+
+        // The prefix must end at a segment boundary: `/v1` is not a prefix of `/v10`.
         if !rest.is_empty() && !rest.starts_with('/') {
             return None;
         }

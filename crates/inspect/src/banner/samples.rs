@@ -1,4 +1,5 @@
-//! Sample commands that reach each served rule.
+//! Builds the sample commands of the startup banner. A *sample* is a command, usually `curl`, whose request reaches one
+//! route rule, so that the user can try the rule at once.
 
 mod l4;
 
@@ -37,17 +38,19 @@ pub(crate) fn samples(
 ) -> impl Iterator<Item = Sample> {
     let bound_ports = model.ports.iter().filter(move |(address, _)| is_bound(**address));
 
-    // HTTP/3 serves the same rules as TCP.
+    // A port for HTTP/3 serves the same rules as the TCP port with the same number, so its samples would be duplicates.
     let without_http3 =
         bound_ports.filter(|(address, port)| !(address.transport == Transport::Udp && port.serves_http3()));
 
-    // A port that is bound on several addresses has the same listeners on each.
+    // A port that is bound on several IP addresses has the same listeners on each, so only the first address is used.
     let mut seen = HashSet::new();
     let distinct_ports =
         without_http3.filter(move |(address, port)| seen.insert((address.port, Arc::as_ptr(port))));
 
     distinct_ports.flat_map(move |(address, port)| {
         let port_number = address.port.saturating_add(port_offset);
+
+        // The table only serves to find out which rule gets a request, so no data (`()`) is attached to its rules.
         let table = PortTable::build(port, |_, _, _| ());
         let mut samples = Vec::new();
         for listener in &port.listeners {
@@ -79,6 +82,8 @@ fn listener_samples(
     for route in routes {
         let Some(host) = host(listener, route) else { continue };
         let target = ListenerTarget { address, listener, host: &host, port };
+
+        // A host with TLS passthrough (a feature of Ingress) is not served over HTTP here, so its rules get no sample.
         for rule in route.rules.iter().filter(|rule| !is_passed_through(rule)) {
             if let Some(command) = target.command_for_rule(table, rule) {
                 samples.push(Sample { command, destination: destination(model, rule) });
@@ -103,14 +108,16 @@ struct ListenerTarget<'a> {
 }
 
 impl ListenerTarget<'_> {
-    /// A curl command that reaches the rule, built from the first of its matches that yields one.
+    /// A curl command that reaches the rule. It is built from the first of the rule's matches whose request no other
+    /// rule takes, and that can be written as a command.
     fn command_for_rule(&self, table: &PortTable<()>, rule: &Rule) -> Option<String> {
         let mut reaching =
             rule.matches.iter().filter(|matcher| self.winner(table, matcher) == Some(&rule.id));
         reaching.find_map(|matcher| self.command(matcher))
     }
 
-    /// The rule that gets the request of [`Self::command`].
+    /// Routes the request that [`Self::command`] would send for this match, and returns the rule that gets it. That may
+    /// be another rule, with higher precedence. `None` if no request can be built from the match.
     fn winner<'t>(&self, table: &'t PortTable<()>, matcher: &Match) -> Option<&'t RuleId> {
         let mut headers = Vec::new();
         for header in &matcher.headers {
@@ -174,8 +181,8 @@ impl ListenerTarget<'_> {
         }
     }
 
-    /// The `--resolve` argument for a name that is not in DNS. curl resolves names under `localhost` itself (RFC
-    /// 6761).
+    /// The `--resolve` argument that makes curl connect to the listener, since the hostname may not point there in DNS.
+    /// `None` if the host is an IP address, or a name under `localhost`, which curl resolves itself (RFC 6761).
     fn resolve(&self, host: &str) -> Option<String> {
         let resolves_locally =
             host == "localhost" || host.ends_with(".localhost") || matches!(self.host, HostPattern::Any);

@@ -1,5 +1,5 @@
-//! The line of `check` that counts the Ingresses: served whole (without a warning), with warnings or errors,
-//! or not served.
+//! The summary line that `check` prints about Ingresses, so that a user who migrates from ingress-nginx sees how many
+//! still need work. An Ingress is served whole (without a warning), served with warnings or errors, or not served.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -10,13 +10,14 @@ use portcullis_store::Store;
 use crate::ingresses::classes;
 use crate::lint::OBJECT_PROBABLY_MISSING;
 
-/// The warning about a setting that a migration does not lose.
+/// The code of the warning about a setting that ingress-nginx ignores too. Nothing is lost by migrating such a setting,
+/// so this warning does not count against its Ingress.
 const IGNORED_BY_NGINX_TOO: &str = "PC0909";
-/// The warning about a class whose Gateway is not served.
+/// The code of the warning about an IngressClass whose Gateway is not served.
 const CLASS_UNSERVED: &str = "PC0901";
 
-/// One line that counts the Ingresses by their worst diagnostic. Empty if there are none, or if each is reported as not
-/// served.
+/// One line that counts the Ingresses by their worst diagnostic. Empty if there are no Ingresses, or if there is no
+/// IngressClass and the diagnostics already say that the Ingresses are not read.
 pub(super) fn summary(store: &Store, diagnostics: &[Diagnostic]) -> String {
     let count = store.list(Kind::Ingress).count();
     if count == 0 {
@@ -47,7 +48,8 @@ fn worst_severities(store: &Store, diagnostics: &[Diagnostic]) -> BTreeMap<Objec
     let unserved_classes = objects_with_code(diagnostics, CLASS_UNSERVED);
     let incomplete_classes = objects_with_code(diagnostics, OBJECT_PROBABLY_MISSING.code);
 
-    // An object that a class misses counts as a warning for each Ingress of that class.
+    // Each Ingress starts at `Info`, which stands for "served whole". It starts at `Warning` if an object that its
+    // IngressClass needs seems to be missing from the input.
     let mut worst = BTreeMap::new();
     for ingress in store.list(Kind::Ingress) {
         let Some(class) = classes(store, ingress).find(|class| !unserved_classes.contains(class)) else {

@@ -1,4 +1,7 @@
-//! Input without any object, which is often the configuration of another proxy.
+//! The warning of `check` for an input that contains no Kubernetes object.
+//!
+//! Often the user has passed the configuration of another proxy, such as `nginx.conf`. This module recognizes such
+//! files, so that the warning can point to the right page of the manual.
 
 use std::fs::{self, File};
 use std::io::Read;
@@ -88,7 +91,8 @@ pub(super) fn warning(diagnostics: &[Diagnostic]) -> Option<Diagnostic> {
     Some(Diagnostic::new(&NO_OBJECTS, FieldPath::ROOT, "the input has no object that Portcullis reads"))
 }
 
-/// The files that are no manifests, and those in a directory without manifests.
+/// The files that may belong to another proxy: those that the diagnostics report as not being manifests, and all files
+/// in a directory that is reported to have no manifests.
 fn unread_files(diagnostics: &[Diagnostic]) -> Vec<PathBuf> {
     let mut files = Vec::new();
     for diagnostic in diagnostics {
@@ -101,7 +105,7 @@ fn unread_files(diagnostics: &[Diagnostic]) -> Vec<PathBuf> {
         }
     }
 
-    // Reading a pipe again would wait for ever.
+    // Keep regular files only. The input may be a pipe that was read already, and reading it again would block forever.
     files.retain(|file| file.is_file());
     files.sort();
     files.dedup();

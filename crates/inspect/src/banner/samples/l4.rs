@@ -1,12 +1,14 @@
-//! Sample commands for TCP, TLS and UDP listeners.
+//! Builds the startup banner's sample commands for TCP, TLS and UDP listeners: commands that the user can paste into a
+//! shell to connect to a route.
 
 use portcullis_controller_core::reachable;
 use portcullis_model::{BindAddress, HostPattern, L4Route, Listener, ListenerProtocol};
 
 use super::Sample;
 
-/// One sample per distinct hostname of the listener's routes, oldest route first. A route without hostnames counts
-/// as one.
+/// One sample per distinct hostname of the listener's routes. If several routes have the same hostname, the oldest
+/// route gets the connections, so the routes are visited oldest first. A route that names no hostname has the pattern
+/// `HostPattern::Any`, and so gets one sample too.
 pub(super) fn samples(listener: &Listener, address: BindAddress, port: u16) -> Vec<Sample> {
     let mut routes: Vec<&L4Route> = listener.protocol.l4_routes().iter().map(|route| &**route).collect();
     routes.sort_by(|one, other| one.seniority(other));
@@ -16,7 +18,7 @@ pub(super) fn samples(listener: &Listener, address: BindAddress, port: u16) -> V
     for route in routes {
         for hostname in route.hostnames.iter().filter(|name| name.intersects(&listener.hostname)) {
             if seen_hostnames.contains(&hostname) {
-                continue; // an older route has it
+                continue; // an older route already serves this hostname
             }
             seen_hostnames.push(hostname);
             samples.push(Sample {
