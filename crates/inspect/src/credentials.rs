@@ -1,4 +1,7 @@
-//! Recognizes credentials in headers, query parameters and URLs, so that no output shows them.
+//! Recognizes credentials in headers, query parameters and URLs, and redacts them, so that no command prints a secret.
+//!
+//! Nothing in a manifest marks a value as secret, so this is a heuristic. It looks at the name (such as `X-Api-Key`) and
+//! at the value (such as `Bearer ...`, or a long random string).
 
 pub(crate) use portcullis_ads::REDACTED;
 use serde_json::Value;
@@ -7,7 +10,8 @@ use serde_json::Value;
 const NAME_PARTS: [&str; 7] = ["apikey", "credential", "passphrase", "passwd", "password", "secret", "token"];
 /// Texts that mark a credential at the end of a name.
 const NAME_ENDINGS: [&str; 4] = ["accesskey", "authkey", "authorization", "cookie"];
-/// Words that mark a credential only as the whole last word of a name. As parts of words, they are too common.
+/// Words that mark a credential only as the whole last word of a name. They are too common inside other words: `key`
+/// should match `X-Client-Key`, but not `X-Monkey`.
 const LAST_WORDS: [&str; 10] =
     ["auth", "jwt", "key", "pass", "passcode", "pin", "pwd", "session", "sig", "signature"];
 
@@ -16,10 +20,11 @@ const SCHEMES: [&str; 3] = ["basic", "bearer", "token"];
 
 /// The fewest characters of a random token.
 const MIN_TOKEN_LENGTH: usize = 20;
-/// The fewest transitions in a random token. See `count_transitions`.
+/// A random token changes its class of character at least this often. See `count_transitions`.
 const MIN_TOKEN_TRANSITIONS: usize = 4;
 
-/// The fields that have the name of a header or parameter, in manifests, in the model and in Envoy's resources.
+/// The JSON fields that hold the name of a header or parameter: in manifests, in the model (the proxy's configuration)
+/// and in Envoy's resources.
 const NAME_FIELDS: [&str; 2] = ["name", "key"];
 /// The fields that have the value of a header or parameter, or a condition on that value.
 const VALUE_FIELDS: [&str; 3] = ["value", "values", "string_match"];
@@ -42,6 +47,7 @@ fn is_credential_name(name: &str) -> bool {
 /// Whether a value looks like a credential: an authentication scheme with its credentials, or a long random string.
 fn is_token(value: &str) -> bool {
     if let Some((scheme, rest)) = value.split_once(' ') {
+        // `Basic realm=...` is a server's challenge in `WWW-Authenticate`, and holds no secret.
         let is_challenge = rest.starts_with("realm=");
         return !is_challenge && SCHEMES.iter().any(|known| scheme.eq_ignore_ascii_case(known));
     }
@@ -101,7 +107,8 @@ pub(crate) fn shown_field(json: &str) -> Value {
 pub(crate) fn redact(value: &mut Value) {
     match value {
         Value::String(text) if text.starts_with('/') || text.starts_with("http") => *text = shown_url(text),
-        // The model keeps a policy's fields as JSON in strings. Such a string is only rewritten if it has a credential.
+        // The model keeps a policy's fields as JSON inside strings. Serializing that JSON again could change its
+        // formatting, so the string is only replaced if redaction changed something.
         Value::String(text) if text.starts_with(['[', '{', '"']) => {
             if let Ok(written) = serde_json::from_str::<Value>(text)
                 && shown_field(text) != written
@@ -119,6 +126,7 @@ pub(crate) fn redact(value: &mut Value) {
             }
         }
         Value::Object(fields) => {
+            // In an object such as `{"name": ..., "value": ...}`, the name decides whether the value is a credential.
             let name =
                 NAME_FIELDS.into_iter().find_map(|field| fields.get(field)?.as_str()).map(str::to_owned);
             for (field, value) in fields {
@@ -137,7 +145,8 @@ pub(crate) fn redact(value: &mut Value) {
 
 /// Redacts the credentials in the value of the header or parameter `name`, and keeps the value's structure.
 ///
-/// An Envoy command operator (`%...%`) stays, because it only names where a credential is.
+/// An Envoy command operator such as `%REQ(authorization)%` is kept. It says where Envoy finds a value, and is not
+/// itself a secret.
 fn redact_value(name: &str, value: &mut Value) {
     match value {
         Value::String(text) if text.starts_with('%') && text.ends_with('%') => {}

@@ -1,11 +1,15 @@
-//! What changes for requests from one configuration to another.
+//! The `diff` command, which reports how requests are treated differently by an old and a new configuration.
 //!
-//! No change is inferred from the manifests. Sample requests are traced through both configurations, as by `explain`, and only
-//! their differences are reported. The samples are chosen so that every pair of an old and a new rule that can get the same
-//! request gets one, unless both rules are unchanged.
+//! A textual diff of manifests does not show that, for example, a new route takes requests away from a protected route.
+//! So this module does not compare manifests. It makes up requests, called *samples*, traces each through both
+//! configurations (as `explain` does), and reports the differences. Wherever an old rule and a new rule can both match
+//! some request, a sample is made for that pair of rules, unless both rules are unchanged.
 //!
-//! Terms: a *side* is the old or the new configuration. An *entry* is a port of a Gateway or Service, paired across
-//! both sides. A *treatment* is what one side does with a sample.
+//! Terms:
+//! - A *side* is the old or the new configuration.
+//! - An *entry* is a port of a Gateway or Service, paired across both sides.
+//! - A *treatment* is what one side does with a sample.
+//! - A *protection* is a setting that guards a backend, such as authentication or an IP restriction.
 //!
 //! Read in this order:
 //! 1. `input` loads the two sides, and `entries` pairs their ports.
@@ -15,8 +19,9 @@
 //! 5. `undecided` lists the rules that are too costly to sample.
 //! 6. `groups`, `output`, `requests` and `history` present the result.
 //!
-//! `absent_targets` and `not_compared` report the changes that no sample can show, and `acceptance` lists those of them
-//! that a repository lets pass. `load_errors` finds the errors that are new.
+//! Some changes cannot be shown by any sample. `absent_targets` and `not_compared` report those changes, and
+//! `acceptance` lets a repository list the ones that should not fail the command. `load_errors` finds the errors that
+//! only the new side has.
 
 mod absent_targets;
 mod acceptance;
@@ -73,12 +78,16 @@ pub struct Diff {
     changes: Vec<Change>,
     /// The rules for which not every request could be examined.
     may_change: Vec<UndecidedRule>,
+    /// The files and objects that differ, but whose effect on requests is unknown.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     not_compared: Vec<NotCompared>,
+    /// The warnings that the new side silences with an annotation, and the old side did not.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     new_acknowledgements: Vec<NewAcknowledgement>,
+    /// The differences that would be in `not_compared`, but that the user has declared harmless.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     accepted: Vec<Accepted>,
+    /// The errors in loading the manifests that the change did not introduce.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     existing_errors: Vec<ExistingError>,
     /// The errors that only one side has.
@@ -100,7 +109,8 @@ struct UndecidedRule {
 #[derive(Debug, Serialize)]
 #[serde(rename_all = "camelCase")]
 struct Change {
-    /// The group under which the change is listed: the most serious one that it belongs to.
+    /// The group (a heading of the output) under which the change is listed. If the change belongs to several groups,
+    /// this is the most serious of them.
     group: Group,
     #[serde(flatten)]
     difference: Difference,
@@ -124,9 +134,9 @@ struct Difference {
     outage: Option<Outage>,
     #[serde(skip_serializing_if = "Vec::is_empty")]
     exposed_backends: Vec<String>,
-    /// What held before, and no longer does.
+    /// The facts about the request that are true on the old side only.
     old: Vec<Statement>,
-    /// What holds now, and did not before.
+    /// The facts about the request that are true on the new side only.
     new: Vec<Statement>,
 }
 
@@ -146,13 +156,13 @@ struct Statement {
     value: String,
 }
 
-/// The requests that the same rule got before, and the same rule gets now.
+/// A set of requests that all match one rule on the old side, and all match one rule on the new side.
 #[derive(Debug, Serialize)]
 struct Requests {
     /// Describes the requests in words.
     scope: String,
     sample: Sample,
-    /// The rules, and the policies and certificates that differ.
+    /// Where to look for the cause: the two rules, and the policies and certificates that differ.
     sources: Vec<Source>,
     /// The route that gets the requests on each side.
     #[serde(skip)]
@@ -190,7 +200,8 @@ struct Source {
 }
 
 impl Diff {
-    /// Compares two configurations. Apart from one pass over the rules, the time depends on those that differ.
+    /// Compares two configurations by tracing samples. Apart from one pass over all rules, the time taken depends on the
+    /// rules that differ.
     pub fn between(old: &Configuration, new: &Configuration) -> Diff {
         let configurations = Both { old, new };
         let mut collector = Collector::new(configurations);
@@ -201,7 +212,7 @@ impl Diff {
             changed_services.extend(restrictions::backends_of_changed_routes(&entry, configurations));
             let matches = Matches::new(&entry.models, &changed_services);
 
-            // Differences that concern a whole port, or whole hosts, need no sample.
+            // Differences that concern a whole port, or whole hosts, are found without tracing a sample.
             if let Some(difference) = ports::difference(&entry, configurations, &dns_challenges) {
                 collector.add_for_port(&entry, &matches, difference);
             }
@@ -218,7 +229,7 @@ impl Diff {
         collector.finish()
     }
 
-    /// Like [`between`](Self::between), and also accounts for every other file and object that differs.
+    /// Like [`between`](Self::between), but also reports the files and objects that differ in ways that no sample shows.
     ///
     /// # Errors
     /// If no placeholder certificate can be generated.
@@ -226,8 +237,8 @@ impl Diff {
         Diff::accepting(old, new, &Acceptance::default())
     }
 
-    /// Like [`of_inputs`](Self::of_inputs), and accepts what `further` lists as well as what the old side's
-    /// `.portcullis-diff.yaml` does.
+    /// Like [`of_inputs`](Self::of_inputs), with a `further` list of differences to accept as harmless. That list applies
+    /// in addition to the one in the old side's `.portcullis-diff.yaml`.
     ///
     /// # Errors
     /// If no placeholder certificate can be generated.
@@ -292,7 +303,7 @@ impl Diff {
         !self.may_change.is_empty()
     }
 
-    /// Whether no request changes, and none may.
+    /// Whether no request changes, and nothing was left unexamined that could change a request.
     pub fn is_empty(&self) -> bool {
         self.changes.is_empty() && self.may_change.is_empty() && self.not_compared.is_empty()
     }

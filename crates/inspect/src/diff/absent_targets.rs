@@ -1,7 +1,11 @@
-//! Compares the policies whose targets are not in a cluster's manifests, such as the routes that a chart makes.
+//! Lets `diff` compare policies whose target Gateway or route is not in the manifests.
 //!
-//! No request reaches such a policy, so no sample would show its change. Both sides therefore get the same placeholder
-//! for each absent target, in place of all their own Gateways and routes, and are compared again.
+//! Manifests for a cluster are often incomplete: a SecurityPolicy may target a route that a Helm chart creates later.
+//! `diff` finds changes by tracing sample requests through the old and the new configuration (the two *sides*). No
+//! request reaches a policy without a target, so the removal of that policy would go unnoticed.
+//!
+//! This module therefore makes up a placeholder for each absent target. On both sides, the same placeholders replace all
+//! real Gateways and routes, and then the sides are compared a second time.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -15,7 +19,7 @@ use serde_json::{Value, json};
 use super::{Both, Change, Configuration, Diff, Group};
 use crate::origin::origin;
 
-/// The name of the placeholders' class and backend, and the start of other names.
+/// The name of the placeholders' GatewayClass and backend. It is also the prefix of the other generated names.
 const PLACEHOLDER: &str = "placeholder";
 
 /// The Gateways or routes that a policy targets.
@@ -58,9 +62,11 @@ pub(super) fn changes(configurations: Both<&Configuration>) -> Result<Vec<Change
     let old = with_placeholders(configurations.old, &placeholders)?;
     let new = with_placeholders(configurations.new, &placeholders)?;
     let mut changes = Diff::between(&old, &new).changes;
+
+    // Groups are ordered with the most serious first. This keeps the lost and the changed protections.
     changes.retain(|change| change.group <= Group::ChangedProtection);
 
-    // The output names the target, and hides the placeholders.
+    // The user has never seen the placeholders, so the output must name the real target and not mention them.
     for requests in changes.iter_mut().flat_map(|change| &mut change.requests) {
         let Some(route) = &requests.routes.new else { continue };
         let Some(target) = targets_by_route.get(route) else { continue };
@@ -100,7 +106,8 @@ fn absent_targets(configurations: Both<&Configuration>) -> BTreeMap<Target, Sect
     targets
 }
 
-/// Each policy that lacks a target, with an object that would be that target if it were in the policy's namespace.
+/// Finds the policies that may be in the wrong namespace. Each pair is a policy whose target is absent, and an object
+/// in another namespace that has the target's kind and its name or labels.
 pub(super) fn in_other_namespaces(configuration: &Configuration) -> BTreeSet<(ObjectKey, ObjectKey)> {
     let store = &configuration.offline().store;
     let mut pairs = BTreeSet::new();
@@ -146,6 +153,7 @@ fn target_kind(name: &str) -> Option<Kind> {
 fn selected_labels(selector: &TargetSelector) -> BTreeMap<Arc<str>, Arc<str>> {
     let mut labels = selector.match_labels.clone();
     for requirement in &selector.match_expressions {
+        // Only `In` and `Exists` require a label. The other operators are satisfied by its absence.
         if matches!(requirement.operator, LabelOperator::In | LabelOperator::Exists) {
             let value = requirement.values.first().cloned().unwrap_or_else(|| PLACEHOLDER.into());
             labels.entry(Arc::clone(&requirement.key)).or_insert(value);
@@ -194,8 +202,8 @@ impl Target {
         let route_kind = if is_gateway { Kind::HttpRoute } else { self.kind };
         let backends = json!([{"name": PLACEHOLDER, "port": 80}]);
 
-        // Each section gets a listener with its own hostname, or a rule with its own match,
-        // so that a sample reaches it.
+        // A policy may target one section (a listener or a rule) by name, and a sample must be able to reach each such
+        // section. So each listener gets its own hostname, and each rule gets its own header match.
         let mut listeners = Vec::new();
         let mut rules = Vec::new();
         for name in sections {
@@ -220,7 +228,8 @@ impl Target {
         ]
     }
 
-    /// The name of the placeholder of this kind: the target's own name if it has one and is of that kind.
+    /// The name of the placeholder of this kind. If the placeholder stands for a target that is selected by name, it
+    /// needs that name. Otherwise the generated name will do.
     fn placeholder_name<'n>(&'n self, kind: Kind, generated_name: &'n str) -> &'n str {
         match &self.selection {
             Selection::Name(name) if kind == self.kind => name,

@@ -1,6 +1,11 @@
-//! The changes that a repository lets pass without a comparison, because they cannot affect its Gateways.
+//! The list of changes that `diff` accepts without comparing them.
 //!
-//! [`mod@file`] finds and reads the list, and [`pattern`] matches its entries. `not_compared::accepted` applies it.
+//! `diff` can fail when a file or object changes whose effect on requests it cannot work out. A repository often holds
+//! such things that have nothing to do with its Gateways, such as Grafana dashboards. The user can list their kinds and
+//! paths, on the command line or in a file, so that they do not fail `diff`.
+//!
+//! [`mod@file`] finds and reads the file, and [`pattern`] matches the list's entries. `not_compared::accepted` applies
+//! the list.
 
 mod file;
 mod pattern;
@@ -37,7 +42,7 @@ enum InvalidEntry {
 }
 
 impl Acceptance {
-    /// The list that the command line gives. Its paths start at the compared directory.
+    /// Builds the list from the command line's options. The paths are relative to the compared directory.
     ///
     /// # Errors
     /// A usage error if an entry is invalid.

@@ -1,4 +1,7 @@
-//! The warnings that an object newly acknowledges. No request changes by that, but `check --strict` no longer fails for them.
+//! Finds the warnings that the new configuration acknowledges, and the old one did not.
+//!
+//! A user acknowledges a warning with an annotation on the object, and `check --strict` then no longer fails for that
+//! warning. No request is affected, but `diff` reports it so that a reviewer notices the silenced warning.
 
 use portcullis_api::Object;
 use portcullis_controller_core::acknowledgements::{Acknowledgement, written_on};
@@ -43,7 +46,7 @@ pub(super) fn find(configurations: Both<&Configuration>) -> Vec<NewAcknowledgeme
     acknowledgements
 }
 
-/// The acknowledgements on an object that give a reason.
+/// The acknowledgements on an object that give a reason. An acknowledgement without a reason has no effect.
 fn with_reason(object: &Object) -> impl Iterator<Item = Acknowledgement<'_>> {
     written_on(object).filter(|line| !line.reason.is_empty())
 }

@@ -1,6 +1,10 @@
-//! Traces sample requests through both configurations, and collects their differences.
+//! The main loop of `diff`: traces made-up requests (*samples*) through the old and the new configuration (the two
+//! *sides*), and collects the differences in what the sides do with them (their *treatments*).
 //!
-//! The work is done entry by entry. An entry is one port of a Gateway or Service, paired across both configurations.
+//! The work is done entry by entry. An *entry* is one port of a Gateway or Service, paired across both sides.
+//!
+//! A changed rule can also open a way to a backend that another rule protects. The ordinary samples may miss that, so
+//! *further requests* are traced as well, which try to reach the protected paths through the changed rule.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -16,16 +20,19 @@ use crate::credentials::{shown_pair, shown_url};
 use crate::samples::{self, Fields, HostItems, HostSamples, Matches, RequestParts};
 use crate::trace::{ConnectionQuery, Detail, Explainer, RequestQuery, l4};
 
-/// The most samples of one comparison. Further changed rules are reported as undecided.
+/// The most samples of one comparison. Changed rules that are not fully sampled by then are reported as *undecided*,
+/// which means that their requests may have changed.
 const MAX_SAMPLES: usize = 1_000_000;
 
-/// Samples of an entry that have the same key count as one change, for which only the first is shown.
+/// Identifies a change within an entry. Many samples show the same change, so only the first sample with each key is
+/// reported. A `Winner` is the rule that gets the sample.
 #[derive(PartialEq, Eq, PartialOrd, Ord)]
 struct ChangeKey {
     scheme: &'static str,
     old_rule: Option<Winner>,
     new_rule: Option<Winner>,
     group: Group,
+    /// The topics of the facts that differ between the two sides.
     aspects: BTreeSet<&'static str>,
 }
 
@@ -37,7 +44,7 @@ pub(super) struct Collector<'c> {
     /// The changes of the current entry that already have a sample.
     seen: BTreeSet<ChangeKey>,
     /// The rules of the current entry whose further requests have been examined.
-    extended: BTreeSet<RuleOnHost>,
+    rules_with_further_requests: BTreeSet<RuleOnHost>,
     /// How many samples have been examined, for `MAX_SAMPLES`.
     samples: usize,
 }
@@ -64,7 +71,7 @@ impl<'c> Collector<'c> {
             changes: BTreeMap::new(),
             undecided: UndecidedRules::new(configurations),
             seen: BTreeSet::new(),
-            extended: BTreeSet::new(),
+            rules_with_further_requests: BTreeSet::new(),
             samples: 0,
         }
     }
@@ -127,7 +134,7 @@ impl<'c> Collector<'c> {
     /// If the samples run out, all changed rules of the entry are recorded as undecided.
     pub(super) fn examine(&mut self, entry: &Entry, matches: &Matches<'_>) {
         self.seen.clear();
-        self.extended.clear();
+        self.rules_with_further_requests.clear();
 
         let sampling = Sampling { entry, matches, explainers: entry.models.map(Explainer::new) };
         for (pattern, host_items) in &matches.by_host {
@@ -156,6 +163,7 @@ impl<'c> Collector<'c> {
         let mut samples = HostSamples::new(pattern, host_items, matches);
         let paths = samples.paths();
 
+        // Without paths, the host has nothing to sample. Otherwise, TCP, TLS and UDP get one sample each.
         if !paths.is_empty() {
             for scheme in matches.schemes.iter().filter(|scheme| !is_http(scheme)) {
                 self.examine_connection(entry, scheme, &host);
@@ -174,13 +182,16 @@ impl<'c> Collector<'c> {
         }
 
         if !samples.undecided.is_empty() {
+            // Some rules of this host were too costly to sample. They may take requests from any rule whose hostname
+            // pattern covers this host, so those rules are passed along too.
             let covering = pattern.covering().filter_map(|pattern| matches.by_host.get(&pattern));
             self.undecided.add(samples.undecided.into_iter(), covering.flat_map(HostItems::iter));
         }
         true
     }
 
-    /// Examines a request, and then the further requests for the same host by which its new rule may expose a backend.
+    /// Examines one sample request. Then examines the further requests that the sample leads to, and the spellings of its
+    /// path with a repeated slash.
     fn examine_request(
         &mut self,
         sampling: &Sampling<'_, '_>,
@@ -193,6 +204,7 @@ impl<'c> Collector<'c> {
         let mut further = BTreeSet::new();
         let mut spellings = Vec::new();
         trace(sampling, sample(path), |query, sample, treatments| {
+            // An arrival is a request as a backend receives it. These are the arrivals that only the new side causes.
             let new_arrivals = self.judge.new_arrivals(&treatments);
             further = self.further_requests(sampling.entry, scheme, query, &treatments, &new_arrivals);
             spellings = repeated_slash::spellings(&treatments);
@@ -206,8 +218,8 @@ impl<'c> Collector<'c> {
                 self.compare(sampling.entry, scheme, sample, treatments);
             });
         }
-        // Other spellings of the path, with a repeated slash, only count if they newly bypass a protection. Any other
-        // change to them is of no interest, and every rule would have one.
+        // A path with a repeated slash (`/a//b`) is only reported if it now bypasses a protection. Reporting its other
+        // changes would add noise to every changed rule.
         for spelling in spellings {
             self.samples += 1;
             trace(sampling, sample(&spelling), |_, sample, treatments| {
@@ -218,8 +230,8 @@ impl<'c> Collector<'c> {
         }
     }
 
-    /// The requests by which the sample's new rule may expose a backend. They are returned only once for each scheme,
-    /// host and rule, and never for a call to a Service.
+    /// The further requests that test whether the sample's new rule exposes a backend. Empty if they have already been
+    /// returned for this scheme, host and rule, and always empty for a pod's call to a Service.
     fn further_requests(
         &mut self,
         entry: &Entry,
@@ -229,13 +241,13 @@ impl<'c> Collector<'c> {
         new_arrivals: &[Arrival<'_>],
     ) -> BTreeSet<FurtherRequest> {
         let key = RuleOnHost { scheme, host: query.server.clone(), rule: treatments.new.winner.clone() };
-        if entry.call.is_some() || self.extended.contains(&key) {
+        if entry.call.is_some() || self.rules_with_further_requests.contains(&key) {
             return BTreeSet::new();
         }
 
         let further = self.judge.further_requests(treatments, new_arrivals);
         if !further.is_empty() {
-            self.extended.insert(key);
+            self.rules_with_further_requests.insert(key);
         }
         further
     }
@@ -274,7 +286,8 @@ impl<'c> Collector<'c> {
     ) {
         self.samples += 1;
 
-        // On a side where a Service has no port with routes for this client, the call bypasses the proxy.
+        // For a call to a Service, a model without ports means that this side has no routes for the call. The call then
+        // goes straight to the Service and bypasses the proxy.
         for treatment in [&mut treatments.old, &mut treatments.new] {
             if entry.call.is_some() && treatment.model.ports.is_empty() {
                 treatment.result = Some(RequestResult::NotIntercepted);
@@ -318,7 +331,7 @@ fn trace(
 
     let has_l4_listener = explanations.old.has_l4_listener() || explanations.new.has_l4_listener();
     let has_http_rule = explanations.old.has_http_rule() || explanations.new.has_http_rule();
-    // The sample of the connection shows such a change.
+    // The request goes to a TCP or TLS listener and no HTTP rule is involved. `examine_connection` covers that case.
     if has_l4_listener && !has_http_rule {
         return;
     }
@@ -326,6 +339,8 @@ fn trace(
     let mut treatments = explanations.map_with_side(|side, explanation| {
         Treatment::for_request(&query, explanation, sampling.entry.models.get(side))
     });
+
+    // For Ingresses, a 404 from a catch-all rule and a 404 because no rule matches should not count as different.
     if treatments.old.has_ingress_rule() || treatments.new.has_ingress_rule() {
         treatments.old.ignore_not_found_rule();
         treatments.new.ignore_not_found_rule();

@@ -1,4 +1,7 @@
-//! Pairs each place at which clients connect in the old configuration with the same place in the new one.
+//! Pairs each port of the old configuration with the corresponding port of the new one, so that `diff` can compare them.
+//!
+//! The two configurations are called *sides*, and a pair is called an *entry*. The port number alone does not identify
+//! the counterpart: several Gateways can use the same number on different addresses, and a Gateway can be renamed.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::{IpAddr, Ipv6Addr};
@@ -14,9 +17,10 @@ use crate::trace::{Mesh, gateway_ports, listeners_for, model_of_frontend};
 /// A port of a Gateway or Service, on both sides of the comparison.
 pub(super) struct Entry {
     pub(super) port: u16,
-    /// Each side's model, reduced to this port. It has no port on a side without it.
+    /// Each side's model (the proxy's configuration) with all other ports removed. If a side lacks this port, its model
+    /// has no port at all.
     pub(super) models: Both<Model>,
-    /// Where a Gateway's port is bound. Empty on a side without it, and for a Service.
+    /// The addresses at which a Gateway's port is bound. Empty on a side that lacks the port, and for a Service's port.
     pub(super) addresses: Both<BTreeSet<IpAddr>>,
     /// The Gateway's name. Only set if other Gateways have the same port.
     pub(super) gateway: Option<String>,
@@ -53,7 +57,8 @@ pub(super) fn paired(configurations: Both<&Configuration>) -> Vec<Entry> {
         let new_ports = new.remove(&key).unwrap_or_default();
         let pairs = pair(old_ports, new_ports);
 
-        // Both sides get the same address, so that a sample finds the port wherever it is bound.
+        // Both sides get the same wildcard address, so that a traced request finds the port regardless of the address
+        // at which it is really bound. The real addresses are kept in `Entry::addresses`.
         let address = BindAddress { ip: Ipv6Addr::UNSPECIFIED.into(), port: number, transport };
         let is_shared = pairs.len() > 1;
         for pair in pairs {
@@ -89,12 +94,12 @@ fn gateway_name(pair: &Both<Option<BoundPort<'_>>>) -> Option<String> {
 fn bound_ports(model: &Model) -> ByNumber<'_> {
     let mut by_number = ByNumber::new();
     for (address, port) in gateway_ports(model) {
-        // HTTP/3 serves the same rules as TCP.
+        // A port for HTTP/3 serves the same rules as the TCP port with the same number, so comparing it adds nothing.
         if address.transport == Transport::Udp && port.serves_http3() {
             continue;
         }
 
-        // A Gateway is the same at all of its addresses, so they are merged.
+        // A Gateway has the same listeners at each of its addresses, so those addresses share one `BoundPort`.
         let gateways: BTreeSet<&Origin> =
             port.listeners.iter().map(|listener| &listener.id.gateway).collect();
         let same_number = by_number.entry((address.port, address.transport)).or_default();
@@ -142,10 +147,11 @@ fn hostnames(port: &Port) -> BTreeSet<&HostPattern> {
     listener_hostnames.chain(route_hostnames).filter(|hostname| **hostname != HostPattern::Any).collect()
 }
 
-/// The entries for the mesh's frontends, which are the ports of Services with routes.
+/// The entries for the service mesh's *frontends*. A frontend is a port of a Service that has routes attached.
 ///
-/// The routes that apply to a call depend on the client's namespace. Each frontend therefore gets one entry for each
-/// distinct pair of an old and a new listener that some namespace gets.
+/// The routes that apply to a call depend on the client's namespace, and each set of routes has its own listener. So
+/// each namespace is tried as the client. Namespaces that get the same old listener and the same new listener would show
+/// the same changes, so only the first of them gets an entry.
 fn frontends(models: Both<&Model>, meshes: Both<Mesh<'_>>) -> Vec<Entry> {
     let frontends = models.map(|model| frontends_by_service_port(model));
     let service_ports: BTreeSet<_> = frontends.old.keys().chain(frontends.new.keys()).collect();
@@ -180,10 +186,12 @@ fn frontends(models: Both<&Model>, meshes: Both<Mesh<'_>>) -> Vec<Entry> {
     entries
 }
 
+/// The mesh's frontends, by Service and port number. The model keeps them under the key `mesh_fleet()`.
 fn frontends_by_service_port(model: &Model) -> BTreeMap<(&Origin, u16), &Port> {
     let mut frontends = BTreeMap::new();
     let Some(ports) = model.fleets.get(&mesh_fleet()) else { return frontends };
     for port in ports.values() {
+        // All listeners of a frontend belong to the same Service port, so the first one identifies it.
         if let Some(listener) = port.listeners.iter().next() {
             frontends.insert((&listener.id.owner, listener.port), &**port);
         }
@@ -197,5 +205,6 @@ fn client_listener<'m>(frontend: Option<&'m Port>, mesh: &Mesh<'_>, client: &str
     if !mesh.is_enrolled(client) {
         return None;
     }
-    listeners_for(frontend, client).0
+    let (listener, _) = listeners_for(frontend, client);
+    listener
 }

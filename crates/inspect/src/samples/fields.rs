@@ -215,18 +215,18 @@ impl<'r, 'm> Combinations<'r, 'm> {
 
 /// Each request with each of the values for a field, up to `MAX_COMBINATIONS` of them.
 fn with_each_value<'m>(requests: &[Fields<'m>], field: &Field<'m>, values: &[String]) -> Vec<Fields<'m>> {
-    let mut extended = Vec::new();
+    let mut rules_with_further_requests = Vec::new();
     for request in requests {
         for value in values {
-            if extended.len() == MAX_COMBINATIONS {
-                return extended;
+            if rules_with_further_requests.len() == MAX_COMBINATIONS {
+                return rules_with_further_requests;
             }
             let mut request = request.clone();
             request.insert(field.clone(), value.clone());
-            extended.push(request);
+            rules_with_further_requests.push(request);
         }
     }
-    extended
+    rules_with_further_requests
 }
 fn conditions_on<'r, 'm>(
     field: &'r Field<'m>,

@@ -1,4 +1,7 @@
-//! `.portcullis-diff.yaml`, the file in which a repository lists the changes that it accepts without a comparison.
+//! Finds and parses `.portcullis-diff.yaml`. In this file, a repository lists the kinds and paths whose changes `diff`
+//! should accept as harmless, although `diff` cannot work out their effect on requests.
+//!
+//! A *side* is one of the two configurations that `diff` compares: the old or the new one.
 
 use std::fs::File;
 use std::path::{Path, PathBuf};
@@ -11,7 +14,7 @@ use crate::diff::Configuration;
 use crate::diff::git::repository_top;
 use crate::offline::Rendered;
 
-/// The name is hidden, so that the file is never read as a manifest.
+/// The name starts with a dot. The manifest loader skips hidden files, so it never reads this one as a manifest.
 const FILE_NAME: &str = ".portcullis-diff.yaml";
 /// The key that gives the version of the format.
 const VERSION_KEY: &str = "portcullisDiff";
@@ -21,7 +24,7 @@ const VERSION: &str = "v1";
 pub(in crate::diff) struct AcceptanceFile {
     /// The file's path, as the user would write it.
     pub(in crate::diff) name: PathBuf,
-    /// The path from the file's directory to the compared one.
+    /// The relative path from the file's directory down to the directory that `diff` compares.
     pub(in crate::diff) to_side: PathBuf,
     /// What the file accepts. An invalid file accepts nothing.
     pub(in crate::diff) list: Result<Acceptance, InvalidFile>,
@@ -38,7 +41,7 @@ impl AcceptanceFile {
     /// The nearest file in or above the compared directory of `side`, within its repository. `other_side` is the
     /// configuration that `side` is compared with.
     pub(in crate::diff) fn find(side: &Configuration, other_side: &Configuration) -> Option<AcceptanceFile> {
-        // A Git revision has the file as it was committed.
+        // If this side is a Git revision, read the file from that commit and not from the work tree.
         if let Some(checkout) = side.checkout() {
             return checkout.path_in_repository.ancestors().find_map(|directory| {
                 let (name, bytes) = checkout.read_committed(&directory.join(FILE_NAME))?;
@@ -49,6 +52,8 @@ impl AcceptanceFile {
 
         let given_path = side.path()?;
         let side_path = given_path.canonicalize().ok()?;
+
+        // The search goes up to `top`. If there is no repository top to use, only the compared directory is searched.
         let top = unshared_repository_top(given_path, other_side).unwrap_or_else(|| side_path.clone());
         let mut directories = side_path.ancestors().take_while(|directory| directory.starts_with(&top));
         let directory = directories.find(|directory| directory.join(FILE_NAME).is_file())?;
@@ -76,8 +81,9 @@ impl AcceptanceFile {
 
 /// The top directory of the repository that contains `path`.
 ///
-/// `None` outside a repository, and if the other side is a directory of the same work tree: a file above both sides
-/// then belongs to the change under review, which must not accept itself.
+/// `None` outside a repository. Also `None` if the other side is a directory in the same work tree. In that case a file
+/// above both directories would apply to the old side too, although it may be part of the change under review. The
+/// change could then add itself to the list of accepted changes.
 fn unshared_repository_top(path: &Path, other_side: &Configuration) -> Option<PathBuf> {
     let is_other_side_a_revision = other_side.checkout().is_some();
     let other_top = if is_other_side_a_revision { None } else { other_side.path().and_then(repository_top) };

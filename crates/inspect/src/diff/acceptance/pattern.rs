@@ -1,4 +1,4 @@
-//! Names and paths with wildcards.
+//! Glob matching for the names and paths in the list of changes that `diff` accepts.
 
 use std::path::Path;
 
@@ -7,7 +7,7 @@ use std::path::Path;
 pub(super) struct PathPattern(String);
 
 impl PathPattern {
-    /// `None` unless the text is a path below the directory that it starts at.
+    /// `None` unless the text is a relative path that stays below its base directory (no `..`, `.` or empty component).
     pub(super) fn new(text: &str) -> Option<PathPattern> {
         let text = text.trim_start_matches("./").trim_end_matches('/');
         if text.split('/').any(|name| ["", ".", ".."].contains(&name)) {
@@ -22,6 +22,7 @@ impl PathPattern {
 
     /// Whether the pattern matches the file, or a directory above it.
     pub(super) fn covers(&self, file: &Path) -> bool {
+        // The appended `**` makes a pattern for a directory match everything below that directory.
         let pattern: Vec<&str> = self.0.split('/').chain(["**"]).collect();
         let names: Vec<_> = file.iter().map(|name| name.to_string_lossy()).collect();
         matches(&pattern, &names, |part| *part == "**", |part, name| matches_name(part, name))
@@ -36,7 +37,8 @@ pub(in crate::diff) fn matches_name(pattern: &str, name: &str) -> bool {
 /// Glob matching for any sequence: a wildcard stands for any number of items,
 /// and each other part of the pattern for one item that `fits` it.
 ///
-/// Only the latest wildcard is ever extended, so the time is at most the product of the lengths.
+/// On a mismatch, the search only backtracks to the most recent wildcard. That is enough, since this wildcard can
+/// consume anything that an earlier one could. The time is therefore at most the product of the two lengths.
 fn matches<P, T>(
     pattern: &[P],
     items: &[T],
@@ -66,5 +68,7 @@ fn matches<P, T>(
             return false;
         }
     }
+
+    // All items are consumed. Any remaining parts must be wildcards, which can match nothing.
     pattern.iter().skip(pattern_index).all(is_wildcard)
 }

@@ -243,8 +243,9 @@ impl<'c> OldAccess<'c> {
         // Each subset is looked up as a whole.
         let mut subsets = vec![Vec::new()];
         for label in selector {
-            let extended: Vec<_> = subsets.iter().map(|subset| [subset, &[*label][..]].concat()).collect();
-            subsets.extend(extended);
+            let rules_with_further_requests: Vec<_> =
+                subsets.iter().map(|subset| [subset, &[*label][..]].concat()).collect();
+            subsets.extend(rules_with_further_requests);
         }
         indexes.extend(
             subsets.into_iter().filter_map(|subset| self.by_selector.get(&(namespace, subset))).flatten(),
