@@ -1,7 +1,10 @@
-//! Requests that a backend got only behind a protection, and now gets without it, on whatever host or path.
+//! Finds the backends that a change *exposes*: requests that used to reach a backend only through a protection (such as
+//! authentication) now reach it without that protection.
 //!
-//! A sample is exposed if the old configuration protected the path that its backend gets, and had no way as open to
-//! that path. A site's open `/healthz` thus says nothing about its `/admin`.
+//! `diff` traces made-up requests (*samples*) through the old and the new configuration (the two *sides*). Comparing the
+//! same URL on both sides is not enough, because a new route may lead to the same backend under another host or path. So
+//! this module looks at the path that the backend receives. That path is exposed if the old side protected it, and had
+//! no equally open way to it. The check is per path: an open `/healthz` does not make it harmless to open `/admin`.
 
 mod old_access;
 pub(super) mod repeated_slash;
@@ -26,7 +29,7 @@ pub(super) struct Exposure<'c> {
     comparer: ProtectionComparer,
 }
 
-/// A request to examine after a sample, for the same host.
+/// An extra request to trace after a sample, with the same host. See `Exposure::further_requests`.
 #[derive(PartialEq, Eq, PartialOrd, Ord)]
 pub(super) struct FurtherRequest {
     /// `None` to keep the sample's method.
@@ -50,6 +53,8 @@ impl<'c> Exposure<'c> {
         new_arrivals: &[Arrival<'_>],
     ) -> Vec<String> {
         let mut names = Vec::new();
+
+        // If a repeated slash now gets past a rule that blocked the path, every backend that it reaches is exposed.
         let is_opened = repeated_slash::is_opened(treatments);
         for &(backend, path) in new_arrivals {
             if is_opened || self.is_exposed(backend, path, &treatments.new) {
@@ -59,8 +64,10 @@ impl<'c> Exposure<'c> {
         names
     }
 
-    /// The requests by which the new rule of a sample would bring its backends a path that used to be protected. The rule's
-    /// own samples need not have those paths.
+    /// Extra requests that test whether the sample's new rule leads to a path that used to be protected.
+    ///
+    /// The samples of a new rule for `/` may never ask for `/admin`. So for each protected path of the rule's backends,
+    /// this works out what a client would have to request, and keeps the requests whose path the rule matches.
     pub(super) fn further_requests(
         &self,
         treatments: &Both<Treatment<'_>>,
@@ -90,10 +97,11 @@ impl<'c> Exposure<'c> {
     pub(super) fn new_arrivals<'t>(&self, treatments: &Both<Treatment<'t>>) -> Vec<Arrival<'t>> {
         let Both { old, mut new } = treatments.map(Treatment::arrivals);
         new.retain(|(backend, path)| {
-            !old.iter().any(|(old_backend, old_path)| {
+            let existed_before = old.iter().any(|(old_backend, old_path)| {
                 let references = Both { old: *old_backend, new: *backend };
                 old_path == path && is_equivalent(references, self.configurations)
-            })
+            });
+            !existed_before
         });
         new
     }
@@ -106,17 +114,21 @@ impl<'c> Exposure<'c> {
         let mut was_protected = false;
         for outcome in old_access.outcomes(backend, self.configurations.new, request) {
             match outcome {
-                // The old side already had a way to this path that was as open.
+                // The old side already had an equally open way to this path, so nothing is newly exposed.
                 OldOutcome::Reached(old) if !is_wider(&mut self.comparer, &old, &new.protections) => {
                     return false;
                 }
+
+                // The old way led to this path too, but let fewer clients through.
                 OldOutcome::Reached(_) => was_protected = true,
+                // The old way denied the request, or was a protected rule that this connection bypasses.
                 OldOutcome::Other(old) => {
                     was_protected |= is_wider(&mut self.comparer, &old, &new.protections);
                 }
             }
         }
-        // A path that no old rule led to is exposed if it is more open than every old way to the backend.
+        // Even if no old rule led to this path, it is exposed if the new way is more open than every old way to the
+        // backend. A lower `access()` is more open.
         let widest = old_access.widest(backend, self.configurations.new);
         was_protected || widest.is_some_and(|old| new.protections.access() < old)
     }

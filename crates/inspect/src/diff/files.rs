@@ -1,4 +1,7 @@
-//! The files that one side of a comparison was read from, including those that give it no object.
+//! Access to the raw files of one side (the old or the new configuration) of a `diff`.
+//!
+//! This includes files that contain no Kubernetes object, because `diff` also reports changed files whose effect it
+//! cannot work out.
 
 use std::borrow::Cow;
 use std::collections::{BTreeMap, HashSet};
@@ -108,7 +111,8 @@ impl Files {
     }
 }
 
-/// Whether a file or directory is left out as hidden. Dot files that Kustomize, Helm, Flux or Argo CD read are not.
+/// Whether a file or directory is left out as hidden. That applies to names that start with a dot, except for the dot
+/// files that Kustomize, Helm, Flux or Argo CD read, since a change to those can change what is deployed.
 fn is_hidden(name: &Path) -> bool {
     let name = name.to_string_lossy();
     name.starts_with('.')

@@ -1,4 +1,4 @@
-//! The files of a git revision.
+//! Reads the files of a git revision, so that `diff` can compare a commit with another commit or with the work tree.
 
 use std::collections::BTreeSet;
 use std::path::{Component, Path, PathBuf};
@@ -10,6 +10,7 @@ use tempfile::TempDir;
 
 /// Files of a revision in a temporary directory.
 pub(super) struct Checkout {
+    /// Held only so that the directory is deleted when the checkout is dropped.
     _folder: TempDir,
     /// The directory of the checkout that corresponds to the process's working directory.
     pub(super) directory: PathBuf,
@@ -21,6 +22,7 @@ pub(super) struct Checkout {
 /// Which files are checked out.
 #[derive(Clone, Copy)]
 pub(super) enum Extent {
+    /// Only the compared path.
     Path,
     /// The whole repository, for a tool that follows references such as `../base`.
     Repository,
@@ -47,6 +49,7 @@ impl Checkout {
 
 /// Writes the path's files as of a revision into a temporary directory, without touching the repository's index or work tree.
 pub(super) fn check_out(revision: &str, path: &Path, extent: Extent) -> Result<Checkout, FatalError> {
+    // git would take a revision that starts with `-` for an option.
     if revision.is_empty() || revision.starts_with('-') || path.is_absolute() {
         return Err(FatalError::usage("write git:REVISION or git:REVISION:PATH, with a relative path"));
     }
@@ -70,6 +73,8 @@ pub(super) fn check_out(revision: &str, path: &Path, extent: Extent) -> Result<C
         Extent::Path => (&directory, path),
         Extent::Repository => (&tree, Path::new(".")),
     };
+
+    // With the index and the work tree redirected, `git restore` writes only into the temporary directory.
     let mut restore = git_with_index(&index);
     restore.current_dir(start).env("GIT_DIR", &repository).env("GIT_WORK_TREE", &tree);
     restore
@@ -88,7 +93,8 @@ fn git_with_index(index: &Path) -> Command {
     git
 }
 
-/// Runs git, and returns the first line of its output. The error is the first line of its complaint.
+/// Runs git, and returns the first line of its standard output. If git fails, the error is the first line of its
+/// standard error.
 fn run(git: &mut Command) -> Result<String, String> {
     let output = git.output().map_err(|error| format!("git: {error}"))?;
     if output.status.success() { Ok(first_line(&output.stdout)) } else { Err(first_line(&output.stderr)) }

@@ -1,10 +1,14 @@
-//! The groups in which changes are listed, and on which a review can fail.
+//! Sorts the changes that `diff` finds into groups by seriousness. The output has one heading for each group, and the
+//! user can choose the groups that make the command fail.
+//!
+//! A *protection* is a setting that guards a backend, such as authentication or an IP restriction.
 
 use serde::Serialize;
 
 use super::{ChangeKind, Difference};
 
-/// A group of changes, the most serious first. A change can belong to several, and is listed under the first.
+/// A group of changes. The variants are ordered with the most serious first. A change can belong to several groups, and
+/// is listed under the most serious of them.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize)]
 #[serde(rename_all = "camelCase")]
 #[non_exhaustive]
@@ -61,7 +65,8 @@ impl Group {
         }
     }
 
-    /// Whether the group is marked as a warning. The text output leaves out none of a serious group's changes.
+    /// Whether the group is marked as a warning. The text output may shorten other groups, but lists every change of a
+    /// serious group.
     pub(super) fn is_serious(self) -> bool {
         self < Group::Removed
     }
@@ -109,7 +114,7 @@ impl Difference {
         if parts.is_empty() {
             return self.group().heading().to_owned();
         }
-        // The exposed backends are not named, because headings contain no text of the user's.
+        // The exposed backends are not named here, because a heading must not contain text from the manifests.
         if self.is_in(Group::ExposedBackend) {
             parts.push(Group::ExposedBackend.heading().to_owned());
         }

@@ -1,4 +1,7 @@
-//! A change that a running process has applied, as `diff` would report it.
+//! Shows how requests were affected by a change that a running process has already applied.
+//!
+//! The process keeps a history of the objects that each change touched, but not the configurations before and after. This
+//! module rebuilds those two configurations, and compares them as `diff` does.
 
 use std::sync::Arc;
 
@@ -20,7 +23,8 @@ impl Diff {
         let change = history.iter().find(|change| change.number == number)?;
         let snapshot = overview.snapshot();
         let mut store = snapshot.store.clone();
-        // The snapshot may be older than the latest changes, so all are applied before the later ones are undone.
+        // The snapshot may be older than the latest changes. So first replay the whole history, oldest first, to get the
+        // current state. Then undo the changes that came after `number`, newest first.
         for change in history.iter().rev() {
             change.redo(&mut store);
         }

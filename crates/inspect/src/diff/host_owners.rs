@@ -1,6 +1,7 @@
-//! Changes to the owners of a port's hosts: the namespaces that a Gateway allows to have routes for a hostname.
+//! Reports changes to *host owners*: the namespaces that a Gateway allows to have routes for a hostname.
 //!
-//! No sample shows such a change until another namespace has a route for the host, so the lists are compared directly.
+//! `diff` normally finds changes by tracing sample requests. Allowing another namespace changes no request until that
+//! namespace creates a route for the host, so the old and the new list of owners are compared directly.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -12,11 +13,12 @@ use super::entries::Entry;
 use super::{Both, ChangeKind, Configuration, Difference, Statement};
 
 const ASPECT: &str = "host owners";
-/// The diagnostic for a list of owners that cannot be used. The Gateway then serves no other namespace, so no host is
-/// opened. The samples show the outage.
+/// The code of the diagnostic for a list of owners that cannot be used. The Gateway then serves no routes from other
+/// namespaces, so no host loses its protection and this module reports nothing. The sample requests show the outage.
 const LIST_UNUSABLE: &str = "PC0390";
 
-/// One difference for each hostname whose namespaces differ. Empty if only one side has the port.
+/// One difference for each hostname whose owners differ on a port (`entry`). Empty if only one of the two
+/// configurations has the port.
 pub(super) fn differences(
     entry: &Entry,
     configurations: Both<&Configuration>,
@@ -30,7 +32,8 @@ pub(super) fn differences(
     let new = configurations.new.host_owners(&new_listener.id.gateway);
     let owners = Both { old: old.as_deref(), new: new.as_deref() };
 
-    // Only names that one of this port's declared listeners can serve are of interest.
+    // The owners are set for the whole Gateway, so keep only the names that this port can serve. Listeners that were
+    // generated for one host (`listed_host`), and not declared in the Gateway, are ignored for that.
     let declared = listeners(&entry.models.new).filter(|listener| listener.id.listed_host().is_none());
     let served: BTreeSet<&HostPattern> = declared.map(|listener| &listener.hostname).collect();
     let mut names: BTreeSet<&HostPattern> =
@@ -46,8 +49,8 @@ fn listeners(model: &Model) -> impl Iterator<Item = &Arc<Listener>> {
     all.filter(|listener| !matches!(listener.protocol, ListenerProtocol::Tcp(_) | ListenerProtocol::Udp(_)))
 }
 
-/// How the owners of one name differ. The protection is lost if the name has no owners any more, and weakened if it has
-/// a further one.
+/// How the owners of one name differ. If the name no longer has owners, any namespace may use it, so the protection is
+/// lost. If the name has gained an owner, the protection is weakened.
 fn difference(name: &HostPattern, owners: Both<Option<&HostOwners>>) -> Option<Difference> {
     let old = owners.old.and_then(|owners| owners.namespaces(name));
     let new = owners.new.and_then(|owners| owners.namespaces(name));

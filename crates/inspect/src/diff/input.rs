@@ -1,4 +1,8 @@
-//! Reads one side of a comparison: files, standard input, a git revision or a cluster.
+//! Loads one *side* of a `diff`, the old or the new configuration, from files, standard input, a git revision or a
+//! cluster. `Configuration` holds the result, and provides the lookups that the rest of `diff` needs.
+//!
+//! Manifests often refer to objects that they do not contain, such as Secrets that are kept out of git. Such objects are
+//! replaced by *placeholders*, so that the routes that need them can still be compared.
 
 use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
@@ -62,11 +66,12 @@ fn path_in_argument(argument: &str) -> &str {
 #[derive(Clone, Debug)]
 #[non_exhaustive]
 pub struct ReadOptions<'o> {
-    /// The installation whose objects are read from a cluster. Files are resolved for Envoy if it says so.
+    /// Says how to connect to a cluster and which controller's objects to read. Its `envoy` flag also applies to files.
     pub source: &'o ClusterSource,
     /// The options of the process that serves the configuration.
     pub serving: ServingOptions,
-    /// The shell command whose output stands for a directory.
+    /// A shell command that renders the manifests, such as `kustomize build`. It runs in the given directory, and its
+    /// output is read in place of that directory's files.
     pub render: Option<&'o str>,
     /// Whether the files are a cluster's manifests, as for `check --for cluster`.
     pub for_cluster: bool,
@@ -109,12 +114,13 @@ pub struct Configuration {
     assumed: BTreeSet<ObjectKey>,
 }
 
-/// A Secret that one side refers to and lacks, and that is supplied to it.
+/// A Secret that is added to a side because the side refers to it but does not contain it.
 struct SuppliedSecret {
     secret: Object,
     /// Whether the Secret comes from the work tree. Otherwise it is a placeholder.
     is_real: bool,
 }
+
 impl Configuration {
     /// Reads a configuration.
     ///
@@ -172,6 +178,7 @@ impl Configuration {
         Ok(Configuration { checkout, path, supplied_namespace, files: Some(files), ..resolved })
     }
 
+    /// A configuration from manifests that are meant for a cluster.
     fn for_cluster(cluster: ForCluster) -> Configuration {
         let admission = cluster.adjust(cluster.offline.admission.clone());
         Configuration {
@@ -257,18 +264,21 @@ impl Configuration {
         self.offline.resolver.update(&self.offline.store, &changes);
     }
 
-    /// Supplies the Secrets that a side refers to and lacks because they are kept out of git: from the other side if that is a
-    /// work tree with them, and otherwise as placeholders. Without its certificate, a site would not be compared at all.
+    /// Adds to each side the Secrets that it refers to but lacks, usually because they are kept out of git. Without its
+    /// certificate, an HTTPS site would not be compared at all.
     ///
-    /// Returns the names of the supplied Secrets. Placeholders in a cluster's manifests are not named, because there
-    /// they are normal. A Secret that the other side has is only supplied from a work tree to a revision, and otherwise
-    /// stays missing.
+    /// - If neither side has the Secret, a placeholder is added.
+    /// - If this side is a git revision and the other side is a work tree that has the Secret, the real Secret is copied.
+    /// - If the other side has the Secret in any other case, it stays missing, because the change adds or removes it.
+    ///
+    /// Returns the names of the added Secrets, to tell the user. Placeholders in manifests for a cluster are left out,
+    /// because missing Secrets are normal there.
     ///
     /// # Errors
     /// If no placeholder certificate can be generated.
     pub fn supply_secrets(sides: &mut [Configuration; 2]) -> Result<BTreeSet<String>, FatalError> {
         let [old, new] = sides;
-        // Both lists are made before either side changes.
+        // Both lists are made first, so that a Secret added to one side is not mistaken for one that the side had.
         let for_old = old.secrets_to_supply(new)?;
         let for_new = new.secrets_to_supply(old)?;
 
@@ -392,7 +402,8 @@ impl Configuration {
             return None;
         }
 
-        // The key of a Backend has port 0, whatever port the reference names.
+        // The endpoints of a Backend object are stored under port 0, whatever port the reference names. So try the
+        // reference's port first, and then 0.
         for port in [port.unwrap_or(0), 0] {
             for transport in [Transport::Tcp, Transport::Udp] {
                 let key = EndpointsKey { origin: backend.clone(), port, transport };
@@ -426,7 +437,7 @@ impl Configuration {
         let key = object_key(object)?;
         let is_defined = match key.kind {
             Kind::Secret => !self.assumed.contains(&key),
-            // In files, only a placeholder has no position.
+            // A side that was read from a cluster has no placeholders. In files, every real object has a position.
             _ => self.is_cluster || self.offline.sources.locate(&key, &FieldPath::ROOT).is_some(),
         };
         if is_defined { self.offline.store.get(&key) } else { None }
@@ -465,7 +476,7 @@ impl Configuration {
         self.offline.resolver.dns_challenges(&self.offline.store)
     }
 
-    /// The host owners that apply to a Gateway. `None` if it has none.
+    /// The namespaces that a Gateway allows to have routes for each hostname. `None` if it has no such list.
     pub(super) fn host_owners(&self, gateway: &Origin) -> Option<Arc<HostOwners>> {
         let key = object_key(gateway).filter(|key| key.kind == Kind::Gateway)?;
         self.offline.resolver.host_owners(&self.offline.store, &key)

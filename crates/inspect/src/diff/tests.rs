@@ -421,7 +421,7 @@ fn authentication_is_weakened_by_checking_less_and_not_by_a_further_user() {
 }
 
 /// The route `r`, and its EnvoyExtensionPolicy with these fields.
-fn rules_with_further_requests(spec: Value) -> Vec<Value> {
+fn extended(spec: Value) -> Vec<Value> {
     let mut objects = secured("a", spec);
     objects[1]["kind"] = json!("EnvoyExtensionPolicy");
     objects
@@ -435,9 +435,8 @@ fn lua(value: &str) -> Value {
 fn each_redacted_field_that_changes_is_named() {
     let site = |value: &str| {
         let code = json!({"type": "HTTP", "http": {"url": "https://modules.test/a.wasm"}});
-        let objects = rules_with_further_requests(
-            json!({"lua": [lua(value)], "wasm": [{"code": code, "config": {"key": value}}]}),
-        );
+        let objects =
+            extended(json!({"lua": [lua(value)], "wasm": [{"code": code, "config": {"key": value}}]}));
         let file = tempfile::Builder::new().suffix(".yaml").tempfile().unwrap();
         std::fs::write(file.path(), manifests(&objects)).unwrap();
         let mut source = crate::ClusterSource::new(&portcullis_cluster::ConnectOptions::default(), &[]);
@@ -485,8 +484,8 @@ fn a_change_of_a_redacted_field_is_named_without_its_value() {
             json!({"extAuth": {"grpc": {"backendRefs": [service]}, "contextExtensions": [extension]}}),
         )
     };
-    let script = |value: &str| rules_with_further_requests(json!({"lua": [lua(value)]}));
-    let second_script = |value: &str| rules_with_further_requests(json!({"lua": [lua("first"), lua(value)]}));
+    let script = |value: &str| extended(json!({"lua": [lua(value)]}));
+    let second_script = |value: &str| extended(json!({"lua": [lua("first"), lua(value)]}));
     for ([old, new], expected) in [
         (["one", "two"].map(header), "the headers or expressions of authorization rules"),
         (["one", "two"].map(keys), "the keys of a JWT provider, or their URL"),

@@ -215,18 +215,18 @@ impl<'r, 'm> Combinations<'r, 'm> {
 
 /// Each request with each of the values for a field, up to `MAX_COMBINATIONS` of them.
 fn with_each_value<'m>(requests: &[Fields<'m>], field: &Field<'m>, values: &[String]) -> Vec<Fields<'m>> {
-    let mut rules_with_further_requests = Vec::new();
+    let mut extended = Vec::new();
     for request in requests {
         for value in values {
-            if rules_with_further_requests.len() == MAX_COMBINATIONS {
-                return rules_with_further_requests;
+            if extended.len() == MAX_COMBINATIONS {
+                return extended;
             }
             let mut request = request.clone();
             request.insert(field.clone(), value.clone());
-            rules_with_further_requests.push(request);
+            extended.push(request);
         }
     }
-    rules_with_further_requests
+    extended
 }
 fn conditions_on<'r, 'm>(
     field: &'r Field<'m>,

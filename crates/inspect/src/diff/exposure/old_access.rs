@@ -1,7 +1,11 @@
-//! The ways to each backend through the Gateways of the old configuration.
+//! An index of how the old configuration let requests reach each backend, and behind which protections.
 //!
-//! A *way* is a rule or an L4 route that leads to the backend. An *entrance* is a virtual host together with the path
-//! rewrite that a way on it applies. `exposure` compares the new configuration's access to a backend with these.
+//! `diff` warns if the new configuration gives more open access to a backend than the old one did. To decide that, the
+//! `exposure` module asks this index what the old configuration would have done with an equivalent request.
+//!
+//! A *way* is an HTTP or gRPC rule, or an L4 route, that leads to the backend. An *entrance* is a virtual host together
+//! with the path rewrite that a rule on that host applies. To *trace* a request is to work out what the proxy would do
+//! with it.
 
 use std::cell::OnceCell;
 use std::collections::{BTreeMap, BTreeSet};
@@ -16,28 +20,29 @@ use crate::diff::treatment::Treatment;
 use crate::samples::Paths;
 use crate::trace::{Detail, Explainer, RequestQuery, gateway_ports};
 
-/// The most entrances of one backend that are traced. Beyond them an open way may be missed, which would report an
-/// exposure that is none.
+/// The most entrances of one backend that are traced. If a backend has more, an entrance that was already open may be
+/// missed, and `diff` may then report an exposure wrongly.
 const MAX_ENTRANCES: usize = 64;
 /// The most protected paths of one backend that are tried on a new rule.
 const MAX_PROTECTED_REQUESTS: usize = 256;
 
-/// The most labels of a selector whose subsets are looked up. A larger one is compared with all that share a label.
+/// The most labels that a selector may have for all its subsets to be looked up, since their number is exponential. A
+/// larger selector is instead compared with every selector that shares a label with it.
 const MAX_LABELS: usize = 8;
 
-/// The backends of the old configuration, indexed by everything under which a new backend can be the same as an old
-/// one.
+/// The backends of the old configuration. A new backend can lead to the same application as an old one under another
+/// name, so the backends are indexed by name, by Service, by address and by pod labels.
 pub(super) struct OldAccess<'c> {
     configuration: &'c Configuration,
     explainer: Explainer,
     backends: Vec<Backend<'c>>,
     /// This map and the following ones hold indexes into `backends`.
     by_name: BTreeMap<Reference<'c>, usize>,
-    /// A Backend with the DNS name of a Service is another way to it.
+    /// Recognizes a Backend object whose endpoint is the DNS name of a Service as the same as that Service.
     by_service: BTreeMap<ServicePort, Vec<usize>>,
-    /// A second Service for the same addresses is another way to them.
+    /// Recognizes two backends with an endpoint address in common.
     by_address: BTreeMap<ApplicationAddress<'c>, Vec<usize>>,
-    /// A Service or pool for the same pods is another way to them.
+    /// Recognizes two Services or InferencePools that select the same pods.
     /// The key is the namespace and one label of the selector.
     by_label: BTreeMap<(&'c str, Label<'c>), Vec<usize>>,
     /// Like `by_label`, but the key has all labels of the selector.
@@ -166,7 +171,7 @@ impl<'c> OldAccess<'c> {
         }
     }
 
-    /// Finds or creates the backend's record, widens its access, and lets `add` store the way in it.
+    /// Finds or creates the backend's record, updates the record's most open access, and calls `add` to store the way.
     fn add_way(&mut self, backend: &'c WeightedBackend, access: Access, add: impl FnOnce(&mut Backend<'c>)) {
         let reference = Reference::to(backend);
         let index = *self.by_name.entry(reference).or_insert(self.backends.len());
@@ -192,7 +197,8 @@ impl<'c> OldAccess<'c> {
     fn same_as(&self, backend: Reference<'_>, new: &Configuration) -> Vec<&Backend<'c>> {
         let mut indexes = self.with_same_destination(backend, new);
 
-        // A Backend that names a Service is also the same as whatever that Service is the same as.
+        // If the backend is the DNS name of a Service, also include the old backends that share that Service's name,
+        // addresses or pods.
         for service in services_of(backend, new) {
             indexes.extend(self.by_service.get(&service).into_iter().flatten());
             let (object, port) = &service;
@@ -227,8 +233,8 @@ impl<'c> OldAccess<'c> {
         indexes
     }
 
-    /// The candidates for sharing pods with a selector: the backends that select a subset of its labels,
-    /// or may select a superset.
+    /// The old backends that may select the same pods as `selector`: those whose selector is a subset of its labels, or
+    /// may be a superset. The result can contain other backends too, so the caller checks each candidate.
     fn with_similar_selector(&self, namespace: &str, selector: &[Label<'_>]) -> Vec<usize> {
         let backends_per_label = selector
             .iter()
@@ -237,15 +243,14 @@ impl<'c> OldAccess<'c> {
             return backends_per_label.flatten().copied().collect();
         }
 
-        // A superset has every label, so the backends with the rarest label include all supersets.
+        // A superset contains every label of `selector`, so it is in the list of each label. The shortest list will do.
         let mut indexes = backends_per_label.min_by_key(|indexes| indexes.len()).unwrap_or_default().to_vec();
 
-        // Each subset is looked up as a whole.
+        // Build all subsets of the labels, and look each up as a complete selector.
         let mut subsets = vec![Vec::new()];
         for label in selector {
-            let rules_with_further_requests: Vec<_> =
-                subsets.iter().map(|subset| [subset, &[*label][..]].concat()).collect();
-            subsets.extend(rules_with_further_requests);
+            let with_label: Vec<_> = subsets.iter().map(|subset| [subset, &[*label][..]].concat()).collect();
+            subsets.extend(with_label);
         }
         indexes.extend(
             subsets.into_iter().filter_map(|subset| self.by_selector.get(&(namespace, subset))).flatten(),
@@ -268,9 +273,10 @@ impl<'c> OldAccess<'c> {
         records.into_iter().flat_map(|record| &self.traced(record).protected).collect()
     }
 
-    /// What each old way to the backend did with a request like this one that would bring the backend this path.
+    /// What the old ways to the backend would have done with an equivalent request.
     ///
-    /// `request` is `None` for a connection.
+    /// `request` is the request on the new side, and the path that the backend receives for it. It is `None` for an L4
+    /// connection.
     pub(super) fn outcomes(
         &self,
         backend: Reference<'_>,
@@ -279,6 +285,7 @@ impl<'c> OldAccess<'c> {
     ) -> Vec<OldOutcome> {
         let mut outcomes = Vec::new();
         for record in self.same_as(backend, new) {
+            // An L4 route passes on any request, whatever its path.
             outcomes.extend(record.connections.iter().cloned().map(OldOutcome::Reached));
 
             let traced = self.traced(record);
@@ -305,6 +312,8 @@ impl<'c> OldAccess<'c> {
     ) -> Option<OldOutcome> {
         let mut query = site.query(&template.method, &mapping.client_path(path)?)?;
         query.query.clone_from(&template.query);
+
+        // Keep the entrance's own `Host` header, which `site.query` has set.
         query.headers.extend(template.headers.iter().filter(|(name, _)| name.as_str() != "host").cloned());
 
         self.trace(&query, |treatment| {
@@ -333,7 +342,8 @@ impl<'c> OldAccess<'c> {
     fn trace_backend(&self, record: &Backend<'c>) -> Traced<'c> {
         let mut traced = Traced::default();
 
-        // A denial on one of the backend's hosts keeps its path from the backend, so that path counts as protected.
+        // A rule that denies a path on one of the backend's hosts keeps that path away from the backend. So the path
+        // counts as protected, although the denying rule does not name the backend.
         let sites: BTreeSet<VirtualHost<'c>> = record.rules.iter().map(|way| way.site).collect();
         let denials = sites.iter().filter_map(|site| self.denials.get(site)).flatten();
         for matched in denials.flat_map(|rule| &rule.matches).take(MAX_PROTECTED_REQUESTS) {
@@ -356,7 +366,8 @@ impl<'c> OldAccess<'c> {
         traced
     }
 
-    /// Traces one sample of a match. Records its entrance, and its request if that is protected.
+    /// Traces one request that satisfies the match, to learn how the rule rewrites paths. Records the entrance, and also
+    /// the request if it passes a protection.
     fn trace_match(
         &self,
         backend: Reference<'_>,
@@ -367,7 +378,8 @@ impl<'c> OldAccess<'c> {
         let Some(path) = Paths::from_match(&matched.path).sample() else { return };
         let Some(query) = site.query(matched.method.as_deref().unwrap_or("GET"), &path) else { return };
         self.trace(&query, |treatment| {
-            // If another rule takes the sample, this rule is assumed not to rewrite the path.
+            // A rule with higher precedence may send the request elsewhere. The rewrite is then unknown, and the path
+            // is assumed to stay the same.
             let arriving = arriving_path(&treatment, backend).unwrap_or(&path);
             if traced.entrances.len() < MAX_ENTRANCES {
                 traced.entrances.insert((site, PathMapping::between(&path, arriving)));

@@ -1,15 +1,19 @@
-//! Blocked paths that a repeated slash opens.
+//! Detects that a blocked path has become reachable by repeating a slash in it.
 //!
-//! A redirect, an error response or a missing Service can keep `/admin` from the backend of `/`. That holds for `//admin` only
-//! while slashes are merged before matching, as they are for an Ingress. Many backends merge them too.
+//! Suppose that a rule for `/` forwards to a backend, and a rule for `/admin` blocks that path with a redirect, an error
+//! response or a missing Service. If the proxy merges slashes before matching, as it does for an Ingress, `//admin` is
+//! blocked too. If a change turns merging off, `//admin` matches the rule for `/` instead. Many backends merge slashes
+//! themselves, and would then serve `/admin`.
+//!
+//! A *sample* is a made-up request, and `treatments` says what the old and the new configuration do with it.
 
 use portcullis_model::{Action, FailureReason, PathSource, Rule};
 
 use crate::diff::Both;
 use crate::diff::treatment::Treatment;
 
-/// The spellings of a sample's path with one of its slashes doubled. Empty unless the old side blocks the path and the
-/// new side does not forward it.
+/// The spellings of a sample's path with one of its slashes doubled, for the caller to trace. They are only of interest
+/// if the old side blocks the plain path and the new side still does not forward it. Otherwise the result is empty.
 pub(in crate::diff) fn spellings(treatments: &Both<Treatment<'_>>) -> Vec<String> {
     let Some((_, explanation)) = treatments.old.request else { return Vec::new() };
     let path = &explanation.request.path;
@@ -42,8 +46,8 @@ fn forwards(rule: &Rule) -> bool {
     rule.backends().iter().any(|backend| backend.weight > 0 && backend.cluster().is_some())
 }
 
-/// Whether the rule keeps its requests from every backend. A rule that is only implied, or that stands for the absence
-/// of a rule, does not count.
+/// Whether the rule deliberately keeps its requests from every backend. Two kinds of generated rule do not count: one
+/// whose path the user did not write (`PathSource::Implied`), and one that only gives the 404 for "no rule matches".
 fn blocks(rule: &Rule) -> bool {
     let is_implied = rule.path_rank().is_some_and(|rank| rank.source == PathSource::Implied);
     if is_implied {

@@ -1,4 +1,7 @@
-//! The Services that a backend leads to, also by their names in a cluster's DNS.
+//! Works out which Kubernetes Services a backend leads to.
+//!
+//! A route can refer to a Service directly, or through a Backend object whose endpoint is the Service's DNS name. `diff`
+//! must see both as the same application, to notice when one of the two references is less protected.
 
 use portcullis_api::k8s_openapi::apimachinery::pkg::util::intstr::IntOrString;
 use portcullis_api::{Kind, Object, ObjectKey};
@@ -11,7 +14,7 @@ use crate::origin::origin;
 /// A Service, and one of its ports.
 pub(super) type ServicePort = (Origin, u16);
 
-/// The backend itself if it is a Service, or else the Services that its endpoints name.
+/// The backend itself if it is a Service. Otherwise, the Services whose DNS names are among the backend's endpoints.
 pub(super) fn services_of(backend: Reference<'_>, configuration: &Configuration) -> Vec<ServicePort> {
     if *backend.object.kind == *Kind::Service.as_str() {
         return backend.port.map(|port| (backend.object.clone(), port)).into_iter().collect();

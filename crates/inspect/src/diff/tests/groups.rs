@@ -200,7 +200,7 @@ fn text_for_cluster(old: &[Value], new: &[Value]) -> String {
 #[test]
 fn an_unknown_secret_puts_only_the_filters_of_its_policy_in_doubt() {
     let site = |name: &str| {
-        let mut objects = rules_with_further_requests(json!({"lua": [lua(name)]}));
+        let mut objects = extended(json!({"lua": [lua(name)]}));
         objects.extend(secured("a", json!({"basicAuth": {"users": {"name": name}}})).pop());
         objects
     };
