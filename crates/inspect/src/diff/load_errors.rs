@@ -1,4 +1,8 @@
-//! Separates the errors in loading that a change brings or removes from those that both sides have.
+//! Sorts the errors from loading manifests by whether both *sides* of a `diff` (the old and the new configuration) have
+//! them.
+//!
+//! A repository may already contain a broken file. That should not be blamed on an unrelated change, so an error that
+//! both sides have is reported as "existing", apart from the errors that the change introduces or removes.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
@@ -63,8 +67,8 @@ impl LoadErrors {
         let is_same_file =
             matches!(&contents, Both { old: Some((_, old)), new: Some((_, new)) } if old == new);
 
-        // In a file that has changed, an error counts as existing if its object is unchanged. That matters for rendered
-        // output, which is all one file.
+        // Even in a changed file, an error counts as existing if the object that it is about is unchanged. Rendered
+        // output is a single file, so without this check any change would make all its errors look new.
         let documents = contents.map(|content| match content {
             Some((path, bytes)) if !is_same_file => parse(path, Some(bytes)),
             _ => Vec::new(),
@@ -107,9 +111,10 @@ fn is_object_unchanged(errors: Both<&Diagnostic>, documents: &Both<Vec<Document>
     old.content == new.content
 }
 
-/// The YAML errors in unchanged manifests of other kinds, such as a Deployment.
+/// The YAML syntax errors in unchanged files that hold kinds which Portcullis does not read, such as a Deployment.
 ///
-/// Loading a checkout turns such errors into notes, so the files with those notes are parsed again.
+/// When the loader reads a repository for a cluster, it reports such an error only as a `NOT_CHECKED` note. The files
+/// with those notes are parsed again here to recover the errors.
 fn in_other_manifests(configurations: Both<&Configuration>) -> Vec<ExistingError> {
     let Some(files) = configurations.map(|configuration| configuration.files.as_ref()).both() else {
         return Vec::new();
@@ -124,7 +129,8 @@ fn in_other_manifests(configurations: Both<&Configuration>) -> Vec<ExistingError
     for path in paths {
         let Some(errors) = yaml_errors_if_unchanged(path, files.old, files.new) else { continue };
         for error in errors {
-            // A template is no YAML either, but its note gives another cause.
+            // A template does not parse as YAML either, but it is not broken. Its note gives a different cause, so keep
+            // only the errors that a note quotes.
             let has_note = notes
                 .iter()
                 .any(|note| note.position == error.position && note.message.ends_with(&error.message));
@@ -153,7 +159,8 @@ fn yaml_errors_if_unchanged(path: &Path, old_files: &Files, new_files: &Files) -
     parse_documents(path, &new).err()
 }
 
-/// The object that an error is about. `None` if the error concerns the whole file, or stands for further errors.
+/// The document that an error is about: the last one that starts at or before the error. `None` if the error concerns
+/// the whole file, or summarizes other errors that were omitted.
 fn object_with<'d>(error: &Diagnostic, documents: &'d [Document]) -> Option<&'d Document> {
     if error.object.is_none() || error.omitted > 0 {
         return None;

@@ -1,14 +1,16 @@
-//! The protections that requests lose, for a command that must lose none.
+//! Lists where a `Diff` weakens security. A command that generates manifests uses this to verify that its output protects
+//! requests (by authentication, IP restrictions and the like) as well as its input did.
 
 use portcullis_model::Origin;
 
 use super::{Diff, Group};
 
-/// A protection that a sample no longer has, or only in a weaker form.
+/// A protection that a traced request no longer has to pass, or only in a weaker form.
 pub(crate) struct Loss<'d> {
     /// The name of the protection's category.
     pub(crate) category: &'static str,
     pub(crate) url: &'d str,
+    /// The route that gets the request in the new configuration.
     pub(crate) new_route: Option<&'d Origin>,
 }
 
@@ -31,7 +33,8 @@ impl Diff {
         losses.into_iter()
     }
 
-    /// A URL for each new way to a backend that bypasses its protections.
+    /// A URL for each new way to a backend that bypasses the backend's protections. Changes that lose a protection are
+    /// left out, because `losses` lists those.
     pub(crate) fn exposures(&self) -> impl Iterator<Item = &str> {
         let changes = self.changes.iter().filter(|change| {
             change.group != Group::LostProtection && change.difference.is_in(Group::ExposedBackend)

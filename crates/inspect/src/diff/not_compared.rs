@@ -1,9 +1,13 @@
-//! Accounts for the whole input. Each difference is either compared by samples, or cannot matter, or is listed here as
-//! "not compared", with the reason.
+//! Finds the differences between the old and the new input (the two *sides*) whose effect `diff` cannot work out.
 //!
-//! - [`documents`] finds the documents in which the files differ, and [`unloaded`] judges those that gave no object.
+//! `diff` finds changes by tracing sample requests through both sides. That says nothing about, for example, an edited
+//! Helm values file, and reporting "no change" would then mislead. So every difference that samples do not cover, and that
+//! could matter, is listed as "not compared", with the reason.
+//!
+//! - [`documents`] finds the YAML documents that differ, and [`unloaded`] judges those that were not loaded as an object.
 //! - [`unserved`] finds the objects whose changes no sample can show, and [`unmodelled`] finds such fields.
-//! - [`accepted`] decides which of the findings do not fail the command.
+//! - [`accepted`] decides which findings are *accepted*: considered harmless, so that they do not fail the command. A
+//!   repository can list such changes in a file.
 
 mod accepted;
 mod chart_routes;
@@ -152,13 +156,14 @@ pub(super) fn find(configurations: Both<&Configuration>, options: &Acceptance) -
     });
     let mut lists = Lists::default();
     lists.add(options, PathBuf::new());
-    // The new side's list does not count, or a change could excuse itself.
+    // Only the old side's list applies. Otherwise a change could add itself to the list of accepted changes.
     if let Some(AcceptanceFile { list: Ok(list), to_side, .. }) = &files.old {
         lists.add(list, to_side.clone());
     }
     unloaded::find(configurations, &lists, &mut findings);
 
-    // A cluster or a stream has no file of accepted changes, which must not look like its removal.
+    // A side that is read from a cluster or a stream cannot have a file of accepted changes. Comparing the lists would
+    // then wrongly report the file as added or removed.
     if configurations.old.path().is_some() && configurations.new.path().is_some() {
         findings.compare_lists(&files);
     }
@@ -169,7 +174,7 @@ pub(super) fn find(configurations: Both<&Configuration>, options: &Acceptance) -
 }
 
 impl Findings {
-    /// Lists an item as accepted if there is a ground for that, and otherwise as not compared.
+    /// Lists an item as accepted if there is a `ground` (a reason to accept it), and otherwise as not compared.
     fn add(&mut self, item: NotCompared, ground: Option<Ground>) {
         match ground {
             Some(ground) => self.accepted.push(Accepted { ground, item }),
@@ -177,7 +182,8 @@ impl Findings {
         }
     }
 
-    /// Lists a change to the file of accepted changes. It needs a review, or one pull request could excuse the next.
+    /// Reports a change to the file of accepted changes as not compared, so that the change gets a review. Otherwise
+    /// one pull request could quietly extend the list, and the next could pass unreviewed because of it.
     ///
     /// If the file is unchanged but invalid, its error is recorded instead.
     fn compare_lists(&mut self, files: &Both<Option<AcceptanceFile>>) {

@@ -1,8 +1,11 @@
-//! Decides whether a change that is not compared is accepted, so that it fails nothing. An entry in the repository's
-//! list can accept it, and a few harmless changes are accepted without an entry.
+//! Decides which of the changes that `diff` cannot compare are *accepted*, which means that they do not fail the command.
 //!
-//! No kind or path entry covers a change that shows a sign of routing. Otherwise a change could put anything into an
-//! accepted path.
+//! The user can list the kinds and paths to accept, and a few harmless changes are accepted without being listed.
+//!
+//! Listing a kind or path is not enough if the change shows a sign of affecting *routing* (routes, Gateways or their
+//! policies). Otherwise anyone could get a route past the review by putting it under an accepted path.
+//!
+//! A *side* is the old or the new configuration.
 
 use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
@@ -18,7 +21,8 @@ use super::{NotCompared, Reason, routing_words};
 use crate::diff::acceptance::Acceptance;
 use crate::diff::{Both, Side};
 
-/// The API groups of operators for storage, databases, monitoring, scaling and upgrades, with their subdomains.
+/// The API groups of operators that have nothing to do with routing: storage, databases, monitoring, scaling and
+/// upgrades. Subdomains of these groups count too.
 const KNOWN_GROUPS: [&str; 24] = [
     "cnpg.io",
     "dragonflydb.io",
@@ -58,7 +62,7 @@ pub(in crate::diff) struct Accepted {
     pub(in crate::diff) item: NotCompared,
 }
 
-/// Why a change is accepted.
+/// Why a change is accepted. `words` explains each ground. `Kind` and `Path` hold the list's entry that matched.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize)]
 #[serde(rename_all = "camelCase", tag = "acceptedBy", content = "entry")]
 pub(in crate::diff) enum Ground {
@@ -90,13 +94,13 @@ impl Ground {
     }
 }
 
-/// The lists of accepted changes that are in effect.
+/// The lists of accepted changes that are in effect: from the command line, and from the repository's file.
 #[derive(Default)]
 pub(super) struct Lists<'a>(Vec<List<'a>>);
 
 struct List<'a> {
     acceptance: &'a Acceptance,
-    /// The path to the compared directory from the directory at which the list's own paths start.
+    /// The list's paths are relative to its own base directory. This is the path from there to the compared directory.
     to_side: PathBuf,
 }
 
@@ -154,7 +158,7 @@ impl Candidate<'_> {
             return None;
         }
 
-        // These two are harmless without an entry.
+        // A change to Flux's timing, or to an object of a known operator, is accepted even if no list names it.
         if self.all_fields(is_schedule) {
             return Some(Ground::Schedule);
         }
@@ -200,7 +204,7 @@ impl Candidate<'_> {
         lists.for_path(self.name)
     }
 
-    /// Whether this is a plain file, without Kubernetes objects, to which no manifest of either side may refer.
+    /// Whether this file contains no Kubernetes objects, and no manifest on either side might refer to it.
     fn is_unreferenced(&self) -> bool {
         let is_plain_file = self.versions().all(|(_, document)| {
             document.kind().is_none() && !routing_words::has_routing_objects(&document.content.to_string())
@@ -225,10 +229,13 @@ impl Candidate<'_> {
     }
 
     fn version_concerns_routing(&self, document: &Document, loaded: &Loaded<'_>) -> bool {
-        // A patch's kind proves nothing, because its target may override it. Only the patch of a HelmRelease is judged
-        // by the words in its values.
+        // The kind written in a patch does not show what is patched, because the kustomization's `target` can override
+        // that kind. So every patch that could apply to routing counts. The exception is a patch of a HelmRelease, which
+        // is judged by its fields like any other document.
         let is_routing_patch = loaded.tooling.inclusions.is_routing_patch(self.name)
             && document.text("/kind") != Some("HelmRelease");
+
+        // The file supplies a ConfigMap or Secret that is in use.
         let is_data_in_use = !document.is_kustomization() && loaded.supplies_data(self.name);
         is_routing_patch
             || is_data_in_use
@@ -243,7 +250,8 @@ impl Candidate<'_> {
             return self.kustomization_field_concerns_routing(field, document, loaded);
         }
 
-        // An object of Flux or Argo CD can patch whatever it deploys.
+        // An object of Flux or Argo CD can patch whatever it deploys. So any of its fields may affect routing if the
+        // directories that it deploys contain routing objects.
         let deployed = loaded.directory().map(|root| application_paths(document, root)).unwrap_or_default();
         let deploys_routing = deployed.iter().any(|path| loaded.tooling.inclusions.may_patch_routing(path));
         deploys_routing || routing_words::is_in_field(field, document)
@@ -260,7 +268,8 @@ impl Candidate<'_> {
             _ => "",
         };
 
-        // A resource only adds its own objects. A component can also patch the others, so it is judged below.
+        // An entry in `resources` or `bases` only adds its own objects, so only the changed entries matter. An entry in
+        // `components` can also patch other objects, so that list falls through to the stricter check below.
         if RESOURCE_LISTS.contains(&top_field) && top_field != "components" {
             return self
                 .changed_entries(top_field)
@@ -290,7 +299,7 @@ impl Candidate<'_> {
 
     /// Whether an entry in a kustomization's resources may lead to routes, Gateways or policies.
     fn entry_concerns_routing(&self, entry: &str) -> bool {
-        // What is not among the compared files, such as a URL, may contain anything.
+        // If the entry points outside the compared files (a URL, for example), its content is unknown, so assume the worst.
         let Some(path) = resolve(directory_of(self.name), entry) else { return true };
         let sides = [&self.loaded.old, &self.loaded.new];
         let is_among_compared_files = sides.iter().any(|loaded| loaded.tooling.has_manifests_at(&path));

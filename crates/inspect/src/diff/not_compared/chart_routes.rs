@@ -1,7 +1,8 @@
-//! The routes that share a host or a backend with a route that a Helm chart makes.
+//! Warns when a changed route shares a host or a backend with a route that a Helm chart creates.
 //!
-//! Charts are not rendered, so the chart's route is on neither side of the comparison. No sample therefore shows that
-//! another route takes its requests, or leaves requests to it.
+//! `diff` does not render charts, so a chart's routes are in neither the old nor the new configuration. A changed route
+//! could take requests away from a chart's route, or give up requests to it, and tracing requests would not show that.
+//! This module guesses the chart's hosts from the values of its *release* (the object that installs the chart).
 
 use std::cell::OnceCell;
 use std::collections::BTreeSet;
@@ -22,7 +23,8 @@ use crate::origin::origin;
 const RELEASE_MARKS: [&str; 3] = ["HelmRelease", "argoproj.io", "helmCharts"];
 /// The fields in which a release has its values.
 const VALUES: [&str; 3] = ["values", "valuesInline", "valuesObject"];
-/// The fields that decide which requests a route or Ingress gets, apart from the number of its rules and paths.
+/// The fields that decide which requests a route or Ingress gets. Adding or removing a rule or path does so too; see
+/// `decides_matching`.
 const MATCHING_FIELDS: [&str; 7] =
     ["host", "hostnames", "ingressClassName", "matches", "parentRefs", "path", "pathType"];
 
@@ -103,9 +105,10 @@ fn decides_matching(field: &FieldPath) -> bool {
     });
     let names: Vec<&str> = names.collect();
     match names.as_slice() {
-        // The whole object, the whole spec, or the number of rules or paths.
+        // The whole object or spec changed, or a rule or path was added or removed.
         [] | ["spec"] | ["spec", .., "rules" | "http" | "paths"] => true,
         ["spec", rest @ ..] => {
+            // Inside a filter, a field such as `path` belongs to a rewrite or redirect, and not to a match.
             !rest.contains(&"filters") && rest.iter().any(|name| MATCHING_FIELDS.contains(name))
         }
         _ => false,
@@ -120,7 +123,8 @@ fn hosts_of_route(route: &Document) -> impl Iterator<Item = &str> {
     items("/spec/hostnames").chain(ingress_hosts).filter_map(Value::as_str)
 }
 
-/// Whether two hosts may be the same. A variable after the first label may stand for any domain.
+/// Whether two hosts may be the same. A host can contain a variable, as in `app.${DOMAIN}`. Its value is unknown, so the
+/// hosts may then be the same if their first labels are equal.
 fn may_be_same(one: &str, other: &str) -> bool {
     if one.eq_ignore_ascii_case(other) {
         return true;
@@ -195,7 +199,7 @@ impl Place {
         if place.is_in_values
             && let Some(text) = value.as_str()
         {
-            // Argo CD has the values as text.
+            // Argo CD can hold the values as one string of YAML.
             for values in parse(name.as_ref(), Some(text.as_bytes())) {
                 place.collect_hosts(&values.content, hosts);
             }
@@ -218,7 +222,8 @@ fn services_of(route: &ObjectKey, configuration: &Configuration) -> BTreeSet<Obj
     services
 }
 
-/// Whether a SecurityPolicy targets a route that has the name of a Service, and is not in the manifests.
+/// Whether a SecurityPolicy targets a route that has the same name as this Service and is missing from the manifests.
+/// Such a route is probably created by a chart, with this Service as its backend.
 fn is_named_like_a_protected_route(service: &ObjectKey, configuration: &Configuration) -> bool {
     let policies = configuration.offline().store.list(Kind::SecurityPolicy);
     let in_same_namespace = policies.filter(|policy| policy.key().namespace == service.namespace);

@@ -1,4 +1,7 @@
-//! The fields that name the version of a Helm chart.
+//! Recognizes the fields that hold the version of a Helm chart.
+//!
+//! `diff` cannot see what a new chart version changes. Such updates are frequent, so they get their own reason in the
+//! output, and a repository can choose to accept them.
 
 use std::path::Path;
 
@@ -24,11 +27,13 @@ pub(super) fn is_version(field: &FieldPath, document: &Document, tooling: &Tooli
     match (document.kind(), names.as_slice()) {
         (Some(("helm.toolkit.fluxcd.io", "HelmRelease")), ["spec", "chart", "spec", "version"])
         | (Some(("source.toolkit.fluxcd.io" | "helm.cattle.io", "HelmChart")), ["spec", "version"]) => true,
+        // An OCIRepository can hold plain manifests too, so its version only counts if it is used as a chart.
         (
             Some(("source.toolkit.fluxcd.io", "OCIRepository")),
             ["spec", "ref", "digest" | "semver" | "tag"],
         ) => document.text("/metadata/name").is_some_and(|name| tooling.is_only_a_chart(name)),
-        // Without `chart`, the revision is that of a repository with manifests.
+        // Argo CD's `targetRevision` and Helmfile's `version` (the pattern without a kind) are chart versions only next
+        // to a `chart` field. Without that field, `targetRevision` is the Git revision of a repository with manifests.
         (
             Some(("argoproj.io", "Application" | "ApplicationSet")),
             [.., "source", "targetRevision"] | [.., "sources", "*", "targetRevision"],
@@ -36,7 +41,7 @@ pub(super) fn is_version(field: &FieldPath, document: &Document, tooling: &Tooli
         | (None, ["releases", "*", "version"]) => has_sibling_named_chart(field, document),
         (_, ["helmCharts", "*", "version"]) => document.is_kustomization(),
         (None, ["dependencies", "*", "version"] | ["version" | "appVersion"]) => file.ends_with("Chart.yaml"),
-        // Helm checks the lock file against `Chart.yaml`.
+        // Any change to the lock file counts as a change of version, because Helm checks that file against `Chart.yaml`.
         (None, []) => file.ends_with("Chart.lock"),
         _ => false,
     }

@@ -1,4 +1,8 @@
-//! The annotations and labels by which an object tells a deployment tool not to apply it, or not to delete it.
+//! Finds *directives*: annotations and labels that tell a deployment tool (Argo CD, Flux, Helm and others) not to apply
+//! an object, or not to delete it.
+//!
+//! `diff` assumes that the cluster gets the manifests as they are written. A directive breaks that assumption, so a
+//! change to such an object is reported as "not compared".
 
 use portcullis_api::{Kind, ObjectKey};
 use portcullis_store::each_target;
@@ -7,8 +11,8 @@ use super::documents::Document;
 use super::loaded::Loaded;
 use crate::diff::Both;
 
-/// The keys that can keep an object, or an edit of it, from reaching a cluster.
-/// Each is listed with its harmless values.
+/// The annotation and label keys that can keep an object, or an edit of it, from reaching a cluster. Each key is listed
+/// with the values for which the object is applied as usual.
 const NOT_APPLIED: [(&str, &[&str]); 13] = [
     ("argocd.argoproj.io/hook", &[]),
     ("argocd.argoproj.io/hook-delete-policy", &[]),
@@ -34,21 +38,22 @@ const NOT_DELETED: [(&str, &str); 3] = [
 /// A key, and its value in lower case.
 type Directive = (&'static str, String);
 
-/// Names the annotation or label because of which a cluster may not get this change as it is compared. `None` if there
-/// is none, or if the object does not matter to routing.
+/// A message that names the directive which may keep this change from reaching the cluster. `None` if there is no such
+/// directive, or if the object does not matter to routing.
 pub(super) fn find(pair: &Both<Option<Document>>, loaded: &Both<Loaded<'_>>) -> Option<String> {
     if !loaded.new.configuration.is_for_cluster() {
         return None;
     }
 
-    // The newest version of the document stands for the object.
+    // Use the new version of the document, or the old version if the document was removed.
     let (side, document) = match pair {
         Both { new: Some(new), .. } => (&loaded.new, new),
         Both { old, .. } => (&loaded.old, old.as_ref()?),
     };
     let key = side.objects.get(&document.position)?;
 
-    // Deletion only matters for routes: a route that outlives its policy is open.
+    // A directive against deletion only matters for a route. If the route stays in the cluster while its policy is
+    // deleted, the route is left unprotected.
     let is_removed_route = pair.new.is_none() && (key.kind.is_route() || key.kind == Kind::Ingress);
     let directives = pair.map(|document| document.as_ref().map(against_applying).unwrap_or_default());
     let name = match directives.new.first().or(directives.old.first()) {
@@ -57,7 +62,8 @@ pub(super) fn find(pair: &Both<Option<Document>>, loaded: &Both<Loaded<'_>>) -> 
         None => return None,
     };
 
-    // On a general object, such as a Service, only a changed directive matters, and only if something uses the object.
+    // On a route, Gateway or policy, any directive matters. On another object, such as a Service, it only matters if the
+    // directive itself changed and something refers to the object.
     let is_routing_object = side.routing_key(document).is_some();
     let matters = is_routing_object || (directives.old != directives.new && is_used(key, side));
     if !matters {

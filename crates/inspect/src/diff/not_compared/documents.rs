@@ -1,4 +1,7 @@
-//! The YAML documents and other files in which two sides differ.
+//! Compares the raw files of the old and the new configuration (the two *sides*), YAML document by YAML document.
+//!
+//! This works without loading the documents as objects, so it also covers kinds and files that Portcullis does not read.
+//! `diff` needs that to report the changes whose effect it cannot work out.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
@@ -19,7 +22,7 @@ pub(in crate::diff) struct Document {
     pub(in crate::diff) content: Value,
 }
 
-/// What pairs the documents of two sides: the file, and the name of an object.
+/// Identifies a document across the two sides: its file, and the name of its object if it has one.
 type Identity<'f> = (&'f PathBuf, Option<String>);
 
 impl Document {
@@ -38,6 +41,7 @@ impl Document {
 
     /// The document's API group and kind.
     pub(super) fn kind(&self) -> Option<(&str, &str)> {
+        // An `apiVersion` without a slash, such as `v1`, is in the core group, whose name is empty.
         let group = self.text("/apiVersion")?.split_once('/').map_or("", |(group, _)| group);
         Some((group, self.text("/kind")?))
     }
@@ -104,13 +108,14 @@ fn paired(documents: Both<Vec<Document>>) -> impl Iterator<Item = Both<Option<Do
     (0..count).map(move |_| Both { old: old.next(), new: new.next() })
 }
 
-/// Whether both versions have the same content. A file that is not YAML never counts as the same, because only files
-/// that differ get here.
+/// Whether both versions have the same content. A file that is not YAML has null content on both sides, but is never
+/// the same: `differing` has already skipped the files whose bytes are equal.
 fn is_same(pair: &Both<Option<Document>>) -> bool {
     matches!(pair, Both { old: Some(old), new: Some(new) } if !old.content.is_null() && old.content == new.content)
 }
 
-/// Whether a file is read as YAML. The name is empty for a side that is a single file.
+/// Whether a file is read as YAML. If the side is a single file and not a directory, the relative name is empty, and
+/// that file is always read as YAML.
 pub(super) fn is_manifest(name: &Path) -> bool {
     name.as_os_str().is_empty() || has_manifest_extension(name)
 }

@@ -1,6 +1,9 @@
-//! Which files and directories a side's kustomizations, and those of Flux and Argo CD, include.
+//! Tracks which files and directories are included by Kustomize's kustomizations, and by objects of Flux and Argo CD.
 //!
-//! All paths here are relative to the side's directory. "Routing" means routes, Gateways and their policies.
+//! `diff` uses this to answer two questions about a changed file: does anything deploy it, and can it affect *routing*
+//! (routes, Gateways and their policies)?
+//!
+//! There is one graph for each *side* of the diff (old or new). All paths are relative to that side's directory.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Component, Path, PathBuf};
@@ -29,8 +32,8 @@ pub(super) struct Inclusions {
     components: BTreeSet<PathBuf>,
     /// The directories of the kustomizations that name each patch.
     patch_users: BTreeMap<PathBuf, BTreeSet<PathBuf>>,
-    /// For each file, the names of the ConfigMaps and Secrets that are generated from it. A kustomization's own file
-    /// counts for everything that it generates.
+    /// For each file, the names of the ConfigMaps and Secrets that are generated from it. A kustomization's own file is
+    /// listed with everything that it generates, because it can contain literal values.
     generated: BTreeMap<PathBuf, BTreeSet<String>>,
     /// The files that have routes, Gateways or policies, or a chart's values for them.
     routing_files: BTreeSet<PathBuf>,
@@ -91,13 +94,15 @@ impl Inclusions {
         self.kustomizations.contains(directory)
     }
 
-    /// Whether something names a path, or a directory above it that has no kustomization.
+    /// Whether something includes the path, either directly or by including a directory above it. See `includers_of`.
     pub(super) fn is_included(&self, path: &Path) -> bool {
         self.includers_of(path).is_some()
     }
 
-    /// What includes the path itself, or else the nearest directory above it. A directory with a kustomization ends the
-    /// search, because it only includes what it lists.
+    /// The includers of the path itself, or else those of the nearest included directory above it.
+    ///
+    /// Including a plain directory includes every file below it. Including a directory with a kustomization only includes
+    /// what the kustomization lists, so the search upwards stops at such a directory.
     fn includers_of(&self, path: &Path) -> Option<&BTreeSet<PathBuf>> {
         let directories = path.ancestors().skip(1).take_while(|directory| !self.has_kustomization(directory));
         [path].into_iter().chain(directories).find_map(|path| self.includers.get(path))
@@ -105,8 +110,9 @@ impl Inclusions {
 
     /// Whether nothing deploys a path.
     ///
-    /// Each chain of inclusions is followed upwards to its end, which nothing includes. An end is deployed by itself,
-    /// unless it is a Component or lies below a kustomization, which then fails to list it.
+    /// This follows what includes the path, then what includes that, and so on, until it reaches an *end*: a path that
+    /// nothing includes. An end is normally a root that gets deployed directly, and then `path` is deployed too. Two kinds
+    /// of end are not deployed: a Component, and a path below a kustomization that does not list it.
     pub(super) fn is_left_out(&self, path: &Path) -> bool {
         let mut visited = BTreeSet::from([path]);
         let mut pending = vec![path];
@@ -129,7 +135,8 @@ impl Inclusions {
             }
         }
 
-        // Without any end the chain is a cycle, as when Flux deploys its own Kustomization.
+        // If there was no end at all, the inclusions form a cycle, as when Flux deploys its own Kustomization. Such a
+        // cycle is deployed, so the result is `false`.
         has_unlisted_end
     }
 
@@ -178,6 +185,7 @@ fn generator_inputs(generator: &Value, directory: &Path) -> Vec<PathBuf> {
     let paths = written.filter_map(|entry| entry.rsplit('=').next());
     paths.filter_map(|path| resolve(directory, path)).collect()
 }
+
 pub(super) fn directory_of(name: &Path) -> &Path {
     name.parent().unwrap_or(Path::new(""))
 }
@@ -225,8 +233,9 @@ pub(super) fn application_paths(document: &Document, root: &Path) -> Vec<PathBuf
 
 /// Converts the path in an object of Flux or Argo CD into one below `root`. `None` if there is no such directory.
 ///
-/// The written path starts at the top of the repository, and `root` may be deeper. So the first names of the path may
-/// be the last names of `root`. The longest such overlap is tried first.
+/// The written path is relative to the top of the repository, but `root` may be a subdirectory. So the path may begin with
+/// the last components of `root`: with the root `/repo/kubernetes`, the path `kubernetes/apps` becomes `apps`. The longest
+/// such overlap is tried first.
 fn below_root(written: &str, root: &Path) -> Option<PathBuf> {
     let path = resolve(Path::new(""), written.trim_start_matches('/'))?;
     let root = root.canonicalize().ok()?;
