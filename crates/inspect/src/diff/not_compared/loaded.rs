@@ -1,5 +1,8 @@
-//! What loading has made of one side's documents. That decides whether the samples cover a change of a document, or
-//! whether it must be listed as not compared.
+//! Decides whether `diff` covers a change to a YAML document, or must list the change as "not compared".
+//!
+//! `diff` compares two *sides*, the old and the new configuration, by tracing sample requests through the objects that
+//! it has loaded. That misses a change if the document was not loaded, or if a deployment tool transforms the document
+//! before the cluster gets it. `Loaded` holds what is needed to recognize those cases on one side.
 
 use std::cell::OnceCell;
 use std::collections::{BTreeSet, HashMap};
@@ -16,12 +19,12 @@ use super::routing_words::has_routing_objects;
 use super::tooling::Tooling;
 use crate::diff::Configuration;
 
-/// The API groups whose kinds make no route or policy. All that end in `.k8s.io` are among them too.
+/// The API groups whose objects never lead to a route or policy. Groups that end in `.k8s.io` are treated the same.
 const INERT_GROUPS: [&str; 8] =
     ["", "apps", "autoscaling", "batch", "policy", "bitnami.com", "cert-manager.io", "monitoring.coreos.com"];
 /// The kinds that are, or make, a Secret or ConfigMap.
 const DATA_KINDS: [&str; 5] = ["Certificate", "ConfigMap", "ExternalSecret", "SealedSecret", "Secret"];
-/// Where those kinds have the name of the Secret or ConfigMap. The first that exists counts.
+/// The fields in which those kinds name the Secret or ConfigMap. The first field that a document has is used.
 const DATA_NAMES: [&str; 3] = ["/spec/secretName", "/spec/target/name", "/metadata/name"];
 /// The extensions of documentation and images, which no tool deploys.
 const DOCUMENTATION: [&str; 7] = ["adoc", "gif", "jpg", "md", "png", "rst", "svg"];
@@ -32,6 +35,7 @@ pub(super) struct Loaded<'c> {
     pub(super) objects: HashMap<Position, ObjectKey>,
     /// The positions of the errors in loading.
     errors: BTreeSet<&'c Position>,
+    /// What Kustomize, Flux and Argo CD will do with the files. Empty unless the manifests are for a cluster.
     pub(super) tooling: Tooling,
     /// The files that manifests refer to. Computed at first use, because most comparisons do not need them.
     references: OnceCell<References>,
@@ -81,8 +85,8 @@ impl<'c> Loaded<'c> {
         decode_text(&bytes).unwrap_or_else(|| String::from_utf8_lossy(&bytes)).into_owned()
     }
 
-    /// Whether a manifest may refer to a file, or a tool may find it by itself. Always true if the side is no
-    /// directory, because then that cannot be checked.
+    /// Whether a manifest may refer to a file, or a tool may find the file by convention. If the side is not a
+    /// directory, that cannot be checked, and the result is `true`.
     pub(super) fn may_refer_to(&self, name: &Path) -> bool {
         let Some(files) = self.configuration.files.as_ref().filter(|files| files.directory().is_some())
         else {
@@ -98,15 +102,17 @@ impl<'c> Loaded<'c> {
         generated.any(|object| self.is_assumed(object) || self.tooling.value_sources.contains(object))
     }
 
-    /// The key of a document's object, if that is a route, a Gateway, a policy or another kind that only serves them.
+    /// The key of a document's object, if that object is specific to routing: a route, a Gateway, a policy and the like.
+    /// `None` for general Kubernetes kinds such as Service, Secret and EndpointSlice.
     pub(super) fn routing_key(&self, document: &Document) -> Option<&ObjectKey> {
         let key = self.objects.get(&document.position)?;
         let is_general_kind = key.kind.group().is_empty() || key.kind == Kind::EndpointSlice;
         if is_general_kind { None } else { Some(key) }
     }
 
-    /// The position of an object that cannot be loaded, and that may refer to this document's object. A cluster may
-    /// still have the broken object, which could lose its protection by the change.
+    /// The position of a routing object that cannot be loaded, and that may refer to this document's object. The cluster
+    /// may still hold a working version of the broken object. A change to this document could then remove that object's
+    /// protection, and no sample would show it.
     pub(super) fn broken_referrer(&self, document: &Document) -> Option<&Position> {
         if !self.configuration.is_for_cluster() {
             return None;
@@ -116,7 +122,7 @@ impl<'c> Loaded<'c> {
         broken_objects.iter().find(|(_, text)| may_refer_to_object(text, key)).map(|(position, _)| position)
     }
 
-    /// The routes, Gateways and policies in files with errors that gave no object, each with its text.
+    /// The routes, Gateways and policies that are in files with errors and were not loaded, each with its text.
     fn find_broken_objects(&self) -> Vec<(Position, String)> {
         let files: BTreeSet<_> = self.errors.iter().map(|position| &position.file).collect();
         let mut broken = Vec::new();
@@ -140,7 +146,8 @@ impl<'c> Loaded<'c> {
             return Some(Reason::NotLoaded);
         }
 
-        // The other reasons concern deployment tools. `run` has none, and serves only what it loads.
+        // The remaining reasons are about deployment tools. With `portcullis run` there are no such tools: it serves
+        // exactly what it loads.
         if !self.configuration.is_for_cluster() {
             return None;
         }
@@ -154,8 +161,10 @@ impl<'c> Loaded<'c> {
         }
     }
 
-    /// The reason for a document that is or makes the Secret or ConfigMap `name`. `key` is `None` if it gave no object.
+    /// The reason for a document that is, or produces, the Secret or ConfigMap `name`. `key` is `None` if the document
+    /// was not loaded as an object.
     fn reason_for_data(&self, document: &Document, key: Option<&ObjectKey>, name: &str) -> Option<Reason> {
+        // For example a SealedSecret: the comparison only has a placeholder for the Secret that it produces.
         let stands_for_placeholder = key.is_none() && self.is_assumed(name);
         if stands_for_placeholder || self.tooling.value_sources.contains(name) {
             return Some(Reason::UnknownContent);
@@ -188,8 +197,8 @@ impl<'c> Loaded<'c> {
         None
     }
 
-    /// Whether another file defines the same object. Loading gives that definition a note, and it takes the place of
-    /// this one if this one is removed.
+    /// Whether another file, such as another Kustomize overlay, defines the same object. The loader uses one definition
+    /// and reports a note at each of the others, so this looks for a note about the object in a different file.
     fn is_in_another_overlay(&self, key: &ObjectKey, document: &Document) -> bool {
         let notes =
             self.configuration.offline().admission.iter().filter(|note| note.object.as_ref() == Some(key));
@@ -209,8 +218,8 @@ impl<'c> Loaded<'c> {
         unknown_fields.iter().any(|unknown| fields.iter().any(|field| field.overlaps(unknown)))
     }
 
-    /// Whether the side has a Secret or ConfigMap with this name. The namespace is ignored, because a tool may set it.
-    /// A name with a variable may stand for any.
+    /// Whether the side has a Secret or ConfigMap with this name, be it real or a placeholder. The namespace is ignored,
+    /// because a deployment tool may set it. A name with a variable (`$`) could be any name, so it always counts.
     fn is_assumed(&self, name: &str) -> bool {
         let store = &self.configuration.offline().store;
         let mut data = store.list(Kind::Secret).chain(store.list(Kind::ConfigMap));
@@ -218,13 +227,16 @@ impl<'c> Loaded<'c> {
     }
 }
 
-/// Whether the text of an object that cannot be loaded has the name of `key`, or may select it by labels.
+/// Whether `text`, which belongs to an object that cannot be loaded, mentions the name of `key` or may select that object
+/// by labels.
 fn may_refer_to_object(text: &str, key: &ObjectKey) -> bool {
     let mut words = text.split(|c: char| !c.is_ascii_alphanumeric() && !"-.".contains(c));
     let has_name = words.any(|word| word == &*key.name);
     has_name || (text.contains("targetSelectors") && text.contains(key.kind.as_str()))
 }
-/// Whether these fields can matter to routes that the object does not name.
+
+/// Whether a change to these fields can affect routes that the object does not name. Those may include routes that a
+/// chart creates, which the comparison does not see.
 fn concerns_any_route(object: &Object, fields: &[FieldPath]) -> bool {
     let has_field_in =
         |names: &str| fields.iter().any(|field| field.is_within(&FieldPath::ROOT.fields(names)));
@@ -244,7 +256,8 @@ fn reaches_unnamed_routes(policy: &PolicySpec) -> bool {
         || policy.references().any(|target| !target.kind.as_str().ends_with("Route"))
 }
 
-/// Why a document that gave no object is not compared. `None` if it cannot affect routing.
+/// Why a document that was not loaded as an object is not compared. `None` if it cannot affect routing.
+/// `is_other_kind` says that the document has a kind which Portcullis does not read.
 fn reason_without_object(document: &Document, is_other_kind: bool) -> Option<Reason> {
     let is_documentation = has_extension(&*document.position.file, &DOCUMENTATION);
     let is_route_test = document.content.get(TEST_FILE_KEY).is_some();

@@ -1,5 +1,7 @@
-//! The objects that may have been read into the wrong namespace. That would separate them from their policies, and hide
-//! a lost protection.
+//! Warns when `diff` may have read objects into the wrong namespace.
+//!
+//! Manifests often leave the namespace for a deployment tool to fill in. If `diff` assumes the wrong namespace, a policy
+//! no longer attaches to its route in the comparison, and removing that policy would seem to change nothing.
 
 use portcullis_api::{Diagnostic, FieldPath, ObjectKey};
 
@@ -8,7 +10,8 @@ use super::{Edit, NotCompared, Reason};
 use crate::diff::{Both, Configuration, Side, absent_targets};
 use crate::origin::origin;
 
-/// The new side's objects with a doubtful namespace. The old side's are only listed if the new side has none.
+/// The objects with a doubtful namespace in the new configuration. Those of the old configuration are only listed if
+/// the new one has none.
 pub(super) fn find(configurations: Both<&Configuration>) -> Vec<NotCompared> {
     let items = find_on_side(configurations.new, Side::New);
     if items.is_empty() { find_on_side(configurations.old, Side::Old) } else { items }
@@ -20,7 +23,8 @@ fn find_on_side(configuration: &Configuration, side: Side) -> Vec<NotCompared> {
     items
 }
 
-/// The first object whose namespace is unknown, for each rendered output.
+/// The objects for which the loader warned of a missing namespace. It warns once for each rendered input, about the
+/// first such object.
 fn without_namespace(configuration: &Configuration) -> Vec<NotCompared> {
     let item = |warning: Diagnostic| NotCompared {
         reason: Reason::NoNamespace,
@@ -33,7 +37,8 @@ fn without_namespace(configuration: &Configuration) -> Vec<NotCompared> {
     configuration.missing_namespaces().into_iter().map(item).collect()
 }
 
-/// The objects that `--namespace` separates from their policies or targets.
+/// The objects that `--namespace` has placed in a different namespace than the policy or target that they seem to
+/// belong with.
 fn in_doubtful_namespace(configuration: &Configuration, side: Side) -> Vec<NotCompared> {
     let Some(supplied) = configuration.supplied_namespace() else { return Vec::new() };
     let has_supplied_namespace =

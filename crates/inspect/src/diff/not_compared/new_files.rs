@@ -1,6 +1,9 @@
-//! Recognizes the change of a kustomization that only lists new files.
+//! Recognizes a change to a kustomization that does nothing but list new files.
 //!
-//! Such a change needs no review of its own, because the new files are compared themselves.
+//! `diff` does not run Kustomize, so it normally reports a changed kustomization as "not compared". Adding a new route's
+//! file to `resources` is common and need not be reported, because `diff` reads and compares that file anyway.
+//!
+//! A *side* is the old or the new configuration.
 
 use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
@@ -12,9 +15,9 @@ use super::inclusions::{Inclusions, directory_of, entries, resolve};
 use crate::diff::Both;
 use crate::diff::files::Files;
 
-/// The fields of a kustomization whose whole effect is known.
+/// The only fields that a new kustomization may have without being reported. Their whole effect is known.
 const PLAIN_FIELDS: [&str; 6] = ["apiVersion", "images", "kind", "metadata", "namespace", "resources"];
-/// The fields that can rename a new route, so that its policy does not find it.
+/// The fields that can rename objects. A policy targets a route by name, so it might not find a renamed route.
 const RENAMING_FIELDS: [&str; 3] = ["namePrefix", "nameSuffix", "transformers"];
 
 /// The files that only the new side has, by their names below its directory.
@@ -23,7 +26,7 @@ pub(super) struct NewFiles {
     old_names: BTreeSet<PathBuf>,
     /// The new files. Symbolic links are left out, because their targets may not be new.
     names: BTreeSet<PathBuf>,
-    /// The new files whose listing in a kustomization needs a review, although they are compared.
+    /// The new files for which no exception is made: a kustomization that starts to list one of them is still reported.
     doubtful: BTreeSet<PathBuf>,
 }
 
@@ -37,7 +40,7 @@ impl NewFiles {
 
         let mut names: BTreeSet<PathBuf> = files.new.list().into_keys().collect();
         names.retain(|name| !old_names.contains(name) && !ignored.contains(name));
-        // A path without symbolic links is its own canonical form.
+        // Leave out paths that go through a symbolic link. Only a path without links equals its canonical form.
         names.retain(|name| root.join(name).canonicalize().is_ok_and(|real| real == root.join(name)));
         Some(NewFiles { old_names, names, doubtful: BTreeSet::new() })
     }
@@ -51,8 +54,9 @@ impl NewFiles {
         self.doubtful.insert(name.to_owned());
     }
 
-    /// The part of a kustomization whose change only deploys new files: its `resources`, or all of it if it is new itself.
-    /// `None` if the change may do more, or the document is no kustomization.
+    /// The part of a kustomization that need not be reported, because its change only deploys new files. That is
+    /// `resources`, or the whole document if the kustomization is new too. `None` if the change may do more than that,
+    /// or if the document is not a kustomization.
     pub(super) fn compared_part(
         &self,
         pair: &Both<Option<Document>>,
@@ -79,8 +83,8 @@ impl NewFiles {
             return Some(FieldPath::of("resources"));
         }
 
-        // The kustomization is new. In an existing directory it would displace all files that it does not list, so its
-        // directory must be new too.
+        // The kustomization is new. Adding one to an existing directory would stop the deployment of every file there
+        // that it does not list. So the directory must be new too.
         let is_plain = new.content.as_object()?.keys().all(|field| PLAIN_FIELDS.contains(&field.as_str()));
         if is_plain && self.is_new(directory, inclusions) && inclusions.is_included(directory) {
             return Some(FieldPath::ROOT);
@@ -99,8 +103,8 @@ impl NewFiles {
     }
 }
 
-/// The paths in a kustomization's `resources`. An entry that leaves the side's directory is kept as written, in `Err`,
-/// so that it is only equal to itself.
+/// The paths in a kustomization's `resources`. An entry that points outside the side's directory cannot be resolved. It
+/// is kept as written, in `Err`, so that the old and the new list can still be compared.
 fn resources<'d>(
     kustomization: Option<&'d Document>,
     directory: &Path,

@@ -1,5 +1,7 @@
-//! Decides whether a file that is no Kubernetes object may be in use: a manifest refers to it,
-//! or a tool finds it by itself.
+//! Decides whether a file that is not a Kubernetes object may be in use: because a manifest refers to it, or because a
+//! tool finds it by convention.
+//!
+//! `diff` cannot work out what a change to such a file does. If nothing uses the file, the change is harmless.
 
 use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
@@ -15,13 +17,13 @@ use crate::diff::files::Files;
 /// The languages that generate manifests, and may be run from outside the repository.
 const GENERATORS: [&str; 5] = ["cue", "gotmpl", "jsonnet", "libsonnet", "star"];
 
-/// The files that one side's manifests may refer to. Only the file name is compared, not the whole path, so that a
-/// doubt counts as a reference.
+/// The files that the manifests of one configuration may refer to. Only the file name is compared, not the whole path.
+/// That errs on the safe side: in case of doubt, a file counts as referenced.
 #[derive(Default)]
 pub(super) struct References {
     /// The text of all manifests and generators.
     text: String,
-    /// The names of files with a wildcard or a template in them, such as an ApplicationSet has.
+    /// File name patterns found in the manifests: names with a wildcard or a template, as in Argo CD's ApplicationSet.
     patterns: BTreeSet<String>,
     /// The directories of Helm charts.
     charts: Vec<PathBuf>,
@@ -61,7 +63,8 @@ impl References {
     }
 }
 
-/// Whether a file is of a sort that a command line or a tool's convention usually names, rather than a manifest.
+/// Whether a file of this sort is usually named on a command line, or found by a tool's convention. Such a file may be
+/// in use even though no manifest mentions it.
 fn is_found_by_tools(name: &Path) -> bool {
     let text = name.to_string_lossy();
     let is_hidden = name.file_name().is_some_and(|last| last.to_string_lossy().starts_with('.'));
@@ -73,7 +76,7 @@ fn is_found_by_tools(name: &Path) -> bool {
         || has_extension(name, &["env"])
 }
 
-/// The file names in a text that have a wildcard or a template. A template, and all before it, becomes `*`.
+/// The file name patterns in a text. A template and everything before it become `*`, so `{{env}}.yaml` gives `*.yaml`.
 fn patterns(text: &str) -> impl Iterator<Item = String> {
     let words = text.split(|c: char| c.is_whitespace() || "/,\"'[]".contains(c));
     let names = words.map(|word| match word.rsplit_once("}}") {

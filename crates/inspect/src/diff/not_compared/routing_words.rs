@@ -1,6 +1,7 @@
-//! Whether a file or a changed field is about routes, Gateways or policies, judging by its words.
+//! Guesses from keywords whether a file or a changed field is about *routing*: routes, Gateways or their policies.
 //!
-//! A match only keeps a change from being accepted, so the words are broad.
+//! `diff` lets a user accept changes to files that it cannot evaluate, but not if they seem to affect routing. A false
+//! match only means that a change gets a review, so the keywords are deliberately broad.
 
 use std::collections::BTreeSet;
 
@@ -65,7 +66,8 @@ pub(super) fn is_in_field(field: &FieldPath, document: &Document) -> bool {
         };
         let Some(child) = child else { return false };
         value = child;
-        // The whole list item is judged, because a patch has its target beside it in the same item.
+        // Stop at a list item and judge all of it. In a list of patches, the changed field may be the patch's text,
+        // while the `target` next to it says that a route is patched.
         if matches!(step, Step::Index(_)) {
             break;
         }
@@ -75,12 +77,14 @@ pub(super) fn is_in_field(field: &FieldPath, document: &Document) -> bool {
     if has_word(&text) {
         return true;
     }
-    // A whole document or list item, such as a release that is added, has naming fields in any case.
+    // A whole document or list item, such as a newly added release, normally contains naming fields, so there they
+    // are no sign of routing.
     let is_whole_document_or_item = field.is_root() || path.contains('[');
     !is_whole_document_or_item && contains_any(&text, &NAMING_FIELDS)
 }
 
-/// Like [`is_in_field`], but only the names of fields count, and not text such as a dashboard's.
+/// Like [`is_in_field`], but only the names of fields count. Values are ignored, because text such as a Grafana
+/// dashboard may mention routes without affecting any.
 pub(super) fn is_in_field_names(field: &FieldPath, document: &Document) -> bool {
     has_word(&field.to_string()) || document.at(field.steps()).is_some_and(has_routing_field_name)
 }

@@ -1,4 +1,7 @@
-//! Flux's `.sourceignore` files that apply to the compared files, but are not among them.
+//! Reports changes to Flux's `.sourceignore` files in the directories above the compared path.
+//!
+//! Flux does not deploy the files that a `.sourceignore` matches. So editing one can remove a policy from the cluster,
+//! although none of the compared files has changed. A *side* is the old or the new configuration.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs::File;
@@ -69,14 +72,15 @@ fn read_from_work_tree(top: &Path, path: &Path) -> Option<Vec<u8>> {
     Some(Rendered::read(path, file).ok()?.bytes)
 }
 
-/// Reads the `.sourceignore` of each directory from `side` up to the top of the repository. `side` and the argument of
-/// `read` start at that top.
+/// Reads the `.sourceignore` of each directory from `side` up to the top of the repository. Both `side` and the path
+/// passed to `read` are relative to that top.
 fn read_above(
     side: &Path,
     configuration: &Configuration,
     read: impl Fn(&Path) -> Option<Vec<u8>>,
 ) -> Patterns {
-    // The side's own `.sourceignore` is compared with its other files and so skipped here, unless the side is rendered.
+    // If the side's directory is read as it is, its own `.sourceignore` is compared with its other files, so skip that
+    // directory here. If the side is rendered by a command, its files are not compared, so include the directory.
     let is_listed = configuration.files.as_ref().and_then(Files::directory).is_some();
     let mut files = Patterns::new();
     for directory in side.ancestors().skip(usize::from(is_listed)) {

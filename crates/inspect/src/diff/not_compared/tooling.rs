@@ -1,4 +1,8 @@
-//! What a side's files tell about Kustomize, Flux and Argo CD, which will process them.
+//! Scans the files of one *side* of a `diff` (the old or the new configuration) for what Kustomize, Flux and Argo CD will
+//! do with them.
+//!
+//! `diff` does not run those tools. It needs these facts to tell when the cluster may get something other than the
+//! manifests as they are written.
 
 use std::collections::BTreeSet;
 use std::path::{Component, Path, PathBuf};
@@ -15,7 +19,7 @@ use crate::diff::files::Files;
 
 /// The lists that name the objects from which variables and values are taken.
 const VALUE_SOURCES: [&str; 3] = ["replacements", "substituteFrom", "valuesFrom"];
-/// Texts that the API groups of those tools contain.
+/// Substrings of the API groups of Argo CD, Flux and Kustomize. They mark a file as input to one of those tools.
 const GROUPS: [&str; 3] = ["argoproj.io", "fluxcd.io", "kustomize."];
 /// A kustomization's lists of paths.
 const INCLUSIONS: [&str; 5] = ["bases", "components", "patches", "patchesStrategicMerge", "resources"];
@@ -23,8 +27,8 @@ const INCLUSIONS: [&str; 5] = ["bases", "components", "patches", "patchesStrateg
 /// What the deployment tools will do with one side's files.
 #[derive(Default)]
 pub(super) struct Tooling {
-    /// Every word in a field under [`VALUE_SOURCES`], or in a patch that has such a field. The names of the ConfigMaps
-    /// and Secrets that supply values are among them.
+    /// A superset of the names of the ConfigMaps and Secrets that supply variables or chart values. The names are not
+    /// parsed out exactly: this holds every word in a field under [`VALUE_SOURCES`], or in a patch that has such a field.
     pub(super) value_sources: BTreeSet<String>,
     /// Whether the cluster gets charts, which may have routes.
     pub(super) installs_charts: bool,
@@ -111,7 +115,8 @@ fn contains_any(text: &str, parts: &[&str]) -> bool {
 fn outside_path<'d>(document: &'d Document, file: &Path, root: &Path) -> Option<&'d str> {
     // The paths of Flux and Argo CD start at the top of the repository.
     if let Some(path) = document.text("/spec/path").or_else(|| document.text("/spec/source/path")) {
-        // Flux installs itself from the whole of an artifact, which is not this repository.
+        // Flux installs itself from the root of a source that is not a Git repository. Such a path does not refer to
+        // this repository.
         let is_artifact = document.text("/spec/sourceRef/kind").is_some_and(|kind| kind != "GitRepository");
         if is_artifact && path.trim_matches(['.', '/']).is_empty() {
             return None;
@@ -123,7 +128,8 @@ fn outside_path<'d>(document: &'d Document, file: &Path, root: &Path) -> Option<
         return if included.starts_with(&root) { None } else { Some(path) };
     }
 
-    // The paths of a kustomization are relative to its file. An entry with a line break is an inline patch.
+    // The paths of a kustomization are relative to its file. An entry with a line break is an inline patch, not a path.
+    // A file with N components is N - 1 directories below `root`, so N times `..` leaves `root`.
     let entries = INCLUSIONS.into_iter().filter_map(|list| document.content.get(list)?.as_array()).flatten();
     let mut paths = entries.map(|entry| entry.get("path").unwrap_or(entry)).filter_map(Value::as_str);
     paths.find(|path| !path.contains('\n') && levels_up(path) >= file.components().count())

@@ -1,5 +1,9 @@
-//! Judges the documents that differ, but that samples do not cover: they gave no object, or a cluster gets their object
-//! in another form than the one that was loaded.
+//! Lists the changed YAML documents whose effect `diff` cannot see.
+//!
+//! `diff` compares two *sides*, the old and the new configuration, by tracing sample requests through the objects that it
+//! has loaded. That misses a document that was not loaded as an object, and one that a deployment tool transforms before
+//! the cluster gets it. Each such document is reported as "not compared", unless there is a *ground* (a reason) to accept
+//! the change as harmless.
 
 use std::collections::HashMap;
 use std::path::{Path, PathBuf};
@@ -21,13 +25,14 @@ use crate::diff::{Both, Configuration, Side};
 const IMAGE_PARTS: [&str; 10] =
     ["digest", "name", "newName", "newTag", "pullPolicy", "registry", "repository", "sha", "tag", "version"];
 
-/// The positions of the documents that the new side adds to a file, by the JSON of their `spec`.
+/// The positions of the documents that the new side adds, by the JSON of their `spec`. This recognizes an object that
+/// was renamed and moved to another file.
 type AddedSpecs<'d> = HashMap<String, &'d Position>;
 
 /// The old and the new version of a document.
 type Pair = Both<Option<Document>>;
 
-/// What the documents that differ are judged with.
+/// Everything that is needed to judge a changed document.
 struct Context<'c> {
     loaded: &'c Both<Loaded<'c>>,
     added: AddedSpecs<'c>,
@@ -93,9 +98,11 @@ fn add_outside_paths(loaded: &Both<Loaded<'_>>, lists: &Lists<'_>, findings: &mu
     }
 }
 
-/// Marks the files of changed policies as doubtful, if the change also edits or removes a routing object.
+/// If the change edits or removes a routing object, marks the files of all added or changed policies as doubtful. A
+/// kustomization that starts to list a doubtful file is reported.
 ///
-/// A new policy may seem to make up for that edit, and yet be deployed elsewhere, such as by another overlay.
+/// In the comparison, a new policy can appear to replace a protection that the edit removes. In the cluster it may not,
+/// because the new policy may be deployed somewhere else, for example by another overlay.
 fn doubt_replacing_policies(pairs: &[Pair], loaded: &Both<Loaded<'_>>, new_files: &mut NewFiles) {
     let mut old_versions = pairs.iter().filter_map(|pair| pair.old.as_ref());
     let edits_routing_object = old_versions.any(|old| loaded.old.routing_key(old).is_some());
@@ -129,7 +136,8 @@ impl Context<'_> {
             reason,
             position: Some(loaded.get(side).configuration.as_given(&document.position).to_string()),
             object: document.name(),
-            // A cluster is not asked for other kinds, so whether it has this object is unknown.
+            // Only the kinds that Portcullis reads are fetched from a cluster. So if the other side is a cluster, it is
+            // unknown whether that side has this object.
             change: if loaded.get(side.other()).configuration.is_cluster() {
                 Edit::Unknown
             } else {
@@ -141,7 +149,8 @@ impl Context<'_> {
         Some((item, ground))
     }
 
-    /// The fields that differ, without container images and without a kustomization's listing of new files.
+    /// The fields that differ and may matter to routing. Container images do not, and neither do the entries with which a
+    /// kustomization lists new files.
     fn relevant_fields(&self, pair: &Pair, document: &Document, name: &Path) -> Vec<FieldPath> {
         let mut fields = match pair {
             Both { old: Some(old), new: Some(new) } if !old.content.is_null() => {
@@ -149,7 +158,7 @@ impl Context<'_> {
             }
             _ => vec![FieldPath::ROOT],
         };
-        // Images are ignored, except that of a Wasm module, which may be a protection.
+        // In an EnvoyExtensionPolicy, an image holds a Wasm module, which may enforce access control. So it is kept.
         if document.text("/kind") != Some(Kind::EnvoyExtensionPolicy.as_str()) {
             fields.retain(|field| {
                 !is_image(field)
@@ -209,7 +218,8 @@ impl Context<'_> {
         }
     }
 
-    /// `Reason::ChartVersion` with the versions, if nothing changes but versions of charts and Flux's schedule.
+    /// `Reason::ChartVersion` with a message that names the versions, if the only changes are chart versions and Flux's
+    /// timing fields (such as `interval`).
     fn chart_update(&self, pair: &Pair, fields: &[FieldPath]) -> Option<(Reason, Option<String>)> {
         let old = pair.old.as_ref()?;
         let new = pair.new.as_ref()?;
@@ -224,8 +234,8 @@ impl Context<'_> {
         Some((Reason::ChartVersion, charts::describe(changed.first()?, old, new)))
     }
 
-    /// Whether a routing object is in a new file that no deployed kustomization lists.
-    /// The comparison takes it as deployed.
+    /// Whether a routing object is in a new file that no deployed kustomization lists. The comparison assumes that the
+    /// object is deployed, but the cluster will not get it.
     fn is_unlisted(&self, document: &Document, name: &Path) -> bool {
         self.new_files.as_ref().is_some_and(|files| files.contains(name))
             && self.loaded.new.routing_key(document).is_some()
@@ -233,7 +243,8 @@ impl Context<'_> {
     }
 }
 
-/// Whether an object that has left a file of a cluster's manifests is now in another file, under any name.
+/// Whether an object that was removed from one file now appears in another file, possibly renamed. That matters because
+/// the other file may not be deployed.
 fn has_moved(old_document: &Document, loaded: &Both<Loaded<'_>>, added: &AddedSpecs<'_>) -> bool {
     let Some(key) = loaded.old.objects.get(&old_document.position) else { return false };
     let Some(old_file) = file_of_object(key, old_document, loaded.old.configuration, added) else {

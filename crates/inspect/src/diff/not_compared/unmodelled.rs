@@ -1,4 +1,5 @@
-//! The fields that can matter to requests, but are not in the model.
+//! Reports changes to the few fields that affect requests, but are not in the *model*: the proxy configuration that is
+//! generated from the manifests. `diff` compares the old and the new model, so it would miss these fields.
 
 use std::collections::BTreeSet;
 
@@ -10,14 +11,15 @@ use crate::diff::{Both, Configuration, Side};
 use crate::offline::references::json;
 use crate::origin::origin;
 
-/// The fields of an EnvoyProxy that are not in the model. A bootstrap and Envoy's arguments can add listeners. A
-/// fleet's Service decides who can connect, and from which address.
+/// The fields of an EnvoyProxy that are not in the model. A custom bootstrap or extra arguments can add listeners to
+/// Envoy. The Service in front of the Envoy pods decides who can connect, and which client address Envoy sees.
 const ENVOY_PROXY_FIELDS: [&str; 3] =
     ["spec.bootstrap", "spec.extraArgs", "spec.provider.kubernetes.envoyService"];
 
-/// The field of a SecurityPolicy that is not in the model if the OIDC endpoints are configured. The issuer then only
-/// goes into the key of cookies, so that changing it ends all sessions.
+/// The OIDC issuer of a SecurityPolicy. If the policy sets the OIDC endpoints explicitly, the issuer is not in the model.
+/// It then only goes into the key for cookies, so changing it still has an effect: it ends all sessions.
 const ISSUER: &str = "spec.oidc.provider.issuer";
+/// If this field is set, the policy configures its OIDC endpoints explicitly.
 const TOKEN_ENDPOINT: &str = "spec.oidc.provider.tokenEndpoint";
 
 /// The EnvoyProxies and SecurityPolicies in which such a field differs.
@@ -41,6 +43,9 @@ fn judge(key: &ObjectKey, configurations: Both<&Configuration>) -> Option<NotCom
     let contents = objects.map(|object| object.and_then(json).unwrap_or_default());
     let values = |field: &str| contents.map(|content| value_at(content, field));
     let has_configured_endpoints = values(TOKEN_ENDPOINT).both().is_some();
+
+    // Only a SecurityPolicy can have configured endpoints. In any other SecurityPolicy the fields of an EnvoyProxy are
+    // absent on both sides, so nothing is reported for it.
     let unmodelled = if has_configured_endpoints { &[ISSUER][..] } else { &ENVOY_PROXY_FIELDS };
     let changed = unmodelled.iter().filter(|field| values(field).old != values(field).new);
     let fields: Vec<String> = changed.map(ToString::to_string).collect();

@@ -1,7 +1,8 @@
-//! The objects that differ, but are in effect on neither side, so that no sample shows their change.
+//! Reports changed objects that are not in effect in either the old or the new configuration (the two *sides*).
 //!
-//! A route whose Gateway is in another repository is an example: the cluster may serve it,
-//! although these manifests do not.
+//! `diff` finds changes by tracing sample requests, and no request reaches such an object. The change may still matter.
+//! For example, a route's Gateway may be defined in another repository: the cluster serves the route, although these
+//! manifests alone do not. So the change is listed as "not compared", with the *cause* that keeps it out of effect.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -19,14 +20,16 @@ use crate::diff::{Both, Configuration, Side};
 use crate::offline::references::json;
 use crate::origin::origin;
 
-/// The warnings about a class, parent, target or user that is missing. A cluster may have it.
+/// The codes of the warnings that an object is not attached, because its class, parent or target is missing or nothing
+/// uses it. The cluster may have the missing object.
 const UNATTACHED: [&str; 10] =
     ["PC0303", "PC0344", "PC0356", "PC0404", "PC0405", "PC0451", "PC0458", "PC0459", "PC0480", "PC0901"];
-/// The errors that sum up those of listeners.
+/// The codes of the errors that only summarize the errors of listeners. They are skipped, since they would mark a whole
+/// Gateway as out of effect when only one listener is.
 const SUMMARIES: [&str; 3] = ["PC0312", "PC0314", "PC0343"];
 /// The kinds that exist only for routes to refer to.
 const USED_BY_ROUTES: [Kind; 4] = [Kind::Backend, Kind::HttpRouteFilter, Kind::InferencePool, Kind::XBackend];
-/// The annotations that have an effect contain one of these.
+/// The key of an annotation that Portcullis reads contains one of these strings.
 const OWN_ANNOTATIONS: [&str; 2] = ["portcullis", "envoyproxy"];
 
 /// Why an object, or a part of it, is not in effect.
@@ -131,8 +134,9 @@ fn judge(
 
 /// The fields in which the two versions of an object differ, or the root if only one side has it.
 ///
-/// A cluster adds to the metadata, and to the specs of Kubernetes' own kinds. So if one side is a cluster, only the
-/// specs are compared, and objects of those kinds, for which `json` gives nothing, are not.
+/// A cluster adds fields to the metadata of all objects, and to the specs of Kubernetes' built-in kinds. Those additions
+/// must not count as changes. So if one side is a cluster, only the specs are compared, and built-in kinds (for which
+/// `json` returns `None`) are not compared at all.
 fn changed_parts(objects: Both<Option<&Object>>, has_cluster: bool) -> Vec<FieldPath> {
     if objects.old == objects.new {
         return Vec::new();
@@ -180,7 +184,7 @@ impl Causes {
     }
 
     /// The first cause that keeps a field from having an effect. A field outside all rules and listeners, such as a
-    /// route's hostnames, concerns each of them.
+    /// route's hostnames, applies to all of them, so a cause on any rule or listener counts for that field.
     fn for_field(&self, key: &ObjectKey, field: &FieldPath) -> Option<&Cause> {
         let field_part = part_of(field);
         self.0
@@ -204,7 +208,8 @@ impl Causes {
         }
     }
 
-    /// Adds the rules that fail every request. The diagnostics miss them if the error is that of a policy.
+    /// Adds the rules that fail every request. `add_diagnostics` misses such a rule if the error is reported on a policy
+    /// and not on the route.
     fn add_failing_rules(&mut self, listener: &Listener) {
         for rule in listener.routes.iter().chain(&listener.grpc_routes).flat_map(|route| &route.rules) {
             if let Action::Fail(failure) = &rule.action
@@ -216,8 +221,8 @@ impl Causes {
         }
     }
 
-    /// Adds the backends, filters and ReferenceGrants that nothing uses.
-    /// A cluster may have further routes that do, such as those of charts.
+    /// Adds the backends, filters and ReferenceGrants that nothing in these manifests uses. The cluster may have other
+    /// routes that use them, such as routes created by charts.
     fn add_unused(&mut self, configuration: &Configuration) {
         let store = &configuration.offline().store;
         let mut used = BTreeSet::new();
@@ -241,8 +246,8 @@ impl Causes {
         }
     }
 
-    /// Adds the Ingresses that no listener serves. One whose class is missing has no diagnostic,
-    /// since it may be another controller's.
+    /// Adds the Ingresses that no listener serves. The diagnostics do not cover these: an Ingress whose class is missing
+    /// gets no diagnostic, because it may belong to another controller.
     fn add_unserved_ingresses(&mut self, configuration: &Configuration) {
         let routes = listeners(configuration.model()).flat_map(|listener| &listener.routes);
         let served: BTreeSet<_> = routes.map(|route| &route.origin).collect();
@@ -308,7 +313,8 @@ impl Causes {
     }
 }
 
-/// Whether policies or routes attach to this kind. A reference to it is an attachment, not a use.
+/// Whether policies or routes attach to this kind. An object that attaches to a Gateway or route does not "use" it: the
+/// Gateway or route stays in effect even if the attaching object is not.
 fn takes_policies(kind: Kind) -> bool {
     kind.is_route() || matches!(kind, Kind::Gateway | Kind::ListenerSet)
 }
@@ -320,7 +326,7 @@ fn targets(object: &Object) -> Vec<ObjectKey> {
     keys
 }
 
-/// The listeners of all ports, including those of fleets.
+/// The listeners of all ports, including the ports of fleets (groups of proxies with a configuration of their own).
 fn listeners(model: &Model) -> impl Iterator<Item = &Listener> {
     let ports = model.ports.values().chain(model.fleets.values().flat_map(|ports| ports.values()));
     ports.flat_map(|port| &port.listeners).map(AsRef::as_ref)
