@@ -1,4 +1,7 @@
-//! Detects outages: requests that worked and now fail, although nobody has removed their route.
+//! Detects outages for `diff`: requests that worked and now fail, although nobody has removed their route.
+//!
+//! Removing a route is normally intended, but breaking one is not, so `diff` reports the two separately. A *sample* is a
+//! made-up request, and a *treatment* is what one *side* (the old or the new configuration) does with it.
 
 use std::cell::OnceCell;
 use std::collections::{BTreeMap, BTreeSet};
@@ -57,8 +60,9 @@ pub(super) struct Outages<'c> {
 /// The shares of a rule's requests that fail, from 0 to 1.
 #[derive(Default)]
 struct Failures {
+    /// The share that goes to an invalid rule or backend.
     invalid: f64,
-    /// Includes the invalid ones.
+    /// The share that fails for any reason: it is invalid, or its backend has no endpoints.
     unavailable: f64,
 }
 
@@ -78,7 +82,7 @@ impl<'c> Outages<'c> {
 
         let is_no_longer_served = new.result.is_none();
         if is_no_longer_served {
-            // A route that is deleted, or that now matches other requests, is taken as intended.
+            // If the route was deleted, or is still served but now matches other requests, the change is taken as intended.
             let route = self.successor(old_route)?;
             if new.is_refused {
                 return Some(Outage::NoListener);
@@ -111,8 +115,9 @@ impl<'c> Outages<'c> {
         }
     }
 
-    /// What an old route has become in the new configuration: the route itself if it still exists, or else a new route
-    /// of its kind, with its hostnames, that no listener serves. The latter is taken as a rename that went wrong.
+    /// What an old route has become in the new configuration. That is the route itself if it still exists. Otherwise it is
+    /// a new route with the same kind and hostnames that no listener serves: probably the old route was renamed, and broken
+    /// in the same change. `None` if the route was simply deleted.
     fn successor(&self, route: &Origin) -> Option<Origin> {
         let Both { old, new } = self.configurations;
         if new.defined(route).is_some() {
@@ -172,8 +177,9 @@ impl<'c> Outages<'c> {
             return false;
         }
 
-        // The names in a placeholder are not known, so it counts only if the old listener already had it, and chose
-        // another certificate for this host.
+        // A Secret that is missing from the manifests is replaced by a placeholder certificate, so its real hostnames are
+        // unknown. Such a certificate only counts as wrong if the old listener already had it, and chose a different
+        // certificate for this host.
         let secret = new.object.origin();
         let old_server = treatments.old.listener.and_then(|listener| listener.protocol.tls());
         let was_passed_over = old.object != new.object
@@ -187,7 +193,7 @@ impl<'c> Outages<'c> {
 impl Failures {
     fn new(treatment: &Treatment<'_>, configuration: &Configuration) -> Failures {
         if let Some(Action::Fail(failure)) = treatment.rule.map(|rule| &rule.action) {
-            // The 404 that stands for the absence of a rule is no failure.
+            // A generated rule that only gives the 404 for "no rule matches" is not a failure.
             let share = if failure.reason == FailureReason::NoRule { 0.0 } else { 1.0 };
             return Failures { invalid: share, unavailable: share };
         }
@@ -207,7 +213,7 @@ impl Failures {
             }
         }
 
-        // The total is zero if there is no backend with a weight.
+        // Avoid dividing by zero if no backend has a weight.
         let divisor = total_weight.max(1.0);
         Failures { invalid: invalid_weight / divisor, unavailable: unavailable_weight / divisor }
     }
@@ -226,7 +232,7 @@ fn is_aborted(treatment: &Treatment<'_>) -> bool {
     })
 }
 
-/// Whether the backend, or the endpoint picker that it cannot do without, has no endpoints.
+/// Whether the backend has no endpoints, or is an InferencePool whose required endpoint picker has none.
 fn is_without_endpoints(backend: &WeightedBackend, model: &Model, configuration: &Configuration) -> bool {
     if let Some(key) = backend.cluster()
         && lacks_endpoints(&backend.origin, key, model, configuration)
@@ -241,6 +247,8 @@ fn is_without_endpoints(backend: &WeightedBackend, model: &Model, configuration:
 /// Whether a cluster is known to have no endpoints. `owner` is the object that the cluster stands for.
 fn lacks_endpoints(owner: &Origin, key: &ClusterKey, model: &Model, configuration: &Configuration) -> bool {
     let Some(cluster) = model.clusters.get(key) else { return false };
+
+    // The endpoints are unknown if only Kubernetes has them, or if the proxy resolves the host of each request.
     if !configuration.compares_endpoints(owner) || cluster.is_dynamic_resolver {
         return false;
     }

@@ -1,4 +1,7 @@
-//! A comparison as text and as Markdown.
+//! Formats the result of `diff` as text for a terminal, and as Markdown for a comment on a pull request.
+//!
+//! Changes are listed in groups, such as "Protection lost" and "Newly served". The *serious* groups are highlighted and
+//! never shortened.
 
 use std::cmp::Reverse;
 use std::collections::BTreeSet;
@@ -14,13 +17,14 @@ use crate::render::{Paint, shell_word};
 
 /// How many changes of a group are shown, unless it is a serious one. JSON has all.
 const MAX_CHANGES: usize = 25;
-/// How many rules a change names.
+/// How many sets of affected requests are listed for one change.
 const MAX_REQUESTS: usize = 10;
 /// How many fields are named for each object that is not compared.
 const MAX_FIELDS: usize = 5;
 /// The largest size of the Markdown, which stays below the 65,536 characters of a comment on GitHub.
 const MAX_MARKDOWN_BYTES: usize = 60_000;
 
+// The headings for *undecided* rules: changed rules that were too costly to examine completely.
 const UNDECIDED: &str = "May change: not every request that these match could be examined";
 const UNDECIDED_PROTECTED: &str =
     "May change a protection: not every request that these match could be examined";
@@ -54,7 +58,8 @@ impl Diff {
 
     /// The comparison as Markdown, for a comment on a pull request.
     ///
-    /// Users' text is only in code blocks. No line there can begin with a fence, so that text cannot escape its block.
+    /// Text from the manifests appears only inside code blocks. Every line in a block starts with `-`, `+` or a space, and
+    /// line breaks are escaped, so that text cannot close the block and inject Markdown.
     pub fn markdown(&self) -> String {
         let mut text = format!("**{}**\n", self.summary());
         for Section { heading, is_serious, lines } in self.sections() {
@@ -130,8 +135,8 @@ impl Diff {
         for group in Group::ALL {
             sections.extend(self.group_sections(group));
 
-            // What may be a lost protection follows what is one,
-            // and what is not compared follows the last serious group.
+            // Two kinds of section are inserted between the groups. Rules that may have lost a protection follow those that
+            // certainly have. The items that are not compared follow the last serious group, which is `ExposedBackend`.
             if group == Group::LostProtection {
                 sections.extend(undecided_section(&protected));
             } else if group == Group::ExposedBackend {
@@ -250,7 +255,8 @@ fn not_compared_lines(item: &NotCompared) -> Vec<String> {
     lines
 }
 
-/// The lines of the statements whose aspect `is_shown`: the old ones with `-`, and then the new ones with `+`.
+/// The lines for a difference's statements (facts about a request), limited to the aspects (topics) for which `is_shown`
+/// is true. The old statements come first, with `-`, and then the new ones, with `+`.
 fn statements(difference: &Difference, is_shown: impl Fn(&str) -> bool) -> Vec<String> {
     let mut lines = Vec::new();
     for (sign, side_statements) in [('-', &difference.old), ('+', &difference.new)] {
@@ -263,10 +269,10 @@ fn statements(difference: &Difference, is_shown: impl Fn(&str) -> bool) -> Vec<S
     lines
 }
 
-/// The lines of a difference's statements. Aspects that change exactly as in `first` are only named,
-/// if that saves lines.
+/// The lines for a difference's statements, without repeating what the `first` difference of the group has shown. Aspects
+/// that change in exactly the same way as there are replaced by one line that refers to it.
 ///
-/// Converted Ingresses, for example, all lose the same defaults.
+/// For example, when many Ingresses are converted to routes, all of them lose the same default settings.
 fn abridged_statements(difference: &Difference, first: Option<&Difference>) -> Vec<String> {
     let Some(first) = first else { return statements(difference, |_| true) };
 
@@ -276,7 +282,7 @@ fn abridged_statements(difference: &Difference, first: Option<&Difference>) -> V
         difference.old.iter().chain(&difference.new).map(|statement| statement.aspect).collect();
     repeated.retain(|aspect| aspect_lines(first, aspect) == aspect_lines(difference, aspect));
 
-    // The reference takes a line itself, so it must replace at least two.
+    // The line that refers to `first` only saves space if it replaces at least two lines.
     let replaced_lines = statements(difference, |aspect| repeated.contains(aspect)).len();
     if replaced_lines < 2 {
         return statements(difference, |_| true);

@@ -1,4 +1,8 @@
-//! What differs for a whole port and is in none of its listeners: its addresses, and how its automatic certificates are ordered.
+//! Compares the settings that belong to a whole port: the addresses at which it is bound, and how its automatic (ACME)
+//! certificates are ordered.
+//!
+//! `diff` finds most changes by tracing sample requests through the listeners. These settings are not part of any
+//! listener, so they are compared directly.
 
 use std::collections::BTreeSet;
 use std::net::IpAddr;
@@ -35,14 +39,15 @@ impl PortSetting {
     }
 }
 
-/// How the settings of an entry's port differ. `None` if they do not, or if only one side has the port,
-/// which the samples show.
+/// How the settings of a port (`entry`) differ between the old and the new configuration. `None` if they do not differ.
+/// Also `None` if only one configuration has the port, because the sample requests already show that.
 pub(super) fn difference(
     entry: &Entry,
     configurations: Both<&Configuration>,
     dns: &Both<DnsChallenges>,
 ) -> Option<Difference> {
-    // In a cluster, a Service has the addresses and something else issues certificates.
+    // In Kubernetes these settings do not apply: a Service provides the addresses, and certificates are issued by
+    // something other than Portcullis.
     let is_in_cluster =
         |configuration: &Configuration| configuration.is_for_cluster() || configuration.is_cluster();
     if is_in_cluster(configurations.old) || is_in_cluster(configurations.new) {
@@ -100,7 +105,7 @@ fn is_for_model(request: &AcmeRequest, model: &Model) -> bool {
     })
 }
 
-/// Whether the same certificate is ordered from the same CA, but in another way.
+/// Whether the same certificate is ordered from the same CA, but with other settings, such as the account or challenge.
 fn is_ordered_otherwise(old: &AcmeRequest, new: &AcmeRequest, dns: &Both<DnsChallenges>) -> bool {
     // A renamed Gateway alone is no difference.
     let with_new_gateway = AcmeRequest { gateway: new.gateway.clone(), ..old.clone() };

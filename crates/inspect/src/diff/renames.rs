@@ -1,4 +1,7 @@
-//! What a Service, Backend or InferencePool stands for, so that it is recognized under another name.
+//! Works out where a Service, Backend or InferencePool sends requests: to which endpoints, or to which pods.
+//!
+//! `diff` needs this for two things. A backend that was only renamed must not be reported as a different backend. And a
+//! Service that keeps its name but selects other pods must be reported as changed.
 
 use std::collections::BTreeSet;
 use std::fmt;
@@ -21,7 +24,7 @@ pub(super) struct Reference<'m> {
 #[derive(PartialEq, Eq, PartialOrd, Ord)]
 pub(super) enum Destination<'c> {
     Endpoints(Vec<(&'c EndpointAddress, Option<&'c Hostname>)>),
-    /// The pods that a Service or pool selects. Used if its endpoints are not compared, or if it has none.
+    /// The pods that a Service or pool selects. Used if its endpoints are unknown (as in Kubernetes), or if it has none.
     Pods {
         namespace: &'c str,
         selector: Vec<(&'c str, &'c str)>,
@@ -49,11 +52,13 @@ pub(super) fn is_equivalent(
     old.object.kind == new.object.kind && Some(destination) == new.destination(configurations.new)
 }
 
-/// A change of a Service or pool whose endpoints are not known. The model does not show it.
+/// A change to a Service or pool whose endpoints are not known. The generated proxy configuration (the *model*) stays the
+/// same, so the change must be found in the objects themselves.
 pub(super) enum ServiceChange<'c> {
     /// The object selects other pods, or another port of them.
     Edited(Both<Destination<'c>>),
-    /// A cluster's manifests no longer have it, so it is only assumed to exist.
+    /// The object was deleted from manifests that are meant for a cluster. A placeholder now stands in for it, so its
+    /// routes still seem to work.
     Removed,
 }
 
@@ -86,7 +91,7 @@ impl TargetPort<'_> {
                 numbers.iter().any(|port| i32::from(*port) == *number)
             }
             (Number(_), Number(_)) | (Name(_), Name(_)) => self == other,
-            // Only the pods know the number of a name.
+            // Only the pods know which number a named port has, so it may be any number.
             (Name(_), _) | (_, Name(_)) => true,
         }
     }
@@ -112,7 +117,7 @@ impl<'m> Reference<'m> {
         Reference { object: &backend.origin, port: backend.port }
     }
 
-    /// A key has port 0 where a reference has no port.
+    /// The reference that an `EndpointsKey` stands for. Port 0 in the key means that the reference has no port.
     pub(super) fn from_key(key: &'m EndpointsKey) -> Reference<'m> {
         Reference { object: &key.origin, port: Some(key.port).filter(|port| *port != 0) }
     }
@@ -120,6 +125,8 @@ impl<'m> Reference<'m> {
     /// How the referenced object has changed in a way that the model does not show. `None` if it has not, or is new.
     pub(super) fn service_change(self, configurations: Both<&'m Configuration>) -> Option<ServiceChange<'m>> {
         let Both { old, new } = configurations;
+
+        // An object that the old configuration does not define is new, and so has not changed.
         old.defined(self.object)?;
 
         let compares_manifests_for_cluster = new.is_for_cluster() && !old.is_cluster() && !new.is_cluster();

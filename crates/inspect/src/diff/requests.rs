@@ -1,4 +1,5 @@
-//! The changed requests of a comparison, for commands that use `diff` to check their own output.
+//! Lists the requests that a `Diff` found to be served differently. Commands that generate manifests use this to check
+//! that their output behaves like their input.
 
 use std::fmt;
 
@@ -9,7 +10,7 @@ use super::{Diff, Group, Sample};
 /// The groups in which a request is less protected, or no longer works.
 const HARMFUL: [Group; 4] = [Group::LostProtection, Group::Outage, Group::ExposedBackend, Group::Removed];
 
-/// A sample that is served differently.
+/// A sample request that the new configuration serves differently from the old one.
 pub(crate) struct ChangedRequest<'d> {
     sample: &'d Sample,
     /// Describes the harm, if the request is less protected or no longer works.
@@ -32,7 +33,8 @@ impl Diff {
         })
     }
 
-    /// The routes for which the loss of a protection could not be ruled out, each as its [`Origin`] is displayed.
+    /// The routes that were too costly to examine completely, and so may have lost a protection. Each is formatted as its
+    /// [`Origin`] is displayed.
     pub(crate) fn undecided_protections(&self) -> impl Iterator<Item = &str> {
         self.may_change.iter().filter(|rule| rule.is_protected).map(|rule| rule.source.object.as_str())
     }

@@ -1,8 +1,11 @@
-//! Changes to the annotations that require protections of routes,
-//! and that restrict which namespaces may name addresses.
+//! Compares two kinds of restricting annotation between the old and the new configuration (the two *sides*).
 //!
-//! The model shows such an annotation only once it blocks something, so they are compared here. A route can require
-//! protections of itself, and a Gateway or ListenerSet can impose them on all its routes.
+//! - A *requirement* says that a route must have a protection, such as authentication, and is blocked without it. A route
+//!   can require that of itself. A Gateway or ListenerSet can *impose* it on all its routes, with exemptions.
+//! - A list of *address namespaces* says which namespaces may give a backend by its address.
+//!
+//! While all routes comply, such an annotation affects no request. Tracing sample requests would therefore not show that
+//! the annotation was removed, so it is compared directly.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -31,7 +34,8 @@ fn annotation(route: &Object) -> Option<&String> {
     route.metadata().annotations.as_ref()?.get(REQUIRE_ANNOTATION)
 }
 
-/// The backends of the routes whose annotation has changed. Their rules must be sampled.
+/// The backends of the routes whose requirement annotation has changed. The caller treats these backends as changed, so
+/// that their rules get sample requests even though the rules themselves are the same.
 pub(super) fn backends_of_changed_routes(
     entry: &Entry,
     configurations: Both<&Configuration>,
@@ -64,7 +68,9 @@ pub(super) fn route_requirements(
     let mut required = treatments.map_with_side(|side, treatment| {
         required_by_route(treatment, configurations.get(side)).unwrap_or_default()
     });
-    // The protections of an Ingress could not go missing, so it is no change that its successor requires them.
+    // An Ingress has its protections in its own annotations, so they cannot go missing as a separate policy can. If a
+    // route replaces the Ingress and requires those same protections, nothing has changed. So count the old side as having
+    // required them too.
     if treatments.old.has_ingress_rule() && !treatments.new.has_ingress_rule() {
         let categories = treatments.old.protections.categories();
         required
@@ -83,7 +89,7 @@ fn required_by_route(
     let required: Requirements = annotation(route)?.parse().ok()?;
     let section = match treatment.rule {
         Some(rule) => rule.id.name.as_ref(),
-        // An L4 route serves only one rule.
+        // An L4 route has only one rule in effect, so any section that the annotation names is taken to be that rule.
         None => required.sections().next(),
     };
     Some(required.of_section(section.map(AsRef::as_ref)).cloned().collect())
@@ -127,14 +133,16 @@ fn is_imposed(requirement: &Requirement, treatment: &Treatment<'_>, configuratio
 #[derive(Default)]
 struct Imposed {
     requirements: Vec<(Requirement, Exemptions)>,
-    /// Whether an annotation is invalid. That blocks all routes, so it opens nothing, and the samples show the outage.
+    /// Whether an annotation is invalid. An invalid annotation blocks all routes, so no requirement counts as lost. The
+    /// sample requests report the resulting outage.
     is_invalid: bool,
     /// The only namespaces that may name addresses. `None` if all may.
     address_namespaces: Option<BTreeSet<Arc<str>>>,
 }
 
 impl Imposed {
-    /// The listener of a Service in the mesh imposes nothing.
+    /// What the listener's Gateway or ListenerSet imposes on it. A listener that belongs to a Service of the mesh imposes
+    /// nothing.
     fn by_listener(listener: &Listener, configuration: &Configuration) -> Imposed {
         let id = listener.id.declared();
         let Some(owner) = object_key(&id.owner).filter(|key| key.kind != Kind::Service) else {
@@ -145,7 +153,8 @@ impl Imposed {
         let mut imposed =
             Imposed { address_namespaces: restrictions.address_namespaces.clone(), ..Imposed::default() };
         for parent in &restrictions.requirements {
-            imposed.is_invalid |= parent.required.is_none();
+            let has_invalid_annotation = parent.required.is_none();
+            imposed.is_invalid |= has_invalid_annotation;
             let required = parent.on_listener(owner.kind, &id.name);
             imposed
                 .requirements
@@ -158,6 +167,7 @@ impl Imposed {
     fn statements(&self) -> BTreeSet<Statement> {
         let mut statements = BTreeSet::new();
         for (requirement, exemptions) in &self.requirements {
+            // The exemptions beyond an empty set are all the exemptions.
             let except = exemptions.beyond(&Exemptions::default()).map(|list| format!(", except {list}"));
             let value = format!("{requirement} of all routes{}", except.unwrap_or_default());
             statements.insert(Statement { aspect: REQUIREMENT, value });
@@ -182,7 +192,8 @@ impl Imposed {
             return None;
         }
 
-        // A requirement is lost if no new one implies it, and weakened if all that do have further exemptions.
+        // An old requirement is lost if no new requirement implies it. It is weakened if every new requirement that
+        // implies it has additional exemptions.
         let mut lost = BTreeSet::new();
         let mut weakened = BTreeSet::new();
         if !self.is_invalid {
@@ -224,13 +235,14 @@ impl Imposed {
     }
 }
 
-/// One difference for each hostname of a port whose listener imposes something else than before. The hostname need not
-/// have a route in these files.
+/// One difference for each hostname of a port whose listener imposes other restrictions than before. This includes
+/// hostnames that have no route in these manifests.
 pub(super) fn listener_differences(
     entry: &Entry,
     configurations: Both<&Configuration>,
 ) -> Vec<(HostPattern, Difference)> {
     let imposed: Both<BTreeMap<HostPattern, Imposed>> = entry.models.map_with_side(|side, model| {
+        // Skip the generated per-host copies of a listener, and keep those that an object declares.
         let declared = listeners(model).filter(|listener| listener.id.listed_host().is_none());
         declared
             .map(|listener| {

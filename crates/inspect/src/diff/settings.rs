@@ -1,9 +1,12 @@
-//! Compares the typed values that apply to a sample in two configurations, and then puts their differences into words.
+//! Compares the settings that apply to one sample request in the old and the new configuration (the two *sides*), and
+//! describes the differences.
 //!
-//! Whether there is a change never depends on the words. A value is either compared whole, by [`Comparison::fields`], or
-//! taken apart by a pattern that names each of its fields, so that a new one does not compile until it is compared.
+//! `diff` must not miss a change just because nobody wrote a description for some field. So the typed values are
+//! compared, and not their descriptions. Either a value is compared as a whole, by [`Comparison::fields`], or it is
+//! destructured by a pattern that names every field. A field that is added later then fails to compile until it is
+//! compared too.
 //!
-//! Each difference becomes a statement about an *aspect*, such as "authorization" or "backend". A *hidden* value, such
+//! Each difference becomes a *statement* about an *aspect*, such as "authorization" or "backend". A *hidden* value, such
 //! as a credential, is compared but never shown.
 
 mod authorization;
@@ -23,7 +26,8 @@ use super::values::{Differences, Form, Hidden, Provider, tree};
 use super::{Both, Configuration, Side, Statement};
 use crate::credentials::shown_field;
 
-/// The prefixes of paths that only say where the model keeps a setting.
+/// Prefixes that are dropped from the paths of fields in the output. They reflect our internal structs, and mean nothing
+/// to the user.
 const STRUCTURAL_PREFIXES: [&str; 3] = ["client.", "tuning.", "policy."];
 
 /// What differs for one sample.
@@ -35,18 +39,20 @@ pub(super) struct SettingChanges {
     pub(super) hidden: BTreeSet<Statement>,
     /// The kinds of protection whose settings differ.
     pub(super) protections: BTreeSet<ProtectionCategory>,
-    /// The policies, certificates and EndpointSlices that differ.
+    /// The objects that cause the change: the policies, certificates and EndpointSlices that differ.
     pub(super) authors: Both<BTreeSet<Origin>>,
 }
 
-/// The comparison of one sample's two treatments, while it is in progress. The submodules add its parts.
+/// A comparison in progress of what the two sides do with one sample (their `treatments`). Each submodule adds the methods
+/// for one group of settings.
 struct Comparison<'c, 'e> {
     configurations: Both<&'c Configuration>,
     treatments: &'c Both<Treatment<'e>>,
     changes: SettingChanges,
     /// How many values have differed so far.
     count: usize,
-    /// While a filter from a policy is compared: the prefix of the fields that configure it.
+    /// Set while a filter that comes from a policy is compared. It is the path prefix of the policy's fields that configure
+    /// the filter, which `providers` needs to find the Secrets involved.
     policy_field: Option<&'static str>,
 }
 
@@ -115,8 +121,8 @@ impl Comparison<'_, '_> {
         }
     }
 
-    /// Compares a value that `words` can describe. If the values differ but their words do not,
-    /// only the aspect is named.
+    /// Compares a value, and describes each side's version with `words`. If the values differ but their descriptions are
+    /// the same, the statement only says that the aspect has changed.
     fn worded<T: PartialEq>(
         &mut self,
         aspect: &'static str,
@@ -173,7 +179,8 @@ impl Comparison<'_, '_> {
             self.hidden(*hidden_values);
         }
 
-        // The readable form redacts a credential that is not marked as hidden, so only the exact form shows its change.
+        // The values differ, but no visible difference was found. The readable form also redacts values that merely look
+        // like credentials, so the change may be in one of those. Compare the exact form to find out.
         if !differences.has_shown() {
             let exact = trees_in_form(Form::Exact);
             let differs_exactly = exact.is_none_or(|exact| Differences::between(path, &exact).has_shown());
@@ -190,7 +197,8 @@ impl Comparison<'_, '_> {
         self.state_hidden("changed", description.trim_end().to_owned());
     }
 
-    /// Records that a hidden value has changed, or that it may have, because it comes from a placeholder.
+    /// Records that a hidden value has changed. If the value comes from a Secret that is missing and was replaced by a
+    /// placeholder, its content is unknown, and this records that it may have changed.
     fn hidden(&mut self, values: Both<Option<&Hidden>>) {
         let Both { old: Some(old), new: Some(new) } = values else {
             if let Some(only) = values.old.or(values.new) {
@@ -204,8 +212,8 @@ impl Comparison<'_, '_> {
             objects.iter().filter(|object| self.configurations.get(side).defined(object).is_none()).collect()
         });
 
-        // Placeholders of one name have equal content, so the contents can be compared if both sides have the same
-        // ones.
+        // Placeholders with the same name have the same content. So if both sides use the same placeholders (or none),
+        // any difference in content is real.
         if placeholders.old == placeholders.new {
             if old.content != new.content {
                 self.state_hidden("changed", new.name.to_owned());
@@ -213,7 +221,8 @@ impl Comparison<'_, '_> {
             return;
         }
 
-        // It is normal that files lack a Secret which the cluster has.
+        // When files are compared with a cluster, it is normal that the files lack a Secret which the cluster has. If both
+        // refer to the same Secret, report nothing.
         let is_same_reference = objects.old == objects.new && new.provider == Provider::Object;
         if self.has_one_cluster() && is_same_reference {
             return;
@@ -244,7 +253,7 @@ impl Comparison<'_, '_> {
         self.configurations.old.is_cluster() != self.configurations.new.is_cluster()
     }
 
-    /// Names as authors of the change the policies with a field that the other side lacks, or has with another value.
+    /// Adds the edited policies to `authors`: those with a field that the other side lacks, or has with another value.
     fn add_edited_policies(&mut self) {
         let fields: Both<Vec<&EffectiveField>> =
             self.treatments.map(|treatment| treatment.policies().flat_map(|policy| &policy.fields).collect());

@@ -1,4 +1,5 @@
-//! Compares authorization rules, whether they come from a policy or from annotations.
+//! Compares the authorization rules that apply to a sample request in the old and the new configuration. The rules may
+//! come from a policy or from annotations.
 
 use std::collections::BTreeSet;
 
@@ -14,7 +15,8 @@ use crate::diff::treatment::Treatment;
 const ASPECT: &str = "authorization";
 
 impl Comparison<'_, '_> {
-    /// Compares the sample's rule sets by their position. A set that allows everyone is left out.
+    /// Compares the sample's rule sets in order: the first old set with the first new set, and so on. A set that allows
+    /// everyone is left out, because it is the same as having no set.
     pub(super) fn authorization(&mut self) {
         let written = self.treatments.map(rule_sets);
         if written.old == written.new {
@@ -43,8 +45,8 @@ impl Comparison<'_, '_> {
 
         let fields = self.field_lines(ASPECT, "", &sets);
         let words = sets.map_with_side(|side, set| describe(set, Some(sets.get(side.other()))));
-        // The words leave out the order of rules and the GeoIP databases.
-        // If only those differ, the raw fields are shown.
+        // Prefer the description in words. It leaves out the order of the rules and the GeoIP databases, so if only those
+        // differ, show the raw fields instead.
         let lines = if words.old == words.new { fields } else { words.map(|words| vec![words.clone()]) };
         for (side, lines) in lines.sides() {
             for line in lines.iter().filter(|line| !line.is_empty()) {
@@ -81,7 +83,8 @@ fn rule_sets<'m>(treatment: &Treatment<'m>) -> Vec<&'m AuthorizationRules> {
     sets
 }
 
-/// Whether only neighbouring rules with the same action have changed places, which changes no decision.
+/// Whether the two sets differ only in the order of adjacent rules with the same action. The first matching rule decides,
+/// so swapping such rules changes no decision.
 fn is_reordered(sets: Both<&AuthorizationRules>) -> bool {
     // The pattern names every field, so that a new one does not compile until it is compared.
     let AuthorizationRules { rules: _, default_action, geo_ip } = sets.old;
@@ -115,7 +118,8 @@ fn describe(set: &AuthorizationRules, other: Option<&AuthorizationRules>) -> Str
     parts.join("; ")
 }
 
-/// A rule in words, without the networks that a like rule among `others` has too. `None` if nothing is left.
+/// Describes what is special about a rule, compared with the other side's rules (`others`). A client network is left out
+/// if the other side has it in a rule that is otherwise the same. `None` if nothing special remains.
 fn describe_rule(rule: &AuthorizationRule, others: &[AuthorizationRule]) -> Option<String> {
     if others.contains(rule) {
         return None;
@@ -140,7 +144,8 @@ fn describe_rule(rule: &AuthorizationRule, others: &[AuthorizationRule]) -> Opti
     Some(format!("{} {}", verb(rule.action), parts.join(" with ")))
 }
 
-/// A rule's conditions as JSON, without its name and action, and with those that may hold secrets redacted.
+/// A rule's conditions as JSON, without its name and action. CEL expressions and headers may hold secrets, so they are
+/// redacted.
 fn conditions_json(conditions: &AuthorizationRule) -> Option<String> {
     let Value::Object(mut fields) = serde_json::to_value(conditions).ok()? else { return None };
     fields.remove("name");
