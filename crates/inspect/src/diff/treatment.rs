@@ -1,4 +1,7 @@
-//! What one configuration does with one sample: its result, and the parts of the model that apply to it.
+//! A *treatment* is what one configuration does with one *sample* (a made-up request or connection): the result that the
+//! client gets, and the listener, rule and protections that apply.
+//!
+//! `diff` builds a treatment for the old and for the new configuration, and compares the two.
 
 use std::fmt;
 use std::sync::Arc;
@@ -35,14 +38,16 @@ pub(super) struct Treatment<'e> {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum RequestResult<'e> {
     Forwarded,
-    /// A request whose listener forwards its connection.
+    /// An HTTP request that arrives at a TCP or TLS listener, which forwards the connection without parsing the request.
     ForwardedUnread,
+    /// A TLS connection that the listener terminates, and then forwards.
     Decrypted,
     Redirect {
         status: u16,
         location: &'e str,
     },
-    /// A local reply. It has the reason code but not the message, because that names objects, which may be renamed.
+    /// A local reply. It is identified by its reason code. The message is left out because it names objects, and renaming
+    /// an object must not count as a different result.
     Response {
         status: u16,
         reason: &'static str,
@@ -94,7 +99,8 @@ impl<'e> Treatment<'e> {
         if explanation.outcome == Outcome::Reject {
             let is_refused = explanation.status.is_none_or(|status| status >= 500);
             let mut treatment = Treatment { is_refused, ..Treatment::unserved(model) };
-            // Before route matching, only a listener's filter that cannot run gives a server error.
+            // A rejection with a 5xx status comes before route matching, so it can only mean that a filter of the listener
+            // cannot run. The listener then fails closed, which counts as denying the request.
             if is_refused && explanation.status.is_some() {
                 treatment.protections.add_denial();
             }
@@ -121,6 +127,8 @@ impl<'e> Treatment<'e> {
         let is_decrypted = explanation.tls_mode == Some(TlsMode::Terminate);
         let mut protections =
             Protections::of_connection(listener, route).with_backend_tls(&route.backends, model);
+
+        // The connection reaches a backend, so its protections guard real content.
         protections.set_reach(Reach::Content);
         Treatment {
             protections,
@@ -148,8 +156,9 @@ impl<'e> Treatment<'e> {
         self.rule.is_some_and(|rule| *rule.id.route.kind == *Kind::Ingress.as_str())
     }
 
-    /// Counts the sample as not served if its rule only responds with the 404 that the proxy gives without a rule. Each
-    /// host of an Ingress has such a rule, which `convert` may keep.
+    /// Treats the sample as not served if its rule only responds with a plain 404, as the proxy would without any rule.
+    /// Each host of an Ingress has such a catch-all rule, and routes converted from the Ingress may or may not have it.
+    /// That difference should not be reported.
     pub(super) fn ignore_not_found_rule(&mut self) {
         let is_not_found = self.rule.is_some_and(|rule| match &rule.action {
             Action::Fail(failure) => failure.reason == FailureReason::NoRule,
@@ -184,7 +193,7 @@ impl<'e> Treatment<'e> {
             }
         }
 
-        // A mirror is taken to get the same path as the first backend.
+        // A mirror is assumed to get the same path as the first backend.
         let Some(&(_, path)) = arrivals.first() else { return arrivals };
         let rule_filters = self.rule.map(|rule| &rule.filters[..]).unwrap_or_default();
         let backend_filters = self.backends().iter().flat_map(|backend| &backend.filters);
@@ -228,11 +237,12 @@ fn request_protections(explanation: &Explanation, model: &Model) -> Protections 
         .with_backend_tls(rule.backends(), model)
         .with_host(listener, &HostPattern::parse(&explanation.request.host));
 
+    // `Reach` says how far the request gets if it passes the protections: to content, or to nothing worth protecting.
     let reach = if is_allowed(explanation) {
         Reach::Content
     } else {
         match rule.action {
-            // Other requests of the rule may get further.
+            // The rule forwards, but this request got an error. Other requests for the same rule may reach a backend.
             Action::Forward(_) => Reach::MissingBackend,
             Action::Redirect(_) | Action::Respond(_) | Action::Fail(_) => Reach::Nothing,
         }
@@ -244,6 +254,7 @@ fn request_protections(explanation: &Explanation, model: &Model) -> Protections 
         protections.add_https_redirect();
     }
 
+    // A direct response with an error status is a way of blocking a path, so it counts as a protection.
     let is_error = explanation.status.is_some_and(|status| status >= 400);
     if is_error && explanation.reason == Some(Reason::DirectResponse.as_str()) {
         protections.add_denial();

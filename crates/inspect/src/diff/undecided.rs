@@ -1,4 +1,7 @@
-//! The changed rules for which not every request could be examined, and whether a protection may depend on them.
+//! Collects the *undecided* rules of a `diff`: changed rules that were too costly to examine with sample requests.
+//!
+//! Nothing is known about how their requests change. To stay on the safe side, an undecided rule counts as a possible loss
+//! of protection if its paths overlap those of a rule that has a protection, such as authentication.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -19,8 +22,8 @@ impl<'c> UndecidedRules<'c> {
         UndecidedRules { configurations, is_protected: BTreeMap::new() }
     }
 
-    /// Records undecided items, which are matches of rules. `neighbours` are all items for the same hosts, from which
-    /// an undecided one may take requests. They include the undecided items themselves.
+    /// Records undecided items. An item is one match of a rule. `neighbours` are all the items for the same hosts,
+    /// including the undecided ones. An undecided item may take requests away from any of them.
     pub(super) fn add<'i, 'm: 'i>(
         &mut self,
         undecided: impl Iterator<Item = &'i Item<'m>>,
@@ -56,7 +59,7 @@ fn stem(item: &Item<'_>) -> String {
     item.matched.map(|(_, matched)| Paths::from_match(&matched.path).stem()).unwrap_or_default()
 }
 
-/// Whether a path can start both with `stem` and with one of the others, because either is a prefix of the other.
+/// Whether some path starts both with `stem` and with one of the `others`. That is so if either is a prefix of the other.
 fn overlaps(stem: &str, others: &BTreeSet<String>) -> bool {
     let mut prefixes = (0..=stem.len()).filter_map(|length| stem.get(..length));
     let has_shorter = prefixes.any(|prefix| others.contains(prefix));

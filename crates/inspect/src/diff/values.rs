@@ -1,7 +1,8 @@
-//! Values of the model as trees, and the fields in which two of them differ.
+//! A structural diff for the values of the *model* (the proxy's configuration): converts two values to generic trees, and
+//! lists the fields in which the trees differ.
 //!
-//! A tree is built by serializing the value, so it has every field, including those that the model gains later. The only
-//! exceptions are listed in `marks`.
+//! A tree is built by serializing the value, so it has every field, including fields that are added to the model later.
+//! `diff` therefore cannot overlook a setting. The fields that are left out or hidden on purpose are listed in `marks`.
 
 mod marks;
 mod serializer;
@@ -28,11 +29,12 @@ pub(super) enum Value {
     Hidden(Box<Hidden>),
 }
 
-/// A value that is compared, but only named, because it may hold a credential or code.
+/// A value that may hold a credential or code. It is compared, but the output only gives its `name`.
 #[derive(Debug, PartialEq)]
 pub(super) struct Hidden {
     pub(super) name: &'static str,
     pub(super) content: Value,
+    /// Whether the content is written inline, or read from another object such as a Secret.
     pub(super) provider: Provider,
     /// The objects that the content is read from, where the model records them.
     pub(super) objects: BTreeSet<Origin>,
@@ -109,8 +111,8 @@ impl<'v> Differences<'v> {
             return;
         }
 
-        // The items with which both lists end are cut off,
-        // so that an inserted or removed item does not shift those after it.
+        // Drop the common tail of the two lists before comparing them by index. Otherwise one inserted or removed item
+        // would shift all later items, and they would all be reported as changed.
         let equal_end = old.iter().rev().zip(new.iter().rev()).take_while(|(old, new)| old == new).count();
         let (old_items, _) = old.split_at(old.len() - equal_end);
         let (new_items, _) = new.split_at(new.len() - equal_end);

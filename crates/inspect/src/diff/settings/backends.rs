@@ -1,4 +1,7 @@
-//! Compares the backends of a rule or route, and the services that filters and listeners call.
+//! Compares where the old and the new configuration (the two *sides*) send one sample request: the backends of its rule or
+//! route, and the services that its filters and its listener call, such as an authorization server.
+//!
+//! To *state* something is to record it as a line of the `diff` output for one side.
 
 use portcullis_model::{
     Cluster, ClusterKey, Endpoint, FailureReason, Filter, Origin, ProtectionCategory, Target, Trust,
@@ -31,6 +34,7 @@ struct Backend<'m> {
     share: Option<f64>,
     /// For a fallback, its percentage among the fallbacks of its level. Otherwise zero.
     fallback_share: f64,
+    /// For a fallback, its place in the order in which fallbacks are used, counted from zero.
     fallback_level: u8,
     filters: Vec<&'m Filter>,
     /// The host and path that the backend gets, if they are not the request's.
@@ -44,8 +48,8 @@ impl Comparison<'_, '_> {
         for pair in self.paired(&backends) {
             self.backend(pair);
 
-            // An added or removed backend usually shares the settings of the others. It is compared with the first
-            // backend of the other side, so that those settings are not reported as changed.
+            // An added or removed backend has no partner, but usually has the same settings as the rule's other backends.
+            // Compare it with the other side's first backend, so that those shared settings are not reported as changes.
             let counterparts = pair.map_with_side(|side, backend| backend.or(backends.get(side).first()));
             let clusters = counterparts.map(|&backend| backend?.upstream.cluster);
             self.cluster("backend setting", "", clusters);
@@ -54,7 +58,8 @@ impl Comparison<'_, '_> {
         }
     }
 
-    /// Pairs the old and the new backends: first by name, then by what the names stand for, and the rest in order.
+    /// Pairs the old and the new backends: first those with the same name, then those with the same endpoints or pods
+    /// (a renamed backend), and the rest in order.
     fn paired<'b, 'm>(&self, backends: &'b Both<Vec<Backend<'m>>>) -> Vec<Both<Option<&'b Backend<'m>>>> {
         let same_name: &PairTest<'_> = &|references| references.old == references.new;
         let same_destination: &PairTest<'_> = &|references| is_equivalent(references, self.configurations);
@@ -94,7 +99,8 @@ impl Comparison<'_, '_> {
         }
         self.protocol(upstreams);
 
-        // The TLS of a backend that only one side has is not a changed protection.
+        // A backend that was added or removed has no previous or new TLS settings to compare, so that does not count as a
+        // change of the `BackendTls` protection.
         let category = if upstreams.both().is_some() { Some(ProtectionCategory::BackendTls) } else { None };
         self.compare_protection(category, |this| this.tls(upstreams));
 
@@ -106,7 +112,8 @@ impl Comparison<'_, '_> {
         self.filters(&filters, &suffix);
     }
 
-    /// Compares the services with these keys, in order. `role` says what they are.
+    /// Compares the services that a filter or listener calls, in order. `role` describes them in the output, for example
+    /// "a telemetry collector".
     pub(super) fn services(&mut self, aspect: &'static str, role: &str, keys: &Both<Vec<&ClusterKey>>) {
         for index in 0..keys.old.len().max(keys.new.len()) {
             let upstreams = keys.map_with_side(|side, keys| {
@@ -134,7 +141,8 @@ impl Comparison<'_, '_> {
         is_equivalent(upstreams.map(|upstream| upstream.reference), self.configurations)
     }
 
-    /// States a change of the upstream's Service that the model does not show, such as another selector.
+    /// States a change to the upstream's Service object that leaves the proxy's configuration the same, such as a new pod
+    /// selector.
     fn service(&mut self, aspect: &'static str, upstream: Upstream<'_>) {
         let name = upstream.name();
         match upstream.reference.service_change(self.configurations) {
@@ -174,7 +182,8 @@ impl Comparison<'_, '_> {
         self.changes.authors.new.extend(new.endpoints_edited_since(old, upstreams.new.reference.object));
     }
 
-    /// States HTTP/2 if only one side speaks it to the upstream. Other protocols follow from the kind of route.
+    /// States that HTTP/2 is used to the upstream, if only one side uses it. Other protocols follow from the kind of route,
+    /// and need no statement.
     fn protocol(&mut self, upstreams: Both<Option<Upstream<'_>>>) {
         let with_http2 = upstreams.map(|upstream| upstream.filter(Upstream::uses_http2));
         if with_http2.both().is_some() {
@@ -187,8 +196,8 @@ impl Comparison<'_, '_> {
         }
     }
 
-    /// Compares the TLS settings towards an upstream.
-    /// If they differ, the objects that define them are named as authors.
+    /// Compares the TLS settings towards an upstream. If they differ, the objects that define them are recorded as the
+    /// causes (`authors`) of the change.
     fn tls(&mut self, upstreams: Both<Option<Upstream<'_>>>) {
         let settings = upstreams.map(|&upstream| upstream?.cluster?.tls.as_deref());
         let words = |side: Side, tls: &&UpstreamTls| {
@@ -250,6 +259,7 @@ impl<'m> Upstream<'m> {
     fn uses_http2(&self) -> bool {
         self.cluster.is_some_and(|cluster| cluster.key.protocol == UpstreamProtocol::Http2)
     }
+
     fn object(&self) -> Object {
         Object::from_origin(self.reference.object)
     }
@@ -307,7 +317,9 @@ impl<'m> Backend<'m> {
             && self.fallback_level == other.fallback_level
             && self.upstream.failure == other.upstream.failure
     }
+
     fn words(&self) -> String {
+        // Round to four decimal places.
         let rounded = |share: f64| (share * 1e4).round() / 1e4;
         let share = match self.share {
             Some(share) => format!("{}%", rounded(share)),
@@ -316,6 +328,7 @@ impl<'m> Backend<'m> {
         };
         match self.fallback_level {
             0 => format!("{share} {}", self.upstream.words()),
+            // Levels count from zero, so level 1 is shown as "fallback 2".
             level => format!("{share} {} {}", u16::from(level) + 1, self.upstream.words()),
         }
     }

@@ -1,4 +1,5 @@
-//! Compares the filters of listeners, rules and backends.
+//! Compares the filters that one sample request passes in the old and the new configuration (the two *sides*): those of
+//! the listener, the rule and the backends.
 
 use std::borrow::Cow;
 use std::collections::BTreeSet;
@@ -26,7 +27,8 @@ impl Comparison<'_, '_> {
         self.filters(&rule_chains.map(Vec::as_slice), &Both::default());
     }
 
-    /// Compares two chains. Filters of one kind, such as several scripts, are paired in order. `suffix` says where they run.
+    /// Compares two filter chains. If a chain has several filters of one kind, such as scripts, they are paired in order.
+    /// `suffix` is appended to each line of output, and says where the filters run.
     pub(super) fn filters(&mut self, chains: &Both<&[&Filter]>, suffix: &Both<String>) {
         self.headers(chains, suffix);
 
@@ -55,6 +57,7 @@ impl Comparison<'_, '_> {
             return;
         };
 
+        // While the fields are compared, `policy_field` tells `providers` which policies may supply this filter's Secrets.
         self.policy_field = filters.new.policy_field();
         let old = self.comparable(Side::Old, filters.old);
         let new = self.comparable(Side::New, filters.new);
@@ -65,8 +68,8 @@ impl Comparison<'_, '_> {
         self.services(aspect(kind), &format!("the service of {kind}"), &services);
     }
 
-    /// The filter without what differs between a file and the same object in a cluster:
-    /// the generated names of OIDC cookies.
+    /// The filter with the generated names of OIDC cookies masked. Those names depend on the policy's UID, so they would
+    /// always differ between a file and the same object in a cluster.
     fn comparable<'f>(&self, side: Side, filter: &'f Filter) -> Cow<'f, Filter> {
         let Filter::Oidc(oidc) = filter else { return Cow::Borrowed(filter) };
         let fields = self.treatments.get(side).policies().flat_map(|policy| &policy.fields);
@@ -74,6 +77,8 @@ impl Comparison<'_, '_> {
             fields.filter_map(|field| field.path.strip_prefix("oidc.cookieNames.")).collect();
 
         let mut oidc = OidcAuthentication::clone(oidc);
+
+        // If the policy sets its own suffix, the names do not depend on the UID.
         if !written.contains(&"suffix") {
             mask_generated_names(&mut oidc.cookies.names, &written);
         }
@@ -84,7 +89,7 @@ impl Comparison<'_, '_> {
     fn describe(&mut self, side: Side, filter: &Filter, suffix: &str) {
         let treatment = self.treatments.get(side);
         let words = match (filter, treatment.request) {
-            // The script is not named, because its name is that of its policy.
+            // A script is named after its policy. The name is left out, because a policy's name does not affect requests.
             (Filter::Lua(_), _) => "runs a Lua script".to_owned(),
             (Filter::DynamicRewrite(_), _) => {
                 "rewrites the host or path, depending on the request".to_owned()
@@ -116,11 +121,11 @@ fn filters_before_routing(treatment: &Treatment<'_>) -> Vec<Filter> {
 fn is_compared_whole(filter: &Filter) -> bool {
     !matches!(
         filter,
-        // In `headers`.
+        // Compared by the `headers` module.
         Filter::RequestHeaders(_) | Filter::ResponseHeaders(_) | Filter::ProxyHeaders(_)
-        // In `authorization`.
+        // Compared by the `authorization` module.
         | Filter::Authorization(_) | Filter::AddressFilter(_)
-        // In `backends`, by the host and path that each gets.
+        // Compared by the `backends` module, which looks at the host and path that each backend receives.
         | Filter::Rewrite(RewriteUrl { hostname: _, path: _ })
     )
 }

@@ -1,4 +1,5 @@
-//! Compares the settings of a listener, and its side of the TLS handshake.
+//! Compares the listener that gets one sample request in the old and the new configuration (the two *sides*): its
+//! certificates, its validation of client certificates, and its other settings.
 
 use std::sync::Arc;
 
@@ -26,7 +27,7 @@ struct Handshake<'m> {
 enum CertificateIdentity<'m> {
     /// Only the Secret's name counts, because in a cluster something else issues and renews the certificate.
     Issued(&'m Origin),
-    /// The Secret is a placeholder.
+    /// The Secret is missing from the manifests, and a placeholder stands in for it.
     Unknown(&'m Origin),
     Known(CertificateContent<'m>),
 }
@@ -46,12 +47,13 @@ impl Comparison<'_, '_> {
             None => this.worded("clients", &clients, |_, clients| client_words(clients.mode).to_owned()),
         });
 
-        // For a request that is served on one side only, the rest would bury what matters.
+        // If only one side serves the request, stop here. Listing every setting of that side's listener would hide the
+        // important change.
         let Some(listeners) = self.treatments.map(|treatment| treatment.listener).both() else { return };
         if let Some(options) = handshakes.map(|handshake| handshake.options).both() {
             self.fields("TLS option", "", &options);
-            // The options have only the ALPN protocols of HTTP.
-            // If those are equal, the listener's whole list may still differ.
+            // `options.alpn` holds only the HTTP protocols. The listener may offer other ALPN protocols too, so compare its
+            // full list, unless a difference in `alpn` was just reported.
             let alpn = listeners.map(|listener| listener.parse_alpn_protocols().ok());
             if options.old.alpn == options.new.alpn {
                 self.worded("TLS option", &alpn, |_, names| format!("alpn: {names:?}"));
@@ -73,8 +75,9 @@ impl Comparison<'_, '_> {
         self.add_client_identification(listeners);
     }
 
-    /// Counts a change in how a client's address or certificate is determined as a change of the protection that relies
-    /// on it.
+    /// Marks a protection as changed if the listener identifies clients differently. IP-based authorization depends on
+    /// how the client's address is detected, and backends that check client certificates depend on the
+    /// `X-Forwarded-Client-Cert` (XFCC) header.
     fn add_client_identification(&mut self, listeners: Both<&Listener>) {
         let Both { old, new } = listeners.map(|listener| &listener.client);
         let is_address_determined_alike = old.client_ip.source == new.client_ip.source
@@ -88,7 +91,8 @@ impl Comparison<'_, '_> {
         }
     }
 
-    /// Compares the server certificates in order. The Secrets of those that differ are named as authors.
+    /// Compares the server certificates in order. The Secrets of the certificates that differ are recorded as the causes
+    /// (`authors`) of the change.
     fn certificates(&mut self, certificates: &Both<&[&Certificate]>) {
         for index in 0..certificates.old.len().max(certificates.new.len()) {
             let pair = certificates.map(|certificates| certificates.get(index).copied());
@@ -128,8 +132,8 @@ fn patches(listener: &Listener) -> Vec<&XdsPatch> {
 
 /// A copy of the listener that is cheap to compare, without the parts that are compared elsewhere.
 fn without_routes(listener: &Listener) -> Listener {
-    // Options that equal the default are not serialized. What is compared elsewhere is reset, so that it does not keep
-    // otherwise default options from counting as the default.
+    // Options are only serialized, and so compared, if they differ from the default. The policy and the patches are
+    // compared elsewhere. They are cleared here, so that options which are otherwise the default count as the default.
     let client = ClientOptions { effective_policy: None, ..ClientOptions::clone(&listener.client) };
     let tuning = ListenerOptions { patches: Vec::new(), ..ListenerOptions::clone(&listener.tuning) };
     Listener {
@@ -178,7 +182,8 @@ impl<'m> Handshake<'m> {
 
 /// The certificates that match a server name best.
 ///
-/// If none matches, they are the first, which is the default, and the placeholders, whose names are not known.
+/// If none matches, the result is the first certificate, which is the default, and all placeholders. A placeholder stands
+/// in for a missing Secret and has no names, so the real certificate might match.
 fn closest<'m>(certificates: &'m [Arc<Certificate>], name: Option<&str>) -> Vec<&'m Certificate> {
     let rank = |certificate: &Certificate| certificate.rank_for(name?);
     let best = certificates.iter().filter_map(|certificate| rank(certificate)).max();

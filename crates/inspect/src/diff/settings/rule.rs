@@ -1,4 +1,8 @@
-//! Compares the settings of an HTTP rule.
+//! Compares the HTTP rule that gets one sample request in the old and the new configuration (the two *sides*): its
+//! timeouts, retries, direct response and other settings.
+//!
+//! To *state* something is to record it as a line of the `diff` output for one side. A rule's *extras* are further
+//! settings that it stores in serialized form, and that `parse_extras` decodes.
 
 use std::time::Duration;
 
@@ -29,11 +33,13 @@ impl Parts<'_> {
         let Timeouts { request, backend_request } = *timeouts;
         let response = match action {
             Action::Respond(response) => Some(&**response),
-            // Backends have their own module. The result and `final_slash` show all of a redirect or failure.
+            // Backends are compared in their own module. A redirect or failure is covered by comparing the request's
+            // result, and by `final_slash`.
             Action::Forward(Forward { backends: _ }) | Action::Redirect(_) | Action::Fail(_) => None,
         };
 
-        // An Ingress has an idle timeout even for its redirects, which never wait for data.
+        // Every rule of an Ingress has an idle timeout, even a redirect. Only a rule that forwards ever waits for data, so
+        // the timeout is ignored for the other rules.
         let forwards = matches!(action, Action::Forward(_));
         let idle_timeout =
             if forwards { options.as_ref().and_then(|options| options.stream_idle_timeout) } else { None };
@@ -91,7 +97,8 @@ impl<'e> Comparison<'_, 'e> {
     /// Compares the extra settings of external authorization, compression and basic authentication,
     /// where both sides have that filter.
     ///
-    /// They are compared by their effects, since an Ingress keeps `Accept-Encoding` without asking.
+    /// They are compared by their effect, and not as written. For example, an Ingress keeps `Accept-Encoding` by default,
+    /// which equals a route that is configured to keep it.
     fn extras(&mut self) {
         if let Some(rules) = self.rules_with_filter(FilterKind::Auth) {
             let is_forward_auth = rules.map(|rule| {
@@ -127,8 +134,9 @@ impl<'e> Comparison<'_, 'e> {
         }
     }
 
-    /// Compares the keys of the rate limits that both sides have. A limit that only one side has is described with its
-    /// key elsewhere. The entries of a key's map may be credentials, and are not shown.
+    /// Compares the keys by which rate limits count requests, for the limits that both sides have. A limit that only one
+    /// side has is described with the other filters. A key can include a map (`directives`) whose entries may be
+    /// credentials, so the map is compared but not shown.
     fn limit_keys(&mut self) {
         let has_limit = |rule: &&Rule| rule.filter_kinds().contains(FilterKind::ClientRateLimit);
         let Some(rules) = self.treatments.map(|treatment| treatment.rule.filter(has_limit)).both() else {
@@ -157,8 +165,8 @@ impl<'e> Comparison<'_, 'e> {
         });
     }
 
-    /// Compares the header from which the client's address is read.
-    /// It is part of the authorization if that uses addresses.
+    /// Compares the header from which the client's address is read. If an authorization rule depends on that address, a
+    /// different header also counts as a change of the authorization.
     fn client_header(&mut self) {
         let headers = self.treatments.map(|treatment| treatment.rule?.parse_extras().ok()?.client_header);
         let category =
@@ -179,8 +187,8 @@ impl<'e> Comparison<'_, 'e> {
         });
     }
 
-    /// Compares the nginx-style proxy settings of an Ingress. Against a route, which has none, only body buffering is
-    /// stated: the idle timeout already stands for the timeouts.
+    /// Compares the nginx-style proxy settings of an Ingress. If only one side has such settings (the other is a route),
+    /// only body buffering is stated. The timeouts among them are already covered by the idle timeout.
     fn proxying(&mut self) {
         let proxying = self.treatments.map(|treatment| treatment.rule.and_then(Rule::proxying));
         if let Some(both) = proxying.both() {
@@ -202,8 +210,8 @@ impl<'e> Comparison<'_, 'e> {
         }
     }
 
-    /// States the policy fields of a broken old rule that the new rule lacks. A broken rule has no filters, so only
-    /// those fields show what it would have had.
+    /// If the old rule was broken, states the policy fields that it had and the new rule lacks. A broken rule has no
+    /// filters, so comparing filters would not show that a policy was removed while the rule was repaired.
     fn policies_of_broken_rule(&mut self) {
         let Both { old, new } = self.treatments;
         if !old.has_broken_rule() || new.rule.is_none() {
@@ -222,12 +230,13 @@ impl<'e> Comparison<'_, 'e> {
         }
     }
 
-    /// Compares whether a redirect drops a final slash.
-    /// The samples of a rule need not end in a slash, so their results do not show this.
+    /// Compares whether a redirect drops a final slash from the path. The sample's path may not end in a slash, so
+    /// comparing the redirect locations is not enough.
     fn final_slash(&mut self) {
         let Some(rules) = self.treatments.map(|treatment| treatment.rule).both() else { return };
         let is_same_result = self.treatments.old.result == self.treatments.new.result;
-        // `convert` itself reports that the redirect of an HTTPRoute keeps the slash.
+        // A different result has been reported already. If an Ingress became an HTTPRoute, the `convert` command has its
+        // own warning that the new redirect keeps the slash.
         if !is_same_result || rules.old.id.route.kind != rules.new.id.route.kind {
             return;
         }
