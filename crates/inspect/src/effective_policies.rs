@@ -1,4 +1,7 @@
-//! The policies in effect on listeners and rules, field by field, for `explain` and `status`.
+//! Shows which policy settings are in effect on each listener and rule, for `explain` and `status`.
+//!
+//! Several policies can target the same traffic, and they override or merge with each other. The result is the *effective
+//! policy*. The views here list its fields, each with the policy that the value comes from.
 
 use std::collections::BTreeMap;
 
@@ -12,7 +15,7 @@ use crate::origin::origin;
 /// An effective policy. Its JSON keys are a stable interface.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 pub struct PolicyView {
-    /// The policy that applies, then those that it is merged into.
+    /// The most specific policy, followed by the less specific policies that it is merged with.
     policies: Vec<Origin>,
     fields: Vec<FieldView>,
     /// Policies that cover this traffic but have no effect on it.
@@ -189,7 +192,8 @@ impl EffectivePolicies {
             }
         }
 
-        // The sort is stable, so within each kind of policy the rules stay in order.
+        // Group by the kind of policy, so that equal policies are adjacent for `chunk_by`. The sort is stable, so the rules
+        // stay in order within each kind.
         rule_policies.sort_by_key(|(_, policy)| policy.policies.first().map(|first| &first.kind));
         for same_policy in rule_policies.chunk_by(|(_, one), (_, next)| one == next) {
             let Some((_, policy)) = same_policy.first() else { continue };
@@ -202,6 +206,7 @@ impl EffectivePolicies {
     fn add(&mut self, object: &Origin, policy: PolicyView, rules: Vec<usize>, listener: String) {
         let scopes = self.0.entry(object.clone()).or_default();
         match scopes.iter_mut().find(|scope| scope.policy == policy && scope.rules == rules) {
+            // A listener can have several generated copies with the same declared name. List that name only once.
             Some(scope) if scope.listeners.last() == Some(&listener) => {}
             Some(scope) => scope.listeners.push(listener),
             None => scopes.push(PolicyScope { rules, listeners: vec![listener], policy }),

@@ -1,8 +1,9 @@
 //! `portcullis explain`: what happens to one request or connection, as text or JSON.
 //!
-//! It adds to the trace what the model lacks, such as the routes that are not served and the live state of endpoints.
+//! The `trace` module follows the request through the proxy's configuration. This command adds what that configuration
+//! cannot tell, such as the routes that were rejected and the live state of endpoints.
 //!
-//! `report` is the entry point. `text` and `connection_text` render it.
+//! `report` is the entry point. `text` and `connection_text` render the report.
 
 #[cfg(test)]
 mod connection_tests;

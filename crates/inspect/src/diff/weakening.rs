@@ -1,7 +1,9 @@
-//! The protections that a request loses.
+//! Finds the protections (authentication, IP restrictions and the like) that a sample request loses between the old and the
+//! new configuration.
 //!
-//! The model's `ProtectionComparer` decides that. This module adds two cases that need both configurations: rules that
-//! fail, and denials that were an exception from another rule.
+//! `ProtectionComparer` does most of that. This module adds two cases that it cannot see:
+//! - A rule that fails, and so has no filters to compare.
+//! - A *denial* (a rule that blocks requests) that was an exception to a more general rule, and has been removed.
 
 use portcullis_model::{Action, Listener, ProtectionCategory, ProtectionComparer, ProtectionLoss, Rule};
 
@@ -22,8 +24,9 @@ impl Weakenings {
         loss.lost.sort();
         loss.lost.dedup();
 
-        // A request that was denied may now pass another protection instead. That is compared with the protections of
-        // the rule from which the denial was an exception.
+        // Suppose that `/admin` was denied, as an exception to a rule for `/` that needs a login. If the denial is removed,
+        // `/admin` needs the login too, which looks like one protection replacing another. But the login was there before, so
+        // nothing makes up for the denial. Compare again, this time taking the general rule's protections into account.
         let is_denial_replaced = new.is_allowed()
             && old.protections.has(ProtectionCategory::Denial)
             && !loss.lost.contains(&ProtectionCategory::Denial);
@@ -36,9 +39,11 @@ impl Weakenings {
     }
 }
 
-/// The protections that policies no longer configure, if the rule fails on either side, such as for lack of a backend.
+/// The protections that were removed from a rule's policies while the rule fails on either side, for example because its
+/// backend is missing.
 ///
-/// A failing rule has no filters to compare. Without this check, the later edit that mends it would open it unnoticed.
+/// A failing rule has no filters, so comparing filters shows no loss. Without this check, one change could remove the
+/// policy and a later change could repair the rule, and neither would be reported as losing a protection.
 fn lost_while_failing(old: &Treatment<'_>, new: &Treatment<'_>) -> Vec<ProtectionCategory> {
     let (Some(old_rule), Some(new_rule)) = (old.rule, new.rule) else { return Vec::new() };
     let is_either_broken = old.has_broken_rule() || new.has_broken_rule();
@@ -56,13 +61,14 @@ fn rule_without_denial<'e>(old: &Treatment<'e>, new: &Treatment<'e>) -> Option<&
     let denying = old.rule?;
     let serving = new.rule?;
 
-    // A rule with other matches gets the request now, so the denial was an exception from that rule's old version.
+    // If a rule with different matches now gets the request, the denial was an exception to the old version of that rule.
     if denying.matches != serving.matches {
         return earlier_version(serving, new.listener?, old.listener?);
     }
 
-    // With `return` in its snippet, an Ingress's rule leaves out its authentication. So the authentication that the
-    // rule has now may have been there before.
+    // If an Ingress has `return` in its nginx snippet, its rule responds directly and has no authentication filter, even if
+    // the Ingress configures one. So the authentication of the new rule may have been configured all along. Only rules of an
+    // Ingress have a `path_rank`.
     let is_return = denying.path_rank().is_some() && matches!(denying.action, Action::Respond(_));
     if is_return && denying.id.route == serving.id.route {
         return Some(serving);

@@ -1,4 +1,4 @@
-//! The text form of an L4 explanation.
+//! Renders the output of `portcullis explain` for a TCP or TLS connection, or a UDP datagram, as text.
 
 use super::text::{Page, endpoint_note, tls};
 use crate::effective_policies::PolicyView;

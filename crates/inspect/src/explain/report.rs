@@ -1,4 +1,6 @@
-//! The entry point of `explain`, for requests and L4 connections alike.
+//! The entry point of `portcullis explain`, which shows what the proxy would do with an HTTP request or an L4 connection.
+//!
+//! The *port offset* is a number that a proxy can add to every listener port, for example to serve port 80 on 8080.
 
 use std::net::{IpAddr, SocketAddr};
 use std::num::NonZeroU16;
@@ -91,10 +93,11 @@ impl Query {
         Some(self.report(layer, live))
     }
 
-    /// This query with the port offset of a running proxy, unless it has an offset already.
+    /// A copy of this query with the port offset of a running proxy, unless the query has its own offset.
     ///
-    /// The query's port is normally the one that clients connect to, which includes the offset. If it only makes sense
-    /// as a listener's port in the manifest, it stands for that listener, and gets no offset.
+    /// The user normally gives the port that clients connect to, such as 8080 for a listener on 80 with offset 8000. But the
+    /// user may also give the port from the manifest. So the offset is not applied if the port is smaller than the offset,
+    /// or if a listener has the port as given and no listener has it after subtracting the offset.
     pub(crate) fn with_proxy_offset(&self, proxy_offset: u16, model: &Model) -> Query {
         let mut query = self.clone();
         let (port, offset) = match &mut query {
@@ -113,7 +116,8 @@ impl Query {
         query
     }
 
-    /// Adds to this query's report what the model lacks: the routes of listeners that are not served, and ACME errors.
+    /// Adds what only the diagnostics can tell: the routes for this host and port that are not served, and the reason why an
+    /// automatic (ACME) certificate cannot be obtained.
     pub(crate) fn with_diagnostics(&self, mut report: Report, store: &Store, resolved: &Resolved) -> Report {
         match (self, &mut report.0) {
             (Query::Request(query), Layer::Http(explanation)) => {
@@ -147,8 +151,8 @@ impl Query {
         self.report(layer, live)
     }
 
-    /// Wraps an explanation in a report. With `live`,
-    /// its endpoints first get the states that the running proxy reports.
+    /// Wraps an explanation in a report. If `live` is given, the endpoints in the explanation first get the states that the
+    /// running proxy reports.
     fn report(&self, mut layer: Layer, live: Option<&EndpointsReport>) -> Report {
         match (self, &mut layer, live) {
             (_, Layer::Http(explanation), Some(live)) => explanation.overlay_endpoints(live),
@@ -178,7 +182,8 @@ impl Report {
         }
     }
 
-    /// Whether a listener's filter runs, or a rule's protection sets one of the query's granted headers.
+    /// Whether the query's *granted* headers can have an effect. Those are headers that the user supplies in place of the ones
+    /// that authentication would add. They can if a listener's filter runs, or if a protection of the rule sets one of them.
     pub fn uses_granted(&self) -> bool {
         self.http().is_some_and(|explanation| explanation.uses_granted)
     }

@@ -1,4 +1,5 @@
-//! What a running process responds to `explain`, and shows in its dashboard.
+//! Runs `explain` inside a running process, against the configuration that it serves. The dashboard and the admin endpoint
+//! use this.
 
 use serde_json::Value;
 

@@ -1,4 +1,5 @@
-//! The text form of a request explanation.
+//! Renders the output of `portcullis explain` for an HTTP request as text: rows with a label and a value, in the order in
+//! which the proxy handles the request.
 
 use std::fmt::{Display, Write};
 
@@ -30,6 +31,7 @@ pub(super) fn text(explanation: &Explanation, paint: Paint) -> String {
     let words = outcome(explanation);
     let summary = match explanation.outcome {
         Outcome::Redirect => paint.good(words),
+        // A forwarded request with a status gets an error instead of reaching a backend, so that is a warning below.
         Outcome::Forward if explanation.status.is_none() => paint.good(words),
         Outcome::Forward | Outcome::Respond | Outcome::Bypass => paint.warning(words),
         Outcome::Reject => paint.error(words),
@@ -114,7 +116,8 @@ impl Page {
         let _ = writeln!(self.text, "{:<LABEL$} {text}", self.paint.faint(label));
     }
 
-    /// Writes the listener, its Gateway if that is not its owner, and the listeners that lost.
+    /// Writes the listener that gets the traffic, and then the `rivals`: other listeners that were not chosen. If the listener
+    /// belongs to a ListenerSet, its Gateway is named too.
     pub(super) fn listener(
         &mut self,
         listener: Option<&ListenerView>,
@@ -209,7 +212,7 @@ pub(super) fn endpoint_note(endpoint: &EndpointView) -> String {
         if seconds > 0 {
             return format!(", ejected for {seconds}s after consecutive failures");
         }
-        // Envoy does not report for how long.
+        // Envoy does not report how long an ejection lasts, so its endpoints have zero here.
         ", ejected after consecutive failures"
     } else if endpoint.unhealthy {
         ", not passing its active health check"
@@ -225,7 +228,7 @@ pub(super) fn endpoint_note(endpoint: &EndpointView) -> String {
     note.to_owned()
 }
 
-/// Names the endpoints that are preferred to one that is not used.
+/// Explains why an endpoint is not used, by saying which other endpoints are preferred.
 fn unused_endpoint_note(endpoint: &EndpointView) -> &'static str {
     match endpoint.nearer {
         Some(TopologyHint::Node) => ", not used while endpoints hinted for the proxy's node are ready",

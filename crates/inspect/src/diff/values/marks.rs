@@ -1,7 +1,11 @@
-//! The fields of the model that `diff` treats specially. A field without a mark is compared, and shown if it differs.
+//! The table of exceptions for `diff`'s comparison of the *model* (the proxy's configuration).
 //!
-//! Two types are left out wherever they occur, because they only name objects: `Origin` and `ClusterKey`. What an object
-//! contains is in the model beside its name, and `settings::backends` compares what a key stands for.
+//! `diff` compares the model's values field by field, and prints each field that differs. Some fields must be ignored,
+//! and some must not be printed. A *mark* in this table says so. A field without a mark is compared and printed.
+//!
+//! The types `Origin` and `ClusterKey` need no marks. They are always ignored, because they only name objects, and renaming
+//! an object changes no request. The content of the named object is compared through other fields, and the cluster behind
+//! a `ClusterKey` is compared by `settings::backends`.
 
 /// How a field, or the content of a variant, is treated.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -12,11 +16,11 @@ pub(super) enum Mark {
     Separate,
     /// A list whose order makes no difference.
     Unordered,
-    /// The field is compared, but a change is reported only by this name, without the values.
+    /// The field is compared, but its values are never printed. A change is reported with this description instead.
     Hidden(&'static str, Provider),
 }
 
-/// What can hold a hidden value.
+/// Where the user wrote a hidden value.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(in crate::diff) enum Provider {
     /// The route or policy itself.
@@ -30,9 +34,9 @@ pub(in crate::diff) enum Provider {
 use Mark::{Hidden, LeftOut, Separate, Unordered};
 use Provider::{Either, Inline, Object};
 
-/// Each mark with the name of a type, and the serialized name of that type's field or variant.
+/// Each entry has the name of a type, the serialized name of one of its fields or variants, and the mark.
 pub(super) const MARKS: &[(&str, &str, Mark)] = &[
-    // These fields only select the rule. The samples find the requests that get another rule.
+    // These fields only decide which rule gets a request. `diff` sees such a change when a sample request gets another rule.
     ("Listener", "hostname", LeftOut),
     ("Listener", "consumerNamespace", LeftOut),
     ("Listener", "routeOrder", LeftOut),
@@ -49,7 +53,7 @@ pub(super) const MARKS: &[(&str, &str, Mark)] = &[
     ("RateLimitRule", "index", LeftOut),
     ("LuaScript", "name", LeftOut),
     ("WasmModule", "name", LeftOut),
-    // These fields are derived from the name of a service, which is compared by its endpoints.
+    // These fields are derived from the name of a service. The service is compared by its endpoints, and not by its name.
     ("ExternalAuth", "port", LeftOut),
     ("ExtAuthOptions", "authority", LeftOut),
     ("ExternalProcessor", "authority", LeftOut),
@@ -60,7 +64,8 @@ pub(super) const MARKS: &[(&str, &str, Mark)] = &[
     // These fields are state of a running installation.
     ("Listener", "acmeChallenge", LeftOut),
     ("OidcCookies", "key", LeftOut),
-    // For these fields, equal effects can be written in several ways, or `settings` has better words.
+    // The `settings` module compares these fields itself: either because different values can have the same effect, or
+    // because it can describe them better.
     ("Listener", "protocol", Separate),
     ("Listener", "filters", Separate),
     ("RuleOptions", "streamIdleTimeout", Separate),
@@ -69,6 +74,7 @@ pub(super) const MARKS: &[(&str, &str, Mark)] = &[
     ("RuleOptions", "expandsHeaderOperators", Separate),
     ("RetryOptions", "timesOnlyResponseHead", Separate),
     ("Cluster", "tls", Separate),
+    // The order of these lists has no effect.
     ("ForwardAuth", "responseHeaders", Unordered),
     ("ExternalAuth", "requestHeaders", Unordered),
     ("AuthProtocol", "response_headers", Unordered),

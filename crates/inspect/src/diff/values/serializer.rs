@@ -1,7 +1,9 @@
-//! A serde `Serializer` that turns a value of the model into a `Value` tree, which `diff` compares field by field.
+//! A serde `Serializer` that turns a value of the *model* (the proxy's configuration) into a generic `Value` tree, so that
+//! `diff` can compare any two values field by field.
 //!
-//! On the way it applies the `marks`, which leave a field out, sort it, or hide its content. For a hidden field, it
-//! also records which Secrets or ConfigMaps the content comes from.
+//! The serializer applies the *marks*: entries in a table that say to leave a field out, to sort it, or to hide its
+//! content from the output. For a hidden field, it also records which Secrets or ConfigMaps the content comes from. If such
+//! an object is missing from the manifests, `diff` can then say that the field's content is unknown.
 
 use std::cell::RefCell;
 use std::collections::{BTreeMap, BTreeSet};
@@ -19,12 +21,12 @@ use crate::credentials::{REDACTED, is_credential, shown_url};
 /// The kinds of objects whose data the model holds.
 const DATA_KINDS: [Kind; 3] = [Kind::Secret, Kind::ConfigMap, Kind::ClusterTrustBundle];
 
-/// Which of the model's two serialized forms a tree has.
+/// The model's types have two serialized forms, which they choose between by serde's `is_human_readable`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(in crate::diff) enum Form {
     /// The complete form, which is meant for programs.
     Exact,
-    /// The form for people, in which credentials are redacted. Hidden values are exact here too.
+    /// The form for people, in which credentials are redacted. Hidden values are never printed, so they stay exact.
     Readable,
 }
 
@@ -40,12 +42,12 @@ pub(in crate::diff) fn tree(value: &impl Serialize, form: Form) -> Result<Value,
 #[derive(Clone, Copy)]
 struct Builder<'b> {
     form: Form,
-    /// The Secrets, ConfigMaps and trust bundles whose names have been serialized so far,
-    /// and that no hidden field has claimed.
+    /// The Secrets, ConfigMaps and trust bundles that have been named so far, and not yet been assigned to a hidden
+    /// field. See `Fields::assign_named_objects`.
     objects: &'b RefCell<Vec<Origin>>,
 }
 
-/// A function that builds the tree of one value, whose type it hides.
+/// A type-erased function that builds the tree of one value.
 type Serialization<'v> = dyn Fn(Builder<'_>) -> Result<Value, Error> + 'v;
 
 /// A list that is being built.
@@ -64,15 +66,15 @@ struct Fields<'b> {
     key: String,
     /// The number of a tuple's elements so far.
     length: usize,
-    /// The length of `Builder::objects` when this value began. Later entries were named inside it.
+    /// The length of `Builder::objects` when this value began. The entries after that index were named inside this value.
     earlier_objects: usize,
 }
 
 impl<'b> Builder<'b> {
     /// The tree of a field, or of a variant's content, with its mark applied.
     ///
-    /// This function is compiled for each of the model's hundreds of types, so the work is in `with_mark`, which is not
-    /// generic.
+    /// This generic function is compiled once for each of the model's hundreds of types. To keep the code small, the real
+    /// work is in `with_mark`, which is not generic.
     fn marked<T: Serialize + ?Sized>(self, type_name: &str, name: &str, value: &T) -> Result<Value, Error> {
         self.with_mark(marks::find(type_name, name), &|builder| value.serialize(builder))
     }
@@ -90,6 +92,7 @@ impl<'b> Builder<'b> {
                 Ok(list)
             }
             Some(Mark::Hidden(name, provider)) => {
+                // A fresh list collects just the objects that are named inside this field.
                 let objects = RefCell::default();
                 let content = serialize(Builder { form: Form::Exact, objects: &objects })?;
                 if content == Value::Absent || content == Value::List(Vec::new()) {
@@ -204,7 +207,7 @@ impl<'b> Serializer for Builder<'b> {
         name: &'static str,
         value: &T,
     ) -> Result<Value, Error> {
-        // Names of objects are left out of the tree, so that a rename is no change.
+        // These two types only name objects. They are left out of the tree, so that renaming an object is not a change.
         match name {
             "Origin" => self.record_object(value).map(|()| Value::Absent),
             "ClusterKey" => Ok(Value::Absent),
@@ -273,7 +276,7 @@ impl ser::SerializeSeq for Items<'_> {
     }
 
     fn end(self) -> Result<Value, Error> {
-        // A list of nothing but names of objects is left out like each of them.
+        // Names of objects are `Absent`. If a list has only such items, it is left out too, so that its length is no change.
         let has_only_names = !self.items.is_empty() && self.items.iter().all(|item| *item == Value::Absent);
         Ok(if has_only_names { Value::Absent } else { Value::List(self.items) })
     }
@@ -295,8 +298,8 @@ impl Fields<'_> {
         self.add(&position.to_string(), value)
     }
 
-    /// Redacts the value if these fields are a header with a credential.
-    /// A header is a pair, or a struct that has its name beside its value.
+    /// Redacts the value if these fields are a header that holds a credential. A header is either a `(name, value)` tuple,
+    /// whose fields are called "0" and "1", or a struct with `name` and `value` (or `values`).
     fn redact_credential(&mut self) {
         for (name_field, value_field) in [("0", "1"), ("name", "value"), ("name", "values")] {
             let Some(name) = self.fields.get(name_field) else { continue };
@@ -307,8 +310,11 @@ impl Fields<'_> {
         }
     }
 
-    /// A hidden field that names no object itself is read from the objects that the other fields name, so it gets
-    /// those. If there is no such field, the objects are left for the enclosing value.
+    /// Works out which Secrets and ConfigMaps the hidden fields of this struct come from.
+    ///
+    /// The model often has a Secret's name in one field and its content in a sibling field. So a hidden field that names no
+    /// object itself gets all the objects that were named inside this struct. If there is no such hidden field, the objects
+    /// stay in the list for the enclosing value to assign.
     fn assign_named_objects(&mut self) {
         let named: BTreeSet<Origin> =
             self.builder.objects.borrow_mut().split_off(self.earlier_objects).into_iter().collect();
