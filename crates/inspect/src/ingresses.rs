@@ -1,4 +1,6 @@
-//! Which Ingresses are meant for Portcullis.
+//! Decides which Ingresses are meant for Portcullis, so that commands do not report on those of another controller.
+//!
+//! Portcullis serves an Ingress through a Gateway, which the Ingress's IngressClass must name.
 
 use portcullis_api::ingress::{
     IngressClass, class_controller, is_built_in_controller, is_default_class, named_gateway,
@@ -30,7 +32,8 @@ fn is_served_through(store: &Store, ingress: &Object, class: &Object) -> bool {
     (is_named || applies_by_default) && is_for_portcullis(store, class)
 }
 
-/// Whether a class names a Gateway, and has a built-in controller or that of a GatewayClass.
+/// Whether a class names a Gateway, and its controller name is either one of our built-in names or is also used by a
+/// GatewayClass.
 fn is_for_portcullis(store: &Store, class: &IngressClass) -> bool {
     let controller = class_controller(class);
     named_gateway(class).is_some()
@@ -58,8 +61,9 @@ fn owns_class(engine: &Engine, store: &Store, class: &ObjectKey) -> bool {
     engine.source == Source::Files || engine.owns_ingress_classes(class_controller(class))
 }
 
-/// Whether a rule only keeps the host of an `ssl-passthrough` Ingress from being served by an HTTPS listener.
-/// Connections for that host are passed through, and never get to the rule.
+/// Whether a rule is the generated 421 (Misdirected Request) response for the host of an `ssl-passthrough` Ingress. That
+/// rule only keeps an HTTPS listener from serving the host. Normal connections for the host are passed through to the
+/// backend, and never reach the rule.
 pub(crate) fn is_passed_through(rule: &Rule) -> bool {
     matches!(&rule.action, Action::Fail(failure) if failure.status == 421)
 }

@@ -1,6 +1,7 @@
-//! Lines of the annotation `portcullis.dev/acknowledge` that acknowledge nothing.
+//! Warns of entries in the annotation `portcullis.dev/acknowledge` that have no effect.
 //!
-//! Each line of that annotation has the code of a warning that the object accepts, and a reason.
+//! With that annotation, a user silences warnings about an object. Each line has the code of a warning, and the reason for
+//! accepting it. A line has no effect if it is invalid, or if the object does not have that warning.
 
 use std::collections::BTreeSet;
 

@@ -1,7 +1,9 @@
-//! Path prefixes of Authelia's checks that lack their trailing slash, as `site` wrote them in 0.4.0.
+//! Warns if the path prefix for external authorization by Authelia lacks its trailing slash. The `portcullis site` command
+//! of release 0.4.0 generated such prefixes.
 //!
-//! Authelia appends what follows `/api/authz/NAME/` to the host. Without the second slash, it reads a request for
-//! `/@public.test/x` as one for the host `public.test`.
+//! The proxy appends the request's path to the prefix. Authelia takes whatever follows `/api/authz/NAME/` and appends it to
+//! the host, to rebuild the original URL. If the prefix lacks its slash, the path's own leading slash is used up. A request
+//! for `/@public.test/x` then becomes `HOST@public.test/x`, which Authelia authorizes as a request for `public.test`.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -12,8 +14,9 @@ use portcullis_model::{AuthProtocol, ExternalAuth, ListenerFilters, Origin, Port
 
 use super::rules::AUTH_PREFIX_WITHOUT_SLASH;
 
-/// What precedes the name of each of Authelia's endpoints for checks.
+/// The common start of the paths of Authelia's authorization endpoints. The endpoint's name follows it.
 const AUTHELIA_ENDPOINTS: &str = "/api/authz/";
+/// The field of a SecurityPolicy that holds the path prefix.
 const POLICY_FIELD: &str = "extAuth.http.path";
 
 /// A prefix without its slash, and where it is written.
@@ -45,7 +48,8 @@ pub(super) fn lint(ports: &[&Arc<Port>]) -> Vec<Diagnostic> {
 fn short_prefix_on_rule<'m>(rule: &'m Rule, auth: &'m ExternalAuth) -> Option<ShortPrefix<'m>> {
     let prefix = prefix_without_slash(auth)?;
 
-    // Without options, the service is configured by a filter of the route. Otherwise a policy has the prefix.
+    // Find the object to report. An authorization service without `options` comes from a filter of the route itself. One
+    // with `options` comes from a policy.
     if auth.options.is_none() {
         return Some(ShortPrefix { object: &rule.id.route, field: "rules", prefix });
     }

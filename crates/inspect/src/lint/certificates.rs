@@ -1,4 +1,5 @@
-//! Certificates that clients reject, or soon will.
+//! Warns of server certificates that clients reject, or soon will: those that have expired, expire soon, or do not match
+//! their listener's hostname.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -16,7 +17,7 @@ use super::rules::{
 /// Warns of certificates that have expired, expire soon, or do not match their listener's hostname. `now` is in seconds
 /// since the Unix epoch.
 pub(crate) fn lint(ports: &[&Arc<Port>], now: i64) -> Vec<Diagnostic> {
-    // A listener appears once for each of its addresses, and listeners share certificates.
+    // A listener can appear on several ports, and listeners can share a certificate. These sets prevent duplicate warnings.
     let mut checked_names = BTreeSet::new();
     let mut checked_expiry = BTreeSet::new();
 
@@ -78,9 +79,11 @@ fn check_expiry(certificate: &Certificate, now: i64) -> Option<Diagnostic> {
     Some(about(certificate, Diagnostic::new(rule, certificate_field(), format!("{verb} at {when}"))))
 }
 
-/// Rewrites the `expiry` diagnostic of an ACME certificate, which has no Secret, into one on the listener's owner.
+/// Moves an `expiry` diagnostic about an automatic (ACME) certificate to the listener's Gateway or ListenerSet, because such
+/// a certificate has no Secret to report it on.
 ///
-/// `None` for the early warning: such a certificate may be short-lived, and resolution reports a failed renewal.
+/// `None` if the certificate only expires soon. That can be normal for a short-lived ACME certificate, and a failed renewal
+/// is reported separately.
 fn automatic_expiry(listener: &Listener, expiry: &Diagnostic) -> Option<Diagnostic> {
     if *expiry.rule != CERTIFICATE_EXPIRED {
         return None;
@@ -95,10 +98,12 @@ fn about_listener(listener: &Listener, rule: &'static Rule, message: String) -> 
     Diagnostic { object: object_key(&listener.id.owner), ..Diagnostic::new(rule, path, message) }
 }
 
-/// Warns if a certificate does not match its listener's exact hostname, the only name for which it is presented.
+/// Warns if a listener has an exact hostname that its certificate does not match. The certificate is only ever presented
+/// for that name, so every client will reject it.
 fn check_hostname(listener: &Listener, certificate: &Certificate) -> Option<Diagnostic> {
     let HostPattern::Exact(name) = &listener.hostname else { return None };
-    // The copy of a listener that is made for a host with owners has all certificates of the broader listener.
+    // A wildcard listener gets a generated copy for each host that is reserved for certain namespaces. The copy inherits all
+    // certificates of the original, including those for other hosts, so a mismatch there is normal.
     if listener.id.listed_host().is_some() {
         return None;
     }

@@ -1,5 +1,8 @@
-//! Settings that do not fit the Kubernetes objects of a fleet, which is the set of proxies that the controller deploys
-//! for a Gateway. They are found by generating those objects, as the controller would.
+//! Finds settings that cannot be applied to the Kubernetes objects of a *fleet*: the proxies that the controller deploys for
+//! a Gateway, with their Deployment and Service.
+//!
+//! The lint generates those objects as the controller would, and reports the problems that arise. The user so learns of them
+//! before applying the manifests.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::Display;
@@ -24,8 +27,8 @@ use super::rules::{
 /// Envoy Gateway's `controllerName`.
 const ENVOY_GATEWAY: &str = "gateway.envoyproxy.io/gatewayclass-controller";
 
-/// Reports the settings that generation rejects, ignores or adapts. Finds nothing unless the engine runs in fleets. The
-/// controller's `--fleet-defaults` are not known here.
+/// Reports the settings that are rejected, ignored or adapted when a fleet's objects are generated. Finds nothing unless the
+/// proxies are deployed as fleets. The controller's `--fleet-defaults` option is not known here, so defaults are assumed.
 pub(crate) fn lint(store: &Store, resolver: &Resolver) -> Vec<Diagnostic> {
     let inputs = pod_inputs(resolver);
     let mut findings = Vec::new();
@@ -49,7 +52,8 @@ pub(crate) fn lint(store: &Store, resolver: &Resolver) -> Vec<Diagnostic> {
     findings
 }
 
-/// The fleets by owner, without those whose EnvoyProxy resolution has already rejected.
+/// The fleets, by the object that owns each. A Gateway whose EnvoyProxy is invalid is skipped, because that error has already
+/// been reported.
 fn fleets(store: &Store, resolver: &Resolver) -> BTreeMap<ObjectKey, Fleet> {
     let mut fleets = BTreeMap::new();
     for object in store.list(Kind::Gateway) {
@@ -63,7 +67,8 @@ fn fleets(store: &Store, resolver: &Resolver) -> BTreeMap<ObjectKey, Fleet> {
     fleets
 }
 
-/// A fleet without ports yet. The Gateway's labels, annotations and addresses only count if it owns the fleet itself.
+/// A fleet that has no ports yet. Several Gateways can share a fleet, which no single Gateway then owns. The Gateway's labels,
+/// annotations and addresses only apply if it is the owner.
 fn fleet(owner: ObjectKey, gateway: &Gateway, settings: Option<Arc<EnvoyProxySpec>>) -> Fleet {
     let mut labels = BTreeMap::new();
     let mut annotations = BTreeMap::new();
@@ -93,8 +98,8 @@ fn to_strings<V: Display>(map: &BTreeMap<Arc<str>, V>) -> BTreeMap<String, Strin
     map.iter().map(|(name, value)| (name.to_string(), value.to_string())).collect()
 }
 
-/// The ports of a Gateway and its ListenerSets. Every ListenerSet counts as accepted, because its acceptance may depend
-/// on labels that the files lack.
+/// The ports of a Gateway and its ListenerSets. Every ListenerSet is assumed to be accepted, because acceptance may depend on
+/// namespace labels that are not in the files.
 fn ports(store: &Store, resolver: &Resolver, key: &ObjectKey, gateway: &Gateway) -> BTreeSet<Port> {
     let mut ports: BTreeSet<Port> = gateway.spec.listeners.iter().flat_map(Port::of).collect();
     let mut http3_ports = resolver.http3_ports(store, key);
@@ -141,9 +146,10 @@ fn diagnostic(store: &Store, fleet: &Fleet, rule: &'static Rule, setting: &Setti
     }
 }
 
-/// The most specific EnvoyProxy of a fleet that has the field at `path`, or else the most specific of all.
+/// The EnvoyProxy on which to report a problem with the field at `path`. That is the Gateway's own EnvoyProxy if it sets the
+/// field, or else the GatewayClass's. If neither sets the field, it is the first of the two that exists.
 ///
-/// `None` for annotations that no EnvoyProxy has, because those come from the Gateway.
+/// `None` if the field is a map of annotations that no EnvoyProxy sets. Those annotations come from the Gateway.
 fn proxy_with_setting(store: &Store, fleet: &Fleet, path: &str) -> Option<ObjectKey> {
     let pointer = path.trim_start_matches("spec").replace('.', "/");
     let proxies = envoy_proxies(store, fleet);
@@ -159,6 +165,7 @@ fn proxy_with_setting(store: &Store, fleet: &Fleet, path: &str) -> Option<Object
     }
     proxies.into_iter().next()
 }
+
 /// The Gateway's EnvoyProxy, and then that of its class.
 fn envoy_proxies(store: &Store, fleet: &Fleet) -> Vec<ObjectKey> {
     let class = ObjectKey::new(Kind::GatewayClass, "", &*fleet.class);
@@ -171,10 +178,10 @@ fn envoy_proxies(store: &Store, fleet: &Fleet) -> Vec<ObjectKey> {
     proxies
 }
 
-/// Warns of each address of a Gateway that its Service does not get as it would under Envoy Gateway.
+/// Warns users who migrate from Envoy Gateway that a Gateway's `spec.addresses` are handled differently.
 ///
-/// Envoy Gateway makes those addresses the Service's `externalIPs`, which need no load balancer. So only Gateways with
-/// its controller name are checked.
+/// Envoy Gateway makes those addresses the Service's `externalIPs`, which work without a load balancer. Portcullis does not,
+/// so an address may stop working. Only Gateways whose class has Envoy Gateway's controller name are checked.
 fn unrequested_addresses(store: &Store, fleet: &Fleet, manifests: &[Manifest]) -> Vec<Diagnostic> {
     let class_key = ObjectKey::new(Kind::GatewayClass, "", &*fleet.class);
     let Some(Object::GatewayClass(class)) = store.get(&class_key) else { return Vec::new() };

@@ -1,4 +1,5 @@
-//! Hosts for which an HTTPS listener has no certificate, so that clients get its default one and reject it.
+//! Warns of route hostnames for which an HTTPS listener has no certificate. Clients of such a host get the listener's default
+//! certificate, and reject it.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -14,7 +15,7 @@ use super::hostnames::ListenersByHost;
 use super::rules::{HOST_WITHOUT_CERTIFICATE, PLAINTEXT_HOST_WITHOUT_CERTIFICATE};
 use crate::ingresses::is_passed_through;
 
-/// Resolution's warning about a Secret of an Ingress that cannot be used.
+/// The code of the warning that an Ingress's TLS Secret cannot be used.
 const INGRESS_CERTIFICATE_UNUSABLE: &str = "PC0906";
 
 /// One diagnostic for each listener and host.
@@ -53,8 +54,10 @@ pub(crate) fn lint(ports: &[&Arc<Port>], store: &Store, resolved: &Resolved) -> 
     findings
 }
 
-/// Every Ingress is attached to the HTTPS listeners, so one without `tls` that is also served in plaintext may not be
-/// meant for them. Any other route is.
+/// Whether the user intends the route to be served over HTTPS.
+///
+/// Every Ingress is attached to the HTTPS listeners automatically. So an Ingress that has no `tls` section, and is also served
+/// in plaintext, may not be meant for HTTPS. Any other route is attached to an HTTPS listener on purpose.
 fn is_meant_for_tls(route: &Route, is_served_in_plaintext: bool, store: &Store) -> bool {
     match object_key(&route.origin).and_then(|key| store.get(&key)) {
         Some(Object::Ingress(ingress)) => !ingress.tls.is_empty() || !is_served_in_plaintext,
@@ -76,10 +79,10 @@ fn diagnostic(
     host: &HostPattern,
     route: Option<&Route>,
 ) -> Diagnostic {
-    // The key of a route has a host if it is one of several that are made from an Ingress,
-    // whose hosts are in its rules.
-    let has_host_in_key = route.is_some_and(|route| route.key().1.is_some());
-    let field = if has_host_in_key { "rules" } else { "hostnames" };
+    // An Ingress is translated to one route per host, and the key of such a route includes that host. An Ingress has its hosts
+    // in `spec.rules`, while other routes have them in `spec.hostnames`.
+    let is_from_ingress = route.is_some_and(|route| route.key().1.is_some());
+    let field = if is_from_ingress { "rules" } else { "hostnames" };
     let message = format!("{} has no certificate for {host}, and presents another", listener.id);
     let object = route.and_then(|route| object_key(&route.origin));
     Diagnostic { object, ..Diagnostic::new(rule, FieldPath::of("spec").field(field), message) }
@@ -107,8 +110,8 @@ fn hosts_without_certificate(listener: &Listener) -> BTreeMap<&HostPattern, Vec<
     by_host
 }
 
-/// Whether the names of all certificates are known. An automatic certificate may not be ordered yet, and the
-/// placeholder for a cluster's Secret has no names.
+/// Whether the hostnames of all certificates are known. They are not for an automatic (ACME) certificate, which may not be
+/// ordered yet, or for the placeholder that stands in for a Secret that is missing from the files.
 fn are_names_known(tls: &TlsServer) -> bool {
     !tls.certificates.is_empty()
         && tls

@@ -1,4 +1,5 @@
-//! L4 listeners that the allow list of their Gateway's HTTP listeners does not cover.
+//! Warns of TCP, TLS and UDP listeners that are open to everyone, while the same Gateway's HTTP listener has an IP allow list.
+//! The user may believe that the allow list covers the whole Gateway.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;

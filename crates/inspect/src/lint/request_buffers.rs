@@ -1,4 +1,5 @@
-//! Limits of `requestBuffer` that the native proxy's memory for bodies does not allow.
+//! Warns if a policy's `requestBuffer.limit` is larger than the memory that the native proxy has for buffering bodies. Bodies
+//! of that size would be rejected, although the policy seems to allow them.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
