@@ -1,4 +1,4 @@
-//! The lint rules.
+//! The diagnostic codes of the lints. Each `Rule` has a code, a severity, a summary, and a hint on what to do.
 
 use portcullis_api::{CERTIFICATE_EXPIRED_CODE, Rule, Severity};
 use portcullis_controller_core::acknowledgements::INVALID_CODE as INVALID_ACKNOWLEDGEMENT_CODE;

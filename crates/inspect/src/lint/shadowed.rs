@@ -1,4 +1,5 @@
-//! Matches that no request reaches.
+//! Warns of route matches that no request can reach, because a rule with higher precedence matches all their requests. Such a
+//! match is *shadowed*.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -12,7 +13,7 @@ use super::rules::TAKEN_BY_NAMESPACE_CODE;
 
 /// How a match is shadowed.
 struct Shadowing {
-    /// On how many listeners.
+    /// The number of listeners on which the match is shadowed.
     listeners: usize,
     /// The rule that shadows the match on the first of them.
     by: RuleId,
@@ -25,6 +26,7 @@ pub(super) fn lint(ports: &[&Arc<Port>], existing: &[Diagnostic]) -> Vec<Diagnos
     listeners.sort_by_key(|listener| (listener.id.clone(), listener.port));
     listeners.dedup_by(|one, other| Arc::ptr_eq(one, other));
 
+    // For each rule, the number of listeners that it is attached to.
     let mut listener_counts: BTreeMap<&RuleId, usize> = BTreeMap::new();
     // The key is a rule and the index of its match.
     let mut shadowings: BTreeMap<(RuleId, usize), Shadowing> = BTreeMap::new();
@@ -32,7 +34,7 @@ pub(super) fn lint(ports: &[&Arc<Port>], existing: &[Diagnostic]) -> Vec<Diagnos
         for rule in listener.routes.iter().flat_map(|route| &route.rules) {
             *listener_counts.entry(&rule.id).or_default() += 1;
         }
-        // Resolution itself reports the rules with a path rank, which are those of Ingresses.
+        // Skip the rules of Ingresses (those with a `path_rank`). Their shadowing is reported when they are translated.
         for shadow in shadowed(listener).into_iter().filter(|shadow| shadow.rule.path_rank().is_none()) {
             let entry = shadowings.entry((shadow.rule.id.clone(), shadow.match_index));
             entry.or_insert_with(|| Shadowing { listeners: 0, by: shadow.by.id.clone() }).listeners += 1;

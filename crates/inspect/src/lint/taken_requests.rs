@@ -1,8 +1,12 @@
-//! Rules that take requests from a protected rule, and lack its protections.
+//! Warns of rules that take requests away from a protected rule, and lack its protections.
 //!
-//! The requests are the samples of `diff`, the order of rules is that of `routing`, and the model says what is lost.
+//! A request is handled by exactly one rule. If `/admin` needs a login, and another route matches `/admin/api` without one,
+//! requests for `/admin/api` skip the login. Users often expect the protections of both rules to apply.
 //!
-//! Read in this order: `contenders` (the matches that compete on each listener), `search` (who gets which request),
+//! The lint makes up sample requests (as `diff` does), finds the rules that match each in the proxy's order of precedence, and
+//! compares their protections.
+//!
+//! Read in this order: `contenders` (the matches that compete on each listener), `search` (which match gets which request),
 //! `connections` (the same for L4 routes), `findings` (the diagnostics).
 
 mod connections;

@@ -1,4 +1,7 @@
-//! One diagnostic for each pair of a protected rule and a rule that takes its requests, on however many listeners.
+//! Collects the results of the search for rules that take requests away from a protected rule, and turns them into diagnostics.
+//!
+//! Each such case is a *taking*, and the rule that wins the requests is the *taker*. The same two rules can meet on many
+//! listeners and for many requests, but they get only one diagnostic.
 
 use std::cmp::Reverse;
 use std::collections::btree_map::Entry;
@@ -26,8 +29,8 @@ enum Part<'m> {
     /// An L4 route.
     Whole,
     Rule(usize),
-    /// A host and a path of an Ingress. Its rules in the model are not those that are written, and differ between HTTP
-    /// and HTTPS. The path is empty for a default backend or a snippet.
+    /// A host and a path of an Ingress. An Ingress's rule cannot be named by its index, because the generated rules do not
+    /// correspond to the written ones, and differ between HTTP and HTTPS. The path is empty for a default backend or a snippet.
     IngressPath(&'m HostPattern, &'m str),
 }
 
@@ -39,7 +42,8 @@ impl<'m> Party<'m> {
     pub(super) fn for_contender(contender: &Contender<'m>) -> Party<'m> {
         let rule = contender.ordered.rule;
         let route = contender.ordered.route;
-        // An Ingress is named by its own host, because an alias would only repeat the findings of that host.
+        // For an Ingress, use the host that it declares (from the route's key), and not one of that host's aliases. Otherwise each
+        // alias would repeat the same findings.
         let host = route.key().1.unwrap_or(contender.hostname);
         let part = match rule.path_rank().map(|rank| &rank.source) {
             None => Part::Rule(rule.id.index),
@@ -58,8 +62,8 @@ impl<'m> Party<'m> {
         }
     }
 
-    /// The field of the manifest that has only this party in it. `route` is the party's object.
-    /// `None` if there is no such field.
+    /// The field of the manifest that defines exactly this party. `route` is the party's object. `None` if there is no such field,
+    /// as for an Ingress's default backend.
     fn written_field(&self, route: Option<&Object>) -> Option<FieldPath> {
         match (self.part, route?) {
             (Part::IngressPath(_, ""), _) => None,
@@ -87,7 +91,8 @@ impl fmt::Display for Party<'_> {
 
 /// What a request loses because another rule takes it.
 pub(super) struct Taking {
-    /// Whether the taker looks meant to exempt these requests, which makes it a note instead of a warning.
+    /// Whether the taker seems intended to exempt these requests, as `/admin/health` from `/admin`. The diagnostic is then a note
+    /// instead of a warning.
     pub(super) is_deliberate: bool,
     pub(super) loss: ProtectionLoss,
     /// The request, in words.
@@ -95,8 +100,8 @@ pub(super) struct Taking {
 }
 
 impl Taking {
-    /// Orders takings by how serious they are: an accident before a deliberate one,
-    /// and then a loss of access control before any other loss.
+    /// A sort key for how serious the taking is. An accidental taking is more serious than a deliberate one. After that, losing
+    /// access control is more serious than losing any other protection.
     fn gravity(&self) -> (bool, bool) {
         let mut categories = self.loss.lost.iter().chain(&self.loss.weakened);
         let concerns_access = categories.any(|category| category.decides_access());
@@ -129,11 +134,11 @@ fn names(categories: &[ProtectionCategory]) -> String {
     names.join(" and ")
 }
 
-/// A host whose requests were not all judged.
+/// A host that was too costly to search completely.
 struct Undecided<'m> {
     /// The first protected rule that may lose such requests.
     protected: Party<'m>,
-    /// Whether the listener's further hosts were left out too.
+    /// Whether the search budget ran out here, so that the listener's remaining hosts were not searched either.
     is_exhausted: bool,
 }
 
@@ -173,8 +178,8 @@ impl<'m> Findings<'m> {
         }
     }
 
-    /// Removes from `existing` resolution's warnings that a rule loses requests, where one of these findings says the
-    /// same and also names the protections.
+    /// Avoids duplicate warnings. `existing` may already have warnings that a rule is shadowed, or loses requests to another
+    /// namespace. Such a warning is removed if one of these findings says the same, since the finding also names the protections.
     pub(in crate::lint) fn remove_superseded(&self, existing: &mut Vec<Diagnostic>, store: &Store) {
         // For each object and code, the fields within which such a warning is superseded.
         let mut superseded: BTreeMap<(ObjectKey, &str), BTreeSet<FieldPath>> = BTreeMap::new();
