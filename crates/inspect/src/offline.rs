@@ -1,4 +1,8 @@
-//! Resolves files or a cluster once, without serving: the input of `check`, `status`, `explain` and `translate`.
+//! Loads a configuration from files or a cluster and resolves it once, without serving it. Commands such as `check`,
+//! `status`, `explain` and `translate` all start from the result, an `Offline`.
+//!
+//! *Resolution* is the controller's step that turns Kubernetes objects into the proxy's configuration, statuses and
+//! diagnostics. The *engine* is the proxy that it resolves for: the native one or Envoy.
 
 mod cluster;
 mod consequences;
@@ -86,8 +90,8 @@ impl Offline {
         cluster::read(source, options)
     }
 
-    /// Reads these ConfigMaps from a cluster and adds those that exist. The snapshot of a cluster has only the
-    /// ConfigMaps that some object refers to.
+    /// Reads these ConfigMaps from a cluster, and adds those that exist to the store. The initial read of a cluster only
+    /// keeps the ConfigMaps that some object refers to, so any others must be fetched with this method.
     ///
     /// # Errors
     /// If the cluster cannot be read.
@@ -153,8 +157,8 @@ impl Offline {
         (Self::read(&[file.path().to_owned()], false, ServingOptions::default()), file.path().to_owned())
     }
 
-    /// The number of accepted objects that are defined in files. Implicit Namespaces do not count, and Pods only count
-    /// if there is an InferencePool, because nothing else reads them.
+    /// The number of accepted objects that are defined in files. Namespaces that were only implied by other objects do not
+    /// count. Pods only count if there is an InferencePool, because nothing else reads them.
     pub(crate) fn defined_object_count(&self) -> usize {
         let has_pools = self.store.list(Kind::InferencePool).next().is_some();
         let read = self.store.objects().filter(|object| has_pools || !matches!(object, Object::Pod(_)));
@@ -172,14 +176,15 @@ impl Offline {
         )
     }
 
-    /// The warnings about protections and other settings that no status has a condition for, and the errors of Ingresses.
+    /// The problems that no status condition shows, and that a user who only reads statuses would therefore miss. They are
+    /// the warnings without a condition, and the errors of Ingresses, which have no conditions at all.
     pub fn warnings_without_conditions(&self) -> Vec<Diagnostic> {
         let resolved = self.resolver.resolved();
         let mut warnings = Vec::new();
         for (key, diagnostics) in &resolved.diagnostics {
             for diagnostic in diagnostics.iter() {
                 let is_in_status = has_condition_reason(diagnostic) && resolved.statuses.contains_key(key);
-                // Those about ACME are in `acme_warnings`.
+                // Warnings about automatic certificates are returned by `acme_warnings` instead.
                 let is_about_acme = ACME_CODES.contains(&diagnostic.rule.code);
                 if is_in_status || is_about_acme || !is_warning_or_ingress_error(diagnostic) {
                     continue;
@@ -192,7 +197,7 @@ impl Offline {
         portcullis_files::cap_diagnostics(warnings)
     }
 
-    /// Whether a warning's object acknowledges it.
+    /// Whether the user has accepted this warning, with an annotation on the object that it is about.
     pub(crate) fn acknowledges(&self, warning: &Diagnostic) -> bool {
         acknowledgements::reason(warning, &self.store, self.resolver.resolved()).is_some()
     }
@@ -206,7 +211,7 @@ impl Offline {
         Mesh { store: &self.store, sources: &self.sources, model: &self.resolver.resolved().model }
     }
 
-    /// A copy, as a running process would hand it to a view.
+    /// A copy in the form in which a running process publishes its state, so that the same code can display both.
     pub(crate) fn snapshot(&self) -> Snapshot {
         Snapshot {
             store: self.store.clone(),
@@ -225,7 +230,8 @@ fn has_condition_reason(diagnostic: &Diagnostic) -> bool {
     CAUSES.iter().any(|cause| cause.rule == *diagnostic.rule && !cause.reason.is_empty())
 }
 
-/// Whether a diagnostic is a warning, or an error of an Ingress, its class or a ConfigMap, which have no conditions.
+/// Whether a diagnostic is a warning, or an error on a kind that has no status conditions: an Ingress, an IngressClass or a
+/// ConfigMap.
 fn is_warning_or_ingress_error(diagnostic: &Diagnostic) -> bool {
     match diagnostic.severity() {
         Severity::Error => diagnostic
@@ -235,6 +241,7 @@ fn is_warning_or_ingress_error(diagnostic: &Diagnostic) -> bool {
         severity => severity == Severity::Warning,
     }
 }
+
 /// All diagnostics with their positions: parsing and admission first, then resolution. Those caused by another
 /// diagnostic are omitted.
 pub(crate) fn diagnostics(
@@ -251,8 +258,8 @@ pub(crate) fn diagnostics(
         resolution.extend(over_limit::diagnostics(&resolved.model));
     }
 
-    // A spelling suggestion reads every object of a kind, so it is only computed for diagnostics under the cap, which
-    // applies to each file and code.
+    // `explain` suggests similar names, for which it reads every object of a kind. That is too costly for thousands of
+    // diagnostics. Only the first few of each file and code will be shown, so only those get a suggestion.
     let mut counts: HashMap<_, usize> = HashMap::new();
     let mut diagnostics = admission.to_vec();
     for diagnostic in resolution {
@@ -269,7 +276,8 @@ pub(crate) fn diagnostics(
     diagnostics
 }
 
-/// Resolves a store as a process with these options would, and adds the reports of the patches that do not apply.
+/// Resolves a store as a process with these options would. If EnvoyPatchPolicies are enabled, their patches are tried too,
+/// and the store is resolved again so that it reports those that fail.
 fn resolve(engine: Engine, options: ServingOptions, store: &mut Store) -> Resolver {
     let ServingOptions { rate_limit_service, applies_patches, refuses_lua_and_wasm, mesh } = options;
     let engine = Engine { rate_limit_service, applies_patches, refuses_lua_and_wasm, mesh, ..engine };

@@ -1,4 +1,5 @@
-//! Objects that have no effect.
+//! Points out objects that have no effect: backends, certificates and listeners that nothing uses, and backends without
+//! endpoints. These are only notes, since they may be intended.
 
 use portcullis_api::listener::ListenerStatus;
 use portcullis_api::secret::Secret;
@@ -60,7 +61,8 @@ fn unused_backend(store: &Store, key: &ObjectKey) -> Option<Diagnostic> {
     Some(Diagnostic::new(&UNUSED_BACKEND, FieldPath::ROOT, message).about(key.clone()))
 }
 
-/// Whether this is a Service whose selector is that of an XBackend, which takes its endpoints from it.
+/// Whether this Service has the same selector as an XBackend in its namespace. The XBackend takes its endpoints from such
+/// a Service, so the Service is in use although nothing refers to it by name.
 fn serves_xbackend(store: &Store, key: &ObjectKey) -> bool {
     let Some(Object::Service(service)) = store.get(key) else { return false };
     let service_labels: Vec<(&str, &str)> =

@@ -1,7 +1,10 @@
-//! Namespaces that take hosts from another namespace's wildcard.
+//! Warns when one namespace takes a host away from another namespace's wildcard.
 //!
-//! Only tenants count, which are the namespaces other than the Gateway's. The Gateway's own namespace may take hosts,
-//! and its wildcards are meant to be overridden.
+//! If namespace A has a route for `*.example.com`, namespace B can add a route for `shop.example.com`. The more specific
+//! hostname wins, so B gets that host's traffic.
+//!
+//! Only *tenants* are checked, which are the namespaces other than the Gateway's. The Gateway's own namespace is trusted to
+//! take hosts, and its wildcards are meant as defaults that tenants override.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -32,13 +35,16 @@ pub(super) fn lint(ports: &[&Arc<Port>]) -> Vec<Diagnostic> {
 }
 
 fn add_takings<'m>(port: &'m Port, takings: &mut Takings<'m>) {
-    // The Gateway's list of host owners already decides who may serve these hosts.
+    // A Gateway can list the namespaces that own a host. No warning is needed for such a host, because the list already
+    // decides who may serve it. Each listed host has a generated listener of its own.
     let hosts_with_owners: BTreeSet<&HostPattern> = port
         .listeners
         .iter()
         .filter(|listener| listener.id.listed_host().is_some())
         .map(|listener| &listener.hostname)
         .collect();
+
+    // Each hostname that a tenant serves on this port, with its route.
     let claims: Vec<_> = port.listeners.iter().flat_map(|listener| tenant_hosts(listener)).collect();
 
     // For each wildcard, the first route of each namespace that serves it.
@@ -48,7 +54,7 @@ fn add_takings<'m>(port: &'m Port, takings: &mut Takings<'m>) {
     }
 
     for (hosts, taker) in claims {
-        // The first covering pattern is `hosts` itself.
+        // `covering` yields `hosts` itself and then ever broader wildcards, so skip the first.
         let nearest_wildcard = hosts.covering().skip(1).find_map(|wider| wildcards.get_key_value(&wider));
         let Some((wildcard, routes)) = nearest_wildcard else { continue };
 

@@ -1,4 +1,4 @@
-//! A one-time snapshot of a cluster.
+//! Reads the objects of a Kubernetes cluster once, so that a command can inspect them as it would inspect files.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -22,7 +22,7 @@ use super::{Offline, ServingOptions, resolve, selects_envoy};
 /// How long the initial sync may take.
 const SYNC_TIMEOUT: Duration = Duration::from_secs(30);
 
-/// A cluster, and the installation in it whose view is wanted.
+/// A cluster, and which of the Portcullis installations in it to inspect.
 #[derive(Clone, Debug)]
 #[non_exhaustive]
 pub struct ClusterSource {
@@ -32,8 +32,8 @@ pub struct ClusterSource {
     pub controller_names: Vec<Arc<str>>,
     /// The installation.
     pub installation: Installation,
-    /// Whether the installation runs Envoy. This counts only if it has a controller name of its own,
-    /// since a built-in name tells the engine.
+    /// Whether the installation runs Envoy. This is only used if the installation has a custom controller name. With the
+    /// built-in controller names, the GatewayClasses show which proxy is used.
     pub envoy: bool,
 }
 
@@ -49,9 +49,10 @@ impl ClusterSource {
         }
     }
 
-    /// The engine that serves the cluster. Gateways of fleets are also looked up by their addresses.
+    /// The settings with which to resolve the cluster's objects, for the native proxy or for Envoy. `Placement::Machine` is
+    /// used for Envoy too, so that a request can be looked up by the address of its Gateway.
     fn engine(&self, store: &Store) -> Engine {
-        // The controller's --allow-backend is not known here.
+        // The controller's `--allow-backend` option is not known here, so its default is assumed.
         let scope = UpstreamScope::Network { allowed: [].into(), unix: false };
         let own_name = self.installation.own_controller_name.as_ref();
         let is_envoy = if own_name.is_some() { self.envoy } else { selects_envoy(store) };
@@ -95,7 +96,7 @@ pub(super) fn add_config_maps(
             let manifest = portcullis_cluster::read_config_map(&client, &key)
                 .await
                 .map_err(|error| FatalError::new(format!("cannot read {key}: {error}")))?;
-            // Skipping what the store has also ends a cycle of references.
+            // Skip a ConfigMap that the store already has. That also ends a cycle of references.
             if store.get(&key).is_some() {
                 continue;
             }
@@ -115,7 +116,7 @@ async fn initial_sync(source: &ClusterSource) -> Result<Batch, FatalError> {
         ClusterWatcher::spawn(client, WatchOptions::default().scope(source.installation.namespaces.clone()))
             .for_snapshot();
 
-    // The problems that are still open. One without a message has ended.
+    // The read problems that have not been resolved yet. The watcher reports the end of a problem with no message.
     let mut problems: BTreeMap<ProblemSubject, String> = BTreeMap::new();
     let synced = async {
         loop {
@@ -143,8 +144,8 @@ async fn initial_sync(source: &ClusterSource) -> Result<Batch, FatalError> {
         .hint("check your access with `kubectl get gateways -A`, using the same kubeconfig and context"))
 }
 
-/// The report of the addresses in a Gateway's status, which the controller allocated.
-/// `None` for other kinds, and without addresses.
+/// Recovers the addresses that the controller allocated to a Gateway from the Gateway's status, as a change to the store.
+/// `None` for other kinds, and if the status has no addresses.
 fn allocated_addresses(seen: &Observation) -> Option<Change> {
     if seen.key.kind != Kind::Gateway {
         return None;

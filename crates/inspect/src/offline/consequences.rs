@@ -1,7 +1,7 @@
-//! One diagnostic per cause: those that follow from another one are omitted.
+//! Removes the diagnostics that are only consequences of another diagnostic, so that each mistake is reported once.
 //!
-//! Conditions tell each object's owner its state, including knock-on effects. Someone fixing files only wants the
-//! places to fix.
+//! One broken listener also causes errors on its Gateway and on its routes. Status conditions need all of those, because each
+//! object's owner must learn its state. Someone who is fixing files only wants to see the place to fix.
 
 use std::collections::BTreeSet;
 

@@ -1,8 +1,12 @@
-//! `check --for cluster`: manifests as a cluster would see them.
+//! `check --for cluster`: resolves manifests as a Kubernetes cluster would see them.
 //!
-//! Each Gateway gets its own proxies and the addresses that it requests ([`addresses`]). Objects that are
-//! referenced but missing are replaced by placeholders ([`external`]), so that everything else is validated as if
-//! they existed. In a repository that has not been rendered, some findings cannot be trusted ([`unrendered`]).
+//! Manifests for a cluster are incomplete by design, so checking them as they are would report many false errors. This module
+//! fills the gaps:
+//! - Each Gateway is assumed to get its own proxies, and the addresses that it requests ([`addresses`]).
+//! - Objects that are referenced but missing are replaced by placeholders ([`external`]), so that everything else is validated
+//!   as if they existed.
+//! - If Kustomize or Flux will still change some fields, findings that depend on those fields are downgraded to "not checked"
+//!   ([`unrendered`]).
 
 mod addresses;
 #[cfg(test)]
@@ -51,6 +55,7 @@ const INGRESS_CERTIFICATE_UNUSABLE: &str = "PC0906";
 pub(crate) struct ForCluster {
     /// The objects, placeholders included.
     pub(crate) offline: Offline,
+    /// The objects that are referenced but missing.
     external: External,
     /// One diagnostic for each object that is referenced but missing.
     absent: Vec<Diagnostic>,
@@ -58,7 +63,7 @@ pub(crate) struct ForCluster {
     pub(crate) unknown: UnknownFields,
 }
 
-/// Valid objects in place of those that the store refers to and lacks.
+/// Valid placeholder objects for all objects that are referenced, but missing from the store.
 pub(crate) fn placeholders(store: &Store) -> Result<Vec<Object>, FatalError> {
     External::find(store).placeholders(CertificateNames::None)
 }
@@ -87,7 +92,7 @@ impl ForCluster {
         let mut store = Store::new();
         store.apply(loaded.objects.into_iter().map(Change::Put));
 
-        // These come before the placeholders, which would hide what is missing.
+        // Find the missing objects before adding the placeholders, which would hide them.
         let external = External::find(&store);
         let absent = external.findings(&store, &loaded.diagnostics);
         let engine = engine(envoy || selects_envoy(&store));
@@ -111,7 +116,8 @@ impl ForCluster {
         let mut kept: Vec<Diagnostic> =
             relevant.map(|finding| noise::reworded(self.downgrade_if_labels_unknown(finding))).collect();
 
-        // The objects whose acceptance depends on labels that the files do not have.
+        // The routes and ListenerSets that may or may not be accepted, depending on namespace labels that the files lack. They
+        // are recognized by the note that `downgrade_if_labels_unknown` has just given them.
         let undecided: BTreeSet<ObjectKey> = kept
             .iter()
             .filter(|finding| finding.rule == &EXTERNAL_OBJECT)
@@ -149,8 +155,8 @@ impl ForCluster {
             return true;
         }
 
-        // These diagnostics do not apply if their cause is a missing object. A placeholder may lack what a policy reads
-        // from its Secret or ConfigMap.
+        // The following diagnostics are dropped if they are caused by a missing object. That includes an "invalid" policy, since
+        // a placeholder Secret or ConfigMap may lack the key that the policy reads.
         match finding.rule.code {
             POLICY_TARGET_MISSING | POLICY_INVALID | INGRESS_CERTIFICATE_UNUSABLE => {
                 self.external.is_policy_target_of(finding, store)
@@ -163,7 +169,7 @@ impl ForCluster {
         }
     }
 
-    /// The ConfigMap of host owners that the diagnostic's Gateway names.
+    /// The ConfigMap in which the diagnostic's Gateway lists which namespaces own which hosts.
     fn host_list_of(&self, finding: &Diagnostic) -> Option<ObjectKey> {
         let Object::Gateway(gateway) = self.offline.store.get(finding.object.as_ref()?)? else { return None };
         gateway.host_owners()
@@ -231,7 +237,8 @@ fn is_from_loading(finding: &Diagnostic) -> bool {
     finding.rule.code.starts_with("PC01") || finding.rule.code.starts_with("PC02")
 }
 
-/// Fleet mode for classes of any controller, so that manifests written for another one can be checked unchanged.
+/// The resolution settings for a cluster, in which each Gateway gets its own *fleet* of proxies. `Source::Files` makes every
+/// GatewayClass count as ours, so that manifests written for another controller can be checked unchanged.
 fn engine(envoy: bool) -> Engine {
     let scope = UpstreamScope::Network { allowed: [].into(), unix: false };
     let fleets = if envoy {

@@ -1,4 +1,7 @@
-//! Findings that may not hold once a repository is rendered, because they depend on an unknown field.
+//! Recognizes the diagnostics that may be wrong because the manifests have not been rendered yet.
+//!
+//! In a GitOps repository, some fields are still to be set by a variable or a patch. Their final values are *unknown*. An error that
+//! depends on such a field may disappear after rendering, so `check` reports it as "not checked" instead.
 
 use portcullis_api::field_path::Step;
 use portcullis_api::{Diagnostic, FieldPath, Kind, Object, ObjectKey};
@@ -66,7 +69,9 @@ fn affects_referrers(kind: Kind, field: &FieldPath, is_about_hostname: bool) -> 
         return true;
     }
     match kind {
+        // A listener's unknown hostname can only affect whether a route's hostname matches.
         Kind::Gateway | Kind::ListenerSet if has_step(field, "hostname") => is_about_hostname,
+        // Metadata, TLS, addresses and infrastructure do not affect whether a route attaches.
         Kind::Gateway | Kind::ListenerSet => {
             !["metadata", "tls", "addresses", "infrastructure"].iter().any(|name| has_step(field, name))
         }
