@@ -1,4 +1,4 @@
-//! The names of objects in the model.
+//! Conversions to `Origin`, the type with which the proxy's configuration (the *model*) names a Kubernetes object.
 
 use portcullis_api::ObjectKey;
 use portcullis_model::Origin;

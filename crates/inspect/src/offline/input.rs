@@ -1,4 +1,7 @@
-//! Which manifests a command reads, and what it resolves them for.
+//! The input of a command such as `check`: which manifests it reads, and where they are meant to be used.
+//!
+//! The place matters because manifests for a cluster may refer to objects that they do not contain, while manifests for
+//! `portcullis run` must be complete.
 
 use std::path::PathBuf;
 
@@ -32,7 +35,8 @@ pub enum ManifestTarget {
     Files,
     /// In a cluster, where something else may create the objects that they refer to. Placeholders stand for those.
     Cluster,
-    /// In a cluster, after a tool has rendered them. What cannot be checked before that is no error.
+    /// Like `Cluster`, for a repository that a tool such as Kustomize or Flux has yet to render. Whatever cannot be checked
+    /// before rendering is not reported as an error.
     Checkout,
 }
 
@@ -99,7 +103,8 @@ impl<'a> ManifestInput<'a> {
 
         let cluster = match source {
             Source::Rendered(rendered) => {
-                ForCluster::from_rendered(rendered.load(&loader, true), envoy, serving)?
+                let is_for_cluster = true;
+                ForCluster::from_rendered(rendered.load(&loader, is_for_cluster), envoy, serving)?
             }
             Source::Paths(paths) if target == ManifestTarget::Checkout => {
                 ForCluster::new(loader.load_checkout(paths), envoy, serving)?
@@ -117,7 +122,10 @@ impl Source<'_> {
     fn load_for_files(self, loader: &Loader) -> LoadResult {
         match self {
             Source::Paths(paths) => loader.load(paths),
-            Source::Rendered(rendered) => rendered.load(loader, false),
+            Source::Rendered(rendered) => {
+                let is_for_cluster = false;
+                rendered.load(loader, is_for_cluster)
+            }
         }
     }
 }

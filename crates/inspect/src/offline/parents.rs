@@ -1,4 +1,8 @@
-//! The listeners that a route's `parentRef` names, and routes whose listeners are not served.
+//! Follows the `parentRefs` of routes in the objects themselves.
+//!
+//! The proxy's configuration only has the routes that were attached successfully. To tell a user why a route is *not* served,
+//! commands must look up the listeners that the route was meant for. This module does that, and also filters out the
+//! diagnostics about Gateways that belong to other controllers.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -13,7 +17,8 @@ use super::Offline;
 use crate::origin::origin;
 use crate::trace::UnservedRoute;
 
-/// All, or some, of the listeners that a route is attached to are not served, or its hosts belong to other namespaces.
+/// The codes that say a route is not served: all of its listeners are not served, some of them are not, or its hosts are
+/// reserved for other namespaces.
 const NOT_SERVED: [&str; 3] = ["PC0405", "PC0406", "PC0392"];
 /// A route does not get some of its hosts, which belong to other namespaces.
 const HOSTS_EXCLUDED: &str = "PC0393";
@@ -75,8 +80,8 @@ fn is_meant_for(
     route_matches && listener_matches
 }
 
-/// The routes that may serve a host with owners. Such a host gets its own copy of a listener, with only its owners'
-/// routes. `None` if there is no such copy.
+/// The routes that may serve a host which the Gateway reserves for certain namespaces. Such a host gets a generated copy of
+/// its listener, with only the routes of those namespaces. `None` if the host is not reserved.
 fn routes_of_listed_host<'m>(
     model: &'m Model,
     host: &str,
@@ -98,7 +103,8 @@ fn routes_of_listed_host<'m>(
     Some(routes)
 }
 
-/// For a finding at a route's `parentRef`: the parent, and the listeners that the reference names, with their indexes.
+/// For a diagnostic on one of a route's `parentRefs`: the parent that the reference names, and the parent's listeners that it
+/// selects, each with its index.
 pub(super) fn named_listeners<'a>(
     store: &'a Store,
     finding: &Diagnostic,
@@ -123,7 +129,8 @@ pub(super) fn named_listeners<'a>(
     Some((parent, named.collect()))
 }
 
-/// Drops the findings about other controllers' Gateways, and all those of the routes that have no other parent.
+/// Drops the diagnostics that only say that a class or parent belongs to another controller. If all parents of a route belong
+/// to other controllers, the route is not our concern, so all its other diagnostics are dropped too.
 pub(crate) fn remove_those_of_other_controllers(store: &Store, findings: &mut Vec<Diagnostic>) {
     // For each object, the fields that name a class or parent of another controller.
     let mut foreign_parents: BTreeMap<ObjectKey, BTreeSet<FieldPath>> = BTreeMap::new();
@@ -151,7 +158,7 @@ fn is_of_another_controller(store: &Store, finding: &Diagnostic) -> bool {
     if !NOT_MANAGED.contains(&finding.rule.code) {
         return false;
     }
-    // A class that does not exist is reported once, on its Gateway.
+    // The same codes are used if the class or parent does not exist. That is a real problem, so check that it exists.
     match store.get(key) {
         Some(Object::Gateway(gateway)) => store
             .list(Kind::GatewayClass)

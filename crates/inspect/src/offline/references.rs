@@ -1,7 +1,8 @@
-//! Hints for dangling references: the target was rejected, or a similar name exists.
+//! Improves the diagnostics about references to missing objects. It says if the target exists but was rejected, and otherwise
+//! suggests a similar name.
 //!
-//! Resolution only reports that a target is missing. Looking for similar names there would make every missing
-//! target depend on all objects of its kind, so it is done here, when diagnostics are shown.
+//! The controller only reports that a target is missing. If it looked for similar names, it would have to recompute that
+//! diagnostic whenever any object of the kind changes. So the hints are added here, when diagnostics are shown.
 
 use std::collections::BTreeMap;
 
@@ -11,7 +12,7 @@ use portcullis_api::{Diagnostic, FieldPath, Kind, Object, ObjectKey, Position};
 use portcullis_store::Store;
 use serde_json::Value;
 
-/// The codes of diagnostics on references, each with the reference's default kind.
+/// The codes of the diagnostics about a reference, each with the kind that the reference has if it names none.
 const REFERENCE_CODES: [(&str, Kind); 8] = [
     ("PC0303", Kind::GatewayClass),
     ("PC0315", Kind::Secret),
@@ -63,8 +64,9 @@ impl<'a> References<'a> {
 
         let hint = match self.store.get(target) {
             None => self.suggest_similar(target),
-            // The parent exists, so the `sectionName` may be what is wrong.
+            // PC0401 says that a `parentRef` selects no listener. The parent exists, so the `sectionName` may be wrong.
             Some(parent) if finding.rule.code == "PC0401" => section_hint(parent, section.as_deref()),
+            // PC0501 says that a backend was not found. The Service exists, so the port may be wrong.
             Some(Object::Service(service)) if port.is_some() && finding.rule.code == "PC0501" => {
                 ports_hint(service)
             }
@@ -138,8 +140,8 @@ fn value_at<'a>(object: &'a Value, path: &FieldPath) -> Option<&'a Value> {
     })
 }
 
-/// Parses a reference. `kind` and the namespace of `owner` are the defaults.
-/// A bare string, like `gatewayClassName`, has no namespace.
+/// Parses a reference. `kind` and the namespace of `owner` apply if the reference has none. A reference that is a bare string,
+/// like `gatewayClassName`, names a cluster-scoped object.
 fn parse_reference(reference_json: &Value, kind: Kind, owner: &ObjectKey) -> Option<Reference> {
     if let Some(name) = reference_json.as_str() {
         return Some(Reference { target: ObjectKey::new(kind, "", name), section: None, port: None });

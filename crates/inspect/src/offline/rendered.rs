@@ -1,4 +1,4 @@
-//! Manifests that a stream or the user's own tool supplies.
+//! Reads manifests from a stream, or from the output of a command that the user gives with `--render`, such as `helm template`.
 
 use std::io::{self, Read};
 use std::path::{Path, PathBuf};
@@ -8,7 +8,7 @@ use portcullis_controller_core::FatalError;
 use portcullis_files::limits::MAX_FILE_BYTES;
 use portcullis_files::{LoadResult, Loader};
 
-/// The file name that positions in a command's output have.
+/// The file name that diagnostics show for a command's output.
 const OUTPUT_NAME: &str = "(rendered)";
 
 /// The manifests that a command such as `kustomize build` has printed.
@@ -30,19 +30,19 @@ impl Rendered {
         shell.args(["-c", command]).current_dir(directory).stdin(Stdio::null()).stdout(Stdio::piped());
         let mut child = shell.spawn().map_err(cannot_run)?;
 
-        // Reading takes the pipe and then closes it, which ends a command that prints too much.
+        // `read` stops at the size limit and then closes the pipe. A command that prints too much is ended by that, so `wait` returns.
         let read = child.stdout.take().map(|output| Rendered::read(OUTPUT_NAME.as_ref(), output));
         let status = child.wait().map_err(cannot_run)?;
         let output = read.transpose().map_err(cannot_run)?;
 
-        // The size comes first, because the closed pipe makes such a command fail.
+        // Check the size before the exit status. A command that printed too much fails because of the closed pipe, which would mislead.
         if output.as_ref().is_some_and(|output| output.bytes.len() as u64 > MAX_FILE_BYTES) {
             return Err(failure(format!("printed more than {} MiB", MAX_FILE_BYTES >> 20)));
         }
         if !status.success() {
             return Err(failure(format!("failed with {status}")));
         }
-        // A pipeline has the status of its last command alone, so empty output may be a failure too.
+        // In a shell pipeline, only the last command's failure shows in the status. Empty output suggests that an earlier one failed.
         match output {
             Some(output) if !output.bytes.trim_ascii().is_empty() => Ok(output),
             _ => Err(failure("printed nothing".to_owned())),

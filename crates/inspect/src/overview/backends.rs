@@ -1,4 +1,6 @@
-//! Backends, the live health of their endpoints, and the diagnostics of those that are down.
+//! The backends in an overview: which routes use each, how healthy its endpoints are, and a diagnostic if it is down or degraded.
+//!
+//! The endpoints' states come from a running proxy if there is one, and otherwise from the configuration.
 
 use std::collections::{BTreeMap, BTreeSet, HashMap, HashSet};
 use std::sync::Arc;
@@ -39,7 +41,7 @@ pub(super) struct BackendUse {
     is_idle: bool,
 }
 
-/// The backends that routes refer to. Others are used by listeners or telemetry.
+/// How routes use each backend. A backend that only a listener or telemetry uses has no entry.
 pub(super) type BackendUses = HashMap<BackendId, BackendUse>;
 
 /// How the routes of these listeners use each backend, as a destination or through a filter.
@@ -78,7 +80,7 @@ impl References {
     fn add(&mut self, route: &Origin, cluster: &ClusterKey, backends: &[WeightedBackend]) {
         self.routes.insert(route.clone());
 
-        // A cluster that is none of the backends belongs to a filter, and so gets traffic without a weight.
+        // If the cluster is not among the weighted backends, a filter uses it (a mirror, for example). It then always gets traffic.
         let weights = backends
             .iter()
             .filter(|backend| backend.cluster() == Some(cluster))
@@ -119,7 +121,7 @@ pub(super) fn summaries(
         configured.entry(BackendId::from(&endpoints.key)).or_default().extend(&endpoints.endpoints);
     }
 
-    // A forward proxy needs no endpoints.
+    // A dynamic forward proxy resolves each request's host, so having no endpoints is normal for it.
     let dynamic_clusters = model.clusters.values().filter(|cluster| cluster.is_dynamic_resolver);
     let forward_proxies: HashSet<BackendId> =
         dynamic_clusters.map(|cluster| BackendId::from(&cluster.key.endpoints)).collect();
@@ -175,7 +177,8 @@ fn live_state(endpoint: &ReportedEndpoint) -> EndpointHealth {
     }
 }
 
-/// A backend's health. It is failing if it has no endpoint, or if none is healthy and at least one is known to fail.
+/// A backend's health. It is failing if it has no endpoint, or if none is healthy and at least one is known to fail. With at
+/// least one healthy endpoint, it is at worst degraded.
 fn health(endpoints: &[EndpointSummary]) -> Health {
     let worst = endpoints.iter().map(|endpoint| endpoint.state.health()).max().unwrap_or(Health::Failing);
     let has_healthy_endpoint = failing(endpoints).count() < endpoints.len();
@@ -199,7 +202,7 @@ pub(crate) fn diagnostics(
     let uses = uses(&listeners.map(|listener| (&listener.id, listener)).collect());
     let mut diagnostics = findings(&summaries(model, &uses, Some(live)), &uses, faults, &offline.sources);
 
-    // A backend whose requests succeed is not down, whatever its health check says.
+    // `CHECK_FAILS_ALONE` says that a backend fails its health check while its requests succeed. Such a backend is not down.
     for serving in traffic_diagnostics.iter().filter(|diagnostic| *diagnostic.rule == CHECK_FAILS_ALONE) {
         diagnostics
             .retain(|diagnostic| *diagnostic.rule != BACKEND_DOWN || diagnostic.object != serving.object);
@@ -241,14 +244,14 @@ pub(super) fn fails_only_checks(backend: &BackendSummary) -> bool {
     !endpoints.is_empty() && endpoints.iter().all(|endpoint| endpoint.state == EndpointHealth::Unhealthy)
 }
 
-/// What a proxy has last seen of an endpoint that fails.
+/// Why an endpoint fails, according to the proxy's last attempt, and what the user can do about it.
 pub(super) struct Cause {
     /// A clause for the end of a message.
     pub(super) words: String,
     advice: &'static str,
 }
 
-/// The cause of each backend's last listed fault.
+/// The cause of failure for each backend. If a backend has several faults, the last one in `faults` is used.
 pub(super) fn causes(faults: &EndpointFaults) -> HashMap<BackendId, Cause> {
     let mut causes = HashMap::new();
     for (key, fault) in faults {

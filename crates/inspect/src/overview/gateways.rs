@@ -1,4 +1,7 @@
-//! Gateways and their listeners. They are read from the objects, since the model lacks the listeners that are not served.
+//! The Gateways and listeners in an overview.
+//!
+//! They are read from the Kubernetes objects and their statuses. The proxy's configuration would not do, because it lacks the
+//! listeners that are not served, and the overview must show those as failing.
 
 use std::collections::BTreeMap;
 
