@@ -1,10 +1,13 @@
-//! The gateway by hostname: what serves each host, what protects it, and how healthy it is.
+//! The overview of a gateway, arranged by hostname: what serves each host, what protects it, and how healthy it is.
 //!
-//! A host has the listeners on which a route or the listener itself names it. On each of them the host has its own rules, and
-//! those of broader hostnames that its remaining requests fall through to.
-//! The rules for one hostname on one listener are called a *group*.
+//! Operators think in sites, while the configuration is arranged by Gateways and routes. This module does the regrouping.
 //!
-//! Read in this order: `index` (which hosts there are), `rules`, `protections` and `certificate` (what each has), `health`.
+//! A host belongs to each listener on which a route, or the listener itself, names that host. The rules for one hostname on one
+//! listener are called a *group*. A host gets its own group first. Requests that match none of those rules fall through to the
+//! groups of broader hostnames, such as `*.example.com`.
+//!
+//! Read in this order: `index` (which hosts there are), then `rules`, `protections` and `certificate` (what each host has), and
+//! then `health`.
 
 mod certificate;
 mod health;
@@ -32,7 +35,7 @@ use rules::RuleGroup;
 pub enum HostName {
     /// A hostname, or a wildcard such as `*.example.com`.
     Name(String),
-    /// The hosts that nothing names, on this Gateway.
+    /// All hosts on this Gateway that no listener or route names.
     Any(Origin),
     /// A TCP or UDP port, which has no hostnames.
     Port {
@@ -94,7 +97,8 @@ pub struct HostSummary<'o> {
     index: &'o HostIndex,
 }
 
-/// The other hosts whose traffic is counted together with a host's.
+/// The other hosts whose traffic is included in a host's statistics. Proxies count requests by route and backend, and not by
+/// host, so hosts that share a route and a backend cannot be told apart.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum SharedWith<'o> {
     /// No other host: the traffic is the host's own.
@@ -179,8 +183,8 @@ impl<'o> HostSummary<'o> {
         &self.host.unserved_routes
     }
 
-    /// The other hosts whose requests are counted together with this host's, under this route and backend. `None` if
-    /// none of the requests counted there can be this host's.
+    /// Which other hosts are included in the request statistics of this route and backend. `None` if this host's own requests
+    /// cannot be among those statistics.
     pub fn shared_with(&self, route: &Origin, backend: Option<&BackendId>) -> Option<SharedWith<'o>> {
         let source = self.index.source(route, backend);
         if !self.groups().any(|group| group.sources.contains(&source)) {

@@ -1,4 +1,4 @@
-//! The certificate that a host's clients get.
+//! Works out which certificate the clients of one hostname get, for the overview by host.
 
 use std::cmp::Reverse;
 use std::sync::Arc;
@@ -60,8 +60,8 @@ impl HostCertificate {
         }
     }
 
-    /// Orders certificates by how much attention they need. Of those on a host's listeners, the most urgent is shown.
-    /// Among served certificates of one level, the first to expire is the most urgent.
+    /// A sort key for how much attention the certificate needs; greater is more urgent. If a host's listeners present different
+    /// certificates, the most urgent is shown. Among served certificates of the same level, the first to expire is the most urgent.
     pub(super) fn urgency(&self) -> impl Ord + use<> {
         match self {
             HostCertificate::Missing => (5, None),
@@ -76,10 +76,11 @@ impl HostCertificate {
     }
 }
 
-/// The certificate that a listener presents for a host: the host's own, or else the first that matches best.
+/// The certificate that a listener presents for a host. That is a certificate configured just for this host if there is one,
+/// and otherwise the listener's best match, or its first (default) certificate if none matches.
 ///
-/// The hosts under a wildcard may get different certificates.
-/// Without one for the wildcard itself, the first is taken, which is the default.
+/// If the host is a wildcard, the names under it may get different certificates. Only a certificate for that very wildcard
+/// then counts as a match.
 fn presented<'t>(tls: &'t TlsServer, host: &HostPattern) -> Option<&'t Arc<Certificate>> {
     if let Some(certificate) = tls.host_certificate(host) {
         return Some(certificate);
@@ -90,6 +91,6 @@ fn presented<'t>(tls: &'t TlsServer, host: &HostPattern) -> Option<&'t Arc<Certi
         wildcard if certificate.names().contains(wildcard) => Some(wildcard.rank()),
         _ => None,
     };
-    // Unlike `max_by_key`, this gives the first among equals.
+    // This finds the highest rank. `max_by_key` would return the last of several equal certificates, and we need the first.
     tls.certificates.iter().min_by_key(|certificate| Reverse(rank(certificate)))
 }

@@ -1,8 +1,10 @@
-//! The health of hosts, from the problems of the objects that serve them.
+//! Works out the health of each host from the problems of the objects that serve it.
 //!
-//! One object may serve many hosts. So a problem counts only for the hosts of the listener, certificate, backend or
-//! Ingress rule that it is about. Where those hosts are not known, the problem degrades them all, but makes none of
-//! them fail.
+//! One object, such as a Gateway, may serve many hosts, and its problem often affects only some. So a problem counts only for
+//! the hosts of the listener, certificate, backend or Ingress rule that it is about. If it is not known which hosts are
+//! affected, all of them are marked as degraded, but none as failing.
+//!
+//! A *group* is the rules for one hostname on one listener. An `at_worst` argument caps the health that a problem can cause.
 
 use std::collections::{BTreeSet, HashMap};
 
@@ -37,7 +39,7 @@ pub struct HostFault<'o> {
     pub problem: Option<&'o Problem>,
 }
 
-/// The worst of the faults that were added. Among equals, the first that has a problem.
+/// Keeps the worst of the faults that are added. Among equally bad faults, it prefers the first that has a `Problem` with details.
 #[derive(Default)]
 struct WorstFault<'o>(Option<HostFault<'o>>);
 
@@ -75,7 +77,7 @@ pub(super) struct FaultFinder<'o> {
     by_object: HashMap<&'o Origin, Vec<&'o Problem>>,
     /// The problems of single listeners, by the listener's owner and its index there.
     by_listener: HashMap<(&'o Origin, usize), Vec<&'o Problem>>,
-    /// The problems that traffic shows, by their objects. The key is `None` for a port that Gateways share.
+    /// The problems found in traffic statistics, by their objects. The key is `None` for a port that several Gateways share.
     traffic_by_object: HashMap<Option<&'o Origin>, Vec<&'o TrafficProblem>>,
     /// The policies that have problems, by the routes and backends on which they are in effect.
     policies: HashMap<&'o Origin, Vec<&'o Origin>>,
@@ -154,8 +156,8 @@ impl<'o> FaultFinder<'o> {
         }
         self.add_unrouted_requests(name, None, &mut worst);
 
-        // An unserved route only fails a host that has no other rules. Anyone can write a route that names a host,
-        // which does not harm the routes that serve it.
+        // A route that names this host but is not served only makes the host fail if the host has no other rules. Anyone can write
+        // such a route, and it does no harm to the routes that do serve the host.
         let health = if host.groups.is_empty() { Health::Failing } else { Health::Degraded };
         for problem in host.unserved_routes.iter().flat_map(|route| self.problems(route)) {
             worst.add(HostFault { health, summary: problem.summary, problem: Some(problem) });
@@ -184,7 +186,7 @@ impl<'o> FaultFinder<'o> {
                 for problem in self.problems(object).filter(|problem| !is_name_mismatch(problem)) {
                     worst.add_problem(problem, Health::Failing);
                 }
-                // An automatic certificate has no object that a problem could name.
+                // An automatic (ACME) certificate has no Secret, so no problem refers to it. Add its expiry directly.
                 let rule =
                     if *health == Health::Failing { &CERTIFICATE_EXPIRED } else { &CERTIFICATE_EXPIRES_SOON };
                 worst.add_state(*health, rule.summary);
@@ -202,7 +204,7 @@ impl<'o> FaultFinder<'o> {
         }
     }
 
-    /// Adds the problems in which the host's routes say that a host lacks its certificate.
+    /// Adds the problems on the host's routes that are about a missing or unusable certificate.
     fn add_certificate_problems_of_routes(&self, host: &'o Host, worst: &mut WorstFault<'o>) {
         let groups = host.groups.keys().filter_map(|position| self.index.groups.get(*position));
         let problems = groups.flat_map(|group| &group.routes).flat_map(|route| self.problems(route));
@@ -219,7 +221,8 @@ impl<'o> FaultFinder<'o> {
         }
 
         for problem in self.problems(&listener.id.owner).chain(self.problems(&listener.id.gateway)) {
-            // A problem at the whole list is about some unknown listener, as the expiry of an automatic certificate is.
+            // Skip a problem on `spec.listeners` as a whole, such as the expiry of an automatic certificate. It concerns one listener,
+            // but does not say which.
             if problem.field.as_deref() != Some(LISTENERS_FIELD) {
                 worst.add_problem(problem, Health::Failing);
             }
@@ -230,8 +233,8 @@ impl<'o> FaultFinder<'o> {
         }
     }
 
-    /// Adds the problems of a Gateway's requests that end before they have a route.
-    /// `gateway` is `None` for shared ports.
+    /// Adds the problems with requests that never got a route, such as those that match no rule. Such problems are filed under a
+    /// Gateway. `gateway` is `None` for those of ports that several Gateways share.
     fn add_unrouted_requests(
         &self,
         name: &HostName,
@@ -242,6 +245,7 @@ impl<'o> FaultFinder<'o> {
         {
             let TrafficProblem { problem, tap_filter, .. } = traffic_problem;
             if problem.code == TRAFFIC_UNMATCHED.code {
+                // The problem's filter for `portcullis tap` is the only place that names the host of the unmatched requests.
                 let names_this_host =
                     tap_filter.iter().any(|(parameter, value)| *parameter == "host" && name.is(value));
                 if names_this_host {
@@ -263,6 +267,7 @@ impl<'o> FaultFinder<'o> {
                 continue;
             }
 
+            // `port.host` is the hostname that the failing connections asked for, if it is known.
             let at_worst = match &port.host {
                 Some(requested) if name.is(requested) => Health::Failing,
                 // The failing name is one of many under this wildcard.
@@ -273,7 +278,7 @@ impl<'o> FaultFinder<'o> {
                 None => self.worst_if_unnamed(port.gateway.as_ref()),
             };
 
-            // The problem of a shared port need not be filed under this Gateway.
+            // If Gateways share the port, its problem may be filed under another Gateway or under none, so search them all.
             let mut traffic_problem =
                 self.traffic_problems(Some(listener_gateway)).find(|problem| is_about_connections(problem));
             if traffic_problem.is_none() && port.gateway.is_none() {
@@ -286,8 +291,8 @@ impl<'o> FaultFinder<'o> {
         }
     }
 
-    /// The worst health that a Gateway's problem can give a host that it does not name.
-    /// Only a Gateway's sole host can fail.
+    /// The cap for a Gateway's problem that does not say which host it affects. If the Gateway has only one host, that host must be
+    /// the affected one, and can fail. Otherwise each host is at most degraded.
     fn worst_if_unnamed(&self, gateway: Option<&Origin>) -> Health {
         let is_only_host = gateway.is_some_and(|gateway| self.hosts_per_gateway.get(gateway) == Some(&1));
         if is_only_host { Health::Failing } else { Health::Degraded }
@@ -330,7 +335,7 @@ impl<'o> FaultFinder<'o> {
     fn add_backend(&self, backend: &'o BackendId, at_worst: Health, worst: &mut WorstFault<'o>) {
         let object = &backend.object;
 
-        // A problem names a Service without its port. If this port is up, a problem with endpoints is about another.
+        // A problem names a Service, but not its port. If this port is healthy, a problem with endpoints must be about another port.
         let is_up = self.overview.backend(backend).is_some_and(|summary| summary.health == Health::Healthy);
         for problem in self.problems(object).chain(self.policy_problems(object)) {
             let is_about_endpoints =
@@ -383,7 +388,7 @@ impl<'o> FaultFinder<'o> {
             && self.overview.route(route).is_some_and(|route| route.hostnames.len() > 1)
     }
 
-    /// The host of the rule that a problem of an Ingress is about.
+    /// If the problem is about one rule of an Ingress, the host of that rule.
     fn ingress_host(&self, problem: &Problem) -> Option<HostPattern> {
         let rule = field_index(problem, RULES_FIELD)?;
         let key = object_key(problem.object.as_ref()?)?;
@@ -399,7 +404,8 @@ fn gateways(host: &Host) -> BTreeSet<&Origin> {
 /// Whether a problem is about the connections of a port, as opposed to requests or to the connections of an L4 route.
 fn is_about_connections(traffic_problem: &TrafficProblem) -> bool {
     let Problem { code, object, .. } = &traffic_problem.problem;
-    // The tap shows rejected requests, but no rejected connections.
+    // `TRAFFIC_REJECTED` is used for both requests and connections. Only for requests does it come with a filter for
+    // `portcullis tap`, because that command cannot show connections.
     let rejects_connections = *code == TRAFFIC_REJECTED.code && traffic_problem.tap_filter.is_empty();
     let concerns_connections = *code == CONNECTIONS_FAIL.code || rejects_connections;
     concerns_connections && object.as_ref().is_none_or(|object| *object.kind == *Kind::Gateway.as_str())
