@@ -1,8 +1,12 @@
 //! Converts Ingresses to Gateway API objects and policies.
 //!
-//! The conversion starts from the rules that serving the Ingresses would give, so annotations are parsed only once.
-//! A host is converted whole or not at all: if one protected path were left out, a broader route would take its
-//! requests. A *difference* is a change in behaviour that the report lists, and that does not stop the conversion.
+//! The conversion does not parse annotations itself. It resolves the Ingresses as if to serve them, and translates the
+//! resulting routing rules.
+//!
+//! A host is converted whole or not at all. If a path that requires authentication were left out, for example, a route
+//! with a shorter prefix would serve that path without authentication.
+//!
+//! A *difference* is a change in behaviour that the report lists, and that does not stop the conversion.
 //!
 //! Read in this order: `source` (resolving the input), `gateway` and `l4`, `target` (what the output is applied to), `hosts`,
 //! `listeners`, `certificates`, `paths` (keeping nginx's order), `rules`, `filters`, `policies`, `limits`, `backends`,
@@ -42,20 +46,22 @@ use crate::Offline;
 pub struct ConvertOptions {
     /// The name of the IngressClass.
     pub class: String,
-    /// The Gateway that the routes attach to, instead of the IngressClass's. It is written unless the input has it.
+    /// The Gateway that the routes attach to, instead of the Gateway that the IngressClass names. If the input has no
+    /// such Gateway, the conversion writes one.
     pub gateway: Option<ObjectKey>,
     /// The `gatewayClassName` of the Gateway, if the conversion writes one.
     pub gateway_class: String,
     /// The ConfigMap of ingress-nginx, instead of the one that the IngressClass names.
     pub config_map: Option<ObjectKey>,
-    /// The ConfigMap of `--tcp-services-configmap`.
+    /// The ConfigMap that ingress-nginx's option `--tcp-services-configmap` names.
     pub tcp_services: Option<ObjectKey>,
-    /// The ConfigMap of `--udp-services-configmap`.
+    /// The ConfigMap that ingress-nginx's option `--udp-services-configmap` names.
     pub udp_services: Option<ObjectKey>,
 }
 
 impl ConvertOptions {
-    /// The ConfigMaps that may be needed although no object refers to them.
+    /// The ConfigMaps of ingress-nginx that the input should include. They are listed here because there may be no
+    /// object that refers to them.
     #[must_use]
     pub fn config_maps(&self) -> Vec<ObjectKey> {
         let main = self.config_map.clone().unwrap_or_else(source::usual_config_map);
@@ -69,8 +75,9 @@ impl ConvertOptions {
 /// Converts the Ingresses of one class.
 ///
 /// # Errors
-/// If the input cannot be read whole, lacks a ConfigMap that is named, or has nothing to convert; or if the ConfigMap's
-/// settings for clients would weaken a protection of an existing route.
+/// If the input cannot be read whole, lacks a ConfigMap that is named, or has nothing to convert. Also if the client
+/// settings in ingress-nginx's ConfigMap, once applied to the Gateway, would weaken the access control of an existing
+/// route.
 pub fn convert(input: &Offline, options: &ConvertOptions) -> Result<Conversion, FatalError> {
     let mut conversion = Conversion::default();
     let source = Source::resolve(input, options, &mut conversion)?;

@@ -1,4 +1,7 @@
-//! The objects of all converted hosts, without repetition: hosts with equal rules share a route, and routes a policy.
+//! Builds the HTTPRoutes and policies to write, from the separate plans of all converted hosts.
+//!
+//! To keep the output short, hosts with equal rules share one HTTPRoute, and routes with equal settings share one
+//! policy.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -13,7 +16,7 @@ use super::output::{Manifests, reference};
 use super::source::Scheme;
 use crate::origin::origin;
 
-/// The most that the API allows in a route.
+/// The most hostnames that the Gateway API allows in one HTTPRoute.
 const MAX_HOSTNAMES: usize = 16;
 
 /// The objects to write for the converted hosts, and where each object comes from.
@@ -42,6 +45,9 @@ impl<'p> Assembly<'p> {
     /// Builds the objects for the converted hosts of `plan`. No object gets a name that is taken in `existing`.
     pub(super) fn new(plan: &'p Plan, existing: &Store) -> Assembly<'p> {
         let mut assembly = Assembly::default();
+
+        // First the objects that the routes refer to, such as Backends. An object that only a left-out host needs is
+        // not written.
         for (host, host_plan) in plan.converted() {
             for key in &host_plan.referenced {
                 let Some(manifest) = plan.referenced.by_key.get(key) else { continue };
@@ -89,6 +95,7 @@ impl<'p> Assembly<'p> {
         let key =
             self.manifests.add(existing, &ObjectKey::new(kind, &first.namespace, &*first.name), spec.into());
 
+        // A host needs the policy if it needs one of the routes that the policy targets.
         let hosts =
             policy.routes.iter().filter_map(|route| self.hosts.get(route)).flatten().copied().collect();
         self.hosts.insert(key, hosts);

@@ -1,4 +1,7 @@
-//! The `backendRefs` of a rule: references to Services, and Backend objects where such a reference is not enough.
+//! Converts the backends of an Ingress rule to the `backendRefs` of an HTTPRoute rule.
+//!
+//! An entry normally refers to a Service. Where a reference to a Service cannot express the backend, the entry refers
+//! to a new Backend object (a resource of Envoy Gateway).
 
 use std::net::IpAddr;
 
@@ -24,6 +27,8 @@ impl RuleConverter<'_, '_> {
             Target::Cluster(key) => key,
             Target::Fail(failure) => return self.inexpressible(&failure.message),
         };
+
+        // A backend has filters of its own only to keep a session on the canary or on the main Service.
         if !backend.filters.is_empty() {
             return self.inexpressible("a route cannot keep a session on one side of a weighted canary");
         }
@@ -40,11 +45,13 @@ impl RuleConverter<'_, '_> {
             ));
         }
 
-        // A reference to a Service cannot name a URL, nor say how to speak to the endpoints.
+        // A reference to a Service cannot name a URL, nor ask for TLS or HTTP/2. These cases need a Backend object.
         let has_own_tls = self.tls(key).is_some_and(|tls| tls.origin == *self.ingress);
         let mut backend_ref = if is_url || has_own_tls || key.protocol == UpstreamProtocol::Http2 {
             self.backend_object(key)
         } else {
+            // The endpoints come from another object than the Service, so the Ingress does not balance over the pods
+            // itself. `routingType: Service` makes the route send to the Service's address too.
             if key.endpoints.origin != *service {
                 self.parts.policies.traffic.insert("routingType".into(), "Service".into());
             }
@@ -57,9 +64,11 @@ impl RuleConverter<'_, '_> {
         Ok(backend_ref)
     }
 
-    /// Adds a Backend, and returns the reference to it.
+    /// Adds a Backend object for the cluster `key` to the output, and returns a reference to that object.
     pub(super) fn backend_object(&mut self, key: &ClusterKey) -> Value {
         let EndpointsKey { origin: Origin { namespace, name, .. }, port, .. } = &key.endpoints;
+
+        // With a namespace, `name` is a Service. Without one, it is the host of a URL.
         let endpoint = if !namespace.is_empty() {
             self.differs(
                 "an HTTPS or gRPC Service is reached by its DNS name, so kube-proxy balances the load",
@@ -84,7 +93,8 @@ impl RuleConverter<'_, '_> {
 
     /// Whether the Service is missing from the input, while an Ingress refers to one of its ports by name.
     ///
-    /// The placeholder for such a Service gives named ports arbitrary numbers, which must not be written.
+    /// The conversion resolves a missing Service as a placeholder, whose named ports get arbitrary numbers. A
+    /// `backendRef` needs the real number, so such a backend cannot be converted.
     fn has_unknown_port(&self, Origin { namespace, name, .. }: &Origin) -> bool {
         let store = &self.host.source.input.store;
         if store.get(&ObjectKey::new(Kind::Service, namespace, &**name)).is_some() {

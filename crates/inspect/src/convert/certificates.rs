@@ -1,4 +1,7 @@
-//! Keeps the certificate of a host. An existing Gateway is never changed, so what it lacks goes in a ListenerSet.
+//! Makes sure that a converted host still presents the certificate that its Ingress names.
+//!
+//! In the Gateway API, certificates belong to listeners, not to routes. The conversion never changes an existing
+//! Gateway, so if the Gateway's listeners lack the certificate, it writes a ListenerSet with a listener for the host.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -66,14 +69,17 @@ impl HostConverter<'_> {
 
     /// Why a ListenerSet for the host would change behaviour. `None` if it would not.
     fn obstacle_to_listener_set(&self, listeners: &HostListeners) -> Option<String> {
-        let is_covered_by_host =
+        // A listener for `*.example.com` would also take the requests of narrower hosts such as `a.example.com`, whose
+        // routes are not attached to it.
+        let is_narrower_host =
             |other: &&HostPattern| *other != self.host && other.covering().any(|name| name == *self.host);
         if matches!(self.host, HostPattern::Suffix(_))
-            && let Some(other) = self.source.hostnames().find(is_covered_by_host)
+            && let Some(other) = self.source.hostnames().find(is_narrower_host)
         {
             return Some(format!("that would take the requests for {other} too"));
         }
 
+        // A policy that targets one of the Gateway's listeners by name would not apply to the ListenerSet's listener.
         let store = &self.target.without_ingresses;
         for (name, _) in listeners.for_scheme(Scheme::Https) {
             let mut policies = POLICY_KINDS.into_iter().flat_map(|kind| store.list(kind));
@@ -101,12 +107,12 @@ fn targets_listener(policy: &Object, gateway: &ObjectKey, listener: &str) -> boo
     is_named && policy.key().namespace == gateway.namespace
 }
 
-/// The Secret that the Ingresses present for a host.
+/// The Secret with the certificate that is presented for `host` while the Ingresses are served.
 fn ingress_certificate(source: &Source<'_>, host: &HostPattern) -> Option<ObjectKey> {
     let by_host = &source.listener(Scheme::Https)?.protocol.tls()?.by_host;
     match host.covering().find_map(|name| by_host.get(&name)?.certificate.as_ref()) {
         Some(certificate) => object_key(certificate.origin()),
-        None => unread_certificate(source, host),
+        None => secret_missing_from_input(source, host),
     }
 }
 
@@ -114,7 +120,7 @@ fn ingress_certificate(source: &Source<'_>, host: &HostPattern) -> Option<Object
 ///
 /// An entry of `spec.tls` without hosts serves the hosts that its certificate names. Without the Secret, that may be
 /// any host of the Ingress.
-fn unread_certificate(source: &Source<'_>, host: &HostPattern) -> Option<ObjectKey> {
+fn secret_missing_from_input(source: &Source<'_>, host: &HostPattern) -> Option<ObjectKey> {
     if *host == HostPattern::Any {
         return None;
     }
@@ -134,8 +140,10 @@ fn unread_certificate(source: &Source<'_>, host: &HostPattern) -> Option<ObjectK
     None
 }
 
-/// Whether the listener already presents the right certificate for `host`: the one in `secret`, or one for exactly that
-/// name, which the certificate of an Ingress never replaces.
+/// Whether the listener already presents the right certificate for `host`.
+///
+/// That is so if the listener has the certificate in `secret`. It is also so if the listener has a certificate for
+/// exactly this host, because such a certificate already takes precedence over the certificate of an Ingress.
 fn presents_certificate(listener: &Listener, secret: &ObjectKey, host: &HostPattern) -> bool {
     let Some(tls) = listener.protocol.tls() else { return false };
     tls.certificates

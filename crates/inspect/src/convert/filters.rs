@@ -1,4 +1,7 @@
-//! The filters of a rule.
+//! Converts the filters that an Ingress's annotations resolve to into HTTPRoute filters and policy settings.
+//!
+//! Where the Gateway API has no exact equivalent, `differs` adds a note to the report and the conversion goes on.
+//! `inexpressible` is for cases that are unsafe to approximate: it fails the rule, so that its host is not converted.
 
 use portcullis_model::{
     Cors, Filter, HeaderModifier, HeaderName, HeaderValue, ListOrWildcard, Mirror, Origins, ProxyHeaders,
@@ -14,6 +17,7 @@ impl RuleConverter<'_, '_> {
     /// Converts one filter of `rule`, and adds the result to the parts of the converted rule.
     pub(super) fn filter(&mut self, filter: &Filter, rule: &Rule) -> Result<(), Inexpressible> {
         match filter {
+            // These headers are for the backend, so a rule without backends does not need them.
             Filter::ProxyHeaders(_) if rule.backends().is_empty() => {}
             Filter::ProxyHeaders(headers) => self.proxy_headers(headers),
             Filter::RequestHeaders(changes) => merge(&mut self.parts.request_headers, changes),
@@ -38,6 +42,8 @@ impl RuleConverter<'_, '_> {
             Filter::Session(session) => self.session(session),
             Filter::BodyLimit(limit) => self.body_limit(limit.limit, rule),
             Filter::ErrorPages(_) => self.differs("error pages are left out"),
+            // Directives come from nginx snippets and similar annotations. If they may act as access control, leaving
+            // them out could expose the backend.
             Filter::Directives(directives) if directives.may_protect() => {
                 return self.inexpressible(
                     "a route cannot run a snippet's if or rewrite, or a target with variables",
@@ -92,7 +98,7 @@ impl RuleConverter<'_, '_> {
 
     /// The text of a header's value, if that is the same for all requests of the rule.
     ///
-    /// A converted rule serves one scheme, so the forwarded scheme counts as constant.
+    /// The value `$http_x_forwarded_proto` counts as constant, because a converted rule serves either HTTP or HTTPS.
     fn constant_text(&self, value: &Template) -> Option<String> {
         if value.to_string() != "$http_x_forwarded_proto" {
             return value.to_text();
@@ -103,10 +109,13 @@ impl RuleConverter<'_, '_> {
 
     /// Converts the headers that nginx sets for the backend.
     ///
-    /// A header whose value cannot be set is removed, because the backend may trust it.
+    /// An HTTPRoute can only set a header to a constant. A header whose value depends on the request is removed instead.
+    /// Otherwise the client's own value would reach a backend that trusts the header.
     fn proxy_headers(&mut self, headers: &ProxyHeaders) {
         for (name, value) in &headers.0 {
             let text = self.constant_text(value);
+
+            // The proxy maintains `x-forwarded-for` on every route, so that header is not removed.
             if text.is_none() && name.as_str() == "x-forwarded-for" {
                 self.differs("x-forwarded-for is that of any route, not only the client's address");
                 continue;
@@ -132,8 +141,10 @@ impl RuleConverter<'_, '_> {
 
 /// Merges `later` into `merged`, so that the result has the effect of applying both in order.
 ///
-/// A route has only one modifier, in which a name may appear only once.
+/// This is needed because an HTTPRoute rule may have only one header modifier for each direction, and a header name may
+/// appear only once in that modifier.
 fn merge(merged: &mut HeaderModifier, later: &HeaderModifier) {
+    // Setting or removing a header cancels whatever was done to that header earlier.
     let is_replaced =
         |name: &HeaderName| later.remove.contains(name) || later.set.iter().any(|(other, _)| other == name);
     merged.set.retain(|(name, _)| !is_replaced(name));
@@ -144,6 +155,8 @@ fn merge(merged: &mut HeaderModifier, later: &HeaderModifier) {
 
     for added @ (name, value) in &later.add {
         let mut written = merged.set.iter_mut().chain(&mut merged.add);
+
+        // The header already gets a value, so append the new value to it, separated by a comma.
         if let Some((_, earlier)) = written.find(|(other, _)| other == name) {
             let joined = [earlier.as_bytes(), b", ", value.as_bytes()].concat();
             *earlier = HeaderValue::new(&joined).unwrap_or_else(|| value.clone());

@@ -1,4 +1,8 @@
-//! The Gateway, with the certificates of the Ingresses and the ConfigMap's settings for clients.
+//! Writes the objects that concern the whole Gateway rather than one host.
+//!
+//! These are the Gateway itself, with the certificates of the Ingresses, unless the input already has it; and a
+//! ClientTrafficPolicy for the client settings in ingress-nginx's ConfigMap, such as timeouts and the PROXY protocol.
+//! `Conversion::differs` notes a change in behaviour for the report.
 
 use std::collections::BTreeSet;
 
@@ -12,7 +16,7 @@ use super::source::{Scheme, Source};
 use super::verification::check_client_policy;
 use super::{Conversion, ConvertOptions, l4};
 
-/// The most that the API allows on a listener.
+/// The most `certificateRefs` that the Gateway API allows on one listener.
 const MAX_CERTIFICATES: usize = 64;
 
 /// Adds the objects that concern the whole Gateway.
@@ -106,12 +110,14 @@ fn add_reference_grant(source: &Source<'_>, secret: &ObjectKey, conversion: &mut
 
 /// Adds a ClientTrafficPolicy with the ConfigMap's settings for clients, if it has any.
 ///
-/// `listeners` are all listeners of the Gateway. Fails if the policy would weaken a protection of an existing route.
+/// `listeners` are all listeners of the Gateway. Fails if the policy would weaken the access control of an existing
+/// route, since the policy applies to the routes that are already on the Gateway too.
 fn add_client_policy(
     source: &Source<'_>,
     listeners: &[Value],
     conversion: &mut Conversion,
 ) -> Result<(), FatalError> {
+    // The ConfigMap's settings are read from the HTTPS listener that the Ingresses resolve to.
     let Some(configured) = source.listener(Scheme::Https) else { return Ok(()) };
     let gateway = &source.gateway;
     let store = &source.input.store;
@@ -143,8 +149,10 @@ fn add_client_policy(
 
 /// The `targetRefs` of the ClientTrafficPolicy.
 ///
-/// The target is the whole Gateway, so that the policy covers the new ListenerSets too. If the Gateway has listeners of
-/// other protocols, or the input has ListenerSets, the targets are only the Gateway's HTTP and HTTPS listeners.
+/// Normally the target is the whole Gateway, so that the policy also covers the ListenerSets that the conversion writes.
+///
+/// But the ConfigMap's settings must not spread to listeners of other protocols, or to ListenerSets that already exist.
+/// If there are any of these, the policy targets each HTTP and HTTPS listener of the Gateway by name.
 fn client_policy_targets(source: &Source<'_>, listeners: &[Value]) -> Vec<Value> {
     let has_listener_sets = source.input.store.list(Kind::ListenerSet).next().is_some();
     if listeners.iter().all(is_http_or_https) && !has_listener_sets {

@@ -1,4 +1,7 @@
-//! The routes and policies of each host.
+//! Converts the Ingress rules of each host to a *plan*: the HTTPRoutes and policy settings that the host needs.
+//!
+//! The routes of a plan have no names or hostnames yet, so that hosts with equal routes can later share one HTTPRoute.
+//! If any rule of a host cannot be converted, the whole host is left out.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -14,7 +17,7 @@ use super::rules::{ConvertedRule, Inexpressible, Policies, RuleConverter};
 use super::source::{HostRoutes, Scheme, Source};
 use super::target::Target;
 
-/// The most that the API allows in a route.
+/// The most rules that the Gateway API allows in one HTTPRoute.
 const MAX_RULES: usize = 16;
 
 /// What all hosts are converted to.
@@ -51,8 +54,10 @@ pub(super) struct HostConverter<'c> {
     pub(super) target: &'c Target,
     pub(super) host: &'c HostPattern,
     pub(super) plan: HostPlan,
+    /// The `referenced` objects of the whole `Plan`, which all hosts share.
     referenced: &'c mut Manifests,
-    /// Whether requests that match no path could reach another host's route.
+    /// Whether a request that matches no path of this host could fall through to another route: an existing HTTPRoute,
+    /// or the route of a wildcard host.
     has_broader_routes: bool,
 }
 
@@ -81,7 +86,8 @@ impl Plan {
 }
 
 impl HostConverter<'_> {
-    /// Adds an object that the host's routes refer to, and returns its name.
+    /// Adds an object that the host's routes refer to, and returns its key. The name differs from `wanted` if that
+    /// name is taken, or if an equal object was added before.
     pub(super) fn add(&mut self, wanted: &ObjectKey, spec: Value) -> ObjectKey {
         let key = self.referenced.add(&self.source.input.store, wanted, spec);
         self.plan.referenced.insert(key.clone());
@@ -114,7 +120,8 @@ impl HostConverter<'_> {
             let rule = ordered.rule;
             let is_protected = rule.filters.iter().any(|filter| filter.protection_category().is_some());
 
-            // Without a broader route that could take them, unmatched requests get 404 even without this rule.
+            // Each host has a last rule that responds with 404. The Gateway responds with 404 by itself, so that rule is
+            // only written if it has access control to apply first, or must keep requests from another route.
             if is_not_found(rule) && !is_protected && !self.has_broader_routes {
                 continue;
             }
@@ -128,7 +135,8 @@ impl HostConverter<'_> {
 
     /// Reports that no listener admits `routes` for `scheme`, so that nothing is written for them.
     ///
-    /// A rule that responds with an error still fails the host, which must not count as converted.
+    /// Fails if a rule is broken, which shows in that it responds with an error other than the 404 for unmatched paths.
+    /// A host with a broken rule must not be reported as converted.
     fn skip_scheme(&mut self, routes: &[&Arc<Route>], scheme: Scheme) -> Result<(), Inexpressible> {
         for rule in routes.iter().flat_map(|route| &route.rules) {
             if let Action::Fail(failure) = &rule.action
@@ -168,7 +176,8 @@ impl HostConverter<'_> {
 
     /// Keeps the Gateway's policies in force for a rule that has `policies`, or fails if that is impossible.
     ///
-    /// Annotations add to the Gateway's policies, but a route's policy replaces them unless it has a `mergeType`.
+    /// On an Ingress, annotations apply in addition to the Gateway's policies. On an HTTPRoute, a policy replaces the
+    /// Gateway's policy of the same kind, unless the route's policy has a `mergeType`.
     fn keep_inherited(&self, ingress: &Origin, policies: &mut Policies) -> Result<(), Inexpressible> {
         if !policies.security.is_empty() && self.may_inherit(Kind::SecurityPolicy) {
             return Err(Inexpressible::new(ingress, "its SecurityPolicy would replace the Gateway's"));
@@ -188,7 +197,8 @@ impl HostConverter<'_> {
     }
 }
 
-/// Whether the policy names the Gateway, or has a selector for Gateways. The selector's labels are not compared.
+/// Whether the policy names the Gateway, or has a selector for Gateways. The selector's labels are not compared, so
+/// this errs towards `true`.
 fn may_target(policy: &Object, gateway: &ObjectKey) -> bool {
     let Some(targets) = policy.policy() else { return false };
     let is_named = targets

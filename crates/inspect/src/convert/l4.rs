@@ -8,7 +8,8 @@ use serde_json::{Value, json};
 use super::source::{Source, config_data};
 use super::{Conversion, ConvertOptions};
 
-/// The Gateway that gets the TCP and UDP listeners. An existing Gateway is never changed, so it gets a sibling.
+/// The Gateway that gets the TCP and UDP listeners. The conversion never changes an existing Gateway, so if the input
+/// has the Gateway, the listeners go in a second Gateway named `<name>-l4`.
 pub(super) fn gateway(Source { gateway, input, .. }: &Source<'_>) -> ObjectKey {
     match input.store.get(gateway) {
         Some(_) => ObjectKey::new(Kind::Gateway, &gateway.namespace, format!("{}-l4", gateway.name)),
@@ -28,6 +29,8 @@ pub(super) fn convert(
         [(&options.tcp_services, "TCP", Kind::TcpRoute), (&options.udp_services, "UDP", Kind::UdpRoute)]
     {
         let Some(map) = map else { continue };
+
+        // Each entry maps a port to listen on to `namespace/service:port`.
         for (port, target) in config_data(source.input, map)? {
             let (Ok(port), Some(ServicePort { service, number })) =
                 (port.parse::<u16>(), parse_backend(source, target))
@@ -38,8 +41,8 @@ pub(super) fn convert(
             };
 
             let name = format!("{}-{port}", protocol.to_ascii_lowercase());
-            let only_owner = json!({"from": "Selector", "selector": {"matchLabels": {"kubernetes.io/metadata.name": &*service.namespace}}});
-            listeners.push(json!({"name": name, "protocol": protocol, "port": port, "allowedRoutes": {"namespaces": only_owner}}));
+            let service_namespace_only = json!({"from": "Selector", "selector": {"matchLabels": {"kubernetes.io/metadata.name": &*service.namespace}}});
+            listeners.push(json!({"name": name, "protocol": protocol, "port": port, "allowedRoutes": {"namespaces": service_namespace_only}}));
 
             let spec = json!({
                 "parentRefs": [{"name": &*gateway.name, "namespace": &*gateway.namespace, "sectionName": name}],
@@ -63,6 +66,8 @@ struct ServicePort {
 /// Parses the value of a ConfigMap entry, `namespace/service:port`. `None` if it has another form, or names an unknown
 /// port.
 fn parse_backend(source: &Source<'_>, target: &str) -> Option<ServicePort> {
+    // ingress-nginx allows two more fields, as in `:PROXY:PROXY`. Empty ones are trimmed here. Any other stays part of
+    // `port`, so the entry is rejected.
     let (name, port) = target.trim().trim_end_matches(':').split_once(':')?;
     let service = qualified_object(Kind::Service, name)?;
     let number = match port.parse() {

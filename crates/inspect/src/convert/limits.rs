@@ -1,4 +1,4 @@
-//! Limits on the rate of requests and on the size of their bodies.
+//! Converts an Ingress's limits on the request rate and on the size of request bodies to policy settings.
 
 use portcullis_model::{ClientRateLimit, RateLimitUnit, Rule};
 use serde_json::{Value, json};
@@ -12,7 +12,9 @@ const UNITS_PER_LONGER_UNIT: u32 = 60;
 impl RuleConverter<'_, '_> {
     /// Converts a limit for each client to a local rate limit in the rule's BackendTrafficPolicy.
     pub(super) fn rate_limit(&mut self, limit: &ClientRateLimit, rule: &Rule) -> Result<(), Inexpressible> {
-        // A policy can only count by client. It counts for each rule, which stands in for the host in a zone's key.
+        // nginx counts requests by the key of a `limit_req_zone`, which can be any variable. A policy can only count by
+        // client address, so the key must have the client's address, and otherwise only fixed text and the host. A
+        // policy counts separately for each rule, which approximates counting by host.
         if let Ok(extras) = rule.parse_extras()
             && let Some(key) = extras.limit_key(limit)
         {
@@ -31,6 +33,7 @@ impl RuleConverter<'_, '_> {
         }
 
         for bucket in buckets(limit) {
+            // `Distinct` gives each address in the network its own bucket. One rule covers IPv4, and one IPv6.
             for network in EVERYONE {
                 let each_client = json!({"sourceCIDR": {"type": "Distinct", "value": network}});
                 self.parts.rate_limits.push(json!({"clientSelectors": [each_client], "limit": bucket}));
@@ -56,13 +59,16 @@ fn quantity(bytes: u64) -> String {
     format!("{}{unit}", bytes / size)
 }
 
-/// The token buckets that together imitate nginx's rate with a burst. A request needs a token of each.
+/// The token buckets that together imitate nginx's rate with a burst. A request must get a token from every bucket.
 ///
-/// A policy's bucket holds only as many tokens as it gains in its unit. If the burst is larger than that, one bucket
-/// has the size of the burst, and a second one keeps the rate over a longer unit.
+/// A policy has no setting for the burst: a bucket of 10 requests a second also holds at most 10 tokens. If nginx's
+/// burst is larger than that, two buckets are used. The first is as large as the burst. The second enforces the average
+/// rate, over the next longer unit of time.
 fn buckets(limit: &ClientRateLimit) -> Vec<Value> {
     let is_per_second = limit.unit == RateLimitUnit::Second;
     let unit = if is_per_second { "Second" } else { "Minute" };
+
+    // nginx's `burst` counts the requests in excess of the first.
     let at_once = limit.burst.saturating_add(1);
     if at_once <= limit.requests {
         return vec![json!({"requests": limit.requests, "unit": unit})];

@@ -1,7 +1,8 @@
-//! The listeners that admit a host's routes.
+//! Finds the listeners that would admit a host's HTTPRoutes, so that the converted routes can name them as parents.
 //!
-//! `allowedRoutes`, hostnames and host owners all decide whether a listener admits a route. Instead of repeating these
-//! rules, this module resolves a *probe*, an empty HTTPRoute, for each host and namespace, and sees where it attaches.
+//! That depends on `allowedRoutes`, on hostnames, and on host owners (the namespaces that a hostname is reserved for).
+//! Instead of repeating these rules, this module resolves a *probe*, an empty HTTPRoute, for each host and namespace,
+//! and sees where the probe attaches.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -41,12 +42,13 @@ impl Admissions {
             }
         }
 
+        // Resolve the configuration as if the probes had been applied, and look for them in each listener.
         let probed = target.after(manifests.into_iter().filter_map(put));
         for port in probed.resolver.resolved().model.ports.values() {
             for listener in &port.listeners {
                 for route in &listener.routes {
                     let Some(&host) = probes.get(&route.origin) else { continue };
-                    if is_hidden(listener, port, host) {
+                    if is_shadowed(listener, port, host) {
                         continue;
                     }
                     let Some(by_namespace) = admissions.get_mut(host) else { continue };
@@ -60,8 +62,9 @@ impl Admissions {
 
     /// The listeners of a host, or why it cannot be converted.
     ///
-    /// All namespaces of the host need the same listeners. Otherwise, on some listener, a broader path of one namespace
-    /// would get the requests for a path of another.
+    /// If Ingresses of several namespaces share the host, the same listeners must admit all these namespaces. Suppose
+    /// that a listener admitted the namespace with `/`, but not the namespace with `/admin`. On that listener, the
+    /// route for `/` would get the requests for `/admin`.
     pub(super) fn for_host(&self, host: &HostPattern) -> Result<&HostListeners, String> {
         let by_namespace = || self.0.get(host).into_iter().flatten();
         let all_names: BTreeSet<&String> =
@@ -91,14 +94,15 @@ impl HostListeners {
         all.filter(move |(_, listener)| scheme_of(listener) == scheme)
     }
 
-    /// The `parentRefs` of a route. They name no port, since HTTP and HTTPS may share one.
+    /// The `parentRefs` of a route for `scheme`. They select listeners by name and not by port, since an HTTP and an
+    /// HTTPS listener may share a port.
     pub(super) fn parents(&self, gateway: &ObjectKey, scheme: Scheme) -> Vec<Value> {
         let parent = |name: &str| json!({"name": &*gateway.name, "namespace": &*gateway.namespace, "sectionName": name});
         self.for_scheme(scheme).map(|(name, _)| parent(name)).collect()
     }
 }
 
-/// The `hostnames` of a route.
+/// The `hostnames` of a route. `HostPattern::Any` is left out, because a route matches all hosts by having no hostnames.
 pub(super) fn hostnames<'h>(hosts: impl IntoIterator<Item = &'h HostPattern>) -> Vec<String> {
     hosts.into_iter().filter(|host| **host != HostPattern::Any).map(ToString::to_string).collect()
 }
@@ -115,8 +119,9 @@ fn declared_name(listener: &Listener) -> &str {
     name.split_once('@').map_or(name, |(declared, _)| declared)
 }
 
-/// Whether a more specific listener gets all requests for the host.
-fn is_hidden(listener: &Listener, port: &Port, host: &HostPattern) -> bool {
+/// Whether `listener` never gets a request for `host`, because another listener with the same port and scheme has a more
+/// specific hostname that also matches `host`.
+fn is_shadowed(listener: &Listener, port: &Port, host: &HostPattern) -> bool {
     let more_specific: Vec<HostPattern> =
         host.covering().filter(|name| name.rank() > listener.hostname.rank()).collect();
     port.listeners

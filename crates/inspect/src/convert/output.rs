@@ -1,4 +1,4 @@
-//! The objects that a conversion writes, and its report.
+//! The output of converting Ingresses: the manifests to apply, and a report of what behaves differently or was left out.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::{Display, Write};
@@ -20,7 +20,8 @@ pub struct Conversion {
 }
 
 impl Conversion {
-    /// The manifests. Routes come last, so that applying them in order leaves none without its policies.
+    /// The manifests. Routes come last, so that when they are applied in order, no route serves traffic before its
+    /// policies exist.
     pub fn manifests(&self) -> impl Iterator<Item = &Value> {
         let others = self.objects.by_key.iter().filter(|(key, _)| !key.kind.is_route());
         let routes = self.objects.by_key.iter().filter(|(key, _)| key.kind.is_route());
@@ -61,7 +62,7 @@ impl Conversion {
     }
 }
 
-/// New objects, of which no two in a namespace are equal.
+/// The objects to write. Objects with the same kind, namespace and content are stored once, and share one name.
 #[derive(Debug, Default)]
 pub(super) struct Manifests {
     pub(super) by_key: BTreeMap<ObjectKey, Value>,
@@ -149,6 +150,7 @@ pub(super) fn reference(key: &ObjectKey) -> Value {
 pub(super) fn duration(time: std::time::Duration) -> String {
     match time.as_secs() {
         seconds @ ..100_000 => format!("{seconds}s"),
+        // Too many digits for seconds alone, so split off the hours.
         seconds => format!("{}h{}s", (seconds / 3600).min(99_999), seconds % 3600),
     }
 }
