@@ -1,7 +1,8 @@
 //! Writes path matches so that their precedence in an HTTPRoute is the one that they have in nginx.
 //!
-//! In an HTTPRoute, every regular expression precedes every prefix, and the longer expression wins. So a prefix that
-//! has to win over an expression is written as an expression, and an expression that is too short is padded.
+//! nginx tries the longest path first, whether it is a prefix or a regular expression. In an HTTPRoute, every regular
+//! expression precedes every prefix, and the longer expression wins. So a prefix that has to win over an expression is
+//! written as an expression, and an expression that is too short to win is padded.
 
 use std::cmp::Reverse;
 use std::sync::Arc;
@@ -12,9 +13,10 @@ use serde_json::{Value, json};
 /// An expression that matches the empty text. Appending it makes an expression longer without changing its meaning.
 const PADDING: &str = "(?:)";
 
-/// A rule, and what gives it its precedence in a route.
+/// A rule of an Ingress, with the matches that give the rule the same precedence in an HTTPRoute.
 pub(super) struct OrderedRule<'r> {
     pub(super) rule: &'r Rule,
+    /// The `path` of each of the converted rule's matches.
     pub(super) path: Value,
     /// Header matches that only raise the rule's precedence: all of its requests meet them anyway.
     pub(super) padding: Vec<Value>,
@@ -28,16 +30,19 @@ struct Location<'r> {
 
 /// What decides the precedence of a regular expression.
 struct Expression {
-    /// The literal text with which the expression starts. Expressions whose starts diverge never match the same path.
+    /// The literal text with which the expression starts. If neither of two such texts is a prefix of the other, the two
+    /// expressions never match the same path, and their precedence does not matter.
     start: String,
+    /// The length of the expression as written, including any padding.
     length: usize,
 }
 
 impl Location<'_> {
-    /// Whether `rule` can still get requests after the rules that this location has.
+    /// Whether `rule` can still get requests if it comes after the rules that this location already has.
     ///
-    /// A path belongs to one Ingress, which may have several rules with different conditions for it, as for a canary.
-    fn has_room_for(&self, rule: &Rule) -> bool {
+    /// A path belongs to the first Ingress that has it. That Ingress may have several rules for the path if their
+    /// conditions differ, as they do for a canary.
+    fn can_be_reached(&self, rule: &Rule) -> bool {
         self.rules.iter().all(|other| other.id.route == rule.id.route && other.matches != rule.matches)
     }
 }
@@ -46,23 +51,25 @@ impl Location<'_> {
 ///
 /// Rules that can get no request are left out.
 pub(super) fn ordered<'r>(routes: &[&'r Arc<Route>]) -> Vec<OrderedRule<'r>> {
-    // Work upwards from the lowest precedence, since each match has to win over those that were written before it.
+    // Work upwards from the lowest precedence, because each path is padded to win over the paths below it. `lower` holds
+    // the regular expressions written so far.
     let mut lower = Vec::new();
     let mut result = Vec::new();
     for Location { path, rules } in locations(routes).into_iter().rev() {
         let path_match = match_above(path, &mut lower);
-        let mut most_headers = 0;
+        let mut most_headers_below = 0;
         for rule in rules.into_iter().rev() {
             let headers = rule.matches.first().map_or(0, |first| first.headers.len());
             let has_cookies = rule.matches.iter().all(|route_match| !route_match.cookies.is_empty());
             let mut padding = Vec::new();
-            // In a route, header matches count before cookie matches. But a canary's session cookie must win over
-            // its header, so that rule gets a header match that each request with cookies meets.
-            if has_cookies && headers < most_headers {
+            // In an HTTPRoute, the number of header matches counts before cookie matches do. But the rule for a canary's
+            // session cookie must win over the rule for the canary's header. So the cookie rule gets an extra header
+            // match, which every request with a cookie meets.
+            if has_cookies && headers < most_headers_below {
                 padding.push(json!({"name": "cookie", "type": "RegularExpression", "value": ".+"}));
             }
 
-            most_headers = most_headers.max(headers);
+            most_headers_below = most_headers_below.max(headers);
             result.push(OrderedRule { rule, path: path_match.clone(), padding });
         }
     }
@@ -87,7 +94,7 @@ fn locations<'r>(routes: &[&'r Arc<Route>]) -> Vec<Location<'r>> {
     for (_, rule) in rules {
         let Some(path) = rule.matches.first().map(|first| &first.path) else { continue };
         match locations.iter_mut().find(|location| location.path == path) {
-            Some(location) if location.has_room_for(rule) => location.rules.push(rule),
+            Some(location) if location.can_be_reached(rule) => location.rules.push(rule),
             Some(_) => {}
             None => locations.push(Location { path, rules: vec![rule] }),
         }
@@ -103,6 +110,7 @@ fn match_above(path: &PathMatch, lower: &mut Vec<Expression>) -> Value {
         PathMatch::Exact(text) => return json!({"type": "Exact", "value": text}),
         PathMatch::Prefix(text) => text.chars().map(escaped).collect::<String>() + "(?:/.*)?",
         PathMatch::Regex(pattern) => pattern.as_str().to_owned(),
+        // Only GRPCRoutes match on a gRPC call, so an Ingress never has this.
         PathMatch::Call(_) => return Value::Null,
     };
 
@@ -127,8 +135,10 @@ fn escaped(character: char) -> String {
 
 /// The literal text, in lower case, with which every match of `expression` starts.
 ///
-/// Alternatives need no handling: an Ingress's expression that has them at its top level starts with `.*`.
+/// Top-level alternatives, as in `/a|/b`, need no handling here. If an Ingress's path has them, its resolved expression
+/// starts with `.*`, so the result is empty.
 fn literal_start(expression: &str) -> String {
+    // A case-insensitive path is wrapped in `(?i)(?:...)`.
     let text = expression.strip_prefix("(?i)(?:").unwrap_or(expression);
     let mut start: String =
         text.chars().take_while(|c| c.is_ascii_alphanumeric() || "/-_".contains(*c)).collect();

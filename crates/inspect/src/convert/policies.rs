@@ -1,4 +1,8 @@
-//! The settings of a rule that need a SecurityPolicy or a BackendTrafficPolicy.
+//! Converts the settings of an Ingress rule that need a SecurityPolicy or a BackendTrafficPolicy, because an HTTPRoute
+//! has no field for them.
+//!
+//! `differs` notes a change in behaviour for the report. `inexpressible` fails the rule, so that its host is not
+//! converted.
 
 use std::time::Duration;
 
@@ -49,10 +53,11 @@ impl RuleConverter<'_, '_> {
         Ok(())
     }
 
-    /// A Secret that has the users of the Secret `key` under `.htpasswd`, where a SecurityPolicy reads them.
+    /// Finds or writes a Secret that a SecurityPolicy can use in place of the Ingress's password Secret `key`.
     ///
-    /// An Ingress reads them under `auth`. If they are only there, they are copied to a new Secret. That is done only
-    /// for a Secret from a file, so that the output discloses nothing of a cluster.
+    /// An Ingress reads the users from the Secret's entry `auth`, but a SecurityPolicy reads them from `.htpasswd`. If
+    /// `.htpasswd` does not have the same users, they are copied to a new Secret. That is done only if the Secret was
+    /// read from a file, so that password hashes from a cluster never appear in the output.
     fn htpasswd_secret(&mut self, key: ObjectKey) -> Result<ObjectKey, Inexpressible> {
         let input = self.host.source.input;
         let Some(Object::Secret(secret)) = input.store.get(&key) else {
@@ -123,7 +128,7 @@ impl RuleConverter<'_, '_> {
              stands for reading and sending, and a request that an endpoint has received is retried only with non_idempotent",
         );
 
-        // The settings of the rule's first backend stand for all of its backends.
+        // A policy has one connect timeout and one load balancer, so use those of the rule's first backend.
         let source = self.host.source;
         let cluster_key = rule.backends().first().and_then(WeightedBackend::cluster);
         let cluster = cluster_key.and_then(|key| source.resolved.model.clusters.get(key));
@@ -149,6 +154,7 @@ fn timeout(rule: &Rule, connect: Option<Duration>) -> Option<Value> {
         return None;
     }
 
+    // nginx limits only idle time, not the whole request. `0s` turns the request timeout off.
     let http = idle.map(|time| json!({"streamIdleTimeout": duration(time), "requestTimeout": "0s"}));
     let tcp = connect.map(|time| json!({"connectTimeout": duration(time)}));
     Some(json!({"http": http, "tcp": tcp}))
@@ -156,7 +162,8 @@ fn timeout(rule: &Rule, connect: Option<Duration>) -> Option<Value> {
 
 /// The `retry` of a BackendTrafficPolicy. `None` if the rule has the default retries.
 fn retry(retry: &Retry) -> Option<Value> {
-    // A policy's triggers apply to every method, so resets are retried only if the Ingress does so for any method.
+    // A policy retries regardless of the method, so it could repeat a POST that the backend has already received. So
+    // retry after a reset only if the Ingress also does so for every method.
     let after_reset =
         retry.options.resend.as_ref().is_some_and(|resend| resend.any_method && resend.after_reset);
     if retry.attempts == DEFAULT_RETRIES && retry.codes.is_empty() && !after_reset {
@@ -181,7 +188,7 @@ fn action(action: AuthorizationAction) -> &'static str {
 
 /// One of the `rules` of a SecurityPolicy's `authorization`. A pattern for a header becomes a CEL expression.
 fn authorization_rule(rule: &AuthorizationRule) -> Value {
-    // A JSON string is a CEL string too.
+    // `json!` quotes and escapes the name and the pattern. A JSON string literal is also a valid CEL string literal.
     let expression = rule.header_pattern.as_ref().map(|(name, pattern)| {
         let name = json!(name);
         let pattern = json!(format!("^(?:{})$", pattern.as_str()));

@@ -1,4 +1,7 @@
 //! Converts one rule of an Ingress to a rule of an HTTPRoute.
+//!
+//! A *protection* is a setting that restricts requests, such as authentication, an address filter or a rate limit.
+//! On an Ingress it is an annotation, but on an HTTPRoute it usually needs a separate policy object.
 
 use std::fmt::Display;
 
@@ -19,7 +22,7 @@ use super::output::reference;
 use super::paths::OrderedRule;
 use super::source::Scheme;
 
-/// Why a host has to stay with its Ingresses.
+/// A setting of an Ingress that no route can express. The Ingress's host is then not converted.
 #[derive(Debug, thiserror::Error)]
 #[error("{ingress}: {reason}")]
 pub(super) struct Inexpressible {
@@ -40,7 +43,8 @@ pub(super) struct Policies {
     pub(super) security: Map<String, Value>,
     pub(super) traffic: Map<String, Value>,
     pub(super) max_body_size: Option<String>,
-    /// The protections without which the route must not serve.
+    /// The protections that the route lists in its `REQUIRE_ANNOTATION`. If one of them is missing, the route fails its
+    /// requests instead of serving them unprotected.
     required: Requirements,
 }
 
@@ -51,6 +55,8 @@ impl Policies {
         if let Some(size) = &self.max_body_size {
             annotations.insert(MAX_BODY_SIZE_ANNOTATION.into(), json!(size));
         }
+
+        // Like nginx, keep passing `Accept-Encoding` to the backend when compression is on.
         if self.traffic.contains_key("compressor") {
             annotations.insert(KEEP_ACCEPT_ENCODING_ANNOTATION.into(), "true".into());
         }
@@ -118,10 +124,11 @@ impl<'r, 'c> RuleConverter<'r, 'c> {
         Ok(ConvertedRule { rule, policies })
     }
 
-    /// Makes the route require each protection of the rule, besides those that the Ingress already requires.
+    /// Makes the route require each protection that the rule has, in addition to what the Ingress itself requires.
     ///
-    /// An Ingress's protections cannot go missing, but a policy can. The body limit needs no requirement, since it is
-    /// an annotation of the route itself.
+    /// The annotations of an Ingress cannot be deleted separately from it, but the policy of a route can. With the
+    /// requirement, a route that loses its policy fails closed. The body limit needs no requirement, since it is an
+    /// annotation of the route itself.
     fn require_protections(&mut self, rule: &Rule) {
         let mut required = self.ingress_requirements().unwrap_or_default();
 
@@ -135,7 +142,7 @@ impl<'r, 'c> RuleConverter<'r, 'c> {
         self.parts.policies.required = required;
     }
 
-    /// The requirements in the Ingress's own annotation. `None` if that is missing or invalid.
+    /// The requirements in the Ingress's own `REQUIRE_ANNOTATION`. `None` if that annotation is missing or invalid.
     fn ingress_requirements(&self) -> Option<Requirements> {
         let key = ObjectKey::new(Kind::Ingress, &self.ingress.namespace, &*self.ingress.name);
         let ingress = self.host.source.input.store.get(&key)?;
@@ -206,7 +213,7 @@ impl<'r, 'c> RuleConverter<'r, 'c> {
         Err(Inexpressible::new(self.ingress, reason))
     }
 
-    /// Moves the rule's cookie matches to its HTTPRouteFilter, since only that can match cookies.
+    /// Moves the rule's cookie matches to its HTTPRouteFilter, since an HTTPRoute's own matches cannot match cookies.
     fn match_cookies(&mut self, matches: &[Match]) {
         for Match { cookies, .. } in matches.iter().filter(|matched| !matched.cookies.is_empty()) {
             let cookies: Vec<_> =
@@ -215,7 +222,8 @@ impl<'r, 'c> RuleConverter<'r, 'c> {
         }
     }
 
-    /// Converts what the rule does with a request, and returns its `backendRefs`. Those are empty unless it forwards.
+    /// Converts what the rule does with a request, and returns its `backendRefs`. The list is empty unless the rule
+    /// forwards requests.
     fn action(&mut self, rule: &Rule) -> Result<Vec<Value>, Inexpressible> {
         match &rule.action {
             Action::Forward(forward) => {
@@ -232,6 +240,8 @@ impl<'r, 'c> RuleConverter<'r, 'c> {
             Action::Respond(response) => {
                 self.parts.extension.insert("directResponse".into(), direct_response(response));
             }
+
+            // This is the rule that responds with 404 when no path matches. Any other failure means a broken Ingress.
             Action::Fail(failure) if failure.reason == FailureReason::NoRule => {
                 self.parts.extension.insert("directResponse".into(), json!({"statusCode": failure.status}));
             }

@@ -1,7 +1,10 @@
-//! The input of a conversion, and what its Ingresses mean.
+//! Works out what the Ingresses to be converted mean, by resolving them as if to serve them.
 //!
-//! The *analysis* resolves the Ingresses of one class on a Gateway that exists only for this purpose, so that their
-//! rules have nothing but their own settings. A *placeholder* stands in for an object that the input lacks.
+//! This step is called the *analysis*. It attaches the Ingresses of one class to a made-up Gateway, so that the resulting
+//! rules have only the Ingresses' own settings, and none from the policies of a real Gateway.
+//!
+//! The input may lack objects that the Ingresses refer to, such as Services and Secrets. The analysis makes up a
+//! *placeholder* for each. A *protection* is a setting that restricts requests, such as authentication.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -23,9 +26,10 @@ use super::{Conversion, ConvertOptions};
 use crate::Offline;
 use crate::offline::placeholders_for_hosts;
 
-/// The name of the objects that only the analysis has.
+/// The name of the made-up objects of the analysis, such as its Gateway.
 const ANALYSIS: &str = "portcullis-convert";
-/// The warning that a certificate is not valid for its host, which a placeholder need not be.
+/// The code of the warning that a certificate is not valid for its host. It is not reported, because the certificate may
+/// be a placeholder.
 const CERTIFICATE_UNUSABLE: &str = "PC0906";
 
 /// The kinds that decide what an Ingress means.
@@ -136,15 +140,15 @@ impl<'i> Source<'i> {
             }
         }
 
-        // The settings of an Ingress in the Gateway's namespace cover the other namespaces of its host. So the Gateway
-        // of the analysis is in the same namespace as the real one.
+        // An Ingress in the Gateway's namespace is privileged: its settings for a host also apply to that host's Ingresses
+        // in other namespaces. To keep that effect, the made-up Gateway is in the same namespace as the real one.
         let gateway = ObjectKey::new(Kind::Gateway, &self.gateway.namespace, ANALYSIS);
         changes.extend(put(analysis_gateway(&gateway)));
         changes.extend(put(self.class_for(&gateway)));
         self.store.apply(changes);
 
         let mut placeholders = placeholders_for_hosts(&self.store)?;
-        // A missing ConfigMap may have protections, so no empty one may stand in for it.
+        // A missing ConfigMap may have protections. An empty placeholder would silently drop them from the output.
         placeholders.retain(|object| object.kind() != Kind::ConfigMap);
         self.store.apply(placeholders.into_iter().map(Change::Put));
         Ok(())
@@ -208,8 +212,8 @@ impl<'i> Source<'i> {
         hosts
     }
 
-    /// Reports the warnings and errors of the Ingresses as differences: a setting that serving an Ingress would lose
-    /// is missing from its routes too.
+    /// Reports the warnings and errors of the Ingresses as differences in behaviour. A diagnostic means that a setting
+    /// had no effect in the analysis, so that setting is missing from the converted routes too.
     fn report_diagnostics(&self, conversion: &mut Conversion) {
         for (key, diagnostics) in &self.resolved.diagnostics {
             if !matches!(key.kind, Kind::Ingress | Kind::IngressClass) {
@@ -233,8 +237,10 @@ pub(super) fn put(manifest: Value) -> Option<Change> {
     admit(manifest).object.map(Change::Put)
 }
 
-/// The annotations that the IngressClass has in the analysis. They name the ConfigMap and put all of its settings in
-/// effect, and they have no default backend.
+/// The annotations that the IngressClass has in the analysis.
+///
+/// They name the ConfigMap of ingress-nginx, and put all of its settings in effect. The class's default backend is
+/// removed, because it is not converted.
 fn class_annotations(
     input: &Offline,
     options: &ConvertOptions,
@@ -242,6 +248,8 @@ fn class_annotations(
     conversion: &mut Conversion,
 ) -> Result<BTreeMap<String, String>, FatalError> {
     let mut annotations = class.metadata.annotations.clone().unwrap_or_default();
+
+    // These opt in to the ConfigMap's Gateway-wide settings and to ExternalName Services, as ingress-nginx has them.
     for flag in ["portcullis.dev/configure-gateway", "portcullis.dev/external-names"] {
         annotations.insert(flag.to_owned(), "true".to_owned());
     }
@@ -264,9 +272,11 @@ fn class_annotations(
     Ok(annotations)
 }
 
-/// A copy of an Ingress without `default-backend`, and without the `custom-http-errors` that it serves.
+/// A copy of an Ingress without the annotation `default-backend`. If the Ingress had it, `custom-http-errors` is removed
+/// too, because the default backend serves those error pages.
 ///
-/// With that annotation, the backend of a rule depends on whether its Service has endpoints at the moment.
+/// `default-backend` cannot be converted: it makes the backend of a rule depend on whether the rule's Service has
+/// endpoints at the moment.
 fn without_fallback(object: &Object) -> Object {
     let mut object = object.clone();
     if let Some(annotations) = &mut object.metadata_mut().annotations

@@ -1,4 +1,8 @@
-//! The configuration to which the output is applied: the input, with the Ingresses served by the Gateway of the routes.
+//! The configuration that the output of a conversion will be applied to, called the *target*.
+//!
+//! To check the output, the conversion compares what the Gateway serves with the Ingresses to what it serves with the new
+//! routes in their place. This module builds both sides. An object that the input refers to but lacks is replaced by a
+//! made-up *placeholder*, so that the rules still resolve.
 
 use portcullis_api::admission::admit;
 use portcullis_api::{Kind, Object, ObjectKey};
@@ -12,7 +16,7 @@ use super::source::{Source, put};
 use crate::Offline;
 use crate::offline::placeholders_for_hosts;
 
-/// The objects of the input before the conversion, and without the Ingresses that the conversion replaces.
+/// The objects of the input, once with and once without the Ingresses that the conversion replaces.
 pub(super) struct Target {
     /// The objects before the conversion, with placeholders for what the input lacks.
     with_ingresses: Store,
@@ -38,6 +42,7 @@ impl Target {
         let mut without_ingresses = store.clone();
         without_ingresses.apply(source.analyzed_ingresses().map(|ingress| Change::Remove(ingress.key())));
 
+        // Only the side with the Ingresses gets the changed Gateway. The routes must work with the Gateway as it is.
         let gateway = store.get(&source.gateway).and_then(accepting_ingresses);
         store.apply(gateway.map(Change::Put));
         Ok(Target { with_ingresses: store, without_ingresses, assumed_services })
@@ -45,7 +50,8 @@ impl Target {
 
     /// This target without the placeholders for Services, as if the Services that the input lacks did not exist.
     ///
-    /// `None` if the input lacks no Service, or all of them.
+    /// `None` if the input lacks no Service. Also `None` if the input has no Service at all, which suggests that the
+    /// Services were just not supplied.
     pub(super) fn with_missing_services(&self) -> Option<Target> {
         let services = self.with_ingresses.list(Kind::Service).count();
         if self.assumed_services.is_empty() || self.assumed_services.len() == services {
@@ -77,9 +83,10 @@ impl Target {
     }
 }
 
-/// The input without any Gateway but that of the routes.
+/// The objects of the input, without any Gateway other than the one that the new routes attach to.
 ///
-/// The other Gateways of a cluster have their own addresses, but here they would compete for its ports.
+/// In a cluster, each Gateway has its own address. Here all would be resolved for one proxy, and their ports would
+/// conflict.
 pub(super) fn input_with_one_gateway(source: &Source<'_>) -> Store {
     let others = source.input.store.list(Kind::Gateway).map(Object::key).filter(|key| *key != source.gateway);
     let mut store = source.input.store.clone();
@@ -89,13 +96,14 @@ pub(super) fn input_with_one_gateway(source: &Source<'_>) -> Store {
 
 /// Resolves the objects of `store` for a comparison.
 ///
-/// A rate limit service is assumed, since the rules under a global limit would otherwise fail on both sides.
+/// A rate limit service is assumed to exist. Without one, a rule with a global rate limit would fail its requests both
+/// before and after the conversion, and the comparison would show no change.
 pub(super) fn resolved(store: Store) -> Offline {
     let rate_limit_service = RateLimitService::at("ratelimit.invalid:8081");
     Offline::of_store(store, Engine { rate_limit_service, ..Engine::native_from_files() })
 }
 
-/// A copy of a Gateway whose listeners allow Ingresses wherever they list the kind HTTPRoute.
+/// A copy of a Gateway in which each listener that lists HTTPRoute in `allowedRoutes.kinds` lists Ingress too.
 ///
 /// If the Gateway served no Ingress, there would be nothing to compare the routes with.
 fn accepting_ingresses(object: &Object) -> Option<Object> {

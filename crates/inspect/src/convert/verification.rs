@@ -1,4 +1,8 @@
-//! Checks the output as `check` and `diff` would, beside the routes and policies that exist.
+//! Checks that the converted objects are safe to apply, so that a host whose conversion is not safe can be left out.
+//!
+//! The objects are validated as `portcullis check` would, together with the existing routes and policies. Then request
+//! handling before and after is compared as `portcullis diff` would. A request is *harmed* if the diff rates its change as
+//! dangerous, for example because the request no longer needs authentication. A *fault* is a reason to leave a host out.
 
 use std::collections::BTreeMap;
 
@@ -26,8 +30,8 @@ pub(super) struct Verifier<'t> {
     target: &'t Target,
     /// What `target` serves before the conversion.
     before: Configuration,
-    /// `target` and `before` for the case that the Services which the input lacks do not exist. A missing Service is a
-    /// common way to block a path.
+    /// A second `target` and `before`, in which the Services that the input lacks do not exist. The first pair assumes
+    /// that they do exist. Both cases are checked, because routing to a missing Service is a common way to block a path.
     with_missing_services: Option<(Target, Configuration)>,
 }
 
@@ -58,7 +62,8 @@ impl<'t> Verifier<'t> {
         }
 
         let after = self.target.after(objects.clone());
-        // ListenerSets come first, because the error of a ListenerSet explains those of its routes.
+        // Only a host's first fault is kept. ListenerSets come first, because an error in a ListenerSet is the cause of
+        // the errors in the routes that attach to it.
         let mut keys: Vec<&ObjectKey> = assembly.hosts.keys().collect();
         keys.sort_by_key(|key| key.kind != Kind::ListenerSet);
         for key in keys {
@@ -74,7 +79,8 @@ impl<'t> Verifier<'t> {
         add_changed_requests(&mut faults, plan, assembly, diff.changed_requests());
         add_undecided(&mut faults, assembly, &diff);
 
-        // A path that a missing Service blocks must not become reachable through a repeated slash.
+        // Suppose that `/admin` is blocked by a missing Service. nginx merges slashes, so it blocks `//admin` too. A route
+        // does not merge them, so `//admin` could reach the backend of `/`.
         if let Some((target, before)) = &self.with_missing_services {
             let diff = Diff::between(before, &Configuration::of_cluster_objects(target.after(objects)));
             let opened = diff.changed_requests().filter(ChangedRequest::has_repeated_slash);
@@ -123,10 +129,11 @@ fn add_changed_requests<'d>(
     }
 }
 
-/// Why the change of a request is not acceptable: it does harm, or moves to another Ingress's route. `None` if it is
-/// acceptable.
+/// Why the change of a request is not acceptable: the request is harmed, or a route from another Ingress now serves it.
+/// `None` if the change is acceptable.
 fn unacceptable_change(request: &ChangedRequest<'_>, assembly: &Assembly<'_>) -> Option<String> {
-    // The listener itself responds to probes while it has Ingresses.
+    // No route is involved on either side. This is a health check, which the listener itself responds to as long as it
+    // has Ingresses.
     if request.old_route.is_none() && request.new_route.is_none() {
         return None;
     }
@@ -141,6 +148,7 @@ fn unacceptable_change(request: &ChangedRequest<'_>, assembly: &Assembly<'_>) ->
         return Some(format!("{request} would change. {harm}"));
     }
 
+    // The change is harmless. What remains to check is a move between routes, which needs a route on both sides.
     let old = request.old_route?;
     let new = request.new_route?;
 
@@ -152,8 +160,8 @@ fn unacceptable_change(request: &ChangedRequest<'_>, assembly: &Assembly<'_>) ->
     Some(format!("{request} would move from {old} to {new_source}"))
 }
 
-/// Adds a fault for the hosts of each route or Ingress for which the comparison has no result. That happens if a rule
-/// has too many kinds of requests.
+/// Adds a fault for the hosts of each route or Ingress for which the diff could not decide whether access control is
+/// lost. The diff gives up on a rule if there are too many kinds of requests to try.
 fn add_undecided(faults: &mut Faults, assembly: &Assembly<'_>, diff: &Diff) {
     for undecided in diff.undecided_protections() {
         for key in assembly.hosts.keys() {
@@ -170,7 +178,8 @@ fn add_undecided(faults: &mut Faults, assembly: &Assembly<'_>, diff: &Diff) {
 
 /// Fails if the ClientTrafficPolicy `policy` would harm a request of an existing route.
 ///
-/// The policy applies to all routes of the Gateway, so leaving out a host would not spare them.
+/// The policy applies to all routes of the Gateway. Leaving out a host would not keep it from the existing routes, so
+/// the whole conversion fails.
 pub(super) fn check_client_policy(source: &Source<'_>, policy: &Value) -> Result<(), FatalError> {
     let mut before = input_with_one_gateway(source);
     before.apply(source.analyzed_ingresses().map(|ingress| Change::Remove(ingress.key())));
