@@ -1,7 +1,8 @@
-//! A first configuration: the folder of manifests that serves an application over HTTPS, or a further site in such a folder.
+//! Implements `portcullis init`, which gives a new user a working configuration: a folder of manifests that serves an
+//! application over HTTPS. It can also add another application to such a folder.
 //!
 //! A *site* is one application behind its hostnames. [`Site::write`] generates all of its files in memory, checks them
-//! as `check` would, and only then writes them.
+//! as `portcullis check` would, and only then writes them.
 //!
 //! Read in this order: `addresses` (the arguments), `placement` (the folder and the names), `manifests` (the text),
 //! `pem_files` and `local_ca` (certificates), `folder` (writing), `next_steps` (what is printed). `secrets` is for
@@ -37,18 +38,18 @@ pub use secrets::{Credentials, PasswordHash, credential_secret};
 
 /// The folder that `init` and `site` write unless another is named.
 pub const DEFAULT_FOLDER: &str = "gateway";
-/// The file with what all sites of a folder share.
+/// The file with the GatewayClass, which all sites of a folder share.
 pub(crate) const CLASS_FILE: &str = "class.yaml";
 const GATEWAY_FILE: &str = "gateway.yaml";
 /// The file with the Secret of the HTTPS listener.
 const SECRET_FILE: &str = "certificate.yaml";
-/// The pattern in `.gitignore` for the files into which the manual saves other Secrets.
+/// A line for `.gitignore`. The documentation tells users to save further Secrets in files with such names.
 pub(crate) const OTHER_SECRETS: &str = "*.secret.yaml\n";
-/// The files of a local CA. `run` does not read files with these extensions.
+/// The files of a local CA. `portcullis run` does not read files with these extensions, so it never loads the CA's key.
 pub(crate) const CA_CERTIFICATE_FILE: &str = "ca.crt";
 pub(crate) const CA_KEY_FILE: &str = "ca.key";
 
-/// The site's routes have a parent for each host, and a route has at most 32 parents.
+/// Each host has its own listeners, so a site's route needs one `parentRef` for each host. The Gateway API allows 32.
 const MAX_HOSTS: usize = 32;
 
 /// One application behind its hostnames.
@@ -75,7 +76,7 @@ pub enum CertificateSource {
     LocalCa,
     /// Existing files.
     Files(PemFiles),
-    /// An ACME CA, which `run` contacts.
+    /// An ACME CA. The gateway orders the certificate once it runs.
     Acme(AcmeSettings),
 }
 
@@ -95,7 +96,8 @@ pub struct AcmeSettings {
 impl Site {
     /// Writes the site's files to a new or empty directory.
     ///
-    /// If `directory` already has other sites or their GatewayClass, the files go to a new subdirectory.
+    /// If `directory` already has other sites, or the GatewayClass left from earlier sites, the files go to a new
+    /// subdirectory.
     ///
     /// # Errors
     /// If a setting or PEM file is unusable, the directory has other files, the site conflicts with another, or writing
@@ -104,7 +106,7 @@ impl Site {
         self.write_to(&Destination::read(directory))
     }
 
-    /// Writes the site's files like [`Self::write`], to a directory that has been read already.
+    /// Writes the site's files like [`Self::write`], for a caller that has already read the directory into `destination`.
     ///
     /// # Errors
     /// For the same reasons as [`Self::write`].
@@ -149,6 +151,7 @@ impl Site {
             ));
         }
 
+        // Prefer a local CA that the folder already has, because clients may trust that CA already.
         let now = Timestamp::now();
         let issued = match self.certificate {
             CertificateSource::LocalCa => LocalCa::issue_from_existing(&place, self, now),
@@ -197,7 +200,10 @@ impl Site {
         }
     }
 
-    /// The files that the site's certificate needs. `issued` is its certificate from a CA that the folder already has.
+    /// The files that the site's certificate needs.
+    ///
+    /// `issued` is the site's certificate, if a local CA that the folder already has could issue it. Otherwise a site
+    /// that asks for a local CA gets a new CA.
     fn certificate_files(
         &self,
         place: &Placement,
@@ -234,7 +240,9 @@ impl Site {
         }
     }
 
-    /// The files that ACME needs: the CA bundle of a private server, if there is one.
+    /// The files that ACME needs: the CA bundle of a private ACME server, if one is given.
+    ///
+    /// Fails if the site uses Let's Encrypt for a name that is not public, since that order could never succeed.
     fn acme_files(&self, acme: &AcmeSettings, place: &Placement) -> Result<Vec<NewFile>, FatalError> {
         let uses_lets_encrypt = acme.directory.is_none();
         if uses_lets_encrypt && let Some(host) = self.hosts().find(|host| !host.is_public()) {

@@ -1,4 +1,5 @@
-//! The two ends of a site: the name that clients use, and the address of the application.
+//! Parses the two addresses that `portcullis init` takes: the hostname that clients use, and the address at which the
+//! application listens.
 
 use std::fmt;
 use std::net::IpAddr;
@@ -65,6 +66,8 @@ impl fmt::Display for SiteHost {
 fn dns_name(text: &str) -> Option<String> {
     let name = text.strip_suffix('.').unwrap_or(text).to_ascii_lowercase();
     let is_numeric = name.rsplit('.').next()?.bytes().all(|byte| byte.is_ascii_digit());
+
+    // A DNS label has at most 63 bytes.
     let labels_fit = name.split('.').all(|label| label.len() <= 63);
     let is_valid = PreciseHostname::new(name.as_str()).is_ok() && labels_fit && !is_numeric;
     is_valid.then_some(name)
@@ -74,7 +77,7 @@ fn dns_name(text: &str) -> Option<String> {
 /// between them. The scheme is `http`, `https` or `h2c`.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct BackendAddress {
-    /// Each host with its port, which is 0 for a Unix socket. Never empty.
+    /// Each host with its port. The port of a Unix socket is 0. The list is never empty.
     pub(super) endpoints: Vec<(BackendHost, u16)>,
     pub(super) protocol: BackendProtocol,
 }
@@ -153,7 +156,7 @@ impl BackendAddress {
         self.is_socket() || matches!(self.protocol, BackendProtocol::Https(_))
     }
 
-    /// The ports of the endpoints that are known to be on this machine.
+    /// The ports of the endpoints that are known to be on this machine. The gateway must not listen on these itself.
     pub(crate) fn local_ports(&self) -> impl Iterator<Item = u16> {
         let local = self.endpoints.iter().filter(|(host, _)| match host {
             BackendHost::Ip(ip) => ip.is_loopback(),
@@ -163,7 +166,10 @@ impl BackendAddress {
         local.map(|(_, port)| *port)
     }
 
-    /// The DNS name that all endpoints share. `None` if they differ, or if no certificate can have that name.
+    /// The DNS name that all endpoints share, which is the default name to verify the application's certificate against.
+    ///
+    /// `None` if the endpoints differ or are not names. Also `None` if the name has an underscore, as a container's name
+    /// may, because no certificate can have such a name.
     pub(super) fn common_name(&self) -> Option<&str> {
         let (first @ BackendHost::Name(name), _) = self.endpoints.first()? else { return None };
         let is_shared = self.endpoints.iter().all(|(host, _)| host == first);
@@ -197,9 +203,10 @@ impl BackendAddress {
         };
 
         let (host, port) = match authority.rsplit_once(':') {
-            // In an IPv6 address without a port, such as `[::1]`, the last colon separates nothing.
+            // In an IPv6 address without a port, such as `[::1]`, the last colon is part of the address.
             Some(parts) if !authority.ends_with(']') => parts,
             _ if url.is_some() => (authority, default_port),
+            // Without a scheme or a colon, the text is a bare port. The empty host means `localhost`.
             _ => ("", authority),
         };
         let port = port.parse().ok().filter(|port| *port > 0).ok_or(EXPECTED_ADDRESS)?;
@@ -212,10 +219,10 @@ impl FromStr for BackendAddress {
     type Err = &'static str;
 
     fn from_str(text: &str) -> Result<Self, Self::Err> {
-        // `unix:3000` is a port of the host with the name `unix`.
+        // `unix:3000` is not a socket. It means port 3000 of a host that is named `unix`.
         let socket_paths = text.strip_prefix("unix:").filter(|rest| rest.parse::<u16>().is_err());
         let addresses: Result<Vec<_>, _> = match socket_paths {
-            // A path may have a comma, so only `,unix:` separates two.
+            // A path may contain a comma, so only `,unix:` separates two sockets.
             Some(paths) => paths.split(",unix:").map(BackendAddress::parse_socket).collect(),
             None => text.split(',').map(str::trim).map(BackendAddress::parse_host_and_port).collect(),
         };
@@ -231,14 +238,16 @@ impl BackendHost {
             None => text.parse().ok().map(IpAddr::V4),
         };
         if let Some(ip) = ip {
-            // Servers print `0.0.0.0:3000` as their address, which means every address of this machine.
+            // Users copy `0.0.0.0:3000` from their server's log. That is an address to listen on, not to connect to, so
+            // `reachable` replaces it with loopback.
             return Some(Self::Ip(portcullis_controller_core::reachable(ip)));
         }
         if text.is_empty() {
             return Some(Self::Name("localhost".to_owned()));
         }
 
-        // The name of a container may have underscores, so they are validated as if they were letters.
+        // The name of a container may have underscores, which a DNS name may not. So validate a copy in which they are
+        // replaced with a letter.
         dns_name(&text.replace('_', "a"))?;
         Some(Self::Name(text.trim_end_matches('.').to_ascii_lowercase()))
     }

@@ -1,4 +1,7 @@
-//! The text of the objects that stand for an application.
+//! Generates the YAML that tells the gateway where an application listens.
+//!
+//! Routes refer to Services even outside Kubernetes, so an address becomes a Service with EndpointSlices. What a Service
+//! cannot express, a Unix socket or TLS, needs Envoy Gateway's Backend object.
 
 use std::net::IpAddr;
 
@@ -44,12 +47,13 @@ pub(crate) fn backend(name: &str, address: &BackendAddress) -> Vec<String> {
     documents
 }
 
-/// The line of `portcullis.dev/acknowledge` for a Backend whose certificate the user has chosen not to verify.
+/// The value of the annotation `portcullis.dev/acknowledge` on a Backend whose certificate the user has chosen not to
+/// verify. It silences the warning about that choice.
 pub(crate) const INSECURE_ACKNOWLEDGEMENT: &str = "PC0519: chosen with --backend-insecure";
 
-/// The Backend that adds TLS to the Service `name`, after the ConfigMap with its CAs if it has any.
+/// The objects that add TLS to the Service `name`: a ConfigMap with the CAs to trust, if `tls` has any, and a Backend.
 ///
-/// `common_name` is the server name to use unless `tls` has one.
+/// `common_name` is the DNS name that all endpoints share. It is the server name (SNI) unless `tls` gives one.
 fn tls_objects(name: &str, tls: &BackendTls, common_name: Option<&str>) -> Vec<String> {
     let mut documents = Vec::new();
     let verification = if tls.skips_verification {
@@ -79,6 +83,8 @@ fn tls_objects(name: &str, tls: &BackendTls, common_name: Option<&str>) -> Vec<S
         backend_object(name, "Adds TLS to the Service. Routes must refer to this instead.", &spec);
     if tls.skips_verification {
         let annotation = format!("{}: {}", acknowledgements::ANNOTATION, quoted(INSECURE_ACKNOWLEDGEMENT));
+
+        // `spec:` directly follows the metadata, so this appends the annotation to the metadata.
         backend = backend.replacen("\nspec:\n", &format!("\n  annotations:\n    {annotation}\nspec:\n"), 1);
     }
     documents.push(backend);

@@ -1,4 +1,6 @@
-//! Writes a set of new files: all of them or none, and never over an existing one.
+//! Writes the files of a new site into a directory: all of them or none, and never over an existing file.
+//!
+//! A running gateway may be watching the directory, so no file appears under its real name until it is complete.
 
 use std::ffi::OsStr;
 use std::fs::{self, Permissions};
@@ -66,13 +68,17 @@ pub(crate) fn require_empty(directory: &Path, files: &[NewFile], hint: &str) -> 
 
 /// The error to report when writing to `path` has failed.
 pub(crate) fn failure(path: &Path, error: &io::Error) -> FatalError {
-    // The errors of `tempfile` name the temporary file, which means nothing to the user. So only their kind is shown.
+    // The errors of `tempfile` name the temporary file, which means nothing to the user. They are the errors that wrap an
+    // inner error, and only their kind is shown.
     let bare = io::Error::from(error.kind());
     let cause = if error.get_ref().is_some() { &bare } else { error };
     FatalError::new(format!("cannot write to {}: {}", path.display(), describe_io_error(cause)))
 }
 
-/// The first entry that would be overwritten, or that `run` might read together with the new files.
+/// The first entry of `directory` that forbids writing `files` there.
+///
+/// Any visible entry does, because `portcullis run` might read it together with the new files. A hidden entry does only
+/// if a new file would overwrite it.
 fn first_obstacle(directory: &Path, files: &[NewFile]) -> io::Result<Option<PathBuf>> {
     let entries = match fs::read_dir(directory) {
         Err(error) if error.kind() == ErrorKind::NotFound => return Ok(None),
@@ -82,7 +88,7 @@ fn first_obstacle(directory: &Path, files: &[NewFile]) -> io::Result<Option<Path
 
     let obstacles =
         names.iter().filter(|name| !is_hidden(name) || files.iter().any(|file| *name == file.name));
-    // A visible entry is named first, because the user can see that it is there.
+    // Prefer to name a visible entry in the error, because the user can see that it is there.
     let first = obstacles.min_by_key(|name| (is_hidden(name), *name));
     Ok(first.map(|name| directory.join(name)))
 }
@@ -111,7 +117,8 @@ impl CreatedPaths {
         let staged =
             files.iter().map(|file| stage(directory, file, ownership)).collect::<io::Result<Vec<_>>>()?;
 
-        // Later files hold what earlier ones refer to. They appear first, so that a running gateway finds each reference.
+        // The caller lists a file that refers to an object, such as the Gateway, before the file with that object, such as
+        // the Secret. Rename them in reverse order, so that a running gateway never sees a dangling reference.
         for (temporary, file) in staged.into_iter().zip(files).rev() {
             let path = directory.join(file.name);
             temporary.persist_noclobber(&path)?;
@@ -120,7 +127,7 @@ impl CreatedPaths {
         Ok(())
     }
 
-    /// Removes everything that was created. Errors are ignored in favour of the one that made this necessary.
+    /// Removes everything that was created. Errors are ignored, because the caller reports the original write error.
     fn remove(&self) {
         for file in &self.files {
             let _ = fs::remove_file(file);
@@ -131,7 +138,8 @@ impl CreatedPaths {
     }
 }
 
-/// Writes a file under a hidden name, which `run` does not read. The file is removed when the result is dropped.
+/// Writes a file under a temporary hidden name, which `portcullis run` does not read. The file is removed when the
+/// result is dropped, unless it was persisted.
 fn stage(directory: &Path, file: &NewFile, ownership: &FolderOwnership) -> io::Result<NamedTempFile> {
     let permissions = Permissions::from_mode(file.mode);
     let mut temporary = tempfile::Builder::new().permissions(permissions).tempfile_in(directory)?;

@@ -1,4 +1,4 @@
-//! Generates a CA for the hostnames of a site, and the site's certificate.
+//! Generates a local CA and a certificate signed by it, so that a new site can serve HTTPS without a public CA.
 
 use std::fs;
 use std::path::PathBuf;
@@ -35,6 +35,7 @@ pub(super) struct IssuedCertificate {
     pub(super) ca_path: PathBuf,
     pub(super) leaf: PemIdentity,
 }
+
 impl LocalCa {
     /// Generates a CA that can sign only for `hosts` and their subdomains, and a certificate for `hosts`.
     pub(crate) fn generate(hosts: &[&SiteHost], now: Timestamp) -> Result<Self, FatalError> {
@@ -64,7 +65,8 @@ impl LocalCa {
             return None;
         }
 
-        // A CA is in the directory of its site, which is the root or a subdirectory of it.
+        // A CA is stored with the site that it was generated for. The first site's files are in the root of the folder,
+        // and each further site has a subdirectory.
         let entries = fs::read_dir(&place.root).ok()?;
         let mut folders: Vec<PathBuf> = entries.flatten().map(|entry| entry.path()).collect();
         folders.push(place.root.clone());
@@ -85,13 +87,15 @@ impl LocalCa {
 
 /// Issues a certificate for `hosts` from the CA `issuer`.
 ///
-/// `None` unless the CA's name constraint covers the hosts, the CA outlasts the certificate, and its key is the right one.
+/// `None` unless the CA's name constraint covers the hosts, the CA expires no earlier than the new certificate, and
+/// `issuer.key` is the key of the CA's certificate.
 pub(crate) fn issue(issuer: &PemIdentity, hosts: &[&SiteHost], now: Timestamp) -> Option<PemIdentity> {
     let ca_key = KeyPair::from_pem(&issuer.key).ok()?;
     let der = pem::parse(&issuer.chain).ok()?;
     let params = leaf_params(hosts, now).ok()?;
     let (_, ca) = x509_parser::parse_x509_certificate(der.contents()).ok()?;
 
+    // `None` also if the CA has no name constraint, which every CA generated here has.
     let permitted = ca.name_constraints().ok()??.value.permitted_subtrees.as_ref()?;
     let covers_hosts = hosts.iter().all(|host| is_permitted(host.as_str(), permitted));
     let outlasts_leaf = ca.validity().not_after.timestamp() >= params.not_after.unix_timestamp();
@@ -119,11 +123,14 @@ fn is_within(host: &str, domain: &str) -> bool {
 }
 
 fn ca_params(hosts: &[&SiteHost], now: Timestamp) -> CertificateParams {
-    // Trust stores tell CAs apart by their subjects.
+    // Trust stores tell CAs apart by their subjects, so the subject includes the time, to the millisecond.
     let mut params = params(&format!("{NAME} {now:.3}"), now, CA_DAYS);
+
+    // A path length of 0: this CA cannot create intermediate CAs.
     params.is_ca = IsCa::Ca(BasicConstraints::Constrained(0));
     params.key_usages = vec![KeyUsagePurpose::KeyCertSign, KeyUsagePurpose::CrlSign];
-    // Users add this CA to their trust store, so a stolen key must be useless for other sites (RFC 5280 §4.2.1.10).
+    // Users add this CA to their trust store, so a stolen key must be useless for other sites (RFC 5280 §4.2.1.10). It
+    // may sign only for `hosts`, and for no IP address: the excluded subnets are `0.0.0.0/0` and `::/0`.
     params.name_constraints = Some(NameConstraints {
         permitted_subtrees: hosts.iter().map(|host| GeneralSubtree::DnsName(host.to_string())).collect(),
         excluded_subtrees: [CidrSubnet::V4([0; 4], [0; 4]), CidrSubnet::V6([0; 16], [0; 16])]
@@ -147,6 +154,7 @@ fn leaf_params(hosts: &[&SiteHost], now: Timestamp) -> Result<CertificateParams,
 
 /// The parameters that the CA and the leaf share. The validity begins a day ago, for clients whose clock is behind.
 fn params(common_name: &str, now: Timestamp, days: u32) -> CertificateParams {
+    // Convert to the time type of `rcgen`.
     let now = date_time_ymd(1970, 1, 1) + Duration::from_secs(now.as_second().unsigned_abs());
     let mut params = CertificateParams::default();
     params.distinguished_name.push(DnType::CommonName, common_name);

@@ -1,7 +1,7 @@
 //! The text of a new site's manifests. They are written for people to read and edit, so they are templates with comments.
 //!
-//! The first site of a folder has fixed names for its objects, such as `web` and `app`. The objects of a further site
-//! have the site's name and a suffix. `Placement::name` takes both, and chooses.
+//! The first site of a folder has fixed names for its objects, such as `web` and `app`. The objects of each further site
+//! are named after that site, plus a suffix. `place.name(fixed_name, suffix)` returns whichever applies.
 
 use std::fmt::Write;
 
@@ -17,9 +17,10 @@ use super::placement::Placement;
 use super::{AcmeSettings, CertificateSource, SECRET_FILE, Site};
 
 pub(crate) const LETS_ENCRYPT: &str = "https://acme-v02.api.letsencrypt.org/directory";
-/// The start of a site's `gateway.yaml`. Up to release 0.2, only this marked a folder as one that `init` wrote.
+/// The start of a site's `gateway.yaml`. A folder that `init` wrote is recognized by this text or by `CLASS_HEADER`.
+/// Folders from releases up to 0.2 have only this text.
 pub(crate) const HEADER: &str = "# Where clients connect.";
-/// The start of `class.yaml`, which marks such a folder even when its first site is gone.
+/// The start of `class.yaml`. It identifies a folder that `init` wrote even after the first site has been removed.
 pub(super) const CLASS_HEADER: &str = "# What all sites of this folder share.";
 pub(crate) const CLASS_COMMENT: &str = "# What all sites of this folder share. Without it, none is served.";
 pub(crate) const TRAFFIC_COMMENT: &str = "How the site's requests are handled. A Gateway takes one BackendTrafficPolicy, so add further settings here.";
@@ -45,7 +46,8 @@ fn secret_name(place: &Placement) -> String {
     place.name("app-certificate", CERTIFICATE)
 }
 
-/// The text of `class.yaml`. The GatewayClass has a file of its own, so that removing a site takes no other down.
+/// The text of `class.yaml`. All sites need the GatewayClass, so it has a file of its own that stays when a site is
+/// removed.
 pub(crate) fn class() -> String {
     format!(
         "\
@@ -104,8 +106,9 @@ spec:
 
 /// The BackendTrafficPolicy that limits how long the application may take to respond.
 ///
-/// It sets the timeout of an attempt, which ends with the response's head and so cuts no stream. That timeout is part of
-/// `retry`, whose other fields repeat the defaults of a rule without retry settings.
+/// A timeout for the whole request would cut off long downloads and streams. The per-attempt timeout does not, because
+/// it ends when the response headers arrive. That timeout can only be set inside `retry`, so the other fields of `retry`
+/// are written too, with the values that a rule without retry settings has.
 fn traffic_policy(name: &str, gateway: &str) -> String {
     format!(
         "\
@@ -129,7 +132,8 @@ spec:
     )
 }
 
-/// What follows `http` and `https` in the names of the listeners for the host with this index.
+/// The suffix for the names of the listeners of the host with this index: `http` and `https` for the first host, then
+/// `http-2` and `https-2`, and so on.
 fn listener_suffix(index: usize) -> String {
     if index == 0 { String::new() } else { format!("-{}", index + 1) }
 }
@@ -249,7 +253,8 @@ pub(super) fn secret(name: &str, namespace: Option<&str>, identity: &PemIdentity
     typed_secret(name, namespace, "kubernetes.io/tls", data.into_iter())
 }
 
-/// A Secret of the type `kind`, with these keys and values. The values are encoded here.
+/// A Secret of the type `kind`, with these keys and values. Pass the values as plain text: this function encodes them in
+/// base64.
 pub(crate) fn typed_secret<'d>(
     name: &str,
     namespace: Option<&str>,
@@ -294,7 +299,8 @@ data:
     )
 }
 
-/// A double-quoted scalar, so that a value such as `no` or `a #b` stays the same string.
+/// A double-quoted YAML scalar, so that a value such as `no` or `a #b` stays the same string. It is written as a JSON
+/// string, which is valid YAML.
 pub(super) fn quoted(text: &str) -> String {
     escape::json(&Value::from(text).to_string()).into_owned()
 }

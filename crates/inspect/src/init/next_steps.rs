@@ -1,4 +1,5 @@
-//! What `init` prints: the files that it wrote, and the commands to run next.
+//! What `portcullis init` prints after it has written a site: the files, and the commands that start the gateway and try
+//! the site. The commands are adapted to the user's privileges and the site's certificate, so that they work as pasted.
 
 use std::fmt::Write;
 use std::io::ErrorKind;
@@ -14,7 +15,8 @@ use super::placement::Placement;
 use super::{AcmeSettings, CA_CERTIFICATE_FILE, CertificateSource, DEFAULT_FOLDER, Site};
 use crate::render::{Paint, shell_word};
 
-/// The values of `--port-offset` to suggest. The second is for applications that have port 8080 or 8443 themselves.
+/// The values of `--port-offset` to suggest. The first turns ports 80 and 443 into 8080 and 8443. The second is for an
+/// application that already listens on one of these.
 const PORT_OFFSETS: [u16; 2] = [8000, 9000];
 
 /// The command that allows ports below 1024.
@@ -23,7 +25,7 @@ const GRANT_PORTS: &str = "sudo setcap cap_net_bind_service=+ep \"$(command -v p
 /// The files of a new site, and what is needed to tell the user how to start and try it.
 pub struct NextSteps<'a> {
     site: &'a Site,
-    /// The folder to run.
+    /// The folder to pass to `portcullis run`.
     root: PathBuf,
     /// The directory of the site's files: `root` for the first site, and a subdirectory for a further one.
     directory: PathBuf,
@@ -46,6 +48,7 @@ impl Step {
         Step { explanation: explanation.into(), commands }
     }
 }
+
 impl<'a> NextSteps<'a> {
     pub(super) fn new(
         site: &'a Site,
@@ -107,6 +110,8 @@ impl<'a> NextSteps<'a> {
         if let CertificateSource::Acme(acme) = &self.site.certificate {
             steps.push(Step::new(self.acme_requirements(acme), Vec::new()));
         }
+
+        // A further site, in a folder that a gateway may be watching already.
         if self.root != self.directory {
             let explanation =
                 "A gateway that is running on this folder serves the site already. If none is, go on.";
@@ -219,7 +224,8 @@ impl<'a> NextSteps<'a> {
         }
     }
 
-    /// The site's local CA if it was just generated, so that no client trusts it yet.
+    /// The certificate file of the site's local CA, as a shell word, if that CA was just generated. No client trusts such
+    /// a CA yet.
     fn new_local_ca(&self) -> Option<String> {
         if self.existing_ca.is_some() { None } else { self.local_ca() }
     }
@@ -272,14 +278,15 @@ fn path_word(path: &Path) -> String {
 
 /// Whether this user may bind `port`.
 ///
-/// For a privileged port, that depends on the user, capabilities and a sysctl, so the kernel is asked. The test uses UDP,
-/// which has the same rule as TCP, and keeps no server from starting.
+/// For a privileged port, that depends on the user, capabilities and a sysctl, so this function simply tries to bind. It
+/// binds a UDP socket: UDP needs the same privilege as TCP, and does not take the port from a TCP server that is starting.
 fn may_bind(port: u16) -> bool {
     if port >= 1024 {
         return true;
     }
     match UdpSocket::bind((Ipv4Addr::UNSPECIFIED, port)) {
         Ok(_) => true,
+        // Any other error, such as the port being in use, is not a lack of privilege.
         Err(error) => error.kind() != ErrorKind::PermissionDenied,
     }
 }

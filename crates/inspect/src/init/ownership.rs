@@ -1,4 +1,8 @@
-//! Who owns a new file in a folder of sites. After `sudo`, or with a strict umask, the gateway's user must still read it.
+//! Chooses the owner, group and mode of a new file in a folder of manifests.
+//!
+//! The gateway often runs as another user than the one who edits its folder. A file written under `sudo`, or with a strict
+//! umask, could be unreadable to the gateway. So a new file copies the ownership of similar files in the folder, and
+//! `unreadable` warns if that is not enough.
 
 use std::collections::BTreeMap;
 use std::fs::{self, File, Metadata, Permissions};
@@ -47,7 +51,8 @@ impl Ownership {
         let mode = if has_group {
             self.mode
         } else {
-            // The file stays with another group, which must get no more access than everyone has.
+            // The file keeps the group that it was created with. That group must not get the access that was meant for
+            // another group, so replace the group's bits with a copy of the bits for others.
             (self.mode & !GROUP_BITS) | ((self.mode << 3) & GROUP_BITS)
         };
         file.set_permissions(Permissions::from_mode(mode))
@@ -84,6 +89,7 @@ impl FolderOwnership {
             manifest: without_secrets.map(|(file, _)| file).find_map(|file| Ownership::read(file)),
             secret: only_secrets
                 .filter_map(|(file, _)| Ownership::read(file))
+                // The most private file grants the least to its group and to others.
                 .min_by_key(|file| file.mode & 0o077),
         }
     }
@@ -128,8 +134,8 @@ struct Account {
 }
 
 impl Account {
-    /// The account that serves the folder `root`: the user of the systemd unit for the unit's folder, or else the
-    /// folder's owner.
+    /// The account that is expected to run the gateway on the folder `root`. Within `SERVICE_FOLDER`, that is the user of
+    /// the systemd unit. Anywhere else, it is the folder's owner.
     ///
     /// `None` unless the account is in `/etc/passwd`, since a static binary can read no other user database.
     fn serving(root: &Path) -> Option<Account> {
@@ -182,7 +188,8 @@ impl Account {
     }
 }
 
-/// The first four fields of a line of passwd(5) or group(5).
+/// The first four fields of a line of passwd(5) (name, password, user ID, group ID) or of group(5) (name, password, group
+/// ID, members).
 fn fields(line: &str) -> Option<[&str; 4]> {
     line.split(':').take(4).collect::<Vec<_>>().try_into().ok()
 }
