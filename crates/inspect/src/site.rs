@@ -1,12 +1,14 @@
-//! A site's everyday settings, written into a folder of manifests: passwords, an allow list, limits, further applications.
+//! Implements `portcullis site`, which lets users change everyday settings without writing YAML: passwords, an allow
+//! list, limits, further applications. It edits a folder of manifests for them.
 //!
 //! A *site* is one Gateway with its routes and policies, and is known by its first hostname. The manifests are the only
 //! state. [`Plan::new`] changes them in memory, and keeps the text of all that it does not change. It then resolves the
-//! result, and fails if that is invalid, lacks what was asked for, or loses any other protection.
+//! result, and fails if the result is invalid, lacks what was asked for, or loses a protection that the user did not ask
+//! to remove. A *protection* is a setting that restricts requests, such as a password or an allow list.
 //!
 //! Read in this order:
 //! - The files: `folder`, `file`, `manifest` and `fields` (objects in memory), `yaml_edit` and `yaml_text` (their text), `commit`.
-//! - The request: `settings` and `edits`, `scope` (the objects of one site), `change` (which calls the next).
+//! - The request: `settings` and `edits`, `scope` (the objects of one site), `change` (which calls the modules below).
 //! - Who gets in: `access` with `access_rules` and `oidc_users`, `logins`, `passwords` with `password_header` and `users`, and
 //!   `require_annotation`.
 //! - Who gets into a path: `path_access` and `path_settings`, which `path_rules` and `path_policies` enforce.
@@ -115,8 +117,11 @@ enum Operation<'a> {
 }
 
 impl Operation<'_> {
-    /// When to write the Gateway's file. A running gateway may see some files before others, so a protection must be
-    /// written early and removed late.
+    /// Whether to write the Gateway's file before or after the other files.
+    ///
+    /// A running gateway may load the folder when only some of the files have been written, and must not serve anything
+    /// unprotected then. The Gateway's file has the listeners and the site's SecurityPolicy. It goes first when it may gain
+    /// a protection or the site is removed, and last when it may lose a protection or the site is new.
     fn gateway_order(self) -> GatewayOrder {
         match self {
             Operation::Add(..) | Operation::Unset => GatewayOrder::Last,
@@ -180,6 +185,7 @@ impl<'a> Plan<'a> {
         let usage = Usage::new(&folder, edits);
         let mut output = Output { subject: host.as_str(), ..Output::default() };
 
+        // An edit of the certificate is taken out of `edits`, because it has to be applied before everything else.
         let mut certificate = edits.iter().find_map(|edit| match edit {
             Edit::Certificate(certificate) => Some(certificate.clone()),
             _ => None,
@@ -191,8 +197,8 @@ impl<'a> Plan<'a> {
             output.old_rows = listing::rows(&Scope::find(&mut folder, host)?);
         }
 
-        // The certificate comes first, because `www` copies its settings. The other edits come last, because they need the
-        // applications and passwords.
+        // The order matters. The certificate comes first, because the listener that `--www` adds copies the certificate's
+        // settings. The other edits come last, because they refer to applications and passwords that `operation` may add.
         let mut change = Change::new(Scope::find(&mut folder, host)?);
         let old_objects: Vec<Manifest> = change.site.folder.manifests().cloned().collect();
         let old_service_paths = logins::service_paths(&change.site);
@@ -207,6 +213,7 @@ impl<'a> Plan<'a> {
         change.update_routes()?;
         usage.remove_unused(change.site.folder)?;
 
+        // Verify the result by resolving it, and comparing it with what was served before.
         let after = Served::resolve(change.site.folder);
         output.warnings = after.new_warnings(&before)?;
         let diff = Diff::between(&before.configuration, &after.configuration);
@@ -232,11 +239,12 @@ impl<'a> Plan<'a> {
         })
     }
 
-    /// Makes all sites of a folder, later ones too, take the client's address from the `X-Forwarded-For` of peers in these
-    /// networks. Without any, the client is the peer.
+    /// Works out the change that makes all sites of a folder trust the proxies in these networks. The client's address is
+    /// then taken from the `X-Forwarded-For` of such a peer. The setting also covers sites that are added later. With no
+    /// networks, it is removed, and the client's address is always that of the peer.
     ///
     /// # Errors
-    /// If the folder has an invalid file, a network has every address, or a site would not get the setting.
+    /// If the folder has an invalid file, a network covers all addresses, or a site would not get the setting.
     pub fn with_trusted_proxies(root: &Path, networks: &[IpNet]) -> Result<Plan<'a>, FatalError> {
         let mut folder = Folder::read(root)?;
         let before = Served::resolve(&folder);
@@ -254,7 +262,8 @@ impl<'a> Plan<'a> {
                 .hint("give its own ClientTrafficPolicy a clientIPDetection"));
         }
 
-        // Before the first site, the policy selects nothing. That is no mistake, so its warning is not shown.
+        // The setting is a policy that selects all Gateways. If the folder has no site yet, the policy selects nothing.
+        // That is no mistake, so the warning about it is not shown.
         if folder.manifests_of_kind(GATEWAY).next().is_some() {
             output.warnings = after.new_warnings(&before)?;
         } else {
@@ -300,7 +309,8 @@ fn trusted_proxies_rows(folder: &Folder) -> Vec<(&'static str, String)> {
     }
 }
 
-/// Makes the changes of `operation` to an existing or just added site. `default_hash` is for passwords that name no hash.
+/// Makes the changes of `operation` to an existing or just added site. `default_hash` is the algorithm for passwords,
+/// unless the settings choose one.
 fn apply(
     change: &mut Change<'_>,
     operation: Operation<'_>,
@@ -316,21 +326,24 @@ fn apply(
     }
 }
 
-/// Names the objects of `old_objects` that are gone from the folder, although the user wrote them or added to them.
+/// Names the removed objects that the user wrote or added to by hand. `old_objects` are the objects before the removal.
 fn removed_handwritten(site: &Scope<'_>, old_objects: &[Manifest]) -> Vec<String> {
     let removed = old_objects.iter().filter(|object| site.folder.get(&object.id).is_none());
     let handwritten = removed.filter(|object| !authorship::is_generated(object, &site.id.name));
     handwritten.map(|object| escape::line(&object.to_string()).into_owned()).collect()
 }
 
-/// The edit that a new site's certificate needs after `init` has generated the site. `None` if `init` can generate the
-/// certificate itself, which it cannot for a wildcard or DNS-01.
+/// Decides whether a new site's certificate `edit` still has to be applied after `init` has generated the site.
+///
+/// `init` cannot set up a wildcard certificate or DNS-01, so the edit is returned in these cases. Otherwise `init` sets up
+/// the certificate itself, and the result is `None`.
 fn certificate_beyond_init(
     folder: &Folder,
     host: &SiteHost,
     mut edit: CertificateEdit,
 ) -> Option<CertificateEdit> {
-    // A site that names no source uses the shared wildcard that covers its host.
+    // If the user names no source for the certificate, and the folder has a shared wildcard certificate that covers the
+    // host, the site uses that certificate.
     if edit.source.is_none() && certificate_change::shared_for(folder, "default", host).is_some() {
         edit.is_wildcard = true;
     }
@@ -339,7 +352,8 @@ fn certificate_beyond_init(
     if edit.is_wildcard || uses_dns { Some(edit) } else { None }
 }
 
-/// Adds the GatewayClass if the folder has neither a class nor a Gateway. Such a folder must be empty.
+/// Adds the GatewayClass if the folder has neither a class nor a Gateway. Fails if such a folder is not empty, since it
+/// is then not a folder of sites.
 fn add_class(folder: &mut Folder) -> Result<(), FatalError> {
     if folder.manifests().all(|object| object.id.kind != GATEWAY && object.id.kind != GATEWAY_CLASS) {
         init::folder::require_empty(&folder.root, &[], "name a new or empty directory with --dir")?;
@@ -350,7 +364,8 @@ fn add_class(folder: &mut Folder) -> Result<(), FatalError> {
 
 /// Adds the files that `init` generates for a further site.
 ///
-/// If a `certificate` edit follows, the site is generated for ACME, which needs no certificate files.
+/// If a `certificate` edit follows, that edit will replace the site's certificate. The site is then generated as if for
+/// ACME, because that writes no certificate files that would be left unused.
 fn add_site(
     folder: &mut Folder,
     site: &Site,
@@ -363,6 +378,7 @@ fn add_site(
 
     let mut site = site.clone();
     if certificate.is_some() {
+        // Naming the directory skips the check that Let's Encrypt can issue for the site's hosts.
         let directory = Some(init::manifests::LETS_ENCRYPT.to_owned());
         site.certificate = CertificateSource::Acme(AcmeSettings { directory, ..AcmeSettings::default() });
     }

@@ -1,4 +1,6 @@
-//! Reads and checks the user's PEM files. Only the certificates and the key are passed on, in canonical PEM.
+//! Reads and checks the PEM files that a user passes on the command line, so that a mistake is reported at once.
+//!
+//! The certificates and the key are encoded anew, so nothing else from these files ends up in a Secret.
 
 use std::fs::File;
 use std::io::Read;
@@ -35,6 +37,8 @@ impl PemIdentity {
     /// Whether the certificate is valid for `host`. False too if the chain or the key is unusable.
     pub(crate) fn covers(&self, host: &SiteHost) -> bool {
         let certificate = Certificate::parse(unnamed(), self.chain.as_bytes(), self.key.as_bytes());
+
+        // `rank_for` says how closely the certificate's names match the host, and is `None` if none matches.
         certificate.is_ok_and(|certificate| certificate.rank_for(host.as_str()).is_some())
     }
 }
@@ -73,7 +77,7 @@ impl PemFiles {
 
     fn parse(&self) -> Result<Certificate, FatalError> {
         let chain = read(&self.certificate)?;
-        // If both paths are the same, it may be a pipe, which can be read only once.
+        // The path may be a pipe, which can be read only once. So if both paths are the same, reuse what was read.
         let key = if self.key == self.certificate { chain.clone() } else { read(&self.key)? };
         Certificate::parse(unnamed(), &chain, &key).map_err(|error| FatalError::new(self.describe(&error)))
     }
@@ -104,11 +108,13 @@ pub(crate) fn read_ca_bundle(path: &Path) -> Result<String, FatalError> {
     Ok(encode_certificates(bundle.certificates()))
 }
 
-/// Reads a file, and converts its text to UTF-8. A file that is not text is returned as it is, so that the PEM parser
-/// can say what it is.
+/// Reads a file, and converts its text to UTF-8. A file that is not text is returned unchanged, so that the PEM parser
+/// can report what kind of file it is.
 fn read(path: &Path) -> Result<Vec<u8>, FatalError> {
     let unreadable = |cause: &str| FatalError::new(format!("cannot read {}: {cause}", path.display()));
     let mut bytes = Vec::new();
+
+    // Read one byte more than the limit, to detect a file that is too large.
     File::open(path)
         .and_then(|file| file.take(MAX_PEM_BYTES as u64 + 1).read_to_end(&mut bytes))
         .map_err(|error| unreadable(&describe_io_error(&error)))?;

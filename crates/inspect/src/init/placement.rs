@@ -1,8 +1,9 @@
-//! Where a site's files go, and what its objects are called.
+//! Chooses the directory for the files of a new *site* (one application behind its hostnames), and the names of its
+//! objects.
 //!
-//! The first site of a folder has its files in the folder itself, the *root*. A further site gets a subdirectory, a
-//! Gateway and names of its own, so no existing file is edited. That works because Gateways that are served from files
-//! share their ports by hostname.
+//! The first site of a folder has its files in the folder itself, the *root*. Each further site gets a subdirectory, a
+//! Gateway and object names of its own, so no existing file is edited. That works because Gateways that are served from
+//! files can listen on the same port, as long as their hostnames differ.
 
 use std::collections::BTreeSet;
 use std::fs;
@@ -23,7 +24,7 @@ const MAX_LABEL_BYTES: usize = 63;
 
 /// The directory of a new site, and what its objects are named after.
 pub(super) struct Placement {
-    /// The folder that `run` is given.
+    /// The folder to pass to `portcullis run`.
     pub(super) root: PathBuf,
     /// The directory of the site's files. It is the root for the first site.
     pub(super) directory: PathBuf,
@@ -33,7 +34,7 @@ pub(super) struct Placement {
     pub(super) class: Option<String>,
 }
 
-/// The directory that a new site is meant for, and the sites that it would be served with. They are loaded once.
+/// The directory that a new site is meant for, and the existing sites that it would be served with.
 #[derive(Debug)]
 pub struct Destination {
     directory: PathBuf,
@@ -43,7 +44,10 @@ pub struct Destination {
 }
 
 impl Destination {
-    /// Loads the sites in a directory, or in its parent if `init` wrote that. The directory need not exist.
+    /// Loads the existing sites for a new site in `directory`, which need not exist.
+    ///
+    /// If `init` wrote the parent directory, the user is naming a subdirectory for a further site, so the sites are
+    /// looked for in the parent first. Otherwise they are looked for in `directory` itself.
     pub fn read(directory: &Path) -> Destination {
         let mut candidates = Vec::new();
         if let Some(parent) = directory.parent() {
@@ -61,6 +65,8 @@ impl Destination {
         for folder in candidates {
             let loaded = portcullis_files::load(&[folder.to_owned()]);
             let has_sites = gateways(&loaded.objects).next().is_some() || has_class_file(folder);
+
+            // New files copy their owner and mode from the folder with the sites, or else from `directory` itself.
             if has_sites || folder == directory {
                 ownership = FolderOwnership::read(folder, &loaded);
             }
@@ -72,7 +78,8 @@ impl Destination {
         Destination { directory: directory.to_owned(), existing, ownership }
     }
 
-    /// The destination for a site that gets a subdirectory of `root`, even if it is the first. `root` has `objects`.
+    /// The destination for a site that gets a subdirectory of `root`, even if it is the first site. `objects` are the
+    /// objects that `root` already has.
     pub(crate) fn within(root: &Path, objects: Vec<Object>) -> Destination {
         Destination {
             directory: root.to_owned(),
@@ -81,7 +88,7 @@ impl Destination {
         }
     }
 
-    /// The HTTP and the HTTPS port of the existing sites, for a further one to share.
+    /// The HTTP port and the HTTPS port of the existing sites, in that order, so that a further site can use the same.
     pub fn ports(&self) -> (Option<u16>, Option<u16>) {
         (self.first_port("HTTP"), self.first_port("HTTPS"))
     }
@@ -99,10 +106,11 @@ impl Destination {
     }
 }
 
-/// Whether the folder has one of the files with a header by which `init` marks its folders.
+/// Whether `init` wrote this folder. That is recognized by the first comment in `class.yaml` or `gateway.yaml`.
 fn is_written_by_init(folder: &Path) -> bool {
     has_class_file(folder) || starts_with(&folder.join(GATEWAY_FILE), manifests::HEADER)
 }
+
 fn has_class_file(folder: &Path) -> bool {
     starts_with(&folder.join(CLASS_FILE), manifests::CLASS_HEADER)
 }
@@ -158,6 +166,8 @@ impl Placement {
             Some(gateway) => Some(gateway.spec.gateway_class_name.as_str().to_owned()),
             None => keys.iter().find(|key| key.kind == Kind::GatewayClass).map(|key| key.name.to_string()),
         };
+
+        // Unless the user has named a subdirectory, the site gets one that is named after its host.
         let directory = if root == directory { root.join(site.host.as_str()) } else { directory.clone() };
         Ok(Placement {
             root: root.clone(),
@@ -177,8 +187,10 @@ impl Placement {
         self.prefix.as_ref().map_or_else(|| first.to_owned(), |prefix| format!("{prefix}{suffix}"))
     }
 
-    /// Checks the new manifests as `check` would, and returns their warnings. An error can only come from an argument, or
-    /// from a conflict with another site.
+    /// Checks the new manifests as `portcullis check` would, and returns their warnings.
+    ///
+    /// An error is reported as a usage error. The templates are valid, so an error can only come from an argument, or from
+    /// a conflict with another site.
     pub(super) fn check(
         &self,
         files: &[NewFile],
@@ -191,7 +203,8 @@ impl Placement {
         let mut diagnostics = if self.is_first() {
             let report = Report::for_text(&text);
             let mut diagnostics = report.diagnostics;
-            // The command has written the acknowledgements itself, so the user has not seen those warnings yet.
+            // An annotation can acknowledge a warning, which hides it. Here `init` itself has written those annotations,
+            // so the user has not seen the warnings yet. Show them this once.
             diagnostics.extend(report.acknowledged.into_iter().map(|acknowledged| acknowledged.warning));
             diagnostics
         } else {
@@ -209,8 +222,8 @@ impl Placement {
     fn new_diagnostics(text: &str, existing: &[Object]) -> Vec<Diagnostic> {
         let diagnostics = |text: &str| {
             let mut loaded = portcullis_files::read("-".as_ref(), text.as_bytes());
-            // The existing objects come last, so that they win: the root's Namespace may have labels, which the implicit
-            // one of `text` lacks.
+            // The existing objects come last, so that they replace objects of the same name. That matters for the
+            // Namespace: reading `text` adds an implicit Namespace without labels, but the existing one may have labels.
             loaded.objects.extend_from_slice(existing);
             Offline::from_loaded(loaded, ServingOptions::default(), |_| Engine::native_from_files())
                 .diagnostics()
@@ -230,12 +243,15 @@ impl Placement {
 
 /// A prefix for the names of a further site's objects, made from its host.
 ///
-/// The prefix is valid as the name of a Service, and gets a number if one of the objects `keys` has a name made from it.
+/// The prefix is valid as the name of a Service. If one of the existing objects `keys` already has a name with that
+/// prefix, a number is appended.
 fn free_prefix(host: &str, keys: &[ObjectKey]) -> String {
     let mut base = host.replace('.', "-");
     if !base.starts_with(|char: char| char.is_ascii_lowercase()) {
         base.insert_str(0, "site-");
     }
+
+    // Leave room for the number.
     base.truncate(MAX_LABEL_BYTES - "-9999".len());
     let base = base.trim_end_matches('-');
     if !is_prefix_taken(base, keys) {

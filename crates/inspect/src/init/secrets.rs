@@ -1,4 +1,5 @@
-//! Generates the Secrets that SecurityPolicies and ACME accounts refer to.
+//! Generates the Secrets that `portcullis secret` prints: passwords, API keys and other credentials that SecurityPolicies
+//! and ACME accounts refer to.
 
 mod htpasswd;
 
@@ -10,7 +11,8 @@ use portcullis_controller_core::FatalError;
 
 use super::manifests;
 
-/// The cost of `htpasswd -B -C 10`. The proxy computes a hash once for each login.
+/// The cost of `htpasswd -B -C 10`. It is affordable because the proxy computes the hash once for each login, and not
+/// for each request.
 const BCRYPT_COST: u32 = 10;
 /// The longest password for bcrypt, which would silently ignore any further bytes.
 const MAX_BCRYPT_BYTES: usize = 72;
@@ -53,22 +55,24 @@ impl Credentials {
     }
 }
 
-/// The manifest of a Secret, with one of `values` for each of the [names](Credentials::value_names). In place of
-/// passwords, `values` may be the lines of an htpasswd file.
+/// The manifest of a Secret with these `credentials`. `values` must have one entry for each of the
+/// [names](Credentials::value_names). In place of passwords, `values` may be the lines of an htpasswd file.
 ///
 /// # Errors
-/// If a name is invalid or repeated, a value is missing, empty or too long, or a hash cannot be verified. No message quotes a value.
+/// If a name is invalid or repeated, a value is missing, empty or too long, or an imported hash is of a kind that the
+/// proxy cannot verify. No error message contains a value, since values are secret.
 pub fn credential_secret(
     name: &str,
     namespace: Option<&str>,
     credentials: &Credentials,
     values: &[String],
 ) -> Result<String, FatalError> {
-    // Passwords are checked later, since they may turn out to be an htpasswd file.
+    // Passwords are checked in `htpasswd_text` instead, since their values may turn out to be an htpasswd file.
     if !matches!(credentials, Credentials::Passwords(..)) {
         check_values(&credentials.value_names(), values)?;
     }
 
+    // A client secret or an HMAC key has been checked to be exactly one value, so `concat` returns just that value.
     let entry = |key: &str, value: String| (key.to_owned(), value);
     let data: Vec<(String, String)> = match credentials {
         Credentials::Passwords(users, hash) => vec![entry(".htpasswd", htpasswd_text(users, values, *hash)?)],

@@ -1,7 +1,8 @@
-//! The SecurityPolicy of a whole site, with its access rules and its password.
+//! Edits the SecurityPolicy that applies to a whole site (a Gateway with its routes). That policy has the site's access
+//! rules, such as its allow list, and its login, such as a password.
 //!
-//! *Own* rules and fields are those that `portcullis site` wrote, and may change. *Handwritten* ones are the user's, and
-//! are never changed.
+//! *Own* rules and fields are those that the command `portcullis site` wrote, and may change. *Handwritten* ones are the
+//! user's, and are never changed: a request that would have to change them fails.
 
 use ipnet::IpNet;
 use portcullis_controller_core::FatalError;
@@ -18,16 +19,17 @@ use super::scope::Scope;
 
 pub(super) const BASIC_AUTH: &str = "/spec/basicAuth";
 pub(super) const MERGE_TYPE: &str = "/spec/mergeType";
-/// The fields of the policy that `site` writes.
+/// The fields of the policy that `portcullis site` writes.
 const OWN_FIELDS: [&str; 4] = ["authorization", "basicAuth", "extAuth", "oidc"];
 
-/// Whether `policy` has only fields that `site` writes, and none of the user's.
+/// Whether `policy` has only fields that `portcullis site` writes, and none of the user's.
 pub(super) fn has_only_own_fields(policy: &Manifest) -> bool {
+    // `jwt` is an own field only if it is the check of the ID token that `--oidc-allow` needs.
     let has_own_jwt = IdTokenCheck::read(policy) != IdTokenCheck::Off;
     policy.settings().all(|field| OWN_FIELDS.contains(&field) || (field == "jwt" && has_own_jwt))
 }
 
-/// The site's policy that has access rules which `site` wrote, and those rules.
+/// The site's policy that has own access rules, and those rules.
 fn policy_with_rules(site: &Scope<'_>) -> Option<(Manifest, AccessRules)> {
     site.gateway_policies(SECURITY_POLICY).into_iter().find_map(|policy| {
         let rules = AccessRules::read(&policy).filter(|rules| *rules != AccessRules::default())?;
@@ -35,12 +37,12 @@ fn policy_with_rules(site: &Scope<'_>) -> Option<(Manifest, AccessRules)> {
     })
 }
 
-/// The access rules that `site` wrote for the whole site. Handwritten ones are ignored.
+/// The own access rules of the whole site. Handwritten rules are ignored.
 pub(super) fn own_rules(site: &Scope<'_>) -> AccessRules {
     policy_with_rules(site).map(|(_, rules)| rules).unwrap_or_default()
 }
 
-/// The site's access rules. Fails if the user has written any.
+/// The own access rules of the whole site. Fails if handwritten rules are in effect for the site.
 pub(super) fn site_rules(site: &Scope<'_>) -> Result<AccessRules, FatalError> {
     let policies = site.gateway_policies(SECURITY_POLICY);
     let has_own_rules =
@@ -48,7 +50,8 @@ pub(super) fn site_rules(site: &Scope<'_>) -> Result<AccessRules, FatalError> {
 
     for policy in &policies {
         let is_handwritten = AccessRules::read(policy).is_none();
-        // The site's own rules, which target listeners, already replace those of the whole Gateway.
+        // Own rules target single listeners, and so take precedence over a policy that targets the whole Gateway. The
+        // handwritten rules of such a policy already have no effect.
         let is_replaced = has_own_rules && policy.targets().all(|(_, listener)| listener.is_none());
         if is_handwritten && !is_replaced {
             return Err(handwritten(policy, "access rules"));
@@ -69,7 +72,7 @@ pub(super) fn groups_claim(site: &Scope<'_>) -> GroupsClaim {
     GroupsClaim::for_policy(with_login.unwrap_or(site.gateway()))
 }
 
-/// Changes the access rules of the site, and those of its paths, which follow from them.
+/// Changes the access rules of the site. The rules of its paths are built from the site's, so they are updated too.
 pub(super) fn update_rules(
     site: &mut Scope<'_>,
     change: impl FnOnce(&mut AccessRules),
@@ -81,7 +84,7 @@ pub(super) fn update_rules(
 
 /// Runs `change`, which changes the site's OpenID provider, and keeps the users of `--oidc-allow`.
 ///
-/// Their access rules are written again, since providers differ in how they list groups.
+/// The access rules for these users are written again, since providers differ in how they list a user's groups.
 pub(super) fn keeping_users(
     site: &mut Scope<'_>,
     change: impl FnOnce(&mut Scope<'_>) -> Result<(), FatalError>,
@@ -102,7 +105,8 @@ fn write_rules(site: &mut Scope<'_>, rules: &AccessRules) -> Result<(), FatalErr
     let has_authorization = !rules.authorization(groups).is_null();
     let has_several_policies = site.gateway_policies(SECURITY_POLICY).len() > 1;
     let policy = match policy_with_rules(site) {
-        // `site_policy` would add listeners to a policy that is losing its rules, and fails if there are several.
+        // Use this policy directly in two cases where `site_policy` would do the wrong thing. If the rules are being
+        // removed, it would needlessly add listeners to the policy. If the site has several policies, it would fail.
         Some((policy, _)) if !has_authorization || has_several_policies => policy.id,
         _ => site_policy(site)?,
     };
@@ -111,6 +115,7 @@ fn write_rules(site: &mut Scope<'_>, rules: &AccessRules) -> Result<(), FatalErr
     if has_authorization {
         extend_to_routes(site, &policy, "authorization")
     } else {
+        // There is no field left to remove, but this deletes the policy if it is now empty.
         unset_fields(site, &policy, &[])
     }
 }
@@ -127,9 +132,10 @@ fn handwritten_route_rules(site: &Scope<'_>) -> Vec<Manifest> {
 
 /// Replaces the site's allow list. Fails if handwritten rules of a route would let in other addresses.
 pub(super) fn set_allow_list(site: &mut Scope<'_>, networks: &[IpNet]) -> Result<(), FatalError> {
-    // Handwritten rules of the whole site are reported before those of its routes.
+    // Called only for its error: handwritten rules of the whole site are reported before those of its routes.
     site_rules(site)?;
 
+    // A route's rules replace the site's. So they are acceptable only if they are an allow list within the new one.
     let is_allowed = |network: &IpNet| networks.iter().any(|allowed| allowed.contains(network));
     for policy in handwritten_route_rules(site) {
         let is_narrower =
@@ -144,7 +150,10 @@ pub(super) fn set_allow_list(site: &mut Scope<'_>, networks: &[IpNet]) -> Result
     update_rules(site, |rules| rules.networks = networks.to_vec())
 }
 
-/// Removes the site's allow list. If there is none, but a route or path has one that the user may mean, this fails.
+/// Removes the site's allow list.
+///
+/// If the site has none, but one of its routes or paths has access rules, the user probably meant those. This then fails
+/// with a hint, instead of reporting that there is nothing to do.
 pub(super) fn unset_allow_list(site: &mut Scope<'_>) -> Result<(), FatalError> {
     if !site_rules(site)?.networks.is_empty() {
         return update_rules(site, |rules| rules.networks.clear());
@@ -180,6 +189,7 @@ pub(super) fn set_users(site: &mut Scope<'_>, users: &[OidcUsers]) -> Result<(),
             .hint("remove them; for a list of networks, use --allow PATH=ADDRESSES instead"));
     }
 
+    // The rules identify users by the claims of their ID token, so the policy has to verify that token.
     let check = if users.is_empty() {
         IdTokenCheck::Off
     } else if users.iter().any(OidcUsers::is_group) {
@@ -191,7 +201,7 @@ pub(super) fn set_users(site: &mut Scope<'_>, users: &[OidcUsers]) -> Result<(),
     update_rules(site, |rules| rules.users = users.to_vec())
 }
 
-/// The error for a protection that `site` did not write, and so never changes.
+/// The error for a handwritten setting, which `portcullis site` never changes. `protection` names the setting.
 pub(super) fn handwritten(policy: &Manifest, protection: &str) -> FatalError {
     policy.obstacle(format!("has {protection} written by hand")).hint("edit that file instead")
 }
@@ -211,7 +221,8 @@ pub(super) fn unset_fields(
 
 /// The site's one SecurityPolicy, which is added if there is none. Fails if there are several.
 ///
-/// A policy that targets single listeners, and has no handwritten fields, also gets the site's listeners that it lacks.
+/// If the policy targets single listeners and has no handwritten fields, its targets are also extended to all listeners
+/// that serve the site's applications.
 pub(super) fn site_policy(site: &mut Scope<'_>) -> Result<ObjectId, FatalError> {
     let targets: Vec<Value> =
         site.serving_listeners().map(|listener| site.id.to_target(listener.text("/name"))).collect();
@@ -256,10 +267,11 @@ fn add_site_policy(site: &mut Scope<'_>, targets: Vec<Value>) -> Result<ObjectId
     Ok(id)
 }
 
-/// Makes a field of the site's policy `parent` apply to the routes whose own policies would replace it.
+/// Makes `field` of the site's policy `parent` apply also to the routes that have a SecurityPolicy of their own.
 ///
-/// Such a policy gets a `mergeType`. That fails if the policy would then inherit another field too, from which the user
-/// may have exempted its routes on purpose.
+/// A route's policy replaces the site's unless it has a `mergeType`, so this adds one. But the route then inherits all
+/// fields of `parent` that its policy lacks. If those include more than `field`, this fails, because the user may have
+/// exempted the route from the other fields on purpose.
 pub(super) fn extend_to_routes(
     site: &mut Scope<'_>,
     parent: &ObjectId,

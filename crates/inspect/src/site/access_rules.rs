@@ -1,6 +1,8 @@
-//! Who may use a site or a path, and the `authorization` that says so.
+//! Translates between the access options of `portcullis site` and the `authorization` of a SecurityPolicy.
 //!
-//! A policy has one list of rules, and a path's list replaces the site's. So each list is built from all settings at once.
+//! The options are an allow list of networks, the single sign-on users to let in (`--oidc-allow`), and the networks that
+//! skip the login. A policy has only one list of authorization rules, so that list is always built from all options at
+//! once. The same goes for the policy of a path, whose list replaces the site's.
 
 use ipnet::IpNet;
 use portcullis_api::security_policy::SKIP_AUTHENTICATION_ANNOTATION;
@@ -12,10 +14,11 @@ use super::manifest::Manifest;
 use super::oidc_users::OidcUsers;
 
 pub(super) const AUTHORIZATION: &str = "/spec/authorization";
-/// Records `--oidc-allow`, from which the rules follow. The gateway does not read it.
+/// Records the value of `--oidc-allow`, so that a later command can read it back. The gateway ignores this annotation,
+/// and enforces only the rules that were generated from it.
 const USERS_ANNOTATION: &str = "portcullis.dev/oidc-allow";
 
-/// The names of the rules that `site` writes, and may change.
+/// The names of the rules that `portcullis site` writes, and may change.
 const ALLOW_RULE: &str = "site-allow-list";
 const NO_LOGIN_RULE: &str = "site-no-login";
 const USERS_RULE: &str = "site-oidc-allow";
@@ -42,11 +45,12 @@ impl AccessRules {
             no_login_from: no_login_networks(policy),
         };
         if !policy.value.has(AUTHORIZATION) {
-            // Without rules, the annotation restricts nobody, and so must not be listed.
+            // Without an `authorization`, the users' annotation restricts nobody. It must not be shown as a restriction.
             rules.users.clear();
             return Some(rules);
         }
 
+        // Without users, the only generated form is a single allow rule with our name.
         if rules.users.is_empty() {
             if policy.value.at(AUTHORIZATION).text("/rules/0/name") != Some(ALLOW_RULE) {
                 return None;
@@ -55,7 +59,8 @@ impl AccessRules {
             return Some(rules);
         }
 
-        // The users come from the annotation, so the rules are ours only if they are still what it would give.
+        // The users were read from the annotation, not from the rules. To detect a change by hand, generate the rules
+        // again and compare them with those in the policy.
         rules.networks = networks_of_last_rule(policy)?;
         let is_unchanged =
             rules.authorization(GroupsClaim::for_policy(policy)) == *policy.value.at(AUTHORIZATION);
@@ -67,7 +72,7 @@ impl AccessRules {
         policy.assign(AUTHORIZATION, self.authorization(groups));
         policy.assign(&annotation(USERS_ANNOTATION), list_annotation(&self.users));
 
-        // An unchanged list keeps its spelling.
+        // Rewrite this annotation only if its networks change, so that it otherwise stays as the user spelled it.
         if self.no_login_from != no_login_networks_in(policy) {
             policy.assign(&annotation(SKIP_AUTHENTICATION_ANNOTATION), list_annotation(&self.no_login_from));
         }
@@ -79,7 +84,8 @@ impl AccessRules {
             return allow_list(&self.networks);
         }
 
-        // Clients that skip the login have no claims, so they need a rule of their own.
+        // The rules for users match on the claims of a token. Clients that skip the login have no token, so they need
+        // a rule of their own.
         let mut rules = Vec::new();
         let without_login = self.allowed_without_login();
         if !without_login.is_empty() {
@@ -92,13 +98,14 @@ impl AccessRules {
         json!({"defaultAction": "Deny", "rules": rules})
     }
 
-    /// The addresses that skip the login and are also in the allow list, if there is one.
+    /// The addresses that skip the login. If there is an allow list, they are limited to those that it allows.
     fn allowed_without_login(&self) -> Vec<IpNet> {
         if self.networks.is_empty() {
             return self.no_login_from.clone();
         }
 
-        // Two networks either have no address in common, or one contains the other.
+        // Two networks either have no address in common, or one contains the other. So their intersection is either
+        // empty or the smaller network.
         let mut common = Vec::new();
         for exempt in &self.no_login_from {
             for allowed in &self.networks {
@@ -121,7 +128,8 @@ pub(super) fn allow_list(networks: &[IpNet]) -> Value {
     json!({"defaultAction": "Deny", "rules": [allow_rule(ALLOW_RULE, json!({}), networks)]})
 }
 
-/// The `authorization` that replaces the site's rules and allows every address. An empty list would leave those rules in place.
+/// The `authorization` for a path that is exempt from the site's rules. It has an explicit rule for all addresses, because
+/// an empty list would leave the site's rules in place.
 pub(super) fn allow_everyone() -> Value {
     let rule = json!({"name": NO_LOGIN_RULE, "action": "Allow", "principal": {"clientCIDRs": ["0.0.0.0/0", "::/0"]}});
     json!({"defaultAction": "Deny", "rules": [rule]})
@@ -150,7 +158,8 @@ pub(super) fn plain_allow_list(policy: &Manifest) -> Option<Vec<IpNet>> {
     networks_of_last_rule(policy)
 }
 
-/// The allow list in rules that `site` wrote. The last rule always has the whole list.
+/// The allow list in generated rules. It is read from the last rule, because the first rule may be the one for clients
+/// that skip the login, which has other networks. `None` if there is no rule or a network is invalid.
 pub(super) fn networks_of_last_rule(policy: &Manifest) -> Option<Vec<IpNet>> {
     let rule = policy.value.at(AUTHORIZATION).items("/rules").last()?;
     rule.items(CLIENT_NETWORKS).iter().map(|network| network.as_str()?.parse().ok()).collect()
@@ -198,7 +207,7 @@ fn list_annotation<T: ToString>(entries: &[T]) -> Value {
     if entries.is_empty() { Value::Null } else { joined(entries).into() }
 }
 
-/// A list as options take it, and as `site list` shows it.
+/// Joins entries with commas, which is the form that options accept and that `portcullis site list` shows.
 pub(super) fn joined<T: ToString>(entries: &[T]) -> String {
     entries.iter().map(ToString::to_string).collect::<Vec<_>>().join(", ")
 }

@@ -1,6 +1,8 @@
-//! A site's aliases: its hostnames besides the first.
+//! Adds and removes the aliases of a site (a Gateway with its routes and policies). An alias is any hostname of the site
+//! besides the first.
 //!
-//! Each alias has listeners like those of the first name, to which the same routes and policies attach.
+//! A listener has only one hostname, so each alias gets copies of the first hostname's listeners. The routes and policies
+//! that attach to an original listener are attached to its copy too.
 
 use portcullis_controller_core::FatalError;
 use serde_json::Value;
@@ -62,6 +64,7 @@ pub(super) fn add(site: &mut Scope<'_>, alias: &SiteHost) -> Result<(), FatalErr
         attach_alike(site, original_name, &name, alias)?;
     }
 
+    // A route that lists hostnames serves only those, so it has to list the alias too.
     for route in site.routes().cloned().collect::<Vec<_>>() {
         let lists_first_name = route.value.items(HOSTNAMES).iter().any(|name| *name == *site.host);
         if lists_first_name {
@@ -69,6 +72,7 @@ pub(super) fn add(site: &mut Scope<'_>, alias: &SiteHost) -> Result<(), FatalErr
         }
     }
 
+    // The OpenID provider has to know the redirect URL of each hostname, which only the user can arrange.
     if matches!(Login::Oidc.current(site), Ok(Some(_))) {
         site.notes.push(logins::registration_note(alias.as_str()));
     }
@@ -91,6 +95,8 @@ pub(super) fn add_listener_like(
     added.set("/name", name.into());
     added.set("/hostname", host.as_str().into());
 
+    // With ACME and DNS-01, the settings are simply written to the copy. Other ACME challenges need the new name to point
+    // at this machine. Without ACME, the copy needs a Secret whose certificate covers the new name.
     let certificate = ListenerCertificate::read(&added);
     if certificate.acme_options().contains_key(DNS_PROVIDER) {
         certificate.write(&mut added);
@@ -104,9 +110,12 @@ pub(super) fn add_listener_like(
     site.folder.update(&site.id, |gateway| gateway.push(LISTENERS, added))
 }
 
-/// The references of a route or policy to one listener of the site, each with the pointer of the list that holds it.
+/// The references of a route or policy to one listener of the site. Each comes with the JSON pointer of the list that holds
+/// it: `PARENTS` in a route, or `TARGETS` in a policy.
 fn references(site: &Scope<'_>, object: &Manifest, listener: &str) -> Vec<(&'static str, Value)> {
     let mut references = Vec::new();
+
+    // The kind of a `parentRef` defaults to Gateway. The kind of a policy's target has no default.
     for (list, default_kind) in [(PARENTS, GATEWAY), (TARGETS, "")] {
         for reference in object.value.items(list) {
             if object.id.resolve(reference, default_kind) == site.id
@@ -121,7 +130,8 @@ fn references(site: &Scope<'_>, object: &Manifest, listener: &str) -> Vec<(&'sta
 
 /// Attaches to the listener `added` all routes and policies that name the listener `original`.
 ///
-/// That includes objects which other sites share. They only gain a reference to this site, so changing them is safe.
+/// That includes objects that other sites use too. Such an object only gains a reference to this site, so the other sites
+/// are not affected.
 fn attach_alike(
     site: &mut Scope<'_>,
     original: &str,
@@ -148,7 +158,8 @@ fn attach_alike(
     Ok(())
 }
 
-/// Whether an object's hostnames cover the alias, or will once the alias is added beside the site's first name.
+/// Whether an object should be attached to the alias's listeners: it has no hostnames, or they cover the alias, or they
+/// include the site's first name, beside which `add` will list the alias.
 fn may_serve(site: &Scope<'_>, object: &Manifest, alias: &SiteHost) -> bool {
     let covers = |hostname: &str| match hostname.strip_prefix('*') {
         Some(suffix) => alias.as_str().ends_with(suffix),
@@ -180,10 +191,12 @@ pub(super) fn remove(site: &mut Scope<'_>, alias: &SiteHost) -> Result<(), Fatal
     }
 
     for route in site.routes().cloned().collect::<Vec<_>>() {
-        // A route without hostnames would serve all of the site's.
+        // Removing a route's only hostname would make the route serve all hostnames of the site.
         if matches!(route.value.items(HOSTNAMES), [only] if *only == *alias.as_str()) {
             return Err(only_for_alias(&route, alias));
         }
+
+        // A route that another site uses too is left unchanged.
         if !site.is_shared(&route) {
             site.update(&route.id, |route| route.remove_items(HOSTNAMES, |name| *name == *alias.as_str()))?;
         }

@@ -10,22 +10,25 @@ const DES_CRYPT_LENGTH: usize = 13;
 
 /// Whether these lines are an htpasswd file, and not the passwords of `users`.
 ///
-/// Without users, they can only be a file. Otherwise a colon is not enough, since a password may have one too: some line
-/// must be a valid entry, or have the name of one of `users` and something that looks like a hash.
+/// If no users are named, the lines can only be a file. Otherwise, a colon does not prove that a line is an entry,
+/// since a password may contain a colon too. So some line must be a valid entry, or consist of the name of one of
+/// `users` and something that looks like a hash.
 pub(super) fn is_file(lines: &[String], users: &[String]) -> bool {
     if users.is_empty() {
         return true;
     }
     lines.iter().any(|line| {
         let Some((name, hash)) = entry(line) else { return false };
-        let is_valid_entry = check_htpasswd(line, false).is_ok();
+        let requires_sha1 = false;
+        let is_valid_entry = check_htpasswd(line, requires_sha1).is_ok();
         is_valid_entry || (users.iter().any(|user| user == name) && looks_like_hash(hash))
     })
 }
 
 /// The text of an htpasswd file with the entries of `users` in `lines`, or with all entries if `users` is empty.
 ///
-/// With [`PasswordHash::Sha1`], Envoy must be able to verify each of these entries.
+/// With [`PasswordHash::Sha1`], the Secret is meant for Envoy, which verifies only SHA-1. Each of these entries must
+/// then have such a hash.
 pub(super) fn import(lines: &[String], users: &[String], hash: PasswordHash) -> Result<String, FatalError> {
     if let Some(user) = users.iter().find(|user| !lines.iter().any(|line| is_entry_of(line, user))) {
         let message = format!("the input is an htpasswd file, and has no user {user:?}");
@@ -38,7 +41,7 @@ pub(super) fn import(lines: &[String], users: &[String], hash: PasswordHash) -> 
     for line in lines {
         let line = line.trim();
         let is_of_wanted_user = users.is_empty() || users.iter().any(|user| is_entry_of(line, user));
-        // The other lines become empty, so that an error has the line number of the input.
+        // Comments and other users' lines are emptied instead of removed, so that an error has the right line number.
         selected.push(if is_of_wanted_user && !line.starts_with('#') { line } else { "" });
     }
 
@@ -58,6 +61,7 @@ pub(super) fn import(lines: &[String], users: &[String], hash: PasswordHash) -> 
 fn is_entry_of(line: &str, user: &str) -> bool {
     entry(line).is_some_and(|(name, _)| name == user)
 }
+
 /// The user's name and the rest of a line. `None` for a comment, or a line without a colon.
 fn entry(line: &str) -> Option<(&str, &str)> {
     line.trim().split_once(':').filter(|(name, _)| !name.starts_with('#'))
