@@ -1,6 +1,10 @@
 //! Sets which application serves which path of a site, and whether the application gets that path's prefix.
 //!
-//! An application is a route rule that matches just one path prefix, and has one backend.
+//! A *site* is a Gateway with its routes. An application appears in it as a route rule that matches just one path prefix,
+//! and has one backend.
+//!
+//! A path's password or allow list is enforced on generated copies of these rules. So each change to a rule runs inside
+//! `keeping_paths_protected`, which brings the copies up to date afterwards.
 
 use portcullis_controller_core::FatalError;
 use serde_json::{Value, json};
@@ -58,7 +62,7 @@ fn add_rule(site: &mut Scope<'_>, path: &SitePath, address: &BackendAddress) -> 
     let matched = json!({"path": {"type": "PathPrefix", "value": path.to_string()}});
     let mut rule = json!({"matches": [matched], "backendRefs": [backend]});
 
-    // The site's response headers are kept in each of its rules.
+    // Header filters belong to single rules, so the new rule needs its own copy of the site's response headers.
     HeaderFilter::RESPONSE.update(&mut rule, |modifier| *modifier = headers::site_modifier(site));
     site.update(&route.id, |route| route.push(RULES, rule))
 }
@@ -71,6 +75,7 @@ fn change_backend(
     path: &SitePath,
     address: &BackendAddress,
 ) -> Result<(), FatalError> {
+    // The site redirects to another URL instead of serving an application. Setting an application ends that redirect.
     if route.value.items(RULES).get(index).is_some_and(redirect::is_site_redirect) {
         let name = backends::free_name(site.folder, &route.id.name);
         let backend = backends::write(site.folder, route, &name, address)?;
@@ -87,9 +92,11 @@ fn change_backend(
         }
     };
 
-    // The backend keeps its name if possible, since the user's own routes and policies refer to that. But a path must not
-    // take along a backend that it only borrows, which shows in a name that is not made from the path.
-    let usual_name = free_name(&format!("{}{path}", route.id.name), |_| false);
+    // The backend is changed in place if possible, since the user's own routes and policies may refer to its name. But
+    // a path may be using another path's backend, and changing that backend would redirect the other path too. A path's
+    // own backend is recognized by its name, which is made from the path.
+    let is_taken = |_: &str| false;
+    let usual_name = free_name(&format!("{}{path}", route.id.name), is_taken);
     let name = match backends::reusable_name(site, &route.id, old) {
         Some(name) if path.is_root() || name.starts_with(&usual_name) => name,
         _ => backends::free_name(site.folder, &usual_name),
@@ -98,7 +105,10 @@ fn change_backend(
     site.update(&route.id, |route| route.set(&pointer, json!([backend])))
 }
 
-/// Removes the application of `path`. Fails for `/`, and for a route that has no other rule, which the user wrote.
+/// Removes the application of `path`. Fails for `/`, which every site needs.
+///
+/// Also fails if the path's route has no other rule. This module only adds rules to existing routes, so the user must have
+/// written that route.
 pub(super) fn unset(site: &mut Scope<'_>, path: &SitePath) -> Result<(), FatalError> {
     if path.is_root() {
         let hint = format!("move it with --to, or remove the site: {}", site.command("remove", ""));
@@ -122,7 +132,8 @@ pub(super) fn unset(site: &mut Scope<'_>, path: &SitePath) -> Result<(), FatalEr
 
 /// The `spec` of the HTTPRouteFilter that removes the prefix `path`.
 ///
-/// It uses a regular expression, because `ReplacePrefixMatch` would not work in the rules of a password.
+/// It uses a regular expression, because `ReplacePrefixMatch` works only in a rule that matches by prefix. The copies of
+/// the rule that a password needs match by regular expression.
 fn strip_filter_spec(path: &SitePath) -> Value {
     let pattern = format!("(?i)^{}(/|$)", regex_syntax::escape(&path.to_string()));
     let replacement = json!({"pattern": pattern, "substitution": "/"});

@@ -1,6 +1,8 @@
-//! Distinguishes the objects that `init` and `site` write from those that the user wrote.
+//! Distinguishes the objects that `portcullis init` and `portcullis site` generate from those that the user wrote, so that
+//! removing a site does not delete the user's work unnoticed.
 //!
-//! No marker records that, so an object counts as generated only if its file, its name and its fields all fit.
+//! Generated objects carry no label that says so. An object counts as generated only if its file, its name and its fields
+//! are all ones that these commands would write.
 
 use super::access::has_only_own_fields;
 use super::fields::Fields;
@@ -12,7 +14,7 @@ use super::path_settings::PathAccess;
 use super::rules::only_prefix;
 use crate::init::manifests::{FIRST_APP_NAME, FIRST_REDIRECT_NAME};
 
-/// The files with generated objects, besides those of Secrets.
+/// The files with generated objects. A generated Secret may also be in a file `<name>.secret.yaml`.
 const FILES: [&str; 4] = ["gateway.yaml", "app.yaml", "certificate.yaml", "acme-ca.yaml"];
 /// The fields of a BackendTrafficPolicy that `site` writes.
 const TRAFFIC_FIELDS: [&str; 6] =
@@ -34,13 +36,17 @@ fn has_generated_name(object: &Manifest, site_name: &str) -> bool {
     let name = object.id.name.as_str();
     if object.id.kind == HTTP_ROUTE {
         let suffix = name.strip_prefix(site_name);
+
+        // Further sites name their routes after the site. The first site of a folder uses fixed names.
         return matches!(suffix, Some("" | "-redirect" | "-www"))
             || [FIRST_APP_NAME, FIRST_REDIRECT_NAME].contains(&name);
     }
 
     let kinds = [GATEWAY, SECURITY_POLICY, TRAFFIC_POLICY, SECRET];
-    let referents = ["Backend", "ConfigMap", "EndpointSlice", "HTTPRouteFilter", "Service"];
-    let is_known_kind = kinds.iter().chain(&referents).any(|kind| *kind == object.id.kind);
+    let referenced_kinds = ["Backend", "ConfigMap", "EndpointSlice", "HTTPRouteFilter", "Service"];
+    let is_known_kind = kinds.iter().chain(&referenced_kinds).any(|kind| *kind == object.id.kind);
+
+    // Certificates and ACME settings that several sites share are not named after a site.
     let prefixes = [site_name, FIRST_APP_NAME, "acme-", SHARED_PREFIX];
     is_known_kind && prefixes.iter().any(|prefix| name.starts_with(prefix))
 }
@@ -48,7 +54,9 @@ fn has_generated_name(object: &Manifest, site_name: &str) -> bool {
 /// Whether a route or policy has nothing that the user added. Objects of other kinds are not examined.
 fn has_only_generated_fields(object: &Manifest) -> bool {
     match object.id.kind.as_str() {
+        // Generated rules match one path prefix. `originals` skips the copies of rules that protect a path.
         HTTP_ROUTE => object.value.has(RULES) && originals(object).all(|rule| only_prefix(rule).is_some()),
+        // `PathAccess` recognizes the policy of a single path. Otherwise this can only be the policy of the whole site.
         SECURITY_POLICY => match PathAccess::read(object) {
             Some(access) => !has_further_settings(object, &access),
             None => object.id.name.contains("-access") && has_only_own_fields(object),

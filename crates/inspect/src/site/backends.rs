@@ -1,4 +1,7 @@
-//! The objects behind a reference to an application or an authorization service.
+//! Reads and writes the objects that a backend reference points to: a Service with its EndpointSlices, a Backend, or both.
+//!
+//! `portcullis site` uses them for the address of an application or of an authorization service. A *site* is one Gateway
+//! with its routes and policies.
 
 use portcullis_controller_core::{FatalError, acknowledgements};
 use serde_json::{Value, json};
@@ -22,26 +25,28 @@ pub(super) fn free_name(folder: &Folder, wanted: &str) -> String {
     folder.free_name(&[SERVICE, SLICE, BACKEND], wanted)
 }
 
-/// The name in `owner`'s backend reference, if the objects behind it can be changed in place.
+/// The name in the backend `reference` of the route or policy `owner`, if the objects with that name can be changed in
+/// place.
 ///
-/// They can if they have the form that `site` writes, and no other site uses them.
+/// They can if they have the form that `portcullis site` writes, and no other site uses them.
 pub(super) fn reusable_name(site: &Scope<'_>, owner: &ObjectId, reference: &Value) -> Option<String> {
     let id = owner.resolve(reference, SERVICE);
     let service = owner.sibling(SERVICE, &id.name);
     let backend = owner.sibling(BACKEND, &id.name);
 
-    // A Backend of the same name that the reference does not use would be overwritten.
-    let is_alone = id == backend || (id == service && site.folder.get(&backend).is_none());
+    // The new address may need a Backend with this name. If the reference is to a Service, and an unrelated Backend
+    // already has the name, that Backend would be overwritten.
+    let overwrites_no_other_backend = id == backend || (id == service && site.folder.get(&backend).is_none());
     let has_usual_port = site.folder.get(&service).is_none_or(has_only_usual_port);
 
     let shared_objects = site.folder.manifests().filter(|object| site.is_shared(object));
     let is_shared =
         shared_objects.flat_map(referents_of).any(|referent| referent == service || referent == backend);
 
-    if is_alone && has_usual_port && !is_shared { Some(id.name) } else { None }
+    if overwrites_no_other_backend && has_usual_port && !is_shared { Some(id.name) } else { None }
 }
 
-/// Whether a Service has just the one port that `site` gives it.
+/// Whether a Service has just the one port that a generated Service has.
 fn has_only_usual_port(service: &Manifest) -> bool {
     let [port] = service.value.items("/spec/ports") else { return false };
     port.text("/name") == Some("http") && *port.at("/port") == 80
@@ -87,19 +92,22 @@ pub(super) fn write(
     }
 }
 
-/// Copies the fields that depend on the address from `new` to `old`. The other fields may have the user's edits.
+/// Copies the fields that depend on the address from `new` to `old`. The other fields are left alone, since the user may
+/// have edited them.
 fn copy_address(new: &Manifest, old: &mut Value) {
     let fields: &[&str] = match new.id.kind.as_str() {
         SERVICE => &[APP_PROTOCOL],
         SLICE => &["/addressType", "/endpoints", "/ports"],
         BACKEND => &["/spec/type", "/spec/kubernetesService", "/spec/endpoints", "/spec/tls"],
+        // The ConfigMap with the CAs of an HTTPS backend.
         _ => &["/data"],
     };
     for field in fields {
         old.assign(field, new.value.at(field).clone());
     }
 
-    // An acknowledgement that the user has written stays, whatever the address.
+    // This annotation silences a warning. The one that `--backend-insecure` generates is added or removed with that
+    // option, but one that the user wrote is kept.
     let acknowledgement = annotation(acknowledgements::ANNOTATION);
     if old.text(&acknowledgement).is_none_or(|text| text == INSECURE_ACKNOWLEDGEMENT) {
         old.assign(&acknowledgement, new.value.at(&acknowledgement).clone());
@@ -127,7 +135,7 @@ pub(super) fn verification(folder: &Folder, owner: &ObjectId, reference: &Value)
     Some(format!("verified as {} by {cas}", tls.text("/sni").unwrap_or("the site")))
 }
 
-/// The addresses behind a reference, as `--to` takes them.
+/// The addresses that the backend `reference` of `owner` leads to, written as the option `--to` takes them.
 pub(super) fn addresses(folder: &Folder, owner: &ObjectId, reference: &Value) -> Vec<String> {
     let id = owner.resolve(reference, SERVICE);
     let backend = folder.get(&id).map_or(&Value::Null, |object| &object.value);

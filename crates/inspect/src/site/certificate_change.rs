@@ -1,4 +1,7 @@
-//! Changes where a site's certificate comes from. A change to a shared wildcard applies to all sites that have it.
+//! Changes where the certificate of a site (a Gateway with its routes) comes from: files, a local CA, or ACME.
+//!
+//! Sites under one domain can *share* a wildcard certificate. Their listeners then refer to the same Secret, or have the
+//! same ACME options. A change to a shared certificate applies to all sites that have it.
 
 use jiff::Timestamp;
 use portcullis_controller_core::FatalError;
@@ -28,10 +31,10 @@ pub(super) fn current(site: &Scope<'_>) -> Option<ListenerCertificate> {
     site.listeners().iter().find(|listener| is_https(listener)).map(ListenerCertificate::read)
 }
 
-/// The wildcard certificate of another site in `namespace` that `host` can share.
+/// A shared wildcard certificate in `namespace` that `host` can use too.
 ///
-/// A wildcard from ACME is returned for its own domain too, such as `*.example.com` for `example.com`, since its
-/// settings suit that name as well.
+/// `*.example.com` does not cover `example.com` itself. If the wildcard comes from ACME, it is returned for that name
+/// nevertheless, since the same ACME settings can order a certificate for `example.com`.
 pub(super) fn shared_for(folder: &Folder, namespace: &str, host: &SiteHost) -> Option<ListenerCertificate> {
     let suitable_wildcards = [wildcard_for(host.as_str()), Some(format!("*.{host}"))];
 
@@ -57,7 +60,7 @@ pub(super) fn shared_for(folder: &Folder, namespace: &str, host: &SiteHost) -> O
     None
 }
 
-/// The hostnames of the listeners that `is_selected` accepts. Wildcards are left out.
+/// The hostnames of the listeners that `is_selected` accepts. Wildcards are left out, as they do not parse as a `SiteHost`.
 fn hostnames(listeners: &[Value], is_selected: impl Fn(&Value) -> bool) -> Vec<SiteHost> {
     let selected = listeners.iter().filter(|listener| is_selected(listener));
     selected.filter_map(|listener| listener.text("/hostname")?.parse().ok()).collect()
@@ -69,7 +72,7 @@ pub(super) fn set(site: &mut Scope<'_>, edit: &CertificateEdit) -> Result<(), Fa
     let Some(mut old) = current(site) else {
         return Err(site.gateway().obstacle("has no HTTPS listener").hint("add one to that file first"));
     };
-    // A site that joins a shared wildcard starts from that, and not from its own certificate.
+    // If the site joins an existing shared wildcard, the edit applies to that wildcard, not to the site's own certificate.
     if edit.is_wildcard
         && let Some(shared) = shared_for(site.folder, &site.id.namespace, &host)
     {
@@ -77,6 +80,7 @@ pub(super) fn set(site: &mut Scope<'_>, edit: &CertificateEdit) -> Result<(), Fa
     }
     let names = hostnames(site.listeners(), is_https);
 
+    // Without a source, the site keeps a shared wildcard as it is, and otherwise uses ACME.
     let new = match &edit.source {
         None if old.is_shared() => old.clone(),
         None => with_acme(site, old.acme_options(), &AcmeSettings::default(), edit)?,
@@ -101,7 +105,8 @@ pub(super) fn set(site: &mut Scope<'_>, edit: &CertificateEdit) -> Result<(), Fa
     write(site.folder, &gateway, &new, is_https)
 }
 
-/// Fails unless `new` gives each of `names` a certificate that clients accept.
+/// Fails unless `new` can give each of `names` a certificate. Let's Encrypt must be able to issue for the name, or the
+/// certificate in the Secret must cover it.
 fn check(site: &Scope<'_>, new: &ListenerCertificate, names: &[SiteHost]) -> Result<(), FatalError> {
     let is_lets_encrypt = new.acme_options().get(DIRECTORY).is_some_and(|url| url == LETS_ENCRYPT);
     if is_lets_encrypt && let Some(host) = names.iter().find(|host| !host.is_public()) {
@@ -109,6 +114,7 @@ fn check(site: &Scope<'_>, new: &ListenerCertificate, names: &[SiteHost]) -> Res
             .hint("name a private CA with --acme-directory"));
     }
 
+    // Anything other than a single Secret in the folder cannot be checked here.
     let Some(reference) = new.only_secret() else { return Ok(()) };
     let Some(secret) = site.folder.get(&site.id.resolve(reference, SECRET)) else { return Ok(()) };
     let identity = certificates::identity(secret);
@@ -162,7 +168,7 @@ fn write(
         }
     })?;
 
-    // The comment about ACME goes with the file's last ACME option.
+    // `init` writes a comment above the ACME options. Remove it once no listener in the file uses ACME any more.
     if folder.open(&gateway.file)?.text().contains(DIRECTORY) {
         return Ok(());
     }
@@ -171,7 +177,7 @@ fn write(
 
 /// Replaces the site's shared wildcard with a certificate of its own, ordered with the same ACME settings.
 ///
-/// Fails if the wildcard is in a Secret, since there is then nothing to order from.
+/// Fails if the wildcard is in a Secret, since there are then no ACME settings to order with.
 pub(super) fn leave_wildcard(site: &mut Scope<'_>) -> Result<(), FatalError> {
     let Some(shared) = current(site).filter(ListenerCertificate::is_shared) else {
         site.note_absent("shared wildcard certificate");
@@ -198,7 +204,8 @@ fn wildcard_of(site: &Scope<'_>) -> Result<String, FatalError> {
 
 /// Stores `identity` in a Secret, and returns the certificate that refers to it.
 ///
-/// The old Secret is updated in place, unless that would change which sites have the certificate.
+/// The old Secret is updated in place if that affects only the sites that should get the new certificate: either it is
+/// shared and stays shared, or it is this site's alone and stays so. Otherwise a new Secret is added.
 fn with_secret(
     site: &mut Scope<'_>,
     old: &ListenerCertificate,
@@ -223,7 +230,7 @@ fn with_secret(
         return Ok(old.clone());
     }
 
-    // What sites share must outlive the directory of each.
+    // A shared Secret goes in the root of the folder, because a site's directory is deleted with the site.
     let (wanted, directory) = if is_shared {
         (format!("{SHARED_PREFIX}{}", wildcard_of(site)?), site.folder.root.clone())
     } else {
@@ -247,12 +254,13 @@ fn with_acme(
     settings: &AcmeSettings,
     edit: &CertificateEdit,
 ) -> Result<ListenerCertificate, FatalError> {
-    // To name a challenge is to leave DNS-01, without which there is no wildcard either.
+    // An explicit challenge is HTTP-01 or TLS-ALPN-01, so the DNS-01 options are dropped. The wildcard is dropped too,
+    // because only DNS-01 can obtain one.
     if settings.challenge.is_some() {
         options
             .retain(|name, _| ![DNS_PROVIDER, DNS_SECRET, DNS_RESOLVERS, WILDCARD].contains(&name.as_str()));
     }
-    // The CA bundle and the external account belong to the old CA.
+    // When the CA changes, drop the CA bundle and the external account, which belong to the old CA.
     if settings.directory.is_some() && settings.directory.as_ref() != options.get(DIRECTORY) {
         options.retain(|name, _| !["acmeCABundle", "acmeExternalAccount"].contains(&name.as_str()));
     }
@@ -293,7 +301,7 @@ fn with_acme(
 
 /// Turns on DNS-01 with `provider`, and stores its `credentials` if any are given.
 ///
-/// New credentials for the same provider replace the old ones, for all sites that use those.
+/// New credentials for the same provider overwrite the existing Secret, so they apply to all sites that use that Secret.
 fn set_dns_provider(
     site: &mut Scope<'_>,
     options: &mut AcmeOptions,
@@ -325,7 +333,7 @@ fn set_dns_provider(
     )
 }
 
-/// Adds a ConfigMap with these CAs unless the site's namespace has one, and returns its name.
+/// Adds a ConfigMap with these CAs, unless the site's namespace already has one with the same CAs. Returns its name.
 fn add_ca_bundle(site: &mut Scope<'_>, pem: &str) -> Result<String, FatalError> {
     for existing in site.folder.manifests_of_kind(CONFIG_MAP) {
         if existing.id.namespace == site.id.namespace && existing.value.text("/data/ca.crt") == Some(pem) {

@@ -1,4 +1,7 @@
-//! The certificates in a folder's Secrets, and the local CAs that have signed them.
+//! Finds or issues certificates for the hostnames of a site (a Gateway with its routes) in a folder of manifests.
+//!
+//! A *local CA* is one that `portcullis init` or `portcullis site` generated, and keeps in the folder as `ca.crt` and
+//! `ca.key`. An existing local CA is reused where possible, because clients may already trust it.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
@@ -24,7 +27,10 @@ pub(super) fn identity(secret: &Manifest) -> Option<PemIdentity> {
     })
 }
 
-/// The name of the first certificate's issuer, in DER. A local CA is its own issuer, and no two have the same name.
+/// The name of the first certificate's issuer, in DER.
+///
+/// A local CA is self-signed, so for its own certificate this is the CA's name. No two local CAs have the same name, so
+/// comparing names tells which of them signed a certificate.
 fn issuer(chain: &str) -> Option<Vec<u8>> {
     let der = pem::parse(chain).ok()?;
     let (_, certificate) = parse_x509_certificate(der.contents()).ok()?;
@@ -57,7 +63,7 @@ fn local_cas(folder: &Folder) -> BTreeMap<Vec<u8>, PathBuf> {
     cas
 }
 
-/// Whether a CA with this name was generated here. A `ca.crt` that the user has put there is not ours to use or delete.
+/// Whether this is the name of a generated CA. A `ca.crt` that the user has put in the folder must not be used or deleted.
 fn is_local_ca(name: &[u8]) -> bool {
     String::from_utf8_lossy(name).contains(local_ca::NAME)
 }
@@ -104,6 +110,7 @@ pub(super) fn references_for(
         None => return Err(lacks_host(site, secret, host)),
     };
 
+    // The Secret for `www.example.com` of the site `example.com` is named after just `www`.
     let label = host.as_str().strip_suffix(&format!(".{}", site.host)).unwrap_or(host.as_str());
     let name = site.folder.free_name(&[SECRET], &format!("{}-{label}-certificate", site.id.name));
     let text = manifests::certificate_secret(&name, site.id.explicit_namespace(), &issued);

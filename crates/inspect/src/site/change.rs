@@ -1,4 +1,9 @@
-//! Applies settings to a site, and records what the result must enforce and which protections it may lose.
+//! Applies the user's settings to a *site*, which is one Gateway with its routes and policies.
+//!
+//! A *protection* is a setting that restricts requests, such as a password, an allow list or a rate limit. After the
+//! change, the command resolves the folder and refuses to write it if a new protection has no effect, or an old one was
+//! lost by accident. For that check, each method here records what the result must enforce (`requirements`), and which
+//! protections may be lost because the user asked for it (`intended`).
 
 use std::collections::BTreeSet;
 
@@ -26,7 +31,7 @@ use crate::init::{PasswordHash, SiteHost, htpasswd_text};
 /// A change to one site that is being made. It collects what has to be updated and verified at the end.
 pub(super) struct Change<'f> {
     pub(super) site: Scope<'f>,
-    /// The protections that the user has asked to replace or remove.
+    /// The categories of protection that the user has asked to replace or remove. Losing any other is an error.
     pub(super) intended: Vec<ProtectionCategory>,
     /// The protections that the result must enforce.
     requirements: Vec<Requirement>,
@@ -34,8 +39,8 @@ pub(super) struct Change<'f> {
     application_paths: Vec<SitePath>,
     /// The added aliases, which must be served like the site's first name.
     new_aliases: Vec<SiteHost>,
-    /// The categories of protection that may now apply to other rules than before. What follows from them, such as
-    /// `portcullis.dev/require`, must be brought up to date.
+    /// The categories of protection that may now apply to other route rules than before. For these, `update_routes`
+    /// regenerates what is derived from them, such as the routes' annotation `portcullis.dev/require`.
     moved: BTreeSet<ProtectionCategory>,
     /// Whether the access rules were rewritten, so that all allow lists and `--oidc-allow` must be checked.
     requires_access_rules: bool,
@@ -60,7 +65,8 @@ impl<'f> Change<'f> {
         }
     }
 
-    /// Adds or replaces each setting that `settings` has. `default_hash` is for passwords that name no hash.
+    /// Adds or replaces each setting that `settings` has. `default_hash` is the algorithm for passwords, unless `settings`
+    /// choose one.
     pub(super) fn set(&mut self, settings: &Settings, default_hash: PasswordHash) -> Result<(), FatalError> {
         for application in &settings.applications {
             applications::set(&mut self.site, application)?;
@@ -80,6 +86,8 @@ impl<'f> Change<'f> {
         if let Some(passwords) = &settings.passwords {
             self.set_passwords(passwords, default_hash)?;
         }
+
+        // Both settings change the route's rules, so check that each path with a password still has it.
         if settings.passwords.is_some() || !settings.applications.is_empty() {
             self.require_passwords(|path| !path.is_root());
             self.note_moved_rules();
@@ -94,8 +102,8 @@ impl<'f> Change<'f> {
         for path in &wanted.paths {
             passwords::set(&mut self.site, &path.to_lowercase(), &htpasswd)?;
         }
-        // Only a new password must cover the whole site. Since an older one was set, the user may have exempted a route
-        // on purpose.
+        // A new site-wide password must cover every route. A changed one need not, because the user may have exempted a
+        // route on purpose since the password was first set.
         if !had_site_password {
             self.require_passwords(SitePath::is_root);
         }
@@ -206,7 +214,7 @@ impl<'f> Change<'f> {
 
     fn unset_password(&mut self, path: &SitePath) -> Result<(), FatalError> {
         self.intended.push(Authentication);
-        // This must still see the password, which may be the site's last one.
+        // `note_moved_rules` looks for passwords, so it must run before this one, possibly the site's last, is removed.
         self.note_moved_rules();
         passwords::unset(&mut self.site, &path.to_lowercase())
     }
@@ -237,7 +245,7 @@ impl<'f> Change<'f> {
     }
 
     fn unset_oidc(&mut self) -> Result<(), FatalError> {
-        // Without a login nobody has claims, so these rules would deny everyone.
+        // The rules of `--oidc-allow` match on the claims of a logged-in user. Without the login, they would deny everyone.
         if !access::own_rules(&self.site).users.is_empty() {
             self.set_users(&[])?;
         }
@@ -247,7 +255,8 @@ impl<'f> Change<'f> {
     /// Replaces the users whom single sign-on lets in.
     fn set_users(&mut self, users: &[OidcUsers]) -> Result<(), FatalError> {
         access::set_users(&mut self.site, users)?;
-        // The check of the ID token counts as authentication.
+        // The rules for users come with a check of the ID token. That check counts as authentication, so removing it
+        // is an intended loss of authentication.
         self.intended.extend([Authentication, Authorization, DenialByDefault]);
         self.moved.insert(Authorization);
         self.requires_access_rules = true;
@@ -274,7 +283,7 @@ impl<'f> Change<'f> {
         Ok(())
     }
 
-    /// Serves a path without the login that applies above it.
+    /// Exempts a path from the login that it would otherwise inherit from the site or from a parent path.
     fn set_no_login(&mut self, path: &SitePath) -> Result<(), FatalError> {
         path_access::set_no_login(&mut self.site, path)?;
         self.opens_path = true;
@@ -302,8 +311,8 @@ impl<'f> Change<'f> {
         set(&mut self.site)?;
         self.moved.insert(Authentication);
 
-        // Only a new login must cover the whole site. Since an older one was set, the user may have exempted a route on
-        // purpose.
+        // A new login must cover every route. A changed one need not, because the user may have exempted a route on
+        // purpose since the login was first set.
         if is_new && let Some(settings) = login.current(&self.site)? {
             self.requirements.push(Requirement::login(login, &settings));
         }
@@ -318,12 +327,14 @@ impl<'f> Change<'f> {
         login.unset(&mut self.site)
     }
 
-    /// Records that route rules were added, removed or renamed, as passwords and applications cause.
+    /// Records that route rules were added, removed or renamed, which happens when passwords or applications change.
     ///
-    /// `portcullis.dev/require` may list rules by name, so each category of protection that the site has counts as moved.
+    /// The annotation `portcullis.dev/require` may list rules by name, and could now be out of date. So authentication and
+    /// authorization each count as `moved` if the site has them.
     fn note_moved_rules(&mut self) {
-        // A path may move to another application, as `/API` does with a password for `/api`. Whether that one uses TLS
-        // is the user's choice.
+        // New rules can send a request to another application. For example, the rule for a password on `/api` ignores
+        // case, so `/API` now goes to the application of `/api`. If only the old application used TLS, that must not
+        // count as a lost protection.
         self.intended.push(BackendTls);
 
         let has_login = Login::ALL.iter().any(|login| matches!(login.current(&self.site), Ok(Some(_))));
@@ -338,10 +349,10 @@ impl<'f> Change<'f> {
         }
     }
 
-    /// Brings up to date what follows from the protections, and fails if they contradict each other.
+    /// Regenerates what is derived from the protections, and fails if the settings contradict each other.
     ///
-    /// That concerns the exceptions from logins, the filters that keep passwords from applications, and the routes'
-    /// `portcullis.dev/require`.
+    /// The derived parts are the paths' exceptions from logins, the filters that hide passwords from applications, and the
+    /// routes' annotation `portcullis.dev/require`, which makes a route fail if one of its protections goes missing.
     pub(super) fn update_routes(&mut self) -> Result<(), FatalError> {
         if self.moved.contains(&Authentication) {
             path_access::remove_needless_exceptions(&mut self.site)?;
@@ -353,6 +364,8 @@ impl<'f> Change<'f> {
         }
         redirect::refuse_loop(&self.site)?;
 
+        // That annotation counts as a protection itself. If the user has removed a protection or opened a path, the
+        // annotation is meant to require less than before.
         let weakens_requirement = self.intended.iter().any(|category| self.moved.contains(category));
         if weakens_requirement || self.opens_path {
             self.intended.push(ProtectionCategory::Requirement);

@@ -1,7 +1,8 @@
-//! Writes the changes of a folder, so that a running gateway never serves a route without its protection.
+//! Writes the changed files of a folder of manifests to disk. A gateway may be running on that folder and reload at any
+//! moment, and must never see a route without its protection, such as its password.
 //!
-//! Every file is complete before any is renamed into place. A policy that `site` writes is in the file of its target, so the two
-//! change together. Between files, the order of [`Step`] decides.
+//! Every file is complete before any is renamed into place. A policy that `portcullis site` writes is in the same file as
+//! its target, so the two change together. Different files are renamed in the order of [`Step`].
 
 use std::fs::{self, Permissions};
 use std::io::{self, Write};
@@ -20,23 +21,24 @@ use crate::init::ownership::{FolderOwnership, Ownership};
 /// The steps in which files are written, in order.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 enum Step {
-    /// Secrets, the class, and policies in files of their own.
+    /// Files that others depend on: Secrets, the GatewayClass, and policies in files of their own.
     Referents,
     /// The Gateway's file, with `GatewayOrder::First`.
     GatewayFirst,
     Routes,
     /// The Gateway's file, with `GatewayOrder::Last`.
     GatewayLast,
-    /// The deletion of what nothing refers to any more.
+    /// The deletion of files with objects that nothing refers to any more.
     Leftovers,
 }
 
-/// Whether the Gateway's file is written before or after the routes. It has the policies of the whole site.
+/// Whether the Gateway's file is written before or after the routes. That matters because the Gateway's file also has the
+/// policies that apply to all routes of its site.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum GatewayOrder {
-    /// The site gains protections or is removed, which must not wait for the routes.
+    /// The site gains a protection, which must be in place before the routes change. Or the site is being removed.
     First,
-    /// The site is new or loses protections, so the routes must be ready first.
+    /// The site is new or loses a protection. The routes, with their own protections, must be in place first.
     Last,
 }
 
@@ -57,6 +59,7 @@ struct StagedChange<'c> {
     new: Option<NamedTempFile>,
     old: Option<NamedTempFile>,
 }
+
 /// The files that differ, in the order in which to write them.
 pub(super) fn changes(folder: &Folder, order: GatewayOrder) -> Vec<FileChange> {
     let mut files: Vec<&File> = folder.files.iter().filter(|file| file.contents() != file.original).collect();
@@ -93,7 +96,8 @@ fn step(file: &File, order: GatewayOrder) -> Step {
 pub(super) fn write(root: &Path, changes: &[FileChange]) -> Result<(), FatalError> {
     let result = write_files(root, changes);
 
-    // This removes only empty directories: that of a removed site, or of one that could not be written.
+    // Clean up the directory of a removed site, or of a new site that could not be written. `remove_dir` fails for a
+    // directory that is not empty, so the others stay.
     for directory in changes.iter().filter_map(|change| change.path.parent()).filter(|path| *path != root) {
         let _ = fs::remove_dir(directory);
     }
@@ -118,6 +122,7 @@ fn write_files(root: &Path, changes: &[FileChange]) -> Result<(), FatalError> {
         let old = change.stage(change.old.as_deref()).map_err(|error| failure(&change.path, &error))?;
         staged.push(StagedChange { change, new, old });
     }
+
     let mut backups: Vec<(&FileChange, Option<NamedTempFile>)> = Vec::new();
     for StagedChange { change, new, old } in staged {
         if let Err(error) = change.put(new) {
@@ -132,9 +137,10 @@ fn write_files(root: &Path, changes: &[FileChange]) -> Result<(), FatalError> {
     Ok(())
 }
 
-/// Locks the folder until the result is dropped, so that two commands cannot both find the files unchanged.
+/// Locks the folder until the result is dropped. Without the lock, two concurrent commands could both find the files
+/// unchanged, and the second would overwrite the changes of the first.
 ///
-/// On a file system without locks, the files are written all the same.
+/// A failure to lock is ignored, so that the command also works on a file system without locks.
 fn lock(root: &Path) -> io::Result<fs::File> {
     fs::create_dir_all(root)?;
     let directory = fs::File::open(root)?;
@@ -148,7 +154,8 @@ impl FileChange {
         fs::canonicalize(&self.path).unwrap_or_else(|_| self.path.clone())
     }
 
-    /// Writes a version of the file under a hidden name, which `run` does not read. `None` if there are no `contents`.
+    /// Writes a version of the file under a hidden name, which `portcullis run` does not read. `None` if there are no
+    /// `contents`.
     fn stage(&self, contents: Option<&[u8]>) -> io::Result<Option<NamedTempFile>> {
         let Some(contents) = contents else { return Ok(None) };
         let target = self.target();
@@ -160,7 +167,7 @@ impl FileChange {
         let ownership =
             Ownership::read(&target).or_else(|| self.folder_ownership.for_new_file(&target, self.is_private));
 
-        // A file that will get an ownership starts private, so that nobody else can open it meanwhile.
+        // If the owner and mode are about to be set, create the file as private, so that nobody else can open it first.
         let mode = if self.is_private || ownership.is_some() { 0o600 } else { 0o644 };
         let mut file =
             tempfile::Builder::new().permissions(Permissions::from_mode(mode)).tempfile_in(directory)?;

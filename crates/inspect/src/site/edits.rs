@@ -1,4 +1,5 @@
-//! The changes to a site besides those in [`Settings`](super::Settings): the newer settings, and every removal.
+//! The changes that `portcullis site` can make to a site (a Gateway with its routes and policies), besides those in
+//! [`Settings`](super::Settings). Every removal of a setting is one of these.
 
 use std::path::PathBuf;
 use std::str::FromStr;
@@ -12,8 +13,8 @@ use crate::init::{BackendAddress, CertificateSource, SiteHost};
 
 /// One change to a site.
 ///
-/// Give edits that remove a protection to [`Plan::unset`](super::Plan::unset), which writes the files in the order that
-/// is safe for a removal.
+/// Pass an edit that removes a protection, such as a password, to [`Plan::unset`](super::Plan::unset). That function writes
+/// the files in an order that is safe for a removal while a gateway is running.
 #[derive(Clone)]
 #[non_exhaustive]
 pub enum Edit {
@@ -33,15 +34,15 @@ pub enum Edit {
     StripPrefix(SitePath),
     /// Makes the application of a path get the whole path again.
     KeepPrefix(SitePath),
-    /// Checks the health of every endpoint with a request for this path, or for `None` by connecting.
+    /// Checks the health of every endpoint with a request for this path. With `None`, the check only opens a connection.
     HealthCheck(Option<String>),
     /// Removes the health check.
     NoHealthCheck,
-    /// Starts maintenance mode: every request gets 503 with this HTML, or for `None` with a built-in page.
+    /// Starts maintenance mode: every request gets 503 with this HTML. With `None`, a built-in page is used.
     Maintenance(Option<String>),
     /// Ends maintenance mode.
     NoMaintenance,
-    /// Adds the settings of the policies in a file to the site's own policies. It holds the file's name and text.
+    /// Adds the settings of the policies in a file to the site's own policies. The fields are the file's path and its text.
     Policy(PathBuf, String),
     /// Removes the settings of the policies in a file from the site's own policies.
     NoPolicy(PathBuf, String),
@@ -53,7 +54,7 @@ pub enum Edit {
     OidcUsers(Vec<OidcUsers>),
     /// Replaces the allow list of a path. An empty list removes it.
     PathAllowList(SitePath, Vec<IpNet>),
-    /// Serves a path without the login above it.
+    /// Exempts a path from the login that it would otherwise inherit from the site or from a parent path.
     NoLogin(SitePath),
     /// Undoes `NoLogin`, so that the path asks for the login again.
     Login(SitePath),
@@ -63,8 +64,8 @@ pub enum Edit {
     Alias(SiteHost),
     /// Removes a further name.
     NoAlias(SiteHost),
-    /// Redirects requests in place of the application for `/`. Setting an application ends the redirect, so `None` only
-    /// says how to do that.
+    /// Makes the site redirect the requests that its application for `/` would get. The only way to end the redirect is to
+    /// set an application, so `None` changes nothing, and just tells the user how to do that.
     Redirect(Option<RedirectTarget>),
     /// Removes the password of a path, with all its users.
     NoPassword(SitePath),
@@ -108,7 +109,8 @@ pub struct ForwardAuth {
     pub address: BackendAddress,
     /// The headers of the service's response that applications get, in addition to those that are listed already.
     pub identity_headers: Vec<String>,
-    /// The path and query of a check. A final `*` stands for those of the client's request.
+    /// The path and query of the request to the service. A final `*` is replaced with the path and query of the client's
+    /// request.
     pub(super) target: String,
 }
 
@@ -116,6 +118,7 @@ impl FromStr for ForwardAuth {
     type Err = &'static str;
 
     fn from_str(url: &str) -> Result<Self, Self::Err> {
+        // Split the URL at the first slash after the scheme's `://`, into the service's address and the path.
         let authority_start = url.find("://").map_or(0, |index| index + "://".len());
         let path_start =
             url.match_indices('/').map(|(index, _)| index).find(|index| *index >= authority_start);
@@ -128,7 +131,8 @@ impl FromStr for ForwardAuth {
     }
 }
 
-/// Where a site's certificate comes from. With the default, a new site uses a shared wildcard if one covers it.
+/// Where a site's certificate comes from. With the default value, a new site uses a wildcard certificate that other sites
+/// of the folder share, if there is one that covers its host.
 #[derive(Clone, Default)]
 #[non_exhaustive]
 pub struct CertificateEdit {
