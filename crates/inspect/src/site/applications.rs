@@ -93,7 +93,7 @@ fn change_backend(
     };
 
     // The backend is changed in place if possible, since the user's own routes and policies may refer to its name. But
-    // a path may be using another path's backend, and changing that backend would redirect the other path too. A path's
+    // a path may be using another path's backend, and changing that backend would affect the other path too. A path's
     // own backend is recognized by its name, which is made from the path.
     let is_taken = |_: &str| false;
     let usual_name = free_name(&format!("{}{path}", route.id.name), is_taken);

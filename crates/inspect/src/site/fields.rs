@@ -75,6 +75,7 @@ impl Fields for Value {
         if let Some(field) = self.pointer_mut(pointer) {
             *field = value;
         } else if let Some((parent, key)) = split(pointer) {
+            // The field does not exist yet. Add it to a copy of its parent, and set the parent, which may not exist either.
             let mut fields = self.at(parent).as_object().cloned().unwrap_or_default();
             fields.insert(key, value);
             self.set(parent, fields.into());
@@ -90,13 +91,13 @@ impl Fields for Value {
     }
 }
 
-/// Splits a pointer into the pointer to its parent, and its last key without escapes.
+/// Splits a pointer into the pointer to its parent, and its last key. In a pointer, `~1` stands for a `/` within a key.
 fn split(pointer: &str) -> Option<(&str, String)> {
     let (parent, key) = pointer.rsplit_once('/')?;
     Some((parent, key.replace("~1", "/")))
 }
 
-/// The pointer to an annotation.
+/// The pointer to an annotation. A `/` in its name is escaped as `~1`.
 pub(super) fn annotation(name: &str) -> String {
     format!("/metadata/annotations/{}", name.replace('/', "~1"))
 }

@@ -1,4 +1,7 @@
-//! A file of a folder in memory, split into its YAML documents so that each keeps its text.
+//! A file of manifests in memory, for editing.
+//!
+//! Users write and comment these files too, so an edit must leave the rest of the file exactly as it was. The file is
+//! therefore split into its YAML documents, and each document keeps its original text beside its parsed object.
 
 use std::path::{Path, PathBuf};
 
@@ -19,7 +22,7 @@ pub(super) struct File {
     /// For a new file, whether only its owner may read it.
     pub(super) is_private: bool,
     pub(super) documents: Vec<Document>,
-    /// The objects that have no text of their own, such as the items of a List. They cannot be changed.
+    /// The objects that are not a YAML document of their own, such as the items of a List. They cannot be changed.
     read_only: Vec<Manifest>,
     /// Whether `documents` may differ from `original`. An untouched file keeps its exact bytes.
     is_edited: bool,
@@ -39,7 +42,7 @@ impl File {
     pub(super) fn existing(path: &Path, bytes: Vec<u8>) -> File {
         let documents = split(path, &decode_text(&bytes).unwrap_or_default());
 
-        // The loader's own parser also finds the objects that are not a whole YAML document.
+        // Parse the file again, as the gateway does. The objects that only this finds are the read-only ones.
         let mut read_only = Vec::new();
         for document in parse_documents(path, &bytes).unwrap_or_default() {
             collect_objects(path, document.to_json(), &mut read_only);
@@ -138,6 +141,7 @@ impl Document {
     fn new(separator: &str, text: &str) -> Document {
         Document { separator: separator.to_owned(), text: text.to_owned(), manifest: None }
     }
+
     fn defines(&self, id: &ObjectId) -> bool {
         self.manifest.as_ref().is_some_and(|manifest| manifest.id == *id)
     }
@@ -148,11 +152,12 @@ fn split(path: &Path, text: &str) -> Vec<Document> {
     let mut documents: Vec<Document> = Vec::new();
     for line in text.split_inclusive('\n') {
         match (after_marker(line), documents.last_mut()) {
+            // A `---` line, with at most a comment after it, is the separator of a new document.
             (Some(rest), _) if rest.is_empty() || rest.starts_with('#') => {
                 documents.push(Document::new(line, ""));
             }
             (None, Some(last)) => last.text.push_str(line),
-            // The file's first line, or a marker that is followed by content and so belongs to the text.
+            // The file's first line, or a `---` with YAML content after it. Either starts the text of a new document.
             _ => documents.push(Document::new("", line)),
         }
     }
@@ -172,7 +177,8 @@ fn after_marker(line: &str) -> Option<&str> {
     if rest.is_empty() || rest.starts_with(char::is_whitespace) { Some(rest.trim()) } else { None }
 }
 
-/// Adds `value` to `objects`, or all of its items if it is a List. The parser limits the depth of the recursion.
+/// Adds `value` to `objects`, or all of its items if it is a List. The recursion is bounded, because the YAML parser
+/// limits how deeply a document can nest.
 fn collect_objects(path: &Path, value: Value, objects: &mut Vec<Manifest>) {
     let Some(kind) = value.text("/kind") else { return };
     let Some(item_kind) = kind.strip_suffix("List") else {
@@ -180,6 +186,7 @@ fn collect_objects(path: &Path, value: Value, objects: &mut Vec<Manifest>) {
         return;
     };
     for mut item in value.items("/items").iter().cloned() {
+        // The items of a typed list, such as a ServiceList, may leave out their kind.
         if !item.has("/kind") {
             item.set("/kind", item_kind.into());
         }

@@ -1,4 +1,6 @@
-//! A folder of manifests in memory. Changes to it reach the disk only by `commit`.
+//! A folder of manifests in memory, on which `portcullis site` makes its edits.
+//!
+//! Nothing here writes to the disk, so a change can be checked as a whole first. The module `commit` writes the result.
 
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -21,7 +23,7 @@ use crate::render::shell_word;
 pub(super) const IGNORE_FILE: &str = ".gitignore";
 const OWN_DOCUMENT_HINT: &str =
     "give it a YAML document of its own, outside any List, with LF or CRLF line endings";
-/// The longest name of a Service, less room for a number.
+/// The longest generated name: a Service's limit of 63 bytes, less 4 for a suffix such as `-2`.
 const MAX_NAME_BYTES: usize = 59;
 
 pub(super) struct Folder {
@@ -32,7 +34,7 @@ pub(super) struct Folder {
 }
 
 impl Folder {
-    /// Reads the files that `run` would. The folder need not exist.
+    /// Reads the files that `portcullis run` would load. The folder need not exist.
     pub(super) fn read(root: &Path) -> Result<Folder, FatalError> {
         let mut folder =
             Folder { root: root.to_owned(), files: Vec::new(), ownership: FolderOwnership::default() };
@@ -49,7 +51,8 @@ impl Folder {
         folder.ownership = FolderOwnership::read(root, &loaded);
         for key in loaded.objects.iter().map(portcullis_api::Object::key) {
             let Some(position) = loaded.sources.locate(&key, &FieldPath::ROOT) else { continue };
-            // A change that overlooked an object could undo what that protects.
+            // `File` parses the text by itself. If it missed an object that the gateway loads, such as a policy, an edit
+            // could unknowingly undo that policy. So refuse to go on.
             let is_seen = folder.open(&position.file)?.manifests().any(|object| object.id.name == *key.name);
             if !is_seen {
                 return Err(FatalError::new(format!(
@@ -73,7 +76,7 @@ impl Folder {
         crate::init::site_command(&self.root, arguments)
     }
 
-    /// The folder's objects, as `run` would load them once the changes are written.
+    /// The folder's objects, as `portcullis run` would load them once the changes are written.
     pub(super) fn load(&self) -> LoadResult {
         let with_objects = self.files.iter().filter(|file| file.manifests().next().is_some());
         let contents = with_objects.filter_map(|file| Some((file.path.as_path(), file.contents()?)));
@@ -131,7 +134,7 @@ impl Folder {
         Ok(())
     }
 
-    /// Replaces a generated comment that no longer holds.
+    /// Replaces the text `old` with `new` in a file. This is for a generated comment that an edit has made untrue.
     pub(super) fn replace_comment(&mut self, file: &Path, old: &str, new: &str) -> Result<(), FatalError> {
         let file = self.open(file)?;
         let text = file.text();
@@ -173,7 +176,7 @@ impl Folder {
         Ok(())
     }
 
-    /// Sets entries of a Secret. If it does not exist, it is added to `directory`, below a line of comment.
+    /// Sets entries of a Secret. If the Secret does not exist, it is added in a new file in `directory`, below `comment`.
     pub(super) fn put_secret(
         &mut self,
         id: &ObjectId,
@@ -188,7 +191,8 @@ impl Folder {
         self.add_secret(directory, &id.name, &format!("# {comment}\n{manifest}"))
     }
 
-    /// Sets entries of an existing Secret. The same keys are removed from `stringData`, where they would override these.
+    /// Sets entries in the `data` of an existing Secret. The same keys are removed from `stringData`, because `stringData`
+    /// takes precedence over `data`.
     pub(super) fn update_secret(
         &mut self,
         id: &ObjectId,

@@ -1,4 +1,7 @@
-//! The headers of the applications' responses. Every rule with a backend has the same filter for them.
+//! Sets and removes response headers for a whole site (a Gateway with its routes).
+//!
+//! The Gateway API has header filters only on route rules. So the same ResponseHeaderModifier is kept in every rule that
+//! has a backend.
 
 use portcullis_controller_core::FatalError;
 use serde_json::{Value, json};
@@ -22,13 +25,14 @@ const SECURITY_HEADERS: [(&str, &str); 4] = [
 /// The lists of a header modifier.
 const LISTS: [&str; 3] = ["/set", "/add", "/remove"];
 
-/// The `responseHeaderModifier` of the rule for `/`.
+/// The site's response headers. They are read from the `responseHeaderModifier` of the rule for `/`.
 pub(super) fn site_modifier(site: &Scope<'_>) -> Value {
     let Some((route, index)) = find_rule(site, &SitePath::ROOT) else { return Value::Null };
     HeaderFilter::RESPONSE.modifier(route.value.at(&format!("{RULES}/{index}"))).clone()
 }
 
-/// Applies `change` to the response header modifier of each rule that has a backend, or has the site's redirect.
+/// Applies `change` to the response header modifier of each rule that has a backend. A rule with the redirect of
+/// `--redirect-to` counts too, since that redirect takes the place of an application.
 fn update(site: &mut Scope<'_>, change: impl Fn(&mut Value)) -> Result<(), FatalError> {
     let redirect = redirect::filter(site);
     let gets_site_headers = |rule: &Value| {
@@ -89,7 +93,7 @@ pub(super) fn unset(site: &mut Scope<'_>, name: &str) -> Result<(), FatalError> 
     update(site, |modifier| remove_entries(modifier, name))
 }
 
-/// Sets the usual security headers, except those for which the user has a setting already.
+/// Sets `SECURITY_HEADERS`, except those for which the user has a setting already.
 pub(super) fn set_security(site: &mut Scope<'_>) -> Result<(), FatalError> {
     update(site, |modifier| {
         for (name, value) in SECURITY_HEADERS {
@@ -100,7 +104,7 @@ pub(super) fn set_security(site: &mut Scope<'_>) -> Result<(), FatalError> {
     })
 }
 
-/// Stops setting the usual security headers. One that the user has given another value stays.
+/// Stops setting `SECURITY_HEADERS`. A header to which the user has given another value stays.
 pub(super) fn unset_security(site: &mut Scope<'_>) -> Result<(), FatalError> {
     let usual = SECURITY_HEADERS.map(entry);
     update(site, |modifier| modifier.remove_items("/set", |entry| usual.contains(entry)))

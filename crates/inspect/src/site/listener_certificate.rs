@@ -1,4 +1,7 @@
-//! Where the certificate of one listener comes from, as its `tls` says.
+//! Reads and writes the part of a listener's `tls` that says where its certificate comes from: Secrets, or ACME.
+//!
+//! `portcullis site` uses this to change the certificate of a *site* (a Gateway with its routes), and to let several sites
+//! share one wildcard certificate.
 
 use std::collections::BTreeMap;
 
@@ -14,7 +17,7 @@ pub(super) const DNS_SECRET: &str = "acmeDNSSecret";
 pub(super) const DNS_RESOLVERS: &str = "acmeDNSResolvers";
 pub(super) const WILDCARD: &str = "acmeWildcard";
 
-/// What the name of a Secret begins with, if its certificate is for all sites that it covers.
+/// The prefix of a Secret's name that marks its certificate as shared: every site whose host it covers may use it.
 pub(super) const SHARED_PREFIX: &str = "shared-wildcard-";
 
 const REFERENCES: &str = "/tls/certificateRefs";
@@ -31,7 +34,8 @@ pub(super) enum ListenerCertificate {
     Acme(AcmeOptions),
 }
 
-/// The wildcard that covers a host. `None` directly below a top-level domain, where no CA issues one.
+/// The wildcard that covers a host: `*.example.com` for `app.example.com`. `None` for a host such as `example.com`,
+/// because no CA issues `*.com`.
 pub(super) fn wildcard_for(host: &str) -> Option<String> {
     let (_, parent) = host.split_once('.')?;
     parent.contains('.').then(|| format!("*.{parent}"))

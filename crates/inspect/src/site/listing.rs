@@ -1,6 +1,9 @@
-//! The sites of a folder and their settings, as the text of `portcullis site list`.
+//! Describes the sites of a folder and their settings, for `portcullis site list`. A *site* is a Gateway with its routes
+//! and policies.
 //!
-//! Each setting is a *row*, read back from the manifests. What no option describes gets a "see also" row.
+//! Each setting is one *row* of the output, named after the option of `portcullis site` that sets it. The rows are read
+//! back from the manifests, which users may also edit by hand. If a policy does something that no option describes, a
+//! "see also" row points to that policy.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::Write;
@@ -34,7 +37,7 @@ use crate::render::Paint;
 /// The name of an option, and its value.
 pub(super) type Row = (&'static str, String);
 
-/// Lists the sites of the folder `root`, with a line for each setting that is named as its option is.
+/// Lists the sites of the folder `root`, with a line for each setting, under the name of its option.
 ///
 /// # Errors
 /// If the folder has an invalid file, or no site.
@@ -66,7 +69,7 @@ pub fn list(root: &Path, paint: Paint) -> Result<String, FatalError> {
     Ok(text)
 }
 
-/// The rows of a site's settings. Those of further ports and warnings are not included.
+/// The rows of a site's settings, without `port_rows` and `warning_rows`.
 pub(super) fn rows(site: &Scope<'_>) -> Vec<Row> {
     [route_rows(site), certificate_rows(site), access_rows(site), header_rows(site), traffic_rows(site)]
         .concat()
@@ -113,7 +116,8 @@ fn login_row(site: &Scope<'_>, login: Login, settings: &Value) -> Row {
         return ("oidc", format!("{} as {}", text("/provider/issuer"), text("/clientID")));
     }
 
-    // The URL of the check, as `--forward-auth` takes it.
+    // Rebuild the URL of the authorization service, as `--forward-auth` takes it. A final `*` means that the request's
+    // path is appended.
     let mut value = backends::addresses(site.folder, &site.id, settings.at("/http/backendRefs/0")).join(",");
     value += &match settings.text("/http/pathOverride") {
         Some(target) => crate::credentials::shown_url(target),
@@ -130,7 +134,7 @@ fn login_row(site: &Scope<'_>, login: Login, settings: &Value) -> Row {
     ("forward-auth", value)
 }
 
-/// The rows that say where requests go: the redirect, the applications and the further names.
+/// The rows that say where requests go: the redirect, the applications, and the site's other hostnames.
 fn route_rows(site: &Scope<'_>) -> Vec<Row> {
     let mut rows = Vec::new();
     if let Some(url) = redirect::url(site) {
@@ -213,8 +217,9 @@ fn access_rows(site: &Scope<'_>) -> Vec<Row> {
     rows.into_iter().collect()
 }
 
-/// Whether the rows show all that a SecurityPolicy does.
+/// Whether the rows show all that a SecurityPolicy does. If not, the policy gets a "see also" row.
 fn is_listed_in_full(site: &Scope<'_>, policy: &Manifest) -> bool {
+    // The policy of a single path.
     if let Some(access) = PathAccess::read(policy) {
         return !has_further_settings(policy, &access);
     }
@@ -229,7 +234,8 @@ fn is_listed_in_full(site: &Scope<'_>, policy: &Manifest) -> bool {
     policy.settings().next().is_some() && policy.settings().all(is_listed)
 }
 
-/// A row for each further port on which the user has added listeners, with where its routes lead.
+/// A row for each port besides the site's usual HTTP and HTTPS ports, with the addresses that its routes lead to. Such
+/// listeners were added by hand.
 fn port_rows(site: &Scope<'_>) -> Vec<Row> {
     let first_port = |protocol: &str| {
         let first = site.listeners().iter().find(|listener| listener.text("/protocol") == Some(protocol));
@@ -290,7 +296,7 @@ fn traffic_rows(site: &Scope<'_>) -> Vec<Row> {
         rows.push(row);
     }
 
-    // No option writes a BackendTrafficPolicy for a route.
+    // No option writes a BackendTrafficPolicy for a route, so each of these was written by hand.
     rows.extend(site.route_policies(TRAFFIC_POLICY).iter().map(|policy| ("see also", policy.to_string())));
     rows
 }
@@ -331,7 +337,8 @@ fn traffic_policy_rows(policy: &Manifest) -> Vec<Row> {
     rows
 }
 
-/// The protections that the rows list for a site, as requirements that can be checked.
+/// The allow lists, passwords, logins and rate limits that the rows show for a site, in a form that can be checked against
+/// what is actually served.
 fn listed_protections(site: &Scope<'_>) -> Vec<Requirement> {
     let mut requirements = Requirement::allow_lists(site);
     requirements.extend(Requirement::users(site));
@@ -350,10 +357,13 @@ fn listed_protections(site: &Scope<'_>) -> Vec<Requirement> {
     requirements
 }
 
-/// The site's warnings. Most say where an edit by hand has taken requests out of a listed protection, or has left a
-/// copied rule behind.
+/// The site's warnings. They mostly point out edits by hand that make the other rows misleading.
 fn warning_rows(site: &Scope<'_>, served: &Served) -> Vec<Row> {
+    // A path's password or allow list is enforced on generated copies of route rules. Warn if a copy no longer matches its
+    // original.
     let mut warnings = path_rules::differing_copies(site, &PathSettings::read(site));
+
+    // Warn if some requests escape a protection that the rows show.
     for requirement in listed_protections(site) {
         if let Some(Gap { url, route }) = served.gap(site, &requirement) {
             warnings.push(format!("{} does not cover {url}, which {route} serves", requirement.name));
@@ -369,7 +379,8 @@ fn warning_rows(site: &Scope<'_>, served: &Served) -> Vec<Row> {
     warnings.into_iter().map(|warning| ("warning", warning)).collect()
 }
 
-/// The row for the annotation `name` of the site's routes: one value if all routes have it, or else each route's.
+/// The row for the annotation `name` of the site's routes. It shows a single value if all routes agree, and otherwise the
+/// value of each route.
 ///
 /// `None` if no route has the annotation.
 fn annotation_row(site: &Scope<'_>, option: &'static str, name: &str) -> Option<Row> {

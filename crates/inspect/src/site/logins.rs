@@ -1,4 +1,7 @@
-//! Single sign-on and forward authentication, which are fields of the site's SecurityPolicy.
+//! Sets up the logins that another service provides for a site (a Gateway with its routes).
+//!
+//! *Single sign-on* is OpenID Connect, in the field `oidc` of the site's SecurityPolicy. With *forward authentication*, in
+//! the field `extAuth`, the proxy sends a *check* request to an authorization service for each client request.
 
 mod id_token;
 mod providers;
@@ -20,16 +23,16 @@ use super::scope::Scope;
 use super::settings::SitePath;
 use super::{access, backends};
 
-/// The path that ends a session. The default, `/logout`, would hide a path of many applications.
+/// The path that ends a session. The default, `/logout`, is a path that many applications use themselves.
 const LOGOUT_PATH: &str = "/oauth2/logout";
 
-/// The endpoint of Authelia that takes the request's path from the rest of its own.
+/// An endpoint of the authorization service Authelia. It expects the client's path to be appended to this path.
 const AUTHELIA_EXT_AUTHZ: &str = "/api/authz/ext-authz";
 
 const EVERYONE_NOTE: &str = "everyone whom the provider logs in is let in, unless you add --oidc-allow";
 
-/// The headers that a check carries, which authorization services for Traefik and Caddy read. The proxy itself sets
-/// those that describe the request.
+/// The headers to send in a check. Authorization services that were written for Traefik and Caddy expect these. The proxy
+/// itself sets the `x-forwarded-*` headers, which describe the client's request.
 const CHECK_HEADERS: [&str; 9] = [
     "accept",
     "cookie",
@@ -72,9 +75,9 @@ impl Login {
         format!("/spec/{}", self.field())
     }
 
-    /// The settings of this login in a policy, if `site` has written them. The user may have added to them.
+    /// The settings of this login in a policy, if `portcullis site` has written them. The user may have added to them.
     ///
-    /// No marker records that, so they are recognized by values that only `site` would choose.
+    /// Generated settings carry no label, so they are recognized by values that a user would be unlikely to choose.
     pub(super) fn own_settings(self, policy: &Manifest) -> Option<&Value> {
         let settings = policy.value.at(&self.pointer());
         let is_own = match self {
@@ -86,7 +89,8 @@ impl Login {
         is_own.then_some(settings)
     }
 
-    /// The site's policy that has this login. `None` if there is none. Fails if the user has written the login.
+    /// The site's policy that has this login. `None` if there is none. Fails if the login was written by hand, since such
+    /// settings are never changed.
     fn policy(self, site: &Scope<'_>) -> Result<Option<Manifest>, FatalError> {
         let mut policies = site.gateway_policies(SECURITY_POLICY).into_iter();
         let Some(policy) = policies.find(|policy| policy.value.has(&self.pointer())) else { return Ok(None) };
@@ -96,7 +100,7 @@ impl Login {
         Ok(Some(policy))
     }
 
-    /// The site's settings for this login. `None` if it has none. Fails if the user has written them.
+    /// The site's settings for this login. `None` if it has none. Fails if they were written by hand.
     pub(super) fn current(self, site: &Scope<'_>) -> Result<Option<Value>, FatalError> {
         Ok(self.policy(site)?.and_then(|policy| self.own_settings(&policy).cloned()))
     }
@@ -111,9 +115,13 @@ impl Login {
     /// Removes this login from the site. Fails if only a route has it, in a policy that the user wrote.
     pub(super) fn unset(self, site: &mut Scope<'_>) -> Result<(), FatalError> {
         if let Some(policy) = self.policy(site)? {
+            // First remove the settings elsewhere in the policy that exist only for this login.
             match self {
                 Login::Oidc => set_id_token_check(site, IdTokenCheck::Off)?,
-                Login::ForwardAuth => set_forward_auth_convention(site, false)?,
+                Login::ForwardAuth => {
+                    let is_on = false;
+                    set_forward_auth_convention(site, is_on)?;
+                }
             }
             return access::unset_fields(site, &policy.id, &[&self.pointer()]);
         }
@@ -129,6 +137,7 @@ impl Login {
 
 /// Sets up single sign-on, or changes its provider and client. Settings that the user has added stay.
 pub(super) fn set_oidc(site: &mut Scope<'_>, oidc: &Oidc) -> Result<(), FatalError> {
+    // `--oidc-allow` makes the policy verify the ID token. Remember how, to restore that for the new provider.
     let check = Login::Oidc.policy(site)?.as_ref().map_or(IdTokenCheck::Off, IdTokenCheck::read);
     let mut settings = Login::Oidc.current(site)?.unwrap_or_else(|| {
         json!({
@@ -145,6 +154,8 @@ pub(super) fn set_oidc(site: &mut Scope<'_>, oidc: &Oidc) -> Result<(), FatalErr
 
     let provider = Provider::detect(&settings);
     provider.ask_for_refresh_token(&mut settings, previous);
+
+    // Undo the old provider's way of asking for groups. `set_id_token_check` below adds the new provider's.
     if check == IdTokenCheck::ClaimsWithGroups && provider != previous {
         previous.stop_asking_for_groups(&mut settings);
     }
@@ -187,7 +198,8 @@ pub(super) fn registration_note(name: &str) -> String {
     )
 }
 
-/// Fails for a check from which Authelia could not tell the request's host and path.
+/// Fails if `target`, the path of the check, is Authelia's ext-authz endpoint without a final `/*`. Authelia could then not
+/// tell the request's host and path.
 fn refuse_incomplete_authelia_path(target: &str) -> Result<(), FatalError> {
     let Some((base, rest)) = target.split_once(AUTHELIA_EXT_AUTHZ) else { return Ok(()) };
     if !matches!(rest, "" | "/" | "*") {
@@ -199,7 +211,7 @@ fn refuse_incomplete_authelia_path(target: &str) -> Result<(), FatalError> {
         )))
 }
 
-/// The `denyRedirect` that keeps a browser's requests other than navigations from starting a login.
+/// The `denyRedirect` that keeps a browser's background requests, such as `fetch` and WebSockets, from starting a login.
 ///
 /// Such requests cannot show a login page, and each login that they started would leave its cookies behind.
 fn deny_redirect() -> Value {
@@ -232,25 +244,29 @@ pub(super) fn set_forward_auth(site: &mut Scope<'_>, auth: &ForwardAuth) -> Resu
     settings.unset("/http/path");
     settings.unset("/http/pathOverride");
     match auth.target.strip_suffix('*') {
-        // With the prefix `/`, the check would be for `//page`, which a service may read as a host.
+        // `path` is a prefix for the client's path. With the prefix `/`, a request for `/page` would be checked as
+        // `//page`, which a service may read as a host. So no prefix is set.
         Some("/") => {}
         Some(prefix) => settings.set("/http/path", prefix.into()),
         None => settings.set("/http/pathOverride", auth.target.as_str().into()),
     }
 
-    // Identity headers are only ever added. If one left the list, a client could send it to the application.
+    // Identity headers are only ever added. The proxy removes a listed header from the client's request, so if a header
+    // were dropped from the list, a client could forge it for an application that still trusts it.
     for name in auth.identity_headers.iter().map(|name| Value::from(name.to_ascii_lowercase())) {
         if !settings.items("/http/headersToBackend").contains(&name) {
             settings.push("/http/headersToBackend", name);
         }
     }
 
-    // A service that gets the request's path is written for Envoy, and judges the method of the check. So only a service
-    // with a fixed target gets the other convention.
+    // There are two conventions for checks. A service that has the request's path appended is written for Envoy, and
+    // expects the check to have the client's method. A service with a fixed path is written for Traefik and Caddy, and
+    // expects GET.
     let has_fixed_target = settings.has("/http/pathOverride");
     Login::ForwardAuth.store(site, settings)?;
 
-    // A check that 0.4.0 wrote keeps its meaning when the command is repeated.
+    // If the path is unchanged, keep the convention as it is. Release 0.4.0 wrote fixed paths without Traefik's convention,
+    // and repeating the command must not change how such a check works.
     if has_same_target {
         return Ok(());
     }
@@ -267,7 +283,7 @@ fn set_forward_auth_convention(site: &mut Scope<'_>, is_on: bool) -> Result<(), 
     )
 }
 
-/// The paths that are forwarded to the service of forward authentication, for its login pages.
+/// The paths of the site that are routed to the authorization service itself, which serves its login pages there.
 pub(super) fn service_paths(site: &Scope<'_>) -> Vec<SitePath> {
     let Ok(Some(settings)) = Login::ForwardAuth.current(site) else { return Vec::new() };
     let service = backends::addresses(site.folder, &site.id, settings.at("/http/backendRefs/0"));
@@ -286,9 +302,10 @@ pub(super) fn service_paths(site: &Scope<'_>) -> Vec<SitePath> {
     paths
 }
 
-/// Adds a note for each path in `before` that no longer goes to the service of forward authentication.
+/// Adds a note for each path in `before` that is no longer routed to the authorization service.
 ///
-/// Such a service allows its own pages without a login, so those paths are open once they reach the application.
+/// Such a service allows requests for its own pages without a login. If one of these paths now leads to the application,
+/// anyone can reach the application there.
 pub(super) fn note_lost_service_paths(site: &mut Scope<'_>, before: &[SitePath]) {
     if !matches!(Login::ForwardAuth.current(site), Ok(Some(_))) {
         return;

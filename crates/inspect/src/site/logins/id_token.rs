@@ -1,6 +1,11 @@
-//! The `jwt` provider that verifies a session's ID token, so that authorization rules can read its claims.
+//! Makes the claims of a single sign-on session available to authorization rules, as `--oidc-allow` needs.
 //!
-//! The provider reads only the token's cookie. The OIDC filter runs first, and replaces that cookie with the session's.
+//! Authorization rules can only read the claims of a token that a SecurityPolicy's `jwt` has verified. So this module adds
+//! a `jwt` provider that verifies the session's ID token. (That is an entry of `jwt.providers`. The OpenID provider is the
+//! server at which users log in.)
+//!
+//! The `jwt` provider reads the token only from the ID token cookie. A client cannot supply another token there, because
+//! the OIDC filter runs first, and overwrites that cookie with the token of the session.
 
 use portcullis_controller_core::FatalError;
 use serde_json::{Value, json};
@@ -12,10 +17,11 @@ use crate::site::fields::{Fields, annotation};
 use crate::site::manifest::Manifest;
 use crate::site::scope::Scope;
 
-/// The name of the provider, for `principal.jwt.provider` and the dynamic metadata.
+/// The name of the `jwt` provider, for `principal.jwt.provider` and the dynamic metadata.
 pub(in crate::site) const ID_TOKEN_PROVIDER: &str = "site-id-token";
 
-/// Marks the policy while groups are wanted. The scopes do not tell, since only some providers have one for groups.
+/// Records on the policy that its rules read the user's groups. That cannot be seen from the `scopes`, since only some
+/// OpenID providers have a scope for groups.
 const GROUPS_ANNOTATION: &str = "portcullis.dev/id-token-groups";
 
 const JWT: &str = "/spec/jwt";
@@ -34,7 +40,7 @@ pub(in crate::site) enum IdTokenCheck {
 }
 
 impl IdTokenCheck {
-    /// The check that `site` has written into a policy. `Off` if the policy's `jwt` is the user's.
+    /// The check that `portcullis site` has written into a policy. `Off` if the policy has no `jwt`, or a handwritten one.
     pub(in crate::site) fn read(policy: &Manifest) -> IdTokenCheck {
         let jwt = policy.value.at(JWT);
         let is_own = matches!(jwt.items("/providers"), [only] if only.text("/name") == Some(ID_TOKEN_PROVIDER))
@@ -49,7 +55,7 @@ impl IdTokenCheck {
     }
 }
 
-/// How a provider lists a user's groups in the ID token.
+/// How an OpenID provider lists a user's groups in the ID token.
 #[derive(Clone, Copy)]
 pub(in crate::site) struct GroupsClaim {
     /// The name of the claim.
@@ -59,7 +65,7 @@ pub(in crate::site) struct GroupsClaim {
 }
 
 impl GroupsClaim {
-    /// The claim of the provider in a site's policy.
+    /// The groups claim of the OpenID provider that a site's policy uses.
     pub(in crate::site) fn for_policy(policy: &Manifest) -> GroupsClaim {
         let provider = Provider::detect(policy.value.at(OIDC));
         GroupsClaim { name: provider.groups_claim(), has_paths: provider == Provider::Keycloak }
@@ -83,7 +89,8 @@ pub(in crate::site) fn set_id_token_check(
     if check == IdTokenCheck::Off && previous == IdTokenCheck::Off {
         return Ok(());
     }
-    // Any one provider satisfies `jwt`, so the session would stand in for the user's own tokens.
+    // The policy has a handwritten `jwt`. A request passes `jwt` if any one of its providers accepts it. So with our
+    // provider added, a session would be enough where the user requires another token.
     if previous == IdTokenCheck::Off && policy.value.has(JWT) {
         return Err(access::handwritten(&policy, "JWT authentication"));
     }
@@ -95,8 +102,8 @@ pub(in crate::site) fn set_id_token_check(
         Provider::detect(&oidc).stop_asking_for_groups(&mut oidc);
     }
 
-    // The provider must name the token's cookie. Its default name has a hash of the policy's UID, which would change if
-    // the folder were applied to a cluster. So the cookie gets a fixed name.
+    // The `jwt` provider must name the token's cookie. The cookie's default name contains a hash of the policy's UID, which
+    // would change if the folder were applied to a cluster. So the cookie gets a fixed name.
     let own_cookie = format!("IdToken-{}", site.id.name);
     let mut jwt = Value::Null;
     if check == IdTokenCheck::Off {
@@ -108,6 +115,8 @@ pub(in crate::site) fn set_id_token_check(
             oidc.set(COOKIE_NAME, own_cookie.into());
         }
         jwt = json!({"providers": [provider(policy.value.at(JWT).at("/providers/0"), &oidc)]});
+
+        // The note that everyone is let in no longer applies.
         site.notes.retain(|note| note != EVERYONE_NOTE);
     }
 
@@ -136,7 +145,7 @@ fn provider(current: &Value, oidc: &Value) -> Value {
     provider.set("/issuer", issuer.into());
     provider.set("/audiences", json!([oidc.at("/clientID")]));
     provider.set("/remoteJWKS/uri", discovery_url.into());
-    // A provider that is reached through a backend has its keys there too.
+    // If the OpenID provider is reached through `backendRefs`, its keys must be fetched the same way.
     provider.assign("/remoteJWKS/backendRefs", oidc.at("/provider/backendRefs").clone());
     provider.set("/extractFrom", json!({"cookies": [oidc.at(COOKIE_NAME)]}));
     provider

@@ -1,4 +1,7 @@
-//! What OpenID providers need for refresh tokens and groups. `site` contacts no server, so it goes by the issuer's URL.
+//! Adapts a SecurityPolicy's `oidc` settings to well-known OpenID providers, which differ in how a client gets refresh
+//! tokens and a user's groups.
+//!
+//! `portcullis site` contacts no server, so it recognizes the provider by the form of the issuer's URL.
 
 use serde_json::Value;
 
@@ -26,7 +29,8 @@ pub(super) enum Provider {
     Keycloak,
     /// A custom authorization server of Okta.
     OktaCustom,
-    /// One that follows OpenID Connect Core 1.0 §11, such as Authelia, Auth0, Dex or Okta's own server.
+    /// Any other provider. It is assumed to follow OpenID Connect Core 1.0 §11, as Authelia, Auth0, Dex and Okta's own
+    /// server do.
     Other,
 }
 
@@ -47,6 +51,8 @@ impl Provider {
         if ENTRA_HOSTS.contains(&host) || host.ends_with(".ciamlogin.com") {
             return Provider::Entra;
         }
+
+        // These can run on any host, so they are mostly recognized by the path of the issuer.
         match segments.as_slice() {
             [.., "realms", _] => Provider::Keycloak,
             [.., "application", "o", _] => Provider::Authentik,
@@ -72,9 +78,9 @@ impl Provider {
         }
     }
 
-    /// Makes `oidc` ask this provider for a refresh token, and no longer in the way that the `previous` one needed.
+    /// Makes `oidc` ask this provider for a refresh token, and removes what only the `previous` provider needed for that.
     pub(super) fn ask_for_refresh_token(self, oidc: &mut Value, previous: Provider) {
-        // If neither provider needs the scope, but it is there, the user has added it, and it stays.
+        // If neither provider needs the scope, it is left alone. It can then only be there because the user added it.
         if self.needs_offline_scope() || previous.needs_offline_scope() {
             set_scope(oidc, OFFLINE_SCOPE, self.needs_offline_scope());
         }
@@ -88,7 +94,8 @@ impl Provider {
         }
     }
 
-    /// Makes `oidc` ask for groups. The known providers have no scope for them, and most reject an unknown one.
+    /// Makes `oidc` ask for groups, by adding the scope `groups` for `Provider::Other`. The providers that are known by
+    /// name have no such scope, and most of them reject an unknown scope.
     pub(super) fn ask_for_groups(self, oidc: &mut Value) {
         if self == Provider::Other {
             set_scope(oidc, GROUPS_SCOPE, true);
