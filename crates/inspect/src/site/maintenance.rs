@@ -1,5 +1,8 @@
-//! Maintenance mode: the site's BackendTrafficPolicy aborts every request with 503, and replaces that response's body
-//! with a page. No route changes, so all protections are still in place when the mode ends.
+//! Turns maintenance mode on and off for a site (a Gateway with its routes).
+//!
+//! In maintenance mode, the site's BackendTrafficPolicy aborts every request with 503 by fault injection, and replaces that
+//! response's body with a page. The routes are not touched, so their passwords and other settings are still in place when
+//! the mode ends.
 
 use portcullis_controller_core::FatalError;
 use serde_json::{Value, json};
@@ -32,7 +35,7 @@ fn page_override(name: &str) -> Value {
 }
 
 /// The entry of `responseOverride` with the maintenance page. `None` unless the policy is in maintenance mode, exactly
-/// as `site` writes that.
+/// as `set` writes it.
 pub(super) fn page_of(policy: &Manifest) -> Option<&Value> {
     if *policy.value.at(ABORT) != abort() {
         return None;
@@ -48,8 +51,10 @@ pub(super) fn set(site: &mut Scope<'_>, html: Option<&str>) -> Result<(), FatalE
             .hint("name an HTML file, or none for the built-in page"));
     }
 
-    // The body is a format string, in which a single percent sign would begin a command operator.
+    // The body is an Envoy format string, in which `%` begins a variable such as `%REQ(...)%`. `%%` is a literal `%`.
     let data = json!({"response.body": html.unwrap_or(DEFAULT_PAGE).replace('%', "%%")});
+
+    // If a policy already aborts requests, it must be our maintenance mode. Then only the page has to be replaced.
     if let Some(policy) = site.gateway_policies(TRAFFIC_POLICY).iter().find(|policy| policy.value.has(ABORT))
     {
         let name = page_of(policy).and_then(|entry| entry.text(PAGE_NAME));

@@ -1,4 +1,7 @@
-//! One object of a folder, as it is written: without defaults, and with the fields that Portcullis does not know.
+//! An object of a folder of manifests, in the form in which `portcullis site` edits it.
+//!
+//! The object is kept as plain JSON instead of being parsed into API types. That way no defaults are filled in, and fields
+//! that Portcullis does not know survive an edit.
 
 use std::fmt;
 use std::path::{Path, PathBuf};
@@ -95,7 +98,7 @@ impl Manifest {
         self.file.parent().unwrap_or(Path::new("."))
     }
 
-    /// The targets of this policy, each with its `sectionName`. That of the deprecated `targetRef` is included.
+    /// The targets of this policy, each with its `sectionName`. They come from `targetRefs` and from the deprecated `targetRef`.
     pub(super) fn targets(&self) -> impl Iterator<Item = (ObjectId, Option<&str>)> {
         let deprecated = self.value.pointer("/spec/targetRef");
         let references = self.value.items(TARGETS).iter().chain(deprecated);
@@ -107,10 +110,12 @@ impl Manifest {
         self.targets().any(|(target, _)| target == *id)
     }
 
-    /// Whether this policy targets just the `section` of the object `id`, or for `None` the whole object.
+    /// Whether this policy has a target with exactly this `id` and `section`. A `section` of `None` asks for a target that
+    /// is the whole object.
     pub(super) fn has_exact_target(&self, id: &ObjectId, section: Option<&str>) -> bool {
         self.targets().any(|(target, target_section)| target == *id && target_section == section)
     }
+
     /// The parents of this route, each with its entry of `parentRefs`.
     pub(super) fn parents(&self) -> impl Iterator<Item = (ObjectId, &Value)> {
         self.value.items(PARENTS).iter().map(|parent| (self.id.resolve(parent, GATEWAY), parent))
@@ -121,7 +126,8 @@ impl Manifest {
         self.value.items(RULES).iter().any(|rule| !rule.items("/backendRefs").is_empty())
     }
 
-    /// Whether this route has what the site is for: an application, or the redirect in its place.
+    /// Whether this route provides the site's content: it forwards to an application, or has the redirect of
+    /// `--redirect-to`. A route that only redirects to HTTPS, or from `www`, does not.
     pub(super) fn serves(&self) -> bool {
         self.forwards() || self.value.items(RULES).iter().any(is_site_redirect)
     }

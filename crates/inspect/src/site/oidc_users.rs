@@ -1,4 +1,5 @@
-//! Which users of the provider single sign-on lets in, and the authorization rules for them.
+//! Parses the entries of `--oidc-allow`, which limits single sign-on to some users of the OpenID provider, and turns each
+//! entry into the conditions of an authorization rule.
 
 use std::fmt;
 use std::str::FromStr;
@@ -29,8 +30,9 @@ impl OidcUsers {
 
     /// The conditions of an authorization rule that matches these users.
     pub(super) fn conditions(&self, groups: GroupsClaim) -> Value {
+        // The CEL expression for the claims of the verified ID token.
         let claims = format!("metadata.filter_metadata['{JWT_METADATA_NAMESPACE}']['{ID_TOKEN_PROVIDER}']");
-        // At many providers, users can enter any address as theirs.
+        // At many providers, users can enter any email address as theirs. So an address counts only if it is verified.
         let is_verified = format!("{claims}.email_verified == true");
 
         match self {
@@ -42,6 +44,7 @@ impl OidcUsers {
                 json!({"cel": format!("{is_verified} && {claims}.email.endsWith('@{domain}')")})
             }
             OidcUsers::Group(group) => {
+                // Some providers, such as Keycloak, may list the group `admins` as the path `/admins`.
                 let mut spellings = vec![group.clone()];
                 if groups.has_paths && !group.starts_with('/') {
                     spellings.push(format!("/{group}"));
@@ -60,7 +63,7 @@ fn principal(claim: &Value) -> Value {
 
 /// Whether `text` has only letters, digits and hyphens, in labels that are not empty.
 ///
-/// A domain becomes part of a CEL expression, so it must have nothing that could end a string there.
+/// This is strict because the domain is pasted into a quoted string in a CEL expression, which a quote could break out of.
 fn is_domain(text: &str) -> bool {
     text.split('.').all(|label| {
         !label.is_empty() && label.bytes().all(|byte| byte.is_ascii_alphanumeric() || byte == b'-')
@@ -73,6 +76,8 @@ impl FromStr for OidcUsers {
     fn from_str(text: &str) -> Result<Self, Self::Err> {
         const EXPECTED: &str = "expected ann@example.com, @example.com for a whole domain, or group:NAME";
         let text = text.trim();
+
+        // Entries are stored in a comma-separated list, so an entry cannot contain a comma.
         if text.contains(',') || text.contains(char::is_control) {
             return Err(EXPECTED);
         }

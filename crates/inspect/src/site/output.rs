@@ -1,4 +1,5 @@
-//! What a command prints about its change.
+//! Formats what `portcullis site` prints after a change or for a dry run: the settings that changed, the files, and any
+//! warnings. A *row* is one setting, as the name of its option and its value.
 
 use std::fmt::Write;
 use std::path::{Path, PathBuf};
@@ -23,7 +24,7 @@ pub(super) struct Output<'a> {
     pub(super) new_rows: Vec<Row>,
     /// The warnings that the change introduces.
     pub(super) warnings: Vec<Diagnostic>,
-    /// A sentence for each new way around a protection.
+    /// A sentence for each new way in which requests can get around a password, allow list or similar setting.
     pub(super) bypasses: Vec<String>,
     pub(super) notes: Vec<String>,
     /// The directory of a new site, which is shown instead of each of its files.
@@ -80,7 +81,7 @@ impl Output<'_> {
         text
     }
 
-    /// The name under which a written file is listed. The files of a new site all go by their directory.
+    /// The name under which a written file is listed. For the files of a new site, that is the name of their directory.
     fn name_for(&self, file: &Path) -> String {
         match &self.new_directory {
             Some(directory) if file.starts_with(directory) => shown(directory) + "/",

@@ -1,5 +1,7 @@
-//! Removes the `Authorization` header with a site's password from requests, since applications may take it for a login
-//! of their own.
+//! Keeps a site's basic authentication password from reaching the site's applications.
+//!
+//! Browsers send the password in the `Authorization` header, and an application may mistake that for a login of its own.
+//! So each route rule that asks for a password also gets a header modifier that removes the header.
 
 use portcullis_controller_core::FatalError;
 use serde_json::Value;
@@ -12,30 +14,33 @@ use super::rules::{FILTERS, HeaderFilter, forwarding_mut};
 use super::scope::Scope;
 use super::{headers, passwords};
 
-/// The name under which the header is removed. The capitals tell this removal from one that the user has written.
+/// The name under which the header is removed. It is in capitals only to distinguish a generated entry of `remove` from one
+/// that the user has written.
 const HEADER: &str = "AUTHORIZATION";
 
-/// Whether the site has a password, and its applications get the header, as they do in sites that release 0.3 wrote.
+/// Whether the site has a password, and its applications get the header. That is so if the user has asked for it, and in
+/// sites that release 0.3 wrote.
 ///
-/// False for a site without a password, so that its first password is removed from requests.
+/// False for a site without a password, so that by default the header is removed once the site gets its first password.
 pub(super) fn is_forwarded(site: &Scope<'_>) -> bool {
     let routes = site.serving_routes();
     let mut rules = routes.iter().flat_map(|route| route.value.items(RULES));
     !passwords::policies(site).is_empty() && !rules.any(has_removal)
 }
 
-/// Whether a rule has the removal of the header that `site` writes.
+/// Whether a rule's header modifier has the generated entry that removes the header.
 fn has_removal(rule: &Value) -> bool {
     HeaderFilter::REQUEST.modifier(rule).items("/remove").iter().any(|name| name == HEADER)
 }
 
-/// Takes the removal of the header out of a rule. One that the user has written stays.
+/// Deletes the generated entry that removes the header, so that the rule forwards the header again. An entry that the user
+/// has written stays.
 pub(super) fn clear_removal(rule: &mut Value) {
     HeaderFilter::REQUEST.update(rule, |modifier| modifier.remove_items("/remove", |name| name == HEADER));
 }
 
-/// Removes the header in exactly the rules that ask for one of the site's passwords. With `is_forwarded`, no rule
-/// removes it.
+/// Updates the site's rules, so that exactly those that ask for one of the site's passwords remove the header. With
+/// `is_forwarded`, no rule removes it.
 ///
 /// Routes that other sites share are left alone.
 pub(super) fn update(site: &mut Scope<'_>, is_forwarded: bool) -> Result<(), FatalError> {
@@ -61,7 +66,10 @@ pub(super) fn update(site: &mut Scope<'_>, is_forwarded: bool) -> Result<(), Fat
     Ok(())
 }
 
-/// The SecurityPolicies that apply to a rule: the closest one, and the Gateway's unless that one replaces them.
+/// The SecurityPolicies that apply to a rule.
+///
+/// The rule's own policy comes first, or else that of its route. The Gateway's policies apply too if there is no such
+/// policy, or if it has a `mergeType`.
 fn policies_of(site: &Scope<'_>, route: &Manifest, rule: &Value) -> Vec<Manifest> {
     let policy_for = |section: Option<&str>| {
         site.folder
@@ -79,9 +87,10 @@ fn policies_of(site: &Scope<'_>, route: &Manifest, rule: &Value) -> Vec<Manifest
     policies
 }
 
-/// Whether a rule with these SecurityPolicies asks for one of the passwords that `site` wrote.
+/// Whether a rule with these SecurityPolicies asks for one of the passwords that `portcullis site` wrote.
 fn has_password(policies: &[Manifest]) -> bool {
-    // On a path without the login, the header has the application's own credentials.
+    // On a path with `--no-login`, browsers are not asked for the site's password. The header is then meant for the
+    // application.
     let skips_login = policies.iter().filter_map(PathAccess::read).any(|access| access.no_login.is_some());
     !skips_login && policies.iter().any(|policy| passwords::path_of(policy).is_some())
 }

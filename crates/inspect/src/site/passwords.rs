@@ -1,7 +1,10 @@
-//! The passwords of a site and of its paths.
+//! Adds and removes the passwords (basic authentication) of a site and of its paths. A *site* is a Gateway with its routes.
 //!
-//! A SecurityPolicy with a password names its path in an annotation. The password of `/` is in the site's policy. The
-//! password of another path is in a policy that `path_policies` maintains.
+//! A generated SecurityPolicy with a password names its path in `PATH_ANNOTATION`, which also distinguishes it from a
+//! handwritten policy. The password of `/` is in the policy of the whole site. Any other path has a policy of its own, which
+//! `keeping_paths_protected` generates from the settings of all paths.
+//!
+//! A password covers its path in any case, such as `/ADMIN` for `/admin`, so paths are kept in lower case.
 
 use portcullis_controller_core::FatalError;
 use serde_json::{Value, json};
@@ -16,7 +19,7 @@ use super::users;
 
 pub(super) const PATH_ANNOTATION: &str = "portcullis.dev/password-path";
 
-/// The path, in lower case, whose password is in this policy. `None` unless the policy has a password that `site` wrote.
+/// The path, in lower case, whose password is in this policy. `None` unless the policy has a generated password.
 pub(super) fn path_of(policy: &Manifest) -> Option<SitePath> {
     let path: SitePath = policy.value.text(&annotation(PATH_ANNOTATION))?.parse().ok()?;
     policy.value.has(BASIC_AUTH).then(|| path.to_lowercase())
@@ -54,7 +57,8 @@ pub(super) fn set(site: &mut Scope<'_>, path: &SitePath, htpasswd: &str) -> Resu
         if path.is_root() {
             return Ok(());
         }
-        // No setting changes, but this extends the password to rules that were added by hand meanwhile.
+        // The settings stay the same, so the closure does nothing. The call still regenerates the path's policy, which
+        // extends the password to any route rules that the user has added by hand since.
         return keeping_paths_protected(site, |_, _| Ok(()));
     }
 
@@ -87,7 +91,7 @@ fn set_on_site(site: &mut Scope<'_>, basic_auth: Value) -> Result<(), FatalError
 
 /// Fails if `policy` applies to an HTTP listener that only redirects to HTTPS.
 ///
-/// A policy's filters run before a redirect, so browsers would send the password over HTTP.
+/// Authentication runs before the redirect. So browsers would be asked for the password, and send it, over plain HTTP.
 fn refuse_plaintext_prompt(site: &Scope<'_>, policy: &Manifest) -> Result<(), FatalError> {
     for listener in site.listeners() {
         let only_redirects = listener.text("/protocol") == Some("HTTP")
@@ -136,7 +140,10 @@ pub(super) fn remove_user(site: &mut Scope<'_>, path: &SitePath, user: &str) -> 
     users::remove(site.folder, &secret, user)
 }
 
-/// Notes that `path` has no password to remove. Fails instead if the user may have meant another password, which stays.
+/// Handles a request to remove a password that `path` does not have.
+///
+/// If the site has no password at all, this only adds a note. If it has another one, the user probably meant that one, so
+/// this fails rather than appear to succeed.
 fn report_absent(site: &mut Scope<'_>, path: &SitePath) -> Result<(), FatalError> {
     if let Some((other, _)) = policies(site).first() {
         let command = site.command("unset", &format!("--password {other}"));

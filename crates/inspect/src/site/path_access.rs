@@ -1,5 +1,8 @@
-//! Sets and checks who gets into part of a site: the allow list of a path (`--allow PATH=...`), and the paths and
-//! addresses that need no login (`--no-login`, `--no-login-from`).
+//! Sets and checks who gets into part of a site (a Gateway with its routes): the allow list of a path
+//! (`--allow PATH=...`), and the paths and addresses that need no login (`--no-login`, `--no-login-from`).
+//!
+//! A *login* is any authentication: a password, single sign-on or forward authentication. The settings of paths are changed
+//! through `keeping_paths_protected`, which then regenerates the route rules and policies that enforce them.
 
 use ipnet::IpNet;
 use portcullis_controller_core::FatalError;
@@ -42,9 +45,10 @@ pub(super) fn unset_allow_list(site: &mut Scope<'_>, path: &SitePath) -> Result<
     })
 }
 
-/// Fails if the allow list of a path has an address that the next list above it does not allow.
+/// Fails if the allow list of a path allows an address that the list of the closest parent path, or of the site, does not.
 ///
-/// A path's rules replace those above it. So they may only narrow them, or the path would be a gap in the outer list.
+/// A path's rules replace those of its parent instead of adding to them. If they were wider, the path would let in
+/// clients that the parent's list is meant to keep out.
 pub(super) fn refuse_wider_allow_lists(site: &Scope<'_>) -> Result<(), FatalError> {
     let mut lists = PathSettings::read(site).allow_lists;
     if lists.is_empty() {
@@ -56,7 +60,7 @@ pub(super) fn refuse_wider_allow_lists(site: &Scope<'_>) -> Result<(), FatalErro
     }
 
     for (path, networks) in &lists {
-        // The map is sorted by path, so the last list that encloses the path is the closest one.
+        // Parents sort before the paths below them, so the last list that encloses the path is the closest one.
         let above = lists.iter().rfind(|(other, _)| *other != path && path.is_within(other));
         let Some((other, allowed)) = above else { continue };
 
@@ -73,7 +77,7 @@ pub(super) fn refuse_wider_allow_lists(site: &Scope<'_>) -> Result<(), FatalErro
     Ok(())
 }
 
-/// Serves a path without the login that applies above it. Fails for `/`, and if no login applies.
+/// Exempts a path from the login of the site or of a parent path. Fails for `/`, and if no login applies to the path.
 pub(super) fn set_no_login(site: &mut Scope<'_>, path: &SitePath) -> Result<(), FatalError> {
     if path.is_root() {
         return Err(FatalError::usage("--no-login needs a path below /")
@@ -114,8 +118,8 @@ pub(super) fn refuse_contradiction(site: &Scope<'_>, settings: &PathSettings) ->
         .hint(format!("remove the one that it has, as in: {command}, or --no-login {path}")))
 }
 
-/// Fails if a path without the login covers the callback or logout of single sign-on, which would then go to the
-/// application.
+/// Fails if a `--no-login` path covers the callback or logout path of single sign-on. The OIDC filter does not run on such
+/// a path, so those requests would go to the application, and nobody could log in or out.
 pub(super) fn refuse_open_callback(site: &Scope<'_>) -> Result<(), FatalError> {
     if !matches!(Login::Oidc.current(site), Ok(Some(_))) {
         return Ok(());
@@ -159,7 +163,8 @@ pub(super) fn set_no_login_from(site: &mut Scope<'_>, networks: &[IpNet]) -> Res
     access::update_rules(site, |rules| rules.no_login_from = networks.iter().map(IpNet::trunc).collect())
 }
 
-/// Removes the paths and networks that skip a login which is gone. Otherwise they would be gaps in the next login.
+/// Removes the `--no-login` paths and `--no-login-from` networks whose login no longer exists. If they stayed, a login that
+/// the user sets up later would unexpectedly have these exceptions.
 pub(super) fn remove_needless_exceptions(site: &mut Scope<'_>) -> Result<(), FatalError> {
     if !has_site_login(site) && !access::no_login_networks(site).is_empty() {
         access::update_rules(site, |rules| rules.no_login_from.clear())?;
@@ -190,10 +195,12 @@ fn has_login_above(site: &Scope<'_>, settings: &PathSettings, path: &SitePath) -
         || settings.passwords.keys().any(|protected| path.to_lowercase().is_within(protected))
 }
 
-/// Notes that `path` has no such setting to remove. Fails instead if the user may have meant the `other` path, whose
-/// setting stays.
+/// Handles a request to remove a setting that `path` does not have.
 ///
-/// `setting` names it in a sentence, and `option` on the command line.
+/// `other` is another path that has such a setting, if there is one. The user probably meant that path, so this then fails
+/// rather than appear to succeed. Without `other`, it only adds a note.
+///
+/// `setting` is the setting's name in a sentence, and `option` is its name on the command line.
 fn report_absent(
     site: &mut Scope<'_>,
     setting: &str,

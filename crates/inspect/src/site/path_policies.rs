@@ -1,7 +1,9 @@
-//! The SecurityPolicies that enforce the settings of paths: a password, an allow list, or no login.
+//! Generates the SecurityPolicies that enforce the settings of single paths of a site (a Gateway with its routes). A path
+//! can have a password, an allow list, or an exemption from the site's login (`--no-login`).
 //!
-//! Each combination of settings (a `PathAccess`) has a policy for each route, in that route's file. The policy targets
-//! the rules from `path_rules`, and merges with the site's policy.
+//! A policy can only target route rules, so the module `path_rules` maintains rules that match exactly these paths, mostly as
+//! copies of the user's rules. A rule can have only one policy, so each combination of settings (a `PathAccess`) gets one
+//! policy for each route, in that route's file. The policy merges with the policy of the whole site.
 
 use std::collections::BTreeMap;
 
@@ -27,6 +29,8 @@ pub(super) fn keeping_paths_protected(
     change: impl FnOnce(&mut Scope<'_>, &mut PathSettings) -> Result<(), FatalError>,
 ) -> Result<(), FatalError> {
     let mut settings = PathSettings::read(site);
+
+    // The copies that are needed now. Comparing against them later tells an outdated copy from one edited by hand.
     let before = path_rules::copies(site, &settings);
     refuse_edited_rules(site, &settings)?;
 
@@ -46,7 +50,9 @@ pub(super) fn keeping_paths_protected(
     }
 }
 
-/// Runs `change`, which changes the site's access rules, and then updates the access rules of its paths, which repeat them.
+/// Runs `change`, which changes the access rules of the whole site, and then regenerates the access rules of its paths.
+///
+/// A path's `authorization` replaces the site's, so it has to repeat whatever of the site's rules should still apply.
 pub(super) fn keeping_rules_in_step(
     site: &mut Scope<'_>,
     change: impl FnOnce(&mut Scope<'_>) -> Result<(), FatalError>,
@@ -64,9 +70,9 @@ pub(super) fn keeping_rules_in_step(
     Ok(())
 }
 
-/// Fails if the access rules in a path's policy are not those that `site` would write.
+/// Fails if the access rules in a path's policy differ from what would be generated, which means that someone edited them.
 ///
-/// The user's edits would be overwritten, and what they deny would be allowed again.
+/// Regenerating them would overwrite the edit, and could let in clients that the edit keeps out.
 fn refuse_edited_rules(site: &Scope<'_>, settings: &PathSettings) -> Result<(), FatalError> {
     for (access, policy) in path_settings::policies(site) {
         if access.has_own_authorization()
@@ -89,24 +95,30 @@ pub(super) fn authorization(
     let path_list = access.allow_list.as_ref().and_then(|path| settings.allow_lists.get(path));
     let site_rules = match access::site_rules(site) {
         Ok(rules) => rules,
-        // The site's rules are handwritten. They stay in force on a path without the login.
+        // The site's rules are handwritten, so they cannot be repeated here. A path without an allow list of its own just
+        // inherits them.
         Err(_) if path_list.is_none() => return Ok(Value::Null),
         Err(error) => return Err(error),
     };
 
+    // The path has the login. Its allow list replaces the site's, and the site's rules for users are repeated.
     if access.no_login.is_none() {
         let Some(networks) = path_list else { return Ok(Value::Null) };
         let rules = AccessRules { networks: networks.clone(), ..site_rules };
         return Ok(rules.authorization(access::groups_claim(site)));
     }
 
-    // Without the login there are no claims, so only the addresses are left to check.
+    // The path has `--no-login`. Its requests have no token, so only their addresses can be checked.
     if let Some(networks) = path_list {
         return Ok(access_rules::allow_list(networks));
     }
+
+    // The site's rules check only addresses, so they can stay in force.
     if site_rules.users.is_empty() {
         return Ok(Value::Null);
     }
+
+    // The site's rules for users would deny every request here. Replace them with rules that check at most the address.
     if site_rules.networks.is_empty() {
         return Ok(access_rules::allow_everyone());
     }
@@ -125,6 +137,7 @@ fn update_policies(
         targets.push(rule.route.to_target(Some(&rule.name)));
     }
 
+    // Update each existing policy that is still wanted, and remove the others. What remains in `wanted` is new.
     for (access, policy) in path_settings::policies(site) {
         let route = targeted_route(&policy, targeted)?;
         let Some(targets) = wanted.remove(&(access.clone(), route)) else {
@@ -165,6 +178,7 @@ pub(super) fn has_further_settings(policy: &Manifest, access: &PathAccess) -> bo
 
 /// The one route whose rules a path's policy targets. Fails if the user has added other targets.
 fn targeted_route(policy: &Manifest, targeted: &[TargetedRule]) -> Result<ObjectId, FatalError> {
+    // For a policy without targets, its own ID stands in. That is no route, so the caller removes the policy.
     let route = policy.targets().next().map_or_else(|| policy.id.clone(), |(route, _)| route);
     let is_managed_rule = |name: &str| {
         path_rules::is_own_name(name) || targeted.iter().any(|rule| rule.route == route && rule.name == name)
@@ -199,6 +213,7 @@ fn add_policy(
     policy.set(TARGETS, targets.into());
 
     if access.has_own_authorization() {
+        // The spec was copied from the password's existing policy, so these rules were added there by hand.
         if policy.has(AUTHORIZATION) {
             let message = format!("the password above {} has access rules written by hand", access.path());
             return Err(FatalError::new(format!("{message}; nothing was written"))

@@ -1,14 +1,19 @@
-//! The route rules to which the settings of a path attach: a password, an allow list, or no login.
+//! Maintains the route rules that the policy of a path attaches to. `portcullis site` can give a path a password or an allow
+//! list, which makes it *protected*, or exempt it from the site's login with `--no-login`, which makes it *open*.
 //!
-//! A protection of `/admin` must cover `/ADMIN` too, but only a regular expression can ignore case. So each rule that
-//! serves the path, or a prefix below it, gets a *copy* that matches by an expression, and the path's policy targets
-//! the copies. An expression outranks every prefix, and a longer expression comes first, which keeps the order of the
-//! prefixes. An exact path outranks them all, so its rule is targeted itself.
+//! A password on `/admin` must cover `/ADMIN` too, but only a regular expression can ignore case. So each rule that serves
+//! the path, or a prefix below it, gets a *copy* that matches by a regular expression, and the path's policy targets the
+//! copies.
 //!
-//! The copies are in the route of their originals, whose hostnames, annotations and other policies therefore apply.
+//! This relies on the precedence of matches. An expression wins over every prefix, so a copy gets the requests instead of its
+//! original. A longer expression wins over a shorter one, so the copies keep the order that their prefixes had. An exact
+//! match wins over every expression, so a rule with an exact path is not copied, but targeted itself.
 //!
-//! The copies for a path without the login do not ignore case. Their flag `(?-i)` is one character longer than `(?i)`,
-//! so they come before a copy for the same path that ignores case, and after one for a longer path.
+//! A copy is added to the route of its original, so that route's hostnames, annotations and other policies apply to it.
+//!
+//! The copies for an open path do not ignore case, so that no more is opened than the user named. They start with the flag
+//! `(?-i)`, which is one character longer than `(?i)`. So they win over a protected copy for the same path, but still lose
+//! to a protected copy for a longer path.
 
 use portcullis_controller_core::FatalError;
 use serde_json::{Value, json};
@@ -24,7 +29,7 @@ use super::scope::Scope;
 use super::settings::SitePath;
 use crate::samples::Paths;
 
-/// The beginnings of the names that `site` gives to rules.
+/// The prefixes of the names of generated rules.
 const PASSWORD_PREFIX: &str = "password-";
 const ALLOW_LIST_PREFIX: &str = "allow-list-";
 const NO_LOGIN_PREFIX: &str = "no-login-";
@@ -49,7 +54,7 @@ pub(super) struct TargetedRule {
     pub(super) name: String,
 }
 
-/// Whether `site` has given a rule this name.
+/// Whether this is a generated name, and not one that the user chose.
 pub(super) fn is_own_name(name: &str) -> bool {
     [PASSWORD_PREFIX, ALLOW_LIST_PREFIX, NO_LOGIN_PREFIX].iter().any(|prefix| name.starts_with(prefix))
 }
@@ -97,7 +102,8 @@ fn copied_path(rule: &Value) -> Option<(SitePath, Case)> {
     let escaped = expression.strip_prefix(flag(case))?.strip_suffix(AND_BELOW)?;
     let path = SitePath::from_match(&escaped.replace('\\', ""));
 
-    // An expression that this path does not give back has been edited, and may mean something else.
+    // Build the expression again from the path. If that gives something else, the user has edited the expression, and it may
+    // match other paths.
     if pattern(&path, case) == expression { Some((path, case)) } else { None }
 }
 
@@ -112,7 +118,8 @@ fn with_name(rule: &Value, name: &str) -> Value {
     rule
 }
 
-/// A rule without the parts in which a copy may differ from its original: its name, and the removal of the password.
+/// A rule without the parts in which a copy may differ from its original: its name, and the generated header modifier that
+/// keeps the password from the application.
 fn common_part(rule: &Value) -> Value {
     let mut rule = rule.clone();
     clear_removal(&mut rule);
@@ -120,7 +127,7 @@ fn common_part(rule: &Value) -> Value {
     rule
 }
 
-/// The routes that need copies. One that only redirects a whole host, as that of `www` does, has nothing to protect.
+/// The routes that need copies. A route that only redirects a whole hostname, such as `www`, has nothing to protect.
 fn protectable_routes(site: &Scope<'_>) -> Vec<Manifest> {
     let mut routes = site.serving_routes();
     routes.retain(|route| route.serves() || !route.value.has("/spec/hostnames"));
@@ -132,8 +139,8 @@ pub(super) fn copies(site: &Scope<'_>, settings: &PathSettings) -> Vec<RuleCopy>
     let routes = protectable_routes(site);
     let protected = copies_for(&routes, &Vec::from_iter(settings.protected_paths()), Case::Ignored);
 
-    // Below a path without the login, a copy for a longer protected path outranks that path's copy. So the longer path
-    // needs a copy without the login too.
+    // Suppose that `/api` is open, and `/api/v1` has a protected copy, for example for an allow list. That copy is longer,
+    // so it would win over the open copy of `/api`, and ask for the login again. So `/api/v1` needs an open copy too.
     let mut open = Vec::new();
     for copy in &protected {
         for path in settings.no_login.iter().filter_map(|open| copy.path.respelt_below(open)) {
@@ -141,8 +148,11 @@ pub(super) fn copies(site: &Scope<'_>, settings: &PathSettings) -> Vec<RuleCopy>
         }
     }
     open.extend(copies_for(&routes, &Vec::from_iter(&settings.no_login), Case::Exact));
+
+    // Drop those for which a password on a longer path overrides the `--no-login`.
     open.retain(|copy| settings.access(&copy.path, Case::Exact).no_login.is_some());
 
+    // Of several copies with the same match in one route, keep the first.
     let mut copies: Vec<RuleCopy> = Vec::new();
     for copy in protected.into_iter().chain(open) {
         if !copies.iter().any(|other| other.is_for(&copy.route, &copy.rule)) {
@@ -186,7 +196,8 @@ fn compared(path: &SitePath, case: Case) -> SitePath {
     }
 }
 
-/// Whether a longer prefix, in a route for the same hostnames, takes all the requests for `path` from `prefix`.
+/// Whether the rule for `prefix` gets no request for `path`, because a route for the same hostnames has a longer prefix
+/// that also matches `path`.
 fn is_outranked(
     route: &Manifest,
     prefix: &SitePath,
@@ -282,8 +293,8 @@ fn rule_name(rules: &[Value], access: &PathAccess, path: &SitePath) -> String {
 
 /// What the existing copy `rule` becomes. `None` if it is no longer needed.
 ///
-/// `before` and `after` have the copies that are needed before and after the change. If `rule` is neither, the user has
-/// edited it or its original. It then stays as it is, unless it would have to change, which is an error.
+/// `before` and `after` have the copies that are needed before and after the change. If `rule` equals neither version, the
+/// user has edited it or its original. It is then kept as it is, and it is an error if the change would have to alter it.
 fn updated_copy(
     site: &mut Scope<'_>,
     route: &Manifest,
@@ -296,9 +307,12 @@ fn updated_copy(
     let name = rule.text("/name").unwrap_or_default();
     let current = common_part(rule);
 
+    // The copy is already what is needed.
     if new == Some(&current) {
         return Ok(Some(rule.clone()));
     }
+
+    // The copy is as it was generated, so it is safe to replace or drop.
     if old == Some(&current) {
         return Ok(new.map(|rule| with_name(rule, name)));
     }
@@ -320,7 +334,7 @@ fn difference_note(route: &Manifest, rule: &Value) -> String {
     )
 }
 
-/// A sentence for each existing copy that is not what `site` would write now.
+/// A sentence for each existing copy that differs from what would be generated now.
 pub(super) fn differing_copies(site: &Scope<'_>, settings: &PathSettings) -> Vec<String> {
     let wanted = copies(site, settings);
     let mut sentences = Vec::new();
@@ -335,7 +349,8 @@ pub(super) fn differing_copies(site: &Scope<'_>, settings: &PathSettings) -> Vec
     sentences
 }
 
-/// Fails if a copy could not do all that its original does: rewrite a prefix, or have the original's own policy.
+/// Fails if a copy could not behave like its original. There are two cases. `ReplacePrefixMatch` does not work with a
+/// regular expression. And a policy that targets the original rule by name would not apply to the copy.
 fn check_copy(site: &Scope<'_>, route: &Manifest, copy: &RuleCopy) -> Result<(), FatalError> {
     if copy.rule.to_string().contains("\"ReplacePrefixMatch\"") {
         return Err(route
@@ -355,7 +370,7 @@ fn check_copy(site: &Scope<'_>, route: &Manifest, copy: &RuleCopy) -> Result<(),
     }
 }
 
-/// The error for a policy of the user's that would stop applying to `path` once that has a policy of its own.
+/// The error for a handwritten `policy` that would stop applying to `path` once the path gets a generated policy.
 fn would_be_replaced(site: &Scope<'_>, policy: &Manifest, path: &SitePath) -> FatalError {
     policy
         .obstacle(format!(
@@ -378,6 +393,8 @@ fn targeted_rules(
     settings: &PathSettings,
 ) -> Result<Vec<TargetedRule>, FatalError> {
     let mut targeted = Vec::new();
+
+    // Work on a clone of each rule, because `rule_name` has to look at all `rules`.
     for index in 0..rules.len() {
         let Some(mut rule) = rules.get(index).cloned() else { continue };
         let is_exact = matches(&rule)
@@ -456,7 +473,8 @@ fn access_of_rule(route: &Manifest, rule: &Value, settings: &PathSettings) -> Re
 
 /// Fails if the user's regular `expression` may match a path that has settings.
 ///
-/// Of two expressions the longer one wins, so the user's would either bypass a path's settings or lose its requests.
+/// Of two expressions, the longer one wins. If the user's expression won, its requests would bypass the path's settings. If
+/// the copy won, the user's rule would lose those requests.
 fn refuse_overlap(route: &Manifest, expression: &str, settings: &PathSettings) -> Result<(), FatalError> {
     let passwords = settings.passwords.keys().map(|path| ("a password on", path, Case::Ignored));
     let allow_lists = settings.allow_lists.keys().map(|path| ("an allow list on", path, Case::Ignored));
