@@ -1,7 +1,8 @@
-//! The settings that paths below `/` have of their own: a password, an allow list, or no login.
+//! The settings that single paths of a site (a Gateway with its routes) can have: a password, an allow list, or an exemption
+//! from the site's login (`--no-login`). A path with that exemption is called *open*.
 //!
-//! There is no separate state. Each policy that enforces such settings has annotations that name the paths on which they
-//! were set, and the settings are read back from those policies.
+//! `portcullis site` keeps no state besides the manifests. So each SecurityPolicy that enforces such settings has
+//! annotations that name the paths on which they were set, and this module reads the settings back from those policies.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -18,12 +19,12 @@ use super::settings::SitePath;
 const ALLOW_ANNOTATION: &str = "portcullis.dev/allow-path";
 const NO_LOGIN_ANNOTATION: &str = "portcullis.dev/no-login-path";
 
-/// Whether a rule ignores case when it compares paths.
+/// Whether a generated route rule ignores case when it compares paths.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Case {
-    /// For a protection, since the application may serve `/admin` as `/ADMIN` too.
+    /// For a password or an allow list, since the application may serve `/admin` as `/ADMIN` too.
     Ignored,
-    /// For a path without the login, since `/API` may be another page than `/api`.
+    /// For an open path, since `/API` may be another page than `/api`, and must not be opened with it.
     Exact,
 }
 
@@ -38,7 +39,8 @@ pub(super) struct PathSettings {
     pub(super) no_login: BTreeSet<SitePath>,
 }
 
-/// The settings that apply to a rule. Each is named by the path that it was set on.
+/// The settings that apply to one route rule. Each field has the path on which that setting was made, which may be a parent
+/// of the rule's path. The setting's value is in `PathSettings`, under that path.
 #[derive(Clone, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) struct PathAccess {
     pub(super) password: Option<SitePath>,
@@ -55,7 +57,7 @@ impl PathSettings {
                 let mut spec = policy.value.clone();
                 spec.unset("/spec/targetRefs");
 
-                // The policy's `authorization` then belongs to the allow list, and not to the password.
+                // If the same policy enforces an allow list, its `authorization` is that list, and no part of the password.
                 if access.allow_list.is_some() {
                     spec.unset(AUTHORIZATION);
                 }
@@ -70,14 +72,14 @@ impl PathSettings {
         settings
     }
 
-    /// The paths with a protection of their own, in lower case.
+    /// The paths with a password or an allow list of their own, in lower case.
     pub(super) fn protected_paths(&self) -> BTreeSet<&SitePath> {
         self.passwords.keys().chain(self.allow_lists.keys()).collect()
     }
 
     /// The settings that apply to a rule for `path`. For each kind of setting, the longest enclosing path decides.
     ///
-    /// A rule that ignores case is never exempt from the login.
+    /// A rule that ignores case is never exempt from the login, since it also matches spellings that the user did not open.
     pub(super) fn access(&self, path: &SitePath, case: Case) -> PathAccess {
         // The paths are sorted, so the last one that encloses `path` is the longest.
         let lowercase = path.to_lowercase();
@@ -91,7 +93,7 @@ impl PathSettings {
         }
 
         let Some(open) = self.no_login.iter().rfind(|open| path.is_within(open)) else { return access };
-        // A password that was set within the open path still applies.
+        // `--no-login /api` lifts the passwords of `/api`'s parents, but not a password on `/api/admin`.
         let has_inner_password =
             access.password.as_ref().is_some_and(|protected| protected.is_within(&open.to_lowercase()));
         if !has_inner_password {
@@ -106,7 +108,8 @@ impl PathSettings {
         self.access(&SitePath::from_url(url), Case::Exact).no_login.is_some()
     }
 
-    /// Describes the first setting that no rule has. `used` holds the settings of each rule.
+    /// Describes the first setting that applies to no route rule, and so would have no effect. `used` holds the settings of
+    /// each rule.
     pub(super) fn first_unused(&self, used: &[&PathAccess]) -> Option<String> {
         for path in self.passwords.keys() {
             if !used.iter().any(|access| access.password.as_ref() == Some(path)) {
@@ -128,7 +131,8 @@ impl PathSettings {
 }
 
 impl PathAccess {
-    /// The settings that a policy enforces, by its annotations. `None` unless `site` wrote it for a path below `/`.
+    /// The settings that a policy enforces, read from its annotations. `None` unless the policy was generated for a path other
+    /// than `/`.
     pub(super) fn read(policy: &Manifest) -> Option<PathAccess> {
         let path_in = |name: &str| policy.value.text(&annotation(name))?.parse::<SitePath>().ok();
         let mut access = PathAccess { no_login: path_in(NO_LOGIN_ANNOTATION), ..PathAccess::default() };
@@ -153,7 +157,7 @@ impl PathAccess {
         }
     }
 
-    /// Whether `site` writes the `authorization` of the policy with these settings.
+    /// Whether a policy with these settings has a generated `authorization`. Otherwise any `authorization` in it is the user's.
     pub(super) fn has_own_authorization(&self) -> bool {
         self.allow_list.is_some() || self.no_login.is_some()
     }
@@ -165,12 +169,13 @@ impl PathAccess {
 
     /// The longest path that any of the settings was set on.
     pub(super) fn path(&self) -> SitePath {
+        // All these paths enclose the rule's path, so the one that sorts last is the longest.
         let paths = [&self.password, &self.allow_list, &self.no_login].into_iter().flatten();
         paths.max_by_key(|path| path.to_lowercase()).cloned().unwrap_or(SitePath::ROOT)
     }
 }
 
-/// The policies that `site` wrote for the site's paths, each with the settings that it enforces.
+/// The generated policies of the site's paths, each with the settings that it enforces.
 pub(super) fn policies(site: &Scope<'_>) -> Vec<(PathAccess, Manifest)> {
     let policies = site.route_policies(SECURITY_POLICY).into_iter();
     policies.filter_map(|policy| Some((PathAccess::read(&policy)?, policy))).collect()

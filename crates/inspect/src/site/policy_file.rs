@@ -1,6 +1,8 @@
-//! `--policy FILE`: copies the settings of the user's policies into the site's own policies.
+//! Implements `portcullis site --policy FILE`, which adds settings that have no option of their own to a site (a Gateway with
+//! its routes).
 //!
-//! If they stayed separate objects, one policy would replace the other on some paths.
+//! The file has a SecurityPolicy or a BackendTrafficPolicy. Its fields are copied into the site's existing policy of that kind.
+//! If the file's policy were added as a separate object, one of the two would replace the other on some paths.
 
 use std::path::Path;
 
@@ -28,7 +30,7 @@ fn read(site: &Scope<'_>, file: &Path, text: &str) -> Result<Vec<Manifest>, Fata
             .hint("move it out of the folder"));
     }
 
-    // Admission would reject an unknown field later too, but could not name its file.
+    // Validate the file now. An error would be found after the fields are copied too, but could then not name this file.
     let loaded = portcullis_files::read(file, text.as_bytes());
     if let Some(error) = loaded.diagnostics.iter().find(|diagnostic| diagnostic.is_error()) {
         let message = format!("{} has an error: {}: {}", file.display(), error.path, error.message);
@@ -48,9 +50,9 @@ fn read(site: &Scope<'_>, file: &Path, text: &str) -> Result<Vec<Manifest>, Fata
     Ok(policies)
 }
 
-/// The site's policy that has the same `field` as the user's `policy`. `None` if the site lacks that field.
+/// The site's policy that already has `field`, with the same value as the user's `policy`. `None` if the site lacks that field.
 ///
-/// Fails if the site has another value for it, which is neither to be replaced nor removed.
+/// Fails if the site has another value for the field. `--policy` never overwrites or removes a value that is not in its file.
 fn site_policy_with(
     site: &Scope<'_>,
     policy: &Manifest,
@@ -89,7 +91,10 @@ pub(super) fn set(site: &mut Scope<'_>, file: &Path, text: &str) -> Result<(), F
     Ok(())
 }
 
-/// Removes each setting of the policies in `text` from the site. Returns the protections that those may have given.
+/// Removes each setting of the policies in `text` from the site.
+///
+/// Returns the categories of protection, such as authentication, that these settings may have provided. The caller refuses a
+/// change that loses any other category.
 pub(super) fn unset(
     site: &mut Scope<'_>,
     file: &Path,
@@ -121,7 +126,8 @@ fn protections_of(field: &str) -> &'static [ProtectionCategory] {
     }
 }
 
-/// The objects that the policies in `text` refer to. The user has written those, so they stay when the settings go.
+/// The objects that the policies in `text` refer to, such as Secrets. The user has written these objects, so they must not be
+/// deleted as unused when the settings are removed.
 pub(super) fn referents(file: &Path, text: &str) -> Vec<ObjectId> {
     File::existing(file, text.into()).manifests().flat_map(super::removal::referents_of).collect()
 }

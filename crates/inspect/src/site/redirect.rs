@@ -1,4 +1,5 @@
-//! A site that redirects to another address, in place of an application for `/`.
+//! Implements `--redirect-to`, which makes a site (a Gateway with its routes) redirect to another URL instead of serving an
+//! application. The route rule for `/` then has a RequestRedirect filter in place of its backend.
 
 use std::str::FromStr;
 
@@ -17,7 +18,8 @@ use super::settings::SitePath;
 use crate::init::SiteHost;
 use crate::init::manifests::APP_COMMENT;
 
-/// The name of the rule with the redirect. The site's settings treat that rule as they treat an application's.
+/// The name of the rule with the redirect. By this name it is told from other redirects, so that the site's passwords and
+/// headers apply to it as they would to an application.
 pub(super) const RULE_NAME: &str = "site-redirect";
 const COMMENT: &str = "Redirects HTTPS requests. Add rules to send some paths to an application.";
 const REDIRECT: &str = "/requestRedirect";
@@ -29,7 +31,7 @@ pub struct RedirectTarget {
     is_https: bool,
     host: SiteHost,
     port: Option<u16>,
-    /// What precedes the path of the request.
+    /// The path that is put in front of the request's path in the redirect.
     prefix: SitePath,
 }
 
@@ -120,8 +122,9 @@ pub(super) fn set(site: &mut Scope<'_>, target: &RedirectTarget) -> Result<(), F
     rule.remove_items(FILTERS, |filter| filter.has(REDIRECT));
     rule.push(FILTERS, target.filter());
 
-    // A site that this command adds has a placeholder for its application. The usage from before the command does not
-    // know that, so the usage is taken again here.
+    // The backend that the rule had must be deleted. The command deletes what was in use when it began and no longer is. But
+    // if the same command has added the site, with a placeholder for the application, that record lacks the placeholder. So
+    // record what is in use again here.
     let usage = Usage::new(site.folder, &[]);
     keeping_paths_protected(site, |site, _| site.update(&route.id, |route| route.set(&pointer, rule)))?;
     usage.remove_unused(site.folder)?;
@@ -141,7 +144,8 @@ pub(super) fn end(site: &mut Scope<'_>, backend: Value) -> Result<(), FatalError
     site.folder.replace_comment(&route.file, COMMENT, APP_COMMENT)
 }
 
-/// Notes that the site has no redirect, or else fails: a redirect ends only when an application replaces it.
+/// Handles `unset --redirect-to`, which never changes anything. If the site has a redirect, this fails with a hint, because
+/// the redirect can only be replaced by an application. Otherwise it notes that there is none.
 pub(super) fn unset(site: &mut Scope<'_>) -> Result<(), FatalError> {
     if filter(site).is_none() {
         site.note_absent("--redirect-to");
@@ -158,6 +162,7 @@ pub(super) fn refuse_loop(site: &Scope<'_>) -> Result<(), FatalError> {
     let host = filter.at(REDIRECT).text("/hostname").unwrap_or_default();
     let prefix = SitePath::from_match(filter.at(REDIRECT).text(PREFIX).unwrap_or("/"));
 
+    // A redirect to the site's own host is fine if it leads to a path that has an application.
     let is_own_host = hosts(site.gateway()).contains(&host);
     let leads_to_application = !prefix.is_root() && find_rule(site, &prefix).is_some();
     if is_own_host && !leads_to_application {

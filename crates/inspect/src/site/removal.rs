@@ -1,6 +1,8 @@
-//! Removes a site, and the objects and files that a change leaves unused.
+//! Removes a site (a Gateway with its routes and policies) from a folder of manifests, and cleans up the objects and files that
+//! any change leaves unused.
 //!
-//! A *referent* is an object such as a Service or a Secret, which does nothing unless another object refers to it.
+//! A *referent* is an object such as a Service or a Secret, which does nothing unless another object refers to it. A *local CA*
+//! is a generated `ca.crt` and `ca.key`, which is in use while a certificate that it signed is in the folder.
 
 use std::collections::BTreeSet;
 use std::fs;
@@ -31,8 +33,10 @@ pub(super) struct Usage {
 }
 
 impl Usage {
-    /// Records what is in use in `folder` now. What the file of a removed `--policy` refers to is the user's, and so is
-    /// left out.
+    /// Records what is in use in `folder` now.
+    ///
+    /// If one of `edits` removes the settings of a `--policy` file, the objects that the file refers to are not recorded.
+    /// The user wrote them, so they must not be deleted when they become unused.
     pub(super) fn new(folder: &Folder, edits: &[Edit]) -> Usage {
         let mut objects = referents(folder);
         for edit in edits {
@@ -44,9 +48,10 @@ impl Usage {
         Usage { objects, cas: used_cas(folder) }
     }
 
-    /// Removes what was in use and no longer is. What nothing used before is the user's, and stays.
+    /// Removes what was in use before the change, and no longer is. An object that was already unused stays, since the user
+    /// must have put it there.
     pub(super) fn remove_unused(&self, folder: &mut Folder) -> Result<(), FatalError> {
-        // Removing one object can leave another unused, as a Backend does its Service.
+        // Repeat until nothing changes. Removing a Backend, for example, can leave its Service unused.
         loop {
             let used = referents(folder);
             let Some(unused) = self.objects.difference(&used).find(|id| folder.get(id).is_some()) else {
@@ -59,7 +64,7 @@ impl Usage {
             remove_with_dependents(folder, unused)?;
         }
 
-        // A file without text is deleted.
+        // Delete the local CAs that are no longer in use. Emptying a file marks it for deletion.
         for directory in self.cas.difference(&used_cas(folder)) {
             for name in [CA_CERTIFICATE_FILE, CA_KEY_FILE] {
                 folder.open(&directory.join(name))?.replace("");
@@ -84,7 +89,10 @@ pub(super) fn referents_of(manifest: &Manifest) -> BTreeSet<ObjectId> {
 
 /// Adds to `referents` each object that `value`, a part of the object `owner`, seems to refer to.
 ///
-/// `key` is the key of the value, or of the list that it is in. The parser limits the depth of the recursion.
+/// This knows no schema: any mapping with a `name` counts as a reference. The caller filters the result by kind.
+///
+/// `key` is the key of the value, or of the list that it is in. The recursion is bounded, because the YAML parser limits how
+/// deeply a document can nest.
 fn collect_referents(owner: &ObjectId, key: &str, value: &Value, referents: &mut BTreeSet<ObjectId>) {
     match value {
         Value::Array(items) => {
@@ -101,6 +109,8 @@ fn collect_referents(owner: &ObjectId, key: &str, value: &Value, referents: &mut
                 collect_referents(owner, key, field, referents);
             }
         }
+
+        // These references are plain strings: the ACME options of a listener, and an Ingress's `secretName`.
         Value::String(name) if key.ends_with("/acmeCABundle") => {
             referents.insert(owner.sibling("ConfigMap", name));
         }
@@ -115,7 +125,7 @@ fn collect_referents(owner: &ObjectId, key: &str, value: &Value, referents: &mut
     }
 }
 
-/// The kind of a reference under `key` that names none. Empty if such a field is not a reference.
+/// The kind that a reference in the field `key` means if it has no `kind`. Empty if the field is not a known reference.
 fn default_kind(key: &str) -> &'static str {
     match key {
         "backendRef" | "backendRefs" | "service" | "kubernetesService" => "Service",
@@ -191,7 +201,8 @@ fn remove_lone_ignore_files(folder: &mut Folder) -> Result<(), FatalError> {
     Ok(())
 }
 
-/// Moves the GatewayClass out of the first site's file, where release 0.2 wrote it.
+/// Moves the GatewayClass to a file of its own, if it is in a Gateway's file, as in folders from release 0.2. Otherwise
+/// removing that site would take away the class that all sites need.
 pub(super) fn separate_class(folder: &mut Folder) -> Result<(), FatalError> {
     let beside_gateway = folder
         .manifests_of_kind(GATEWAY_CLASS)
@@ -199,7 +210,8 @@ pub(super) fn separate_class(folder: &mut Folder) -> Result<(), FatalError> {
     let Some(class) = beside_gateway.cloned() else { return Ok(()) };
     let text = folder.remove(&class.id)?;
 
-    // If the class began the file, the file's header comment came away with it, and has to go back.
+    // If the class was the file's first object, the file's header comment was removed with it. Put the header back, since it
+    // identifies the folder as one that `init` wrote.
     let first_line = text.split_inclusive('\n').next().unwrap_or_default();
     let header = if first_line.starts_with(HEADER) { first_line } else { "" };
     let file = folder.open(&class.file)?;

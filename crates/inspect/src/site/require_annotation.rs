@@ -1,6 +1,8 @@
-//! Maintains the annotation `portcullis.dev/require` on a site's routes.
+//! Maintains the annotation `portcullis.dev/require` on the routes of a site (a Gateway with its routes and policies).
 //!
-//! It makes them require their passwords, logins and allow lists, so that they are blocked if a policy goes missing.
+//! Passwords, logins and allow lists, which are called *protections*, are in policy objects. If a policy were deleted or became
+//! invalid, its routes would be served without them. The annotation prevents that. It lists the categories of protection that a
+//! route, or a named rule of it, must have, and the gateway blocks a rule that lacks one.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -17,11 +19,11 @@ use super::path_settings;
 use super::scope::Scope;
 use crate::offline::Offline;
 
-/// What the name of a rule begins with if the rule is named only for the annotation's sake.
+/// The prefix of the name that a rule gets only so that the annotation can refer to it.
 const NAME_PREFIX: &str = "with-login";
 
-/// Makes the site's routes require these categories of protection of exactly the rules that have them. Whatever else
-/// their annotations require stays.
+/// Updates the annotation for each of `categories`, so that it is required of exactly those rules that have it now. What the
+/// annotation says about other categories stays.
 pub(super) fn update(
     site: &mut Scope<'_>,
     categories: &BTreeSet<ProtectionCategory>,
@@ -58,10 +60,10 @@ pub(super) fn update(
     Ok(())
 }
 
-/// Gives a name to each forwarding rule of a route that has a path without the login, and removes those names once the
-/// route has no such path.
+/// Names or unnames the rules of a route, depending on whether the route has a `--no-login` path.
 ///
-/// The annotation can require a login of only some rules if those rules have names.
+/// With such a path, the login cannot be required of the whole route. The annotation must then list the rules that have the
+/// login, and for that these rules need names. Without such a path, the generated names are removed again.
 fn update_rule_names(site: &mut Scope<'_>, route: &Manifest) -> Result<(), FatalError> {
     let has_open_path = path_settings::policies(site)
         .iter()
@@ -93,9 +95,9 @@ pub(super) fn has_disposable_name(site: &Scope<'_>, route: &Manifest, rule: &Val
     name.starts_with(NAME_PREFIX) && !is_targeted
 }
 
-/// Resolves the folder as if no object required anything.
+/// Resolves the folder without any `portcullis.dev/require` annotations.
 ///
-/// An outdated requirement would block a rule, and so hide the protections that it has.
+/// An outdated annotation would block a rule, and a blocked rule no longer shows which protections it has.
 fn without_requirements(site: &Scope<'_>) -> Offline {
     let mut loaded = site.folder.load();
     for object in &mut loaded.objects {
@@ -106,8 +108,8 @@ fn without_requirements(site: &Scope<'_>) -> Offline {
     Offline::of_files(loaded)
 }
 
-/// The resolved rules of the route `id` that forward requests, on all its listeners. Rules that fail until something is
-/// mended are included.
+/// The resolved rules of the route `id` that forward requests, on all its listeners. Rules that currently fail, for example for
+/// a missing backend, are included, because they will forward requests once that is fixed.
 fn forwarding_rules<'m>(model: &'m Model, id: &ObjectId) -> Vec<&'m Arc<Rule>> {
     let routes = model.ports.values().flat_map(|port| &port.listeners).flat_map(|listener| &listener.routes);
     let matching_routes = routes.filter(|route| {
@@ -127,7 +129,8 @@ fn forwarding_rules<'m>(model: &'m Model, id: &ObjectId) -> Vec<&'m Arc<Rule>> {
 fn require(requirements: &mut Requirements, category: ProtectionCategory, rules: &[&Arc<Rule>]) {
     let Some(requirement) = Requirement::of(category) else { return };
 
-    // A name counts as protected only if all rules with it are, on every listener. Unnamed rules count as one.
+    // A rule is resolved once for each listener. Its name counts as protected only if it is protected on all of them. All
+    // unnamed rules share the key `None`.
     let mut is_protected_by_name: BTreeMap<Option<&str>, bool> = BTreeMap::new();
     for rule in rules {
         let categories = if rule.backends().is_empty() {
@@ -141,7 +144,8 @@ fn require(requirements: &mut Requirements, category: ProtectionCategory, rules:
 
     requirements.remove(&requirement);
     if !rules.is_empty() && is_protected_by_name.values().all(|is_protected| *is_protected) {
-        requirements.insert(None, requirement);
+        let whole_route = None;
+        requirements.insert(whole_route, requirement);
         return;
     }
     for (name, is_protected) in is_protected_by_name {

@@ -1,7 +1,9 @@
-//! What a protection must cover, so that `site` can verify that a setting takes effect.
+//! Describes which requests a *protection* (a password, login, allow list or rate limit) must cover, so that `portcullis site`
+//! can verify that the setting takes effect. Handwritten routes or policies could otherwise let some requests around it.
 //!
-//! A requirement is stated as a small configuration with one rule that has the protection. If `diff` finds that the real
-//! configuration loses a protection compared with that one, the requirement is not met.
+//! A requirement is written as a small reference configuration, with one route rule that has the protection. The caller compares
+//! that with the real configuration, as `portcullis diff` would. If going from the reference to the real one loses the protection
+//! for any request, the requirement is not met.
 
 use ipnet::IpNet;
 use portcullis_api::security_policy::SKIP_AUTHENTICATION_ANNOTATION;
@@ -22,7 +24,7 @@ use super::scope::Scope;
 use super::settings::{RateLimit, SitePath};
 use super::traffic::rate_limit_field;
 
-/// The name of the objects that state a requirement.
+/// The name of the objects of the reference configuration.
 const REQUIREMENT: &str = "portcullis-site-requirement";
 
 const JWT: &str = "/spec/jwt";
@@ -82,12 +84,14 @@ impl Requirement {
         })
     }
 
-    /// Whether this requirement holds only for visitors who log in, and so not on a path without the login.
+    /// Whether this requirement depends on visitors logging in. If so, it does not apply to a `--no-login` path.
     pub(super) fn needs_login(&self) -> bool {
         self.category == ProtectionCategory::Authentication || self.spec.has("/jwt")
     }
 
-    /// Whether losing the category of protection `lost` breaks this requirement. An allow list also denies by default.
+    /// Whether this requirement is broken if the diff reports that the category `lost` is gone.
+    ///
+    /// An allow list counts in two categories: it authorizes some requests, and denies all others by default.
     pub(super) fn is_broken_by(&self, lost: &str) -> bool {
         let is_allow_list = self.category == ProtectionCategory::Authorization;
         lost == self.category.as_str()
@@ -127,7 +131,7 @@ impl Requirement {
         }
     }
 
-    /// The manifests that state this requirement: a route, its Service and its policy.
+    /// The manifests of the reference configuration: a route, its Service and its policy.
     ///
     /// To be resolved, they need the site's Gateway, and the objects that the policy refers to.
     pub(super) fn manifests(&self, site: &Scope<'_>) -> String {
@@ -151,6 +155,8 @@ impl Requirement {
 
         let mut policy = site.id.sibling(self.policy_kind, REQUIREMENT).to_object(ENVOY_GATEWAY_API);
         policy.set("/spec", self.spec.clone());
+
+        // The networks of `--no-login-from` skip the site's login on purpose, so they skip it in the reference too.
         let exempt = access::no_login_networks(site);
         if self.needs_login() && self.path.is_root() && !exempt.is_empty() {
             policy.set(&annotation(SKIP_AUTHENTICATION_ANNOTATION), joined(&exempt).into());

@@ -1,4 +1,4 @@
-//! The matches and filters of an HTTPRoute's rules.
+//! Helpers for reading and editing the matches and filters of an HTTPRoute's rules, which `portcullis site` keeps as plain JSON.
 
 use serde_json::{Value, json};
 

@@ -1,4 +1,4 @@
-//! The settings of a site, parsed from the command line.
+//! The settings that `portcullis site` can give a site (a Gateway with its routes), and how each is parsed from the command line.
 
 use std::fmt;
 use std::str::FromStr;
@@ -12,7 +12,7 @@ use crate::init::{BackendAddress, PasswordHash};
 pub struct Settings {
     /// Users to add to the passwords of some paths.
     pub passwords: Option<Passwords>,
-    /// The only networks that may use the site, unless it is empty.
+    /// The only networks that may use the site. If the list is empty, the site's allow list stays as it is.
     pub allow_list: Vec<IpNet>,
     /// Whether to redirect from `www.HOST`.
     pub www: bool,
@@ -54,7 +54,7 @@ impl SitePath {
     /// `/`, the whole site.
     pub const ROOT: SitePath = SitePath(String::new());
 
-    /// The path in a route's match. It is not validated, since admission has checked it.
+    /// The path in a route's match. It is not validated here, since that was done when the route was loaded.
     pub(super) fn from_match(path: &str) -> SitePath {
         SitePath(path.trim_end_matches('/').to_owned())
     }
@@ -73,7 +73,8 @@ impl SitePath {
         SitePath(self.0.to_ascii_lowercase())
     }
 
-    /// This path, which is in lower case, with its beginning spelt as in `above`: `/api/x` below `/API` is `/API/x`.
+    /// This path, which must be in lower case, with its beginning in the case that `above` has. For `/api/x` and an `above` of
+    /// `/API`, that is `/API/x`.
     ///
     /// `None` unless this path is within `above`, ignoring case.
     pub(super) fn respelt_below(&self, above: &SitePath) -> Option<SitePath> {
@@ -111,6 +112,7 @@ fn is_plain_segment(segment: &str) -> bool {
         segment.bytes().all(|byte| byte.is_ascii_alphanumeric() || b"-._~@:+".contains(&byte));
     has_plain_bytes && !matches!(segment, "" | "." | "..")
 }
+
 impl fmt::Display for SitePath {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(if self.is_root() { "/" } else { &self.0 })
@@ -179,14 +181,16 @@ impl FromStr for Timeout {
     }
 }
 
-/// A number of bytes, as a Kubernetes quantity. nginx's `k` and `m` are binary units.
+/// A number of bytes, stored as a Kubernetes quantity such as `10Mi`.
+///
+/// When it is parsed from an option, `10MB` is decimal and `10MiB` is binary. A bare `10k` or `10M` is binary, as in nginx.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ByteSize(pub(super) String);
 
 impl ByteSize {
     /// Writes a Kubernetes quantity as `--upload-limit` takes it.
     ///
-    /// `10M` is decimal in a quantity, but binary in the option, as in nginx. So it is written as `10MB`.
+    /// `10M` is decimal in a quantity, but binary in the option. So the quantity `10M` is written as `10MB`.
     pub(super) fn as_option(quantity: String) -> String {
         let is_decimal = with_unit(&quantity).is_some_and(|(_, unit)| ["k", "M", "G"].contains(&unit));
         if is_decimal { quantity + "B" } else { quantity }

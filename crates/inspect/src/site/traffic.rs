@@ -1,4 +1,4 @@
-//! The settings of a site that shape its traffic.
+//! Sets and removes the traffic settings of a site (a Gateway with its routes), for `portcullis site`.
 //!
 //! Compression, the rate limit, the timeout and the health check are in the Gateway's BackendTrafficPolicy. The upload
 //! limit and the error pages are annotations of the site's routes.
@@ -21,9 +21,10 @@ const PANIC_THRESHOLD: &str = "/spec/healthCheck/panicThreshold";
 const RETRY: &str = "/spec/retry";
 pub(super) const TIMEOUT: &str = "/spec/retry/perRetry/timeout";
 
-/// The `retry` that does what a rule without one does.
+/// The `retry` settings that behave like a rule with no retry settings at all.
 ///
-/// The timeout is a field of `retry`, whose own defaults would send a POST again after a 503.
+/// The site's timeout can only be set inside `retry`. But once `retry` is present, its own defaults apply, and those would send a
+/// POST again after a 503. So these values are written along with the timeout.
 fn default_retry() -> Value {
     json!({"numRetries": 1, "retryOn": {"triggers": ["connect-failure", "refused-stream"]}})
 }
@@ -39,7 +40,7 @@ pub(super) fn rate_limit_field(limit: RateLimit) -> Value {
     json!({"local": {"rules": [rule("0.0.0.0/0"), rule("::/0")]}})
 }
 
-/// A policy's rate limit. `None` unless it is exactly what `site` writes.
+/// A policy's rate limit. `None` unless it is exactly what `rate_limit_field` generates, and so was not written by hand.
 pub(super) fn own_rate_limit(policy: &Manifest) -> Option<RateLimit> {
     let field = policy.value.at(RATE_LIMIT);
     let first_limit = field.at("/local/rules/0/limit");
@@ -51,6 +52,8 @@ pub(super) fn own_rate_limit(policy: &Manifest) -> Option<RateLimit> {
 pub(super) fn set_compression(site: &mut Scope<'_>) -> Result<(), FatalError> {
     let codings = [("Zstd", "zstd"), ("Brotli", "brotli"), ("Gzip", "gzip")];
     let compressor = codings.map(|(kind, settings)| json!({"type": kind, settings: {}}));
+
+    // Compression normally removes `Accept-Encoding` from requests. Keep it, so that an application can still compress.
     annotate(site, KEEP_ACCEPT_ENCODING_ANNOTATION, "true")?;
     set(site, COMPRESSOR, |policy| {
         if !policy.has(COMPRESSOR) {
@@ -86,7 +89,8 @@ pub(super) fn set_timeout(site: &mut Scope<'_>, timeout: &Timeout) -> Result<(),
     })
 }
 
-/// Sets a health check that requests `path`, or for `None` only connects. The user's intervals and thresholds stay.
+/// Sets a health check that requests `path`. With `None`, the check only opens a connection. Intervals and thresholds that the
+/// user has set stay.
 pub(super) fn set_health_check(site: &mut Scope<'_>, path: Option<&str>) -> Result<(), FatalError> {
     set(site, HEALTH_CHECK, |policy| {
         let mut check = policy.at(HEALTH_CHECK).clone();
@@ -104,7 +108,8 @@ pub(super) fn set_health_check(site: &mut Scope<'_>, path: Option<&str>) -> Resu
         }
         policy.set(HEALTH_CHECK, check);
 
-        // By default, unhealthy endpoints would get requests again once they are the majority.
+        // With the default panic threshold of 50%, health is ignored once most endpoints are unhealthy. At 1%, the remaining
+        // healthy endpoints keep getting all requests.
         if !policy.has(PANIC_THRESHOLD) {
             policy.set(PANIC_THRESHOLD, 1.into());
         }
@@ -143,7 +148,7 @@ pub(super) fn unset_timeout(site: &mut Scope<'_>) -> Result<(), FatalError> {
     Ok(())
 }
 
-/// Fails if the site has a rate limit that `site` did not write.
+/// Fails if the site has a rate limit that was written by hand.
 fn refuse_handwritten_limit(site: &Scope<'_>) -> Result<(), FatalError> {
     let policies = site.gateway_policies(TRAFFIC_POLICY);
     match policies.iter().find(|policy| policy.value.has(RATE_LIMIT) && own_rate_limit(policy).is_none()) {
@@ -152,7 +157,9 @@ fn refuse_handwritten_limit(site: &Scope<'_>) -> Result<(), FatalError> {
     }
 }
 
-/// Runs `change`, which sets `field` in the site's policy, and makes the policies of its routes merge with that policy.
+/// Runs `change`, which sets `field` in the site's policy.
+///
+/// A route's own BackendTrafficPolicy would replace the site's, so each such policy also gets a `mergeType`.
 pub(super) fn set(
     site: &mut Scope<'_>,
     field: &str,
@@ -167,7 +174,7 @@ pub(super) fn set(
     Ok(())
 }
 
-/// Removes `field` from the site's policy. `setting` names it in the note for a site that lacks it.
+/// Removes `field` from the site's policy. If the site lacks it, the user gets a note that calls it `setting`.
 fn unset(site: &mut Scope<'_>, field: &str, setting: &str) -> Result<(), FatalError> {
     let mut policies = site.gateway_policies(TRAFFIC_POLICY);
     policies.retain(|policy| policy.value.has(field));
@@ -225,7 +232,7 @@ pub(super) fn annotate(site: &mut Scope<'_>, name: &str, value: &str) -> Result<
     Ok(())
 }
 
-/// Removes an annotation from the site's routes. `setting` names it in the note for a site that lacks it.
+/// Removes an annotation from the site's routes. If no route has it, the user gets a note that calls it `setting`.
 pub(super) fn remove_annotation(site: &mut Scope<'_>, name: &str, setting: &str) -> Result<(), FatalError> {
     if !site.serving_routes().iter().any(|route| route.value.has(&annotation(name))) {
         site.note_absent(setting);
