@@ -1,6 +1,8 @@
-//! The trusted proxies in front of all sites of a folder, whose `X-Forwarded-For` names the client.
+//! Sets the trusted proxies for all sites (Gateways) of a folder of manifests.
 //!
-//! They are in one ClientTrafficPolicy, which selects every Gateway.
+//! Behind a load balancer or a tunnel, every request has that proxy as its peer, so allow lists and rate limits would see only
+//! its address. For a trusted proxy, the gateway takes the client's address from `X-Forwarded-For` instead. The setting is kept
+//! in one ClientTrafficPolicy, which selects every Gateway.
 
 use ipnet::IpNet;
 use portcullis_controller_core::FatalError;
@@ -18,8 +20,9 @@ const COMMENT: &str = "For all sites: if the peer is in these networks, X-Forwar
 
 /// The ID of the policy.
 ///
-/// Of two policies for a Gateway, the first by name applies, so this name begins with `0`. The user's policy then gets an
-/// error, and no allow list takes the proxy for the client.
+/// If two policies select a Gateway, the first by name applies. This name begins with `0` so that it wins over a policy that the
+/// user adds. The user then sees an error on that policy. If ours lost instead, allow lists would silently take the proxy's
+/// address for the client's.
 fn policy_id() -> ObjectId {
     ObjectId {
         kind: "ClientTrafficPolicy".into(),
@@ -55,7 +58,8 @@ pub(super) fn overlapping(folder: &Folder, networks: &[IpNet]) -> Option<IpNet> 
     current(folder).find(|proxies| networks.iter().any(|network| overlap(network, proxies)))
 }
 
-/// Replaces the networks of the trusted proxies. Without any, the policy is removed, unless the user has added to it.
+/// Replaces the networks of the trusted proxies. If `networks` is empty, the policy is removed, unless the user has added other
+/// settings to it.
 pub(super) fn set(folder: &mut Folder, networks: &[IpNet]) -> Result<(), FatalError> {
     if let Some(everyone) = networks.iter().find(|network| network.prefix_len() == 0) {
         return Err(FatalError::usage(format!("with {everyone}, every client could choose its address"))
@@ -77,9 +81,10 @@ pub(super) fn set(folder: &mut Folder, networks: &[IpNet]) -> Result<(), FatalEr
     Ok(())
 }
 
-/// Fails if a proxy that is not among `kept` has an address that some policy lets in, or lets skip the login.
+/// Fails if trusting only the networks `kept` would open a site to everyone.
 ///
-/// A proxy that is no longer trusted counts as the client, so that policy would admit everyone behind it.
+/// Once a proxy is no longer trusted, its own address counts as the client's. If some policy allows that address, or lets it
+/// skip the login, the policy would then do so for every client behind the proxy.
 fn refuse_opening(folder: &Folder, kept: &[IpNet]) -> Result<(), FatalError> {
     for removed in current(folder).filter(|network| !kept.iter().any(|other| other.contains(network))) {
         for policy in folder.manifests_of_kind(SECURITY_POLICY) {
@@ -96,7 +101,8 @@ fn refuse_opening(folder: &Folder, kept: &[IpNet]) -> Result<(), FatalError> {
     Ok(())
 }
 
-/// The listeners of HTTP routes that take a trusted proxy for the client, each with a sentence that says so.
+/// The listeners that have routes, but on which the folder's trusted proxies are not in effect, for example because another
+/// ClientTrafficPolicy applies. Each comes with a sentence for the user.
 pub(super) fn gaps<'m>(folder: &Folder, model: &'m Model) -> Vec<(&'m Listener, String)> {
     if describe(folder).is_none() {
         return Vec::new();

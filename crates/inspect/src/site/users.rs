@@ -1,4 +1,4 @@
-//! The Secrets that hold the users of a password, as an htpasswd file.
+//! Reads and edits the users of a site's basic authentication, which are kept in a Secret as an htpasswd file.
 
 use base64::prelude::{BASE64_STANDARD, Engine};
 use portcullis_controller_core::FatalError;
@@ -36,11 +36,13 @@ pub(super) fn names(folder: &Folder, secret: &ObjectId) -> Vec<String> {
     htpasswd(folder, secret).lines().filter_map(user_of).map(str::to_owned).collect()
 }
 
-/// Adds the lines of the htpasswd file `added` to a Secret, in place of the lines that their users have. The Secret is
+/// Adds the lines of the htpasswd file `added` to a Secret. A user who is already there gets the new password. The Secret is
 /// created if necessary.
 pub(super) fn add(site: &mut Scope<'_>, secret: &ObjectId, added: &str) -> Result<(), FatalError> {
     let users: Vec<&str> = added.lines().filter_map(user_of).collect();
     let old = htpasswd(site.folder, secret);
+
+    // The existing hashes suggest that the folder is meant for Envoy, so warn about one that Envoy cannot verify.
     if has_only_sha1(&old) && !has_only_sha1(added) {
         site.notes.push(
             "Envoy cannot verify this password, unlike the earlier ones: for Envoy, add --hash sha1"
@@ -66,8 +68,9 @@ fn without(htpasswd: &str, users: &[&str]) -> String {
     kept.flat_map(|line| [line, "\n"]).collect()
 }
 
-/// Whether an htpasswd file has users, and all of them have the only hash that Envoy verifies.
+/// Whether an htpasswd file has users, and all of them have SHA-1 hashes. SHA-1 is the only hash that Envoy verifies.
 fn has_only_sha1(htpasswd: &str) -> bool {
     let has_user = htpasswd.lines().any(|line| user_of(line).is_some());
-    has_user && check_htpasswd(htpasswd, true).is_ok()
+    let requires_sha1 = true;
+    has_user && check_htpasswd(htpasswd, requires_sha1).is_ok()
 }

@@ -1,7 +1,9 @@
-//! Judges a change by what would be served, whatever the manifests were meant to say.
+//! Checks a change by `portcullis site` before it is written, by resolving the folder and examining what would be served.
+//! Handwritten routes and policies can keep a setting from taking effect, so the edited manifests alone prove nothing.
 //!
-//! A *gap* is a request that a protection should cover and does not. A *bypass* is a URL that reaches the same resource
-//! of an application as a protected URL, without that protection.
+//! A *protection* is a setting that restricts requests, such as a password or an allow list. A *gap* is a request that a
+//! protection should cover and does not. A *bypass* is an unprotected URL that reaches the same resource of an application as a
+//! protected URL does, for example through a path rewrite or another hostname. The bypassing URL is its `alias`.
 
 use std::cell::OnceCell;
 
@@ -28,7 +30,8 @@ use crate::trace::{Detail, Explainer, RequestQuery};
 
 const BYPASS_HINT: &str = "both lead to the same path of an application: give both the same --password, --allow and --no-login in one command, or do without --strip-prefix";
 
-/// What a path without the login lacks: the login itself, the rules about users, and the requirement to have them.
+/// The protections that a `--no-login` path is meant to lose: the login itself, the authorization rules about users, and the
+/// annotation that requires them.
 const LOGIN_CATEGORIES: [ProtectionCategory; 4] = [
     ProtectionCategory::Authentication,
     ProtectionCategory::Authorization,
@@ -49,7 +52,7 @@ pub(super) struct Served {
     pub(super) verifies_bcrypt: bool,
     loaded: LoadResult,
     diagnostics: Vec<Diagnostic>,
-    /// The bypasses. They are searched only at first use.
+    /// The result of searching for bypasses. The search runs when the result is first needed.
     bypass_search: OnceCell<path_aliases::Findings>,
 }
 
@@ -103,15 +106,17 @@ impl Served {
         sentences
     }
 
-    /// A warning for each bypass that `before` does not have. Fails instead for a bypass by a rewrite within one site.
+    /// A warning for each bypass that `before` does not have. A new bypass is an error instead if a path rewrite causes it within
+    /// one site.
     ///
-    /// A bypass between two sites must not fail the change: a command protects only one site, so neither could be the
-    /// first to get its protection.
+    /// A bypass between two sites cannot be an error. One command protects only one site, so whichever site the user protected
+    /// first, the other would bypass it, and neither could ever be protected.
     pub(super) fn new_bypasses(&self, before: &Served, diff: &Diff) -> Result<Vec<String>, FatalError> {
         let new: Vec<&Bypass> =
             self.bypass_search().bypasses.difference(&before.bypass_search().bypasses).collect();
 
-        // Two passwords can bypass each other. The one on the deeper path, which comes last, is meant to be stricter.
+        // If both URLs have a password, each counts as a bypass of the other. `rfind` reports the bypass of the deeper path, which
+        // sorts last, because that password is the one that is meant to be stricter.
         let within_site = new
             .iter()
             .rfind(|bypass| bypass.is_rewritten && bypass.alias.gateway == bypass.protected.gateway);
@@ -120,7 +125,8 @@ impl Served {
         }
 
         let mut warnings: Vec<String> = new.iter().map(ToString::to_string).collect();
-        // `diff` also knows denials and mirrors. It does not name the protected URL, so it only adds what the search missed.
+        // `diff` finds some bypasses that the search does not, since it also considers denials and mirrors. Its findings do not
+        // name the protected URL, so they are added only where the search has nothing better.
         for url in diff.exposures() {
             if !new.iter().any(|bypass| bypass.alias.is(url)) {
                 warnings.push(exposure(url));
@@ -130,7 +136,7 @@ impl Served {
         Ok(warnings)
     }
 
-    /// Fails if a further name serves a request without a protection that the site has for it.
+    /// Fails if the site's new hostname `alias` serves a request without a protection that the site's first hostname has for it.
     pub(super) fn check_alias(&self, site: &Scope<'_>, alias: &SiteHost) -> Result<(), FatalError> {
         let mut bypasses = self.bypass_search().bypasses.iter();
         let gap =
@@ -163,6 +169,8 @@ impl Served {
     }
 
     /// The first request that `requirement` covers, and that reaches an application without that protection.
+    ///
+    /// It is found by a diff from a reference configuration, which has the protection, to the real one.
     pub(super) fn gap(&self, site: &Scope<'_>, requirement: &Requirement) -> Option<Gap> {
         let diff = Diff::between(&self.required_configuration(site, requirement), &self.configuration);
         let settings = PathSettings::read(site);
@@ -188,7 +196,8 @@ impl Served {
     fn required_configuration(&self, site: &Scope<'_>, requirement: &Requirement) -> Configuration {
         let mut loaded = portcullis_files::read("-".as_ref(), requirement.manifests(site).as_bytes());
         for object in &self.loaded.objects {
-            // ClientTrafficPolicies stay, since the trusted proxies would otherwise count as a weaker allow list.
+            // Only routes, SecurityPolicies and BackendTrafficPolicies are left out. In particular, ClientTrafficPolicies stay. If
+            // only the real configuration had trusted proxies, the diff would count them as weakening the allow list.
             let kind = object.kind();
             if !kind.has_rules() && !matches!(kind, Kind::SecurityPolicy | Kind::BackendTrafficPolicy) {
                 loaded.objects.push(object.clone());
@@ -204,7 +213,9 @@ impl Served {
         Err(FatalError::new(format!("{message}; nothing was written")).hint(explain_hint(site.folder, &url)))
     }
 
-    /// Fails unless a request for `path` reaches the application that the command has set for it.
+    /// Fails unless a request for `path` reaches the application that the command has set for it. Another rule could take precedence.
+    ///
+    /// If there is no rule or listener to build a request for, there is nothing to check.
     pub(super) fn check_application(&self, site: &Scope<'_>, path: &SitePath) -> Result<(), FatalError> {
         let Some((route, index)) = find_rule(site, path) else { return Ok(()) };
         let wanted = route.value.text(&format!("{RULES}/{index}/backendRefs/0/name"));

@@ -1,7 +1,9 @@
-//! Gives a YAML document a new value, and replaces only the lines of what differs.
+//! Edits the text of a YAML document so that it has a new value, replacing only the lines that differ. Serializing the new value
+//! instead would destroy the user's comments and formatting.
 //!
-//! The positions come from the parser that loads manifests, and the result is parsed again. So an edit that would mean anything
-//! else, as one below an anchor may, is refused.
+//! The edits work on lines, using the positions that the manifest parser reports. They do not understand all of YAML: changing a
+//! value under an anchor, for example, also changes its aliases. So the result is parsed again, and refused unless it has exactly
+//! the wanted value.
 
 use std::ops::Range;
 use std::path::Path;
@@ -48,7 +50,8 @@ struct Child<'t> {
     value: Value,
     /// The indices of the child's lines.
     range: Range<usize>,
-    /// What precedes the child's key or dash on its first line: spaces, and the dashes of the items that it begins.
+    /// What precedes the child's key or dash on its first line. That is indentation, plus the dash of an enclosing item if the child
+    /// is on that item's first line: in `  - name: x`, the entry `name` has the lead `  - `.
     lead: &'t str,
 }
 
@@ -59,7 +62,8 @@ impl Child<'_> {
         lines.into_iter().map(|line| format!("{indent}{line}")).collect()
     }
 
-    /// The edit that removes this child. `None` if its first line also has the dash of an enclosing item.
+    /// The edit that removes this child. `None` if its first line also has the dash of an enclosing item, which would be lost. The
+    /// caller then rewrites the whole parent.
     fn removal(&self) -> Option<Edit> {
         if !self.lead.trim().is_empty() {
             return None;
@@ -80,7 +84,8 @@ struct Editor<'t> {
 }
 
 impl<'t> Editor<'t> {
-    /// The edits that give the mapping or sequence `node` the value `new`. `None` if it has to be written afresh.
+    /// The edits that give the mapping or sequence `node` the value `new`. `None` if its children cannot be edited one by one, so
+    /// that the caller has to rewrite all of `node`.
     fn edit_collection(&self, node: &YamlValue, new: &Value) -> Option<Vec<Edit>> {
         match new {
             Value::Object(fields) if !fields.is_empty() => {
@@ -120,10 +125,14 @@ impl<'t> Editor<'t> {
         Some(edits)
     }
 
-    /// Turns the `old` items of a sequence into `new`. Items that stay the same keep their lines. The others are paired in
-    /// order.
+    /// Turns the `old` items of a sequence into `new`.
+    ///
+    /// An item that is also in `new` keeps its lines, and with them its comments. Each other item is changed into the next new value,
+    /// or else removed.
     fn edit_sequence(&self, old: &[Child<'_>], new: &[Value]) -> Option<Vec<Edit>> {
         let mut edits = Vec::new();
+
+        // The new values that have not been placed yet.
         let mut remaining = new;
         for (index, child) in old.iter().enumerate() {
             if let Some(position) = remaining.iter().position(|value| *value == child.value) {
@@ -135,7 +144,7 @@ impl<'t> Editor<'t> {
             } else if let Some((value, rest)) = remaining.split_first()
                 && !old.iter().skip(index + 1).any(|later| later.value == *value)
             {
-                // No later item has the next value, so this item is changed to it.
+                // The next new value is not just a later old item, so edit this item to become that value.
                 edits.extend(self.edit_child(child, value));
                 remaining = rest;
             } else {
@@ -155,7 +164,8 @@ impl<'t> Editor<'t> {
         self.edit_collection(&child.node, new).unwrap_or_else(|| vec![self.rewrite(child, new)])
     }
 
-    /// Writes a child afresh, in flow style if it had that. Its comments move to the end of its first line.
+    /// Replaces all lines of a child. A child in flow style (`[a, b]`) keeps that style. The child's comments are moved to the end
+    /// of its first line.
     fn rewrite(&self, child: &Child<'_>, new: &Value) -> Edit {
         let old_lines = self.lines.get(child.range.clone()).unwrap_or_default();
         let is_one_line = old_lines.len() == 1;
@@ -176,16 +186,19 @@ impl<'t> Editor<'t> {
         Edit { range: child.range.clone(), lines }
     }
 
-    /// Finds the lines of `node`, which is the entry `key` of `parent`, or for `None` one of its items.
+    /// Finds the lines of `node`. It is the value of the entry `key` in the mapping `parent`, or, if `key` is `None`, an item of the
+    /// sequence `parent`.
     ///
-    /// `None` unless the child is in block style, and is written within its parent and not by an alias.
+    /// `None` unless the child is in block style, and is written out within its parent.
     fn locate_child(&self, parent: &YamlValue, key: Option<&str>, node: YamlValue) -> Option<Child<'t>> {
         let position = node.position();
+
+        // The node comes from an alias, and its position is that of the anchor, earlier in the document.
         if position.line < parent.position().line {
             return None;
         }
 
-        // Positions count from 1. That of an entry is at its key, and that of an item after its dash.
+        // Lines and columns count from 1. An entry's position is that of its key, and an item's position is after its dash.
         let start = (position.line as usize).checked_sub(1)?;
         let before = self.lines.get(start)?.get(..(position.column as usize).checked_sub(1)?)?;
         let lead = if key.is_some() { before } else { before.trim_end().strip_suffix('-')? };
@@ -197,7 +210,8 @@ impl<'t> Editor<'t> {
         Some(Child { key: key.map(str::to_owned), value: node.to_json(), node, range, lead })
     }
 
-    /// The index of the line after the last one of a child, which begins on line `start` in `column`.
+    /// The index of the first line after a child, which begins on line `start` in `column`. The child extends over the following
+    /// lines that are indented further.
     ///
     /// The comments that follow at the child's own indentation belong to what comes next.
     fn end_of(&self, start: usize, column: usize, has_key: bool) -> usize {
@@ -209,7 +223,8 @@ impl<'t> Editor<'t> {
                 continue;
             }
 
-            // The items of a sequence may be in the column of their key, and so may a closing bracket.
+            // Two kinds of line belong to the child without being indented further: the items of a sequence, whose dashes may be in
+            // the column of their key, and the closing bracket of a flow collection.
             let is_own_item = has_key && indent == column && (content == "-" || content.starts_with("- "));
             let closes_flow = content.starts_with([']', '}']);
             if indent <= column && !is_own_item && !closes_flow {
@@ -244,6 +259,7 @@ impl<'t> Editor<'t> {
 
 /// The comment that ends a line, with the spaces before it.
 fn comment(line: &str) -> Option<&str> {
+    // A ` #` starts a comment only outside a quoted string.
     let mut before_each_hash = line.match_indices(" #").filter_map(|(index, _)| line.get(..index));
     let code = before_each_hash.find(|before| has_balanced_quotes(before))?;
     line.get(code.trim_end().len()..).map(str::trim_end)
