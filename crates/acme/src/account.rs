@@ -1,4 +1,4 @@
-//! The account with a CA, which all certificates from one directory share.
+//! Creates, stores and loads the ACME account. All certificates from one CA (one ACME directory URL) share an account.
 
 use std::io;
 
@@ -11,7 +11,7 @@ use crate::transport::Transport;
 
 /// The account that is stored in `file`. `None` if there is no such file.
 ///
-/// An invalid file is an error and is never replaced, since it may hold a key.
+/// An invalid file is an error. It is never replaced with a new account, since it may still hold the account's private key.
 pub(crate) async fn stored(file: &StateFile, transport: &Transport) -> Result<Option<Account>, AcmeError> {
     let Some(text) = file.read()? else { return Ok(None) };
 
@@ -43,7 +43,7 @@ pub(crate) async fn for_order(
         if contact.is_some()
             && let Err(error) = account.update_contacts(contact.as_slice()).await
         {
-            // An outdated contact is no reason to let a certificate expire.
+            // Go on with the order: an outdated contact is no reason to let a certificate expire.
             let error = AcmeError::from(error).to_line();
             tracing::warn!(directory = %request.directory, %error, "cannot update the ACME account's contact");
         }
@@ -69,9 +69,10 @@ pub(crate) async fn for_order(
     Ok(account)
 }
 
-/// Sets aside the file of an account that the CA does not know, as after a reset of the CA.
+/// Sets aside the file of an account that the CA does not know, as after a reset of the CA. The next order then creates a new
+/// account.
 ///
-/// Does nothing if the file has another account by now.
+/// Does nothing if the file has another account by now, because a concurrent order has already replaced this one.
 pub(crate) async fn retire(file: &StateFile, account: &Account) -> Result<(), AcmeError> {
     let locked = file.lock().await?;
     let stored: serde_json::Value =

@@ -18,10 +18,11 @@ pub(crate) struct IssuedCertificate {
 }
 
 impl IssuedCertificate {
-    /// Parses a key and chain, and checks that they can be served for `hostname`.
+    /// Parses `pem`, which has both the private key and the chain, and checks that they can be served for `hostname`.
     pub(crate) fn parse(pem: &str, hostname: &str) -> Result<IssuedCertificate, AcmeError> {
         let origin = Origin { kind: "".into(), namespace: "".into(), name: hostname.into() };
-        let certificate = Certificate::parse(origin, pem.as_bytes(), pem.as_bytes())?;
+        let (chain_pem, key_pem) = (pem.as_bytes(), pem.as_bytes());
+        let certificate = Certificate::parse(origin, chain_pem, key_pem)?;
         if !certificate.names().iter().any(|name| name.matches(hostname)) {
             return Err(AcmeError::Unexpected("the certificate is for another hostname"));
         }
@@ -42,6 +43,8 @@ impl IssuedCertificate {
 pub(crate) fn signing_request(hostname: &str) -> Result<(KeyPair, CertificateSigningRequest), AcmeError> {
     let key = KeyPair::generate()?;
     let mut parameters = CertificateParams::new([hostname.to_owned()])?;
+
+    // Clear `rcgen`'s default subject. The hostname is only in the subjectAltName.
     parameters.distinguished_name = DistinguishedName::new();
     let request = parameters.serialize_request(&key)?;
     Ok((key, request))

@@ -12,7 +12,7 @@ use crate::limits::MAX_ERROR_CHARS;
 /// The prefix of ACME's problem types (RFC 8555 §6.7).
 const PROBLEM_PREFIX: &str = "urn:ietf:params:acme:error:";
 
-/// The remedy for resolvers that see another zone than the CA does.
+/// The hint for errors that occur when the local resolvers see other DNS zones than the CA does.
 const SET_RESOLVERS: &str =
     "set public resolvers with `site set HOST --acme --dns-resolvers` or acmeDNSResolvers";
 
@@ -50,7 +50,7 @@ pub(crate) enum DnsError {
     CnameChain(String),
     #[error("the resolvers ({resolvers}) know no zone with nameservers for {name}; {SET_RESOLVERS}")]
     NoZone { name: String, resolvers: String },
-    /// A failure that a wrong zone may have caused, as when a home router responds for the domain itself.
+    /// A failure that may be due to the resolvers reporting a wrong zone, as when a home router serves the domain itself.
     #[error(
         "{cause}. The resolvers ({resolvers}) put the record in the zone {zone}. If the CA sees another zone or other \
          nameservers, {SET_RESOLVERS}"
@@ -86,7 +86,7 @@ impl DnsError {
         matches!(self, DnsError::NotAuthoritative { .. } | DnsError::NoCloudflareZone(_))
     }
 
-    /// Whether a wrong zone can be the reason.
+    /// Whether this error can result from the resolvers reporting a wrong zone for the record.
     pub(crate) fn depends_on_zone(&self) -> bool {
         self.is_unknown_zone()
             || matches!(
@@ -108,7 +108,7 @@ impl AcmeError {
         matches!(self, AcmeError::Rejected(problem) if short_type(problem) == name)
     }
 
-    /// The message as one bounded line without control characters, since it may quote the CA.
+    /// The message as one line of limited length, without control characters. It may quote the CA, and is shown in logs and statuses.
     pub(crate) fn to_line(&self) -> Arc<str> {
         let printable = |character: char| if character.is_control() { ' ' } else { character };
         self.to_string().chars().take(MAX_ERROR_CHARS).map(printable).collect::<String>().into()

@@ -1,4 +1,7 @@
-//! Runs one task for each certificate that resolution asks for, and turns their progress into changes of the store.
+//! Runs one task for each certificate that the configuration asks for, and turns the tasks' progress into changes of the store.
+//!
+//! A *request* (`AcmeKey`) is a listener's wish for a certificate. The caller passes in the current requests, and applies the
+//! returned changes to the store of configuration objects. From there, certificates and challenges reach the proxy.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::PathBuf;
@@ -22,29 +25,29 @@ use crate::transport::Transport;
 pub struct CertificateManager {
     state_dir: Option<PathBuf>,
     scope: UpstreamScope,
-    /// The requests of the last synchronization, and the DNS-01 settings that some of them have.
+    /// The requests from the last call of `set_wanted`, and the DNS-01 settings that some of them have.
     wanted: Arc<BTreeSet<AcmeKey>>,
     dns_challenges: DnsChallenges,
     dns_program: Option<PathBuf>,
     entries: BTreeMap<EntryKey, Entry>,
-    /// The permits for orders that a listener validates.
+    /// Limits the concurrent orders that use HTTP-01 or TLS-ALPN-01.
     orders: Arc<Semaphore>,
-    /// The permits for DNS-01 orders. They are separate, because each may wait many minutes for nameservers.
+    /// Limits the concurrent DNS-01 orders. Each may wait many minutes for nameservers, so they must not use up the other limit.
     dns_orders: Arc<Semaphore>,
     sender: UnboundedSender<(EntryKey, Progress)>,
     progress: UnboundedReceiver<(EntryKey, Progress)>,
-    /// Dropping this sender resumes the task that waits until the changes last returned have been applied.
+    /// A task that has published a challenge waits until the proxy serves it. Dropping this sender tells the task to go on.
     awaits_apply: Option<oneshot::Sender<()>>,
 }
 
 /// One certificate, and the task that renews it.
 #[derive(Default)]
 struct Entry {
-    /// The requests for which the certificate's state is reported.
+    /// The requests that this certificate satisfies. Its state is reported once for each.
     requests: BTreeSet<AcmeKey>,
     dns_solver: Option<Arc<DnsSolver>>,
     state: AcmeState,
-    /// The HTTP-01 challenge that the engine must serve at the moment.
+    /// The HTTP-01 challenge that the proxy must serve at the moment.
     http_challenge: Option<HttpChallenge>,
     /// Aborts the task when dropped.
     task: JoinSet<()>,
@@ -65,8 +68,10 @@ impl Entry {
 }
 
 impl CertificateManager {
-    /// A manager that keeps its files below `state_dir`, and connects only to addresses in `scope`. Without a directory
-    /// it orders nothing, since every restart would use up more of the CA's rate limits.
+    /// A manager that keeps its files below `state_dir`, and connects only to addresses in `scope`.
+    ///
+    /// Without a directory it orders nothing. It could not keep the certificates, so every restart would order them again and use
+    /// up the CA's rate limits.
     #[must_use]
     pub fn new(state_dir: Option<PathBuf>, scope: UpstreamScope) -> CertificateManager {
         let (sender, progress) = unbounded_channel();
@@ -85,19 +90,23 @@ impl CertificateManager {
         }
     }
 
-    /// Names the program that publishes DNS records, for the certificates that are started later.
+    /// Sets the program that publishes DNS records. It applies only to certificates whose tasks start after this call.
     pub fn set_dns_program(&mut self, program: Option<PathBuf>) {
         self.dns_program = program;
     }
 
-    /// Starts the certificates that are new in `wanted`, on the current runtime, and stops those that it lacks.
+    /// Starts a task, on the current runtime, for each certificate that is new in `wanted`, and stops the tasks of those that are
+    /// no longer wanted.
     ///
-    /// Stored certificates are among the returned changes, so neither a restart nor an edit interrupts handshakes.
+    /// The returned changes already include the certificates that are stored on disk. So after a restart or an edit, there is no
+    /// moment at which handshakes fail for lack of a certificate.
     pub fn set_wanted(&mut self, wanted: WantedCertificates) -> Vec<Change> {
         let WantedCertificates { requests: wanted, dns_challenges } = wanted;
         if Arc::ptr_eq(&wanted, &self.wanted) && dns_challenges == self.dns_challenges {
             return Vec::new();
         }
+
+        // Several requests can share one certificate.
         let mut grouped: BTreeMap<EntryKey, BTreeSet<AcmeKey>> = BTreeMap::new();
         for request in &*wanted {
             let key = EntryKey::new(request, dns_challenges.get(request));
@@ -110,6 +119,8 @@ impl CertificateManager {
         let dropped = self.wanted.difference(&wanted).cloned();
         let mut changes: Vec<Change> =
             dropped.map(|request| Change::Retract(ReportKey::Acme(request))).collect();
+
+        // A dropped request may have had a pending challenge.
         if !changes.is_empty() {
             changes.push(self.http_challenges());
         }
@@ -125,14 +136,18 @@ impl CertificateManager {
         changes
     }
 
-    /// Waits for progress. Safe to cancel.
+    /// Waits until a task has made progress, and returns the resulting changes of the store. Safe to cancel.
     ///
-    /// Apply the changes before the next call: only then is the CA asked to validate a challenge among them. So no
-    /// validation starts before the caller serves and, in a hot restart, has taken over.
+    /// The caller must apply the changes before it calls this again. If they include a challenge, the next call is the signal that
+    /// the proxy serves it, and only then is the CA asked to validate it. So no validation starts before this process serves
+    /// traffic, or, in a hot restart, before it has taken over from the old process.
     pub async fn next(&mut self) -> Vec<Change> {
+        // The previous changes have been applied, so wake the task that waits for that.
         self.awaits_apply = None;
         // The channel cannot close, since `self` has a sender.
         let Some((key, progress)) = self.progress.recv().await else { return Vec::new() };
+
+        // The certificate may have been cancelled since its task sent this.
         let Some(entry) = self.entries.get_mut(&key) else { return Vec::new() };
 
         match progress {
@@ -188,6 +203,7 @@ impl CertificateManager {
         } else if let Some(challenge) = request.challenge {
             entry.task.spawn(renewer.run(Solver::Listener(challenge), Arc::clone(&self.orders)));
         } else {
+            // The request has no way to respond to a challenge, so only a stored certificate can be served.
             entry.task.spawn(renewer.run_without_orders());
         }
         entry

@@ -1,4 +1,5 @@
-//! One order: the challenge, its validation, and the certificate (RFC 8555 §7.4).
+//! Carries out one ACME order: responds to the CA's challenge, waits for its validation, and downloads the certificate
+//! (RFC 8555 §7.4).
 
 use std::sync::Arc;
 
@@ -22,14 +23,16 @@ const POLLING: RetryPolicy = RetryPolicy::new().backoff(1.5).timeout(POLL_TIMEOU
 /// What responds to the challenge of an order.
 #[derive(Clone, Copy)]
 pub(crate) enum Challenge<'a> {
+    /// One of the proxy's listeners, for HTTP-01 or TLS-ALPN-01.
     Listener(AcmeChallenge),
+    /// A TXT record, for DNS-01.
     Dns(&'a DnsSession<'a>),
 }
 
 /// An order whose hostname is validated.
 ///
-/// Once an order is finalized, its certificate counts against the CA's rate limits, even if it never arrives. So after
-/// a failure the order is continued, not replaced.
+/// Once an order is finalized, its certificate counts against the CA's rate limits, even if the download fails. So after a
+/// failure, the same order is tried again instead of a new one.
 pub(crate) struct ValidatedOrder {
     order: Order,
     key: KeyPair,
@@ -56,8 +59,8 @@ impl ValidatedOrder {
 
 /// Completes the `unfinished` order, or else orders a certificate with a new key.
 ///
-/// `replaces` identifies the certificate that the new one renews. A failure after validation leaves the order in
-/// `unfinished`. The challenge stays published until the caller reports the result.
+/// `replaces` identifies the certificate that the new one renews. If the order fails after its validation and can be retried, it is
+/// left in `unfinished` for the next call. The challenge stays published until the caller reports the result.
 pub(crate) async fn place(
     unfinished: &mut Option<ValidatedOrder>,
     account: &Account,
@@ -90,7 +93,7 @@ async fn validate(
     let dns_validation = respond_to_challenges(&mut order, request, challenge, reporter).await?;
     let status = order.poll_ready(&POLLING).await?;
 
-    // The CA has finished querying the record.
+    // The CA has finished querying the DNS-01 record, if there is one. Dropping the guard lets other orders use its name.
     drop(dns_validation);
 
     if status != OrderStatus::Ready {
@@ -102,8 +105,8 @@ async fn validate(
 
 /// Creates an order, which names the certificate that it `replaces` if the CA accepts that (RFC 9773 §5).
 ///
-/// The CA may lack that extension, or know of an earlier replacement. So after any failure but a rate limit, the order
-/// is created again without it.
+/// The CA may not support that extension, or may consider the certificate replaced already. So after any failure other than a rate
+/// limit, the order is created again without `replaces`.
 async fn create(
     account: &Account,
     hostname: &str,
@@ -122,8 +125,9 @@ async fn create(
     Ok(account.new_order(&NewOrder::new(&identifiers)).await?)
 }
 
-/// Serves the challenge of each pending authorization, and asks the CA to validate it. With DNS-01, the caller keeps the
-/// result until the CA has finished.
+/// Serves the challenge of each pending authorization, and asks the CA to validate it.
+///
+/// With DNS-01, this returns a guard that locks the record's name. The caller must keep it until the CA has finished.
 async fn respond_to_challenges(
     order: &mut Order,
     request: &AcmeRequest,
@@ -152,12 +156,13 @@ async fn respond_to_challenges(
                 reporter.publish(listener_response(&offered, request, challenge)?).await;
             }
             Challenge::Dns(session) => {
-                // A second authorization would otherwise wait for the first one's lock.
+                // Release the guard of any previous authorization first. `publish` takes the same lock, and would wait forever.
                 drop(dns_validation.take());
                 dns_validation = Some(session.publish(offered.key_authorization().dns_value()).await?);
             }
         }
 
+        // Give the proxy time to start serving the challenge.
         tokio::time::sleep(CHALLENGE_DELAY).await;
         offered.set_ready().await?;
     }
@@ -191,7 +196,7 @@ fn listener_response(
 
 /// Whether a challenge's token has a sensible length, and only the base64url alphabet (RFC 8555 §8.3).
 ///
-/// Other characters would let the CA choose the path that is served.
+/// The token becomes part of the path that HTTP-01 serves. With other characters, such as `/`, a CA could choose that path.
 fn is_token(token: &str) -> bool {
     (1..=256).contains(&token.len())
         && token.bytes().all(|byte| byte.is_ascii_alphanumeric() || b"-_".contains(&byte))

@@ -1,4 +1,4 @@
-//! One DNS message and its response.
+//! Sends single DNS queries and updates with a timeout, for finding and checking the TXT records of DNS-01 challenges.
 
 use std::io;
 use std::net::SocketAddr;
@@ -17,8 +17,8 @@ pub(super) fn parse_name(text: &str) -> Result<Name, DnsError> {
 
 /// Asks `servers` in turn for the records of one type that `name` has, or that its CNAME records lead to.
 ///
-/// The first server that gives an answer decides. The list is empty if the name does not exist. If all servers fail, the
-/// error is the last one's.
+/// The first server that responds without a failure decides. The list is empty if the name does not exist. If all servers fail,
+/// the last server's error is returned.
 pub(super) async fn query(servers: &[SocketAddr], name: &Name, kind: RecordType) -> io::Result<Vec<Record>> {
     let request = exchange::request(name, kind);
     let mut failure = io::Error::other("there is no server to ask");
@@ -44,7 +44,8 @@ async fn send(server: SocketAddr, request: &Message) -> io::Result<Response> {
     timeout(DNS_TIMEOUT, exchange::query_over_tcp(server, request)).await?
 }
 
-/// Sends a message by TCP to a server with these addresses, and returns the response still encoded.
+/// Sends a message by TCP to a server with these addresses. Returns the response still encoded, because its signature is
+/// verified over the raw bytes.
 pub(super) async fn over_tcp(addresses: &[SocketAddr], request: &Message) -> io::Result<Vec<u8>> {
     timeout(DNS_TIMEOUT, exchange::send_over_tcp(addresses, request)).await?
 }

@@ -1,4 +1,5 @@
-//! The DNS provider that sends dynamic updates (RFC 2136), signed with TSIG (RFC 8945).
+//! Creates and removes the TXT records of DNS-01 challenges by sending dynamic updates (RFC 2136) to a nameserver, signed with
+//! TSIG (RFC 8945).
 
 use std::io;
 
@@ -52,7 +53,8 @@ pub(super) async fn apply(
         Err(cause) => return Err(DnsError::Update { server, cause }),
     };
 
-    // NOTAUTH is about the key if it comes with a TSIG error (RFC 8945 §5.2), and else about the zone (RFC 2136 §3.1.1).
+    // The code NOTAUTH has two meanings. With a TSIG error, the key was rejected (RFC 8945 §5.2). Without one, the server does
+    // not have the zone (RFC 2136 §3.1.1).
     let has_tsig_error = response.signature.as_ref().is_some_and(|signature| signature.data.error.is_some());
     match response.metadata.response_code {
         ResponseCode::NoError => Ok(()),

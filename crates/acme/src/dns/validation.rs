@@ -1,7 +1,8 @@
-//! Delays a validation until the CA's cache of the TXT records from an earlier validation has expired.
+//! Delays a DNS-01 validation until the CA's cache of the TXT records from an earlier validation has expired.
 //!
-//! A domain and its wildcard have one record name. So do a failed order and its retry, and domains that are delegated to
-//! the same name. The time of a name's last validation is stored, so that it counts for other processes too.
+//! Two validations can use the same record name: those of a domain and its wildcard, of a failed order and its retry, or of
+//! domains whose CNAMEs lead to the same name. If the second came too soon, the CA would see its cached records, without the new
+//! value, and fail the validation. So the time of a name's last validation is kept in a file, which other processes read too.
 
 use std::time::Duration;
 
@@ -12,13 +13,14 @@ use crate::limits::CA_CACHE_TIME;
 use crate::schedule::{after, until};
 use crate::storage::{LockedFile, StateFile};
 
-/// The time during which the CA may query a record name. It ends when this is dropped, also by a cancellation.
+/// A guard for the period during which the CA may query a record name. The period ends when this is dropped, which includes the
+/// cancellation of the order.
 ///
 /// It holds the lock on the file with the time of the name's last validation.
 pub(crate) struct Validation(LockedFile);
 
 impl Validation {
-    /// Waits until the CA's cache can have no response without the record, and then begins the validation.
+    /// Waits until any response that the CA has cached without the new record has expired, and then begins the validation.
     ///
     /// Call it when the record of `name` has just reached all nameservers.
     pub(super) async fn begin(time_file: &StateFile, name: &str) -> Result<Validation, AcmeError> {
@@ -39,7 +41,7 @@ impl Validation {
             }
         }
 
-        // The time is stored now too, because after a crash the start is all that is known.
+        // `drop` will store the time at which the validation ends. Store the start too, in case the process crashes before that.
         let validation = Validation(locked);
         validation.store_time();
         Ok(validation)
@@ -59,11 +61,11 @@ impl Drop for Validation {
     }
 }
 
-/// How much longer the CA may have a cached response that lacks the record which was `published`.
+/// How much longer the CA may have a cached response that lacks the new record. `published` is when that record became visible.
 fn cache_wait(last_validation: Timestamp, published: Timestamp, now: Timestamp) -> Duration {
-    // What the CA has cached since the record was published includes the record.
+    // The CA last queried the name at `last_validation`. But a response from after `published` already has the new record.
     let last_outdated_response = last_validation.min(published);
-    // The limit matters if the clock has been set back.
+    // If the clock has been set back, the stored time may be far in the future. So never wait longer than the cache time.
     until(now, after(last_outdated_response, CA_CACHE_TIME)).min(CA_CACHE_TIME)
 }
 

@@ -1,4 +1,6 @@
-//! Finds the name and the zone of a challenge's record, and waits until the zone's nameservers have it.
+//! Finds out where the TXT record of a DNS-01 challenge must be created, and waits until the zone's nameservers have it.
+//!
+//! The record is normally at `_acme-challenge.DOMAIN`. But that name can be *delegated* with a CNAME to a name in another zone.
 
 use std::io;
 use std::net::{IpAddr, SocketAddr};
@@ -42,7 +44,8 @@ impl Resolvers {
         for _ in 0..=MAX_CNAMES {
             let Some(target) = self.delegation(&name).await? else { return Ok(name) };
 
-            // The name becomes an argument of a program, and a part of a URL, so it must be harmless in both.
+            // The target comes from DNS, and is not trusted. It may become an argument of the DNS program, or part of a provider's
+            // URL, so it must not look like an option or have special characters.
             let text = target.to_lowercase().to_ascii();
             let has_plain_bytes =
                 text.bytes().all(|byte| byte.is_ascii_alphanumeric() || b"-_.".contains(&byte));
@@ -56,8 +59,8 @@ impl Resolvers {
 
     /// The target of a name's own CNAME record. `None` if it has none.
     ///
-    /// A CNAME that an arbitrary sibling has too comes from a wildcard. That is no delegation, since a new record overrides
-    /// it (RFC 4592 §2.2).
+    /// A wildcard CNAME, such as `*.example.com`, matches the name too. That is not a delegation, since a record that we create at
+    /// the name overrides the wildcard (RFC 4592 §2.2). A wildcard is detected by asking for a made-up name beside this one.
     async fn delegation(&self, name: &Name) -> Result<Option<Name>, DnsError> {
         let Some(target) = self.targets(name, RecordType::CNAME).await?.pop() else { return Ok(None) };
         let sibling = parse_name(&format!("_no-such-name.{}", name.base_name().to_ascii()))?;
@@ -65,11 +68,12 @@ impl Resolvers {
         if is_from_wildcard { Ok(None) } else { Ok(Some(target)) }
     }
 
-    /// The closest zone that contains a name.
+    /// The closest zone that contains a name. It is found by removing labels from the left until a name has NS records.
     pub(super) async fn zone_of(&self, name: &Name) -> Result<Zone, DnsError> {
         let mut candidate = name.clone();
         while candidate.num_labels() > 0 {
-            // Asking for a CNAME first keeps resolvers from following one to a name that fails.
+            // A name with a CNAME cannot be the top of a zone, so skip it. Asking for its NS records would make the resolvers follow
+            // the CNAME, and fail if its target does not resolve.
             if self.targets(&candidate, RecordType::CNAME).await?.is_empty() {
                 let mut nameservers = Vec::new();
                 for server in self.targets(&candidate, RecordType::NS).await? {
@@ -84,7 +88,8 @@ impl Resolvers {
         Err(DnsError::NoZone { name: name.to_ascii(), resolvers: self.list() })
     }
 
-    /// Adds the zone, and the resolvers that have named it, to an error that a wrong zone can cause.
+    /// If a wrong zone could have caused `error`, adds the zone and the resolvers that reported it. Local resolvers may see other
+    /// zones than the CA does, and this helps the user to notice that.
     pub(super) fn explain(&self, error: DnsError, zone: &Zone) -> DnsError {
         if !error.depends_on_zone() {
             return error;
@@ -125,17 +130,18 @@ impl Resolvers {
         addresses
     }
 
-    /// The address at which to query a nameserver. If it is one of the resolvers, it has that one's port, and otherwise 53.
+    /// The address at which to query a nameserver. The port is 53, unless one of the resolvers has the same IP address. Then that
+    /// resolver's port is used.
     fn with_port(&self, ip: IpAddr) -> SocketAddr {
         self.0.iter().copied().find(|resolver| resolver.ip() == ip).unwrap_or(SocketAddr::new(ip, DNS_PORT))
     }
 }
 
 impl Zone {
-    /// Waits until every nameserver of the zone has the TXT record, since the CA may ask any of them, and limits failed
+    /// Waits until every nameserver of the zone has the TXT record. The CA may ask any of them, and it allows only a few failed
     /// validations.
     ///
-    /// A nameserver that never responds is skipped after a while, because a firewall may block only our queries.
+    /// A nameserver that never responds is skipped after a while, because a firewall may block our queries but not the CA's.
     pub(super) async fn wait_for(&self, name: &Name, value: &str) -> Result<(), DnsError> {
         let start = Instant::now();
         for server in &self.nameservers {
