@@ -1,4 +1,5 @@
-//! The channel by which the task of each certificate reports its challenges and results to the manager.
+//! The channel from the tasks that order ACME certificates, one for each certificate, to their manager. The manager passes
+//! challenges and certificates on to the proxy.
 
 use std::sync::Arc;
 
@@ -6,7 +7,7 @@ use portcullis_store::{AcmeKey, AcmeRequest, DnsChallenge, HttpChallenge, KeyedC
 use tokio::sync::mpsc::UnboundedSender;
 use tokio::sync::oneshot;
 
-/// All that a certificate is ordered with. Requests with the same key share one certificate and one task.
+/// All settings that a certificate is ordered with. Listeners whose requests have the same key share one certificate and one task.
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) struct EntryKey {
     pub(crate) request: AcmeKey,
@@ -14,8 +15,10 @@ pub(crate) struct EntryKey {
 }
 
 impl EntryKey {
-    /// The key for a request. No Gateway takes part in DNS-01, so the key then leaves it out, and Gateways that share a
-    /// wildcard share its orders.
+    /// The key for a request.
+    ///
+    /// A request names the Gateway that must serve its challenge. With DNS-01 no Gateway serves anything, so that name is blanked.
+    /// Several Gateways that ask for the same wildcard then get the same key, and it is ordered only once.
     pub(crate) fn new(request: &AcmeKey, dns: Option<&DnsChallenge>) -> EntryKey {
         let mut request = AcmeRequest::clone(request);
         if dns.is_some() {
@@ -25,7 +28,7 @@ impl EntryKey {
     }
 }
 
-/// What the engine must serve for the CA to validate a hostname.
+/// What the proxy must serve for the CA to validate a hostname.
 pub(crate) enum ChallengeResponse {
     Http(HttpChallenge),
     TlsAlpn(KeyedChain),
@@ -33,13 +36,14 @@ pub(crate) enum ChallengeResponse {
 
 /// What a certificate's task tells the manager.
 pub(crate) enum Progress {
-    /// A challenge is pending. The sender is dropped once the engine has been given it.
+    /// A challenge is pending. The manager drops the sender once the proxy has been given the challenge.
     Challenge(ChallengeResponse, oneshot::Sender<()>),
     /// An order has ended, and with it its challenge.
     Ended { certificate: Option<KeyedChain>, error: Option<Arc<str>> },
 }
 
-/// A task's channel to the manager. Sending fails only if the manager is gone, which aborts the task.
+/// A task's channel to the manager. Errors in sending are ignored: they occur only if the manager is gone, and the task is then
+/// aborted anyway.
 pub(crate) struct Reporter {
     key: EntryKey,
     sender: UnboundedSender<(EntryKey, Progress)>,
@@ -51,7 +55,7 @@ impl Reporter {
         Reporter { key, sender }
     }
 
-    /// Has the engine serve a challenge, and waits until it has been given the model.
+    /// Asks the proxy to serve a challenge, and waits until the proxy has been given a configuration with that challenge.
     pub(crate) async fn publish(&self, response: ChallengeResponse) {
         let (sender, applied) = oneshot::channel();
         let _ = self.sender.send((self.key.clone(), Progress::Challenge(response, sender)));

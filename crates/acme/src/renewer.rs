@@ -1,4 +1,7 @@
-//! The task that obtains one certificate and keeps it renewed.
+//! The task that obtains one ACME certificate and keeps it renewed.
+//!
+//! The certificate is also kept in a file in the state directory, so that it survives a restart. Other processes may share that
+//! directory, so the task checks the file for a newer certificate before it orders one.
 
 use std::io::ErrorKind;
 use std::ops::Range;
@@ -50,7 +53,8 @@ pub(crate) struct Renewer {
     transport: Transport,
     reporter: Reporter,
     current: Option<CurrentCertificate>,
-    /// The order that the next attempt continues.
+    /// An order that failed after its validation. The next attempt continues it, since a new order would count against the CA's
+    /// rate limits again.
     unfinished: Option<ValidatedOrder>,
     /// When to try reading the stored certificate again, after a failure.
     reading: Retry,
@@ -63,8 +67,8 @@ struct CurrentCertificate {
     issued: IssuedCertificate,
     /// The period in which the CA suggests to renew the certificate (RFC 9773).
     window: Option<Range<Timestamp>>,
-    /// A random position in that window, from 0 to 1. It is drawn only once, because of several draws the earliest would
-    /// take effect.
+    /// A random position in that window, from 0 to 1. It is drawn only once. If it were drawn at each check, the first draw that
+    /// lies in the past would trigger the renewal, which would bias renewals towards the start of the window.
     position: f64,
     /// When to ask for the window again.
     window_expiry: Timestamp,
@@ -125,6 +129,8 @@ impl Renewer {
         loop {
             // Records may be left from a crash, or from a removal that failed.
             solver.clean_up().await;
+
+            // Not due yet. Sleep at most `MAX_SLEEP`, because timers stand still while the machine is suspended.
             if let Some(wait) = self.time_until_due().await {
                 self.pause(wait.min(MAX_SLEEP)).await;
                 continue;
@@ -157,22 +163,24 @@ impl Renewer {
         }
     }
 
-    /// For a request that orders nothing: retries reading the stored certificate until that no longer fails.
+    /// The task for a certificate that cannot be ordered, so that only a stored one can be served. If reading that has failed, this
+    /// retries until it succeeds.
     pub(crate) async fn run_without_orders(mut self) {
-        while self.reading.due().is_some() {
+        let is_retry_pending = |reading: &Retry| reading.due().is_some();
+        while is_retry_pending(&self.reading) {
             self.reading.wait().await;
             self.retry_reading();
         }
     }
 
-    /// Waits for `duration`, and meanwhile retries a failed read or write of the certificate's file. That involves no CA, so
-    /// it need not back off as orders do.
+    /// Waits for `duration`, and meanwhile retries a failed read or write of the certificate's file. Those retries do not contact
+    /// the CA, so they need not wait for the long back-off of orders.
     async fn pause(&mut self, duration: Duration) {
         let end = Instant::now() + duration;
         loop {
             tokio::select! {
                 () = sleep_until(end) => return,
-                // A certificate that has just been read has a schedule of its own, so the pause ends.
+                // If the read finds a newer certificate, end the pause, so that the caller schedules that certificate's renewal.
                 () = self.reading.wait() => if self.retry_reading() { return },
                 () = self.storing.wait() => self.retry_storing().await,
             }
@@ -200,7 +208,8 @@ impl Renewer {
         }
     }
 
-    /// Stores the current certificate, or schedules a retry. Until this succeeds, a restart orders another certificate.
+    /// Stores the current certificate, or schedules a retry. The retry matters because, as long as the certificate is not stored, a
+    /// restart would have to order another.
     fn store(&mut self, locked: &LockedFile) {
         let Some(current) = &self.current else { return };
         match locked.write(&current.issued.pem.0) {
@@ -232,7 +241,7 @@ impl Renewer {
             self.refresh_window().await;
         }
 
-        // That request has taken time, and may have moved the renewal.
+        // Read the clock and the certificate again. The request to the CA has taken time, and may have moved the window.
         let current = self.current.as_ref()?;
         let now = Timestamp::now();
         let due = current.renewal_time();
@@ -244,7 +253,8 @@ impl Renewer {
 
     /// Asks the CA for the certificate's renewal window.
     ///
-    /// On any failure the last window stays. Without one, the certificate is renewed at two thirds of its lifetime.
+    /// On any failure, the previous window stays in effect. If there is none, the certificate is renewed at two thirds of its
+    /// lifetime.
     async fn refresh_window(&mut self) {
         let Some(current) = &mut self.current else { return };
         let info = async {
@@ -277,6 +287,7 @@ impl Renewer {
     ///
     /// Returns how long to pause before looking at the schedule again.
     async fn renew(&mut self, solver: &Solver, orders: &Semaphore) -> Result<Duration, AcmeError> {
+        // The lock is held during the order, so that processes which share the file do not all order the same certificate.
         let file = Arc::clone(&self.certificate_file);
         let locked = file.lock().await?;
         if self.adopt_stored() {
@@ -290,13 +301,14 @@ impl Renewer {
         let hostname = &self.request.hostname;
         tracing::info!(%hostname, expires = %validity.not_after, "obtained a certificate");
 
-        // The certificate is served even if it cannot be stored, since another order would not help.
+        // The certificate is served even if it cannot be stored. Failing here would only lead to another order.
         self.current = Some(CurrentCertificate::new(issued));
         self.store(&locked);
         Ok(validity.reorder_delay())
     }
 
-    /// Orders a certificate from the CA. If the CA no longer knows the account, that is set aside for the next attempt.
+    /// Orders a certificate from the CA. If the CA no longer knows the account, the account's file is set aside, so that the next
+    /// attempt creates a new account.
     async fn order(&mut self, solver: &Solver) -> Result<IssuedCertificate, AcmeError> {
         let request = &*self.request;
         tracing::info!(hostname = %request.hostname, directory = %request.directory, "ordering a certificate");
@@ -333,6 +345,8 @@ impl Renewer {
         let hostname = &self.request.hostname;
         tracing::info!(%hostname, expires = %stored.validity.not_after, "using the stored certificate");
         self.current = Some(CurrentCertificate::new(stored));
+
+        // The file has the current certificate now, so any pending attempt to store the old one is obsolete.
         self.storing.cancel();
         true
     }
@@ -344,6 +358,7 @@ impl Renewer {
     fn read_stored(&mut self) -> Option<IssuedCertificate> {
         let hostname = &self.request.hostname;
         let parsed = match self.certificate_file.read() {
+            // `InvalidData` means that the file was read, but is not text. That counts as unusable content.
             Err(AcmeError::Storage { cause, .. }) if cause.kind() != ErrorKind::InvalidData => {
                 self.reading.failed_with(&cause);
                 return None;

@@ -7,8 +7,11 @@
 //! acme/v1/_dns-validations/RECORD/time                   when a CA last validated this record name
 //! ```
 //!
-//! Only the owner can read them. A file is replaced whole, so readers need no lock, and a certificate never appears without
-//! its key. The file `lock` beside it is held while the CA is asked for a new one.
+//! Only the owner can read these files. A file is always replaced whole, so readers need no lock. A certificate and its key are in
+//! one file, so they always match.
+//!
+//! Beside each file is a file named `lock`. A process holds that lock while it asks the CA for a new account or certificate, so
+//! that two processes do not both ask.
 
 use std::fs::{self, DirBuilder, File, TryLockError};
 use std::io::{self, Write};
@@ -77,7 +80,7 @@ impl StateFile {
         let lock = File::options().append(true).create(true).mode(0o600).open(self.directory.join("lock"));
         let lock = lock.map_err(failed())?;
 
-        // Polling keeps this cancellable, and blocks no thread.
+        // Poll instead of waiting in `flock`, which would block a thread and could not be cancelled.
         loop {
             match lock.try_lock() {
                 Ok(()) => return Ok(LockedFile { file: self.clone(), _lock: lock }),
@@ -101,7 +104,7 @@ impl LockedFile {
         write().map_err(AcmeError::storage(self.file.path()))
     }
 
-    /// Renames the file to `*.old`, so that a new one is created but the key is not lost.
+    /// Renames the file to `*.old`. A new file can then be created, and the private key in the old one is not lost.
     pub(crate) fn retire(&self) -> Result<(), AcmeError> {
         let path = self.file.path();
         fs::rename(&path, path.with_extension("old")).map_err(AcmeError::storage(&path))

@@ -22,7 +22,7 @@ impl WantedCertificates {
         WantedCertificates { requests, dns_challenges: DnsChallenges::new() }
     }
 
-    /// Has the requests that `dns_challenges` names validated by DNS-01.
+    /// Sets the DNS-01 settings. Each request that has an entry in `dns_challenges` is validated by DNS-01.
     #[must_use]
     pub fn dns_challenges(self, dns_challenges: DnsChallenges) -> WantedCertificates {
         WantedCertificates { dns_challenges, ..self }
