@@ -1,4 +1,5 @@
-//! Caps the number of diagnostics across many files.
+//! Limits how many diagnostics are shown, so that one repeated mistake, or a repository full of files for other tools, does not
+//! bury the rest.
 
 use crate::limits::{MAX_DIAGNOSTICS_PER_RULE, MAX_TOOL_WARNINGS};
 use crate::rules::{HELM_CHART, KUSTOMIZATION};
@@ -6,8 +7,12 @@ use portcullis_api::Diagnostic;
 use portcullis_api::diagnostic::CappedDiagnostics;
 use std::sync::Arc;
 
-/// Keeps at most [`MAX_DIAGNOSTICS_PER_RULE`] diagnostics per rule and file, and [`MAX_TOOL_WARNINGS`] warnings
-/// each about kustomizations and charts overall. The rest are counted. Input and output are sorted by position.
+/// Keeps at most [`MAX_DIAGNOSTICS_PER_RULE`] diagnostics for each rule in each file. Those left out are only counted.
+///
+/// Warnings about kustomizations and Helm charts come one to a file, so they are limited across all files instead, to
+/// [`MAX_TOOL_WARNINGS`] each.
+///
+/// The input must be sorted by position, so that each file's diagnostics are adjacent. The output is sorted too.
 pub fn cap_diagnostics(diagnostics: Vec<Diagnostic>) -> Vec<Diagnostic> {
     let mut all = Vec::new();
     let mut tool_warnings = CappedDiagnostics::new(MAX_TOOL_WARNINGS);

@@ -1,12 +1,17 @@
-//! The combined contents of all files: which file each object is served from, and its last good version.
+//! Combines the contents of all manifest files into one set of objects for the store, from which the gateway is configured.
 //!
-//! A new object belongs to the first file, in path order, that defines it, and stays with that file as long as it is
-//! defined there. While that file or the object in it is invalid, the last good version is kept. A rejected object
-//! without one is reported to the store, so that the traffic it covers is denied.
+//! People edit these files while the gateway runs. A mistake or a half-written file must neither take a route down nor remove a
+//! *protection*: authentication, an allow list, or anything else that restricts requests.
 //!
-//! A change is first only *pending*, and its object *dirty*. `take_changes` then *passes it on* to the store, unless the
-//! caller defers it because the file may be half-written. A *substitute* is a rejected definition that stands in for an
-//! object which could not be read, so that what the object would protect is not served without it.
+//! A new object belongs to the first file, in path order, that defines it, and stays with that file as long as it is defined
+//! there. While that file or the object in it is invalid, the object's last good version is kept. If an invalid (*rejected*)
+//! object has no last good version, the store is told about it, so that the traffic that it would cover is denied.
+//!
+//! A change takes two steps. When a file is read, the change becomes *pending*, and its object *dirty*. `take_changes` then
+//! *passes it on* to the store, unless the caller defers it because the file may be half-written.
+//!
+//! A *substitute* is a made-up rejected definition for an object that could not be read properly, such as a policy in a file with
+//! a syntax error. It makes the store deny the traffic that the object would have covered.
 
 use crate::contents::{Contents, Definition, UnusableFile};
 use crate::positions::Source;
@@ -40,7 +45,7 @@ pub(crate) struct Catalog {
     defined_in: HashMap<ObjectKey, Vec<Arc<Path>>>,
     /// The diagnostics from each file's last read. Files without any are absent.
     diagnostics: BTreeMap<Arc<Path>, Vec<Diagnostic>>,
-    /// The version of each object that was last passed on: the current one, or else the last good one.
+    /// The version of each object that was last passed on. While the object's definition is invalid, that is its last good version.
     served: HashMap<ObjectKey, Object>,
     /// Which definition of each object was last passed on.
     origins: HashMap<ObjectKey, Origin>,
@@ -54,7 +59,7 @@ pub(crate) struct Catalog {
     namespaces: namespaces::Namespaces,
     /// Objects whose definitions changed since the last [`Catalog::take_changes`].
     dirty: BTreeSet<ObjectKey>,
-    /// For each file, what it defined for the dirty objects before they became dirty.
+    /// For each file, its definitions of the dirty objects from before the pending changes. `restore_superseded` goes back to them.
     superseded: HashMap<Arc<Path>, BTreeMap<ObjectKey, Vec<Definition>>>,
 }
 
@@ -82,8 +87,10 @@ fn definitions_of<'m>(
     definitions.iter().skip(first).take_while(move |definition| definition.key == *key)
 }
 
-/// Adds to `new` the `old` definitions of the objects that it lacks, for a file with a document that could not be
-/// identified. That document may be any of those objects.
+/// Handles a file in which some document's kind or name could not be read.
+///
+/// That document may be any object that the file had before, so a missing object does not count as deleted. This adds to `new`
+/// each of the `old` definitions whose object `new` lacks.
 fn keep_missing_definitions(new: &mut Vec<Definition>, old: &[Definition]) {
     let defined_keys: HashSet<ObjectKey> = new.iter().map(|definition| definition.key.clone()).collect();
     let kept: Vec<Definition> = old
@@ -92,8 +99,8 @@ fn keep_missing_definitions(new: &mut Vec<Definition>, old: &[Definition]) {
         .cloned()
         .collect();
 
-    // A route that lost its name or kind is probably one of the `kept` objects, so it has a last good version and needs
-    // no substitute.
+    // Drop the substitute for an unidentified route if a route of the same kind was just kept. It is probably that route, whose
+    // last good version stays in service. A policy's substitute always stays.
     new.retain(|definition| {
         if !definition.is_substitute || definition.key.kind.is_policy() {
             return true;
@@ -102,6 +109,7 @@ fn keep_missing_definitions(new: &mut Vec<Definition>, old: &[Definition]) {
     });
     new.extend(kept);
 }
+
 impl Catalog {
     /// The position in its file of each served object.
     pub(crate) fn sources(&self) -> SourceMap {
@@ -116,6 +124,9 @@ impl Catalog {
         contents: Result<Contents, UnusableFile>,
     ) {
         let path = Arc::<Path>::from(path);
+
+        // If this read is incomplete, the file's previous definitions will be kept. Make sure that they are the ones that were passed
+        // on, and not those of another half-written state.
         let is_fully_read = contents.as_ref().is_ok_and(|contents| !contents.has_unidentified);
         if !is_fully_read {
             self.restore_superseded(&path);
@@ -125,8 +136,8 @@ impl Catalog {
         file.file_id = file_id;
         let Contents { mut definitions, diagnostics, has_unidentified, .. } = match contents {
             Ok(contents) => contents,
-            // The old definitions stay. Policies that have none become substitutes: rejected stand-ins that keep their
-            // targets from being served unprotected. Substitutes from an earlier read are dropped.
+            // The file is unusable, so its old definitions stay. `policies` are substitutes for the policies that its text seems to
+            // have. Only those without an old definition are needed. Substitutes from an earlier read are dropped.
             Err(UnusableFile { diagnostics, mut policies }) => {
                 policies
                     .retain(|new| definitions_of(&file.definitions, &new.key).all(|old| old.is_substitute));
@@ -146,7 +157,8 @@ impl Catalog {
         self.set_diagnostics(path, diagnostics);
     }
 
-    /// Reverts a file's changes that were not passed on: a half-written file is no last good version.
+    /// Reverts the changes to a file that were read but not passed on. They may come from a half-written file, which must not become
+    /// the last good version.
     fn restore_superseded(&mut self, path: &Arc<Path>) {
         let Some(superseded) = self.superseded.get(path) else { return };
         let current = self.files.get(path).map_or(&[][..], |file| &file.definitions);
@@ -206,7 +218,8 @@ impl Catalog {
                     self.defined_in.remove(key);
                 }
             }
-            // Only the definitions from before the first pending change are a version to go back to.
+            // Remember the definitions only at the object's first pending change. At a later one, they are not the version that was
+            // passed on.
             let was_clean = self.dirty.insert(key.clone());
             if was_clean && self.may_defer() {
                 self.superseded
@@ -262,8 +275,8 @@ impl Catalog {
             None => {}
         }
 
-        // A last good version makes it needless to report the rejection. That is not so for a policy, whose last good
-        // version may lack targets that the rejected one adds.
+        // A reported rejection makes the store deny the object's traffic. That is unnecessary if a last good version is served. A
+        // policy is reported even then, because the rejected version may add targets, which would otherwise be unprotected.
         let must_report =
             admission_error.is_some() && (key.kind.is_policy() || !self.served.contains_key(key));
         let reported_error = if must_report { admission_error } else { None };
@@ -299,7 +312,8 @@ impl Catalog {
         changes.push(Change::Put(object));
     }
 
-    /// The definition to use for an object: the one in use, so that a copy never displaces it, or else the first.
+    /// The definition to use for an object that may be defined several times. The definition in use stays in use, so that a stray
+    /// copy, such as a backup file, never displaces it. Otherwise the first is chosen.
     ///
     /// `None` if no file defines the object.
     fn chosen(&self, key: &ObjectKey) -> Option<(Origin, &Definition)> {
@@ -312,7 +326,8 @@ impl Catalog {
         let file = self.files.get(path)?;
         let candidates = || definitions_of(&file.definitions, key).enumerate();
 
-        // A copy may have been inserted above the definition in use, so among several it is first sought by its content.
+        // If the file has several definitions, a copy may have been inserted above the one in use, which changes its index. So look
+        // for the served content first, and use the index only if that is not found.
         let mut chosen = None;
         if candidates().nth(1).is_some() {
             chosen = candidates().find(|(_, candidate)| self.is_served(candidate));
@@ -334,7 +349,7 @@ impl Catalog {
 
     /// A diagnostic for each definition of an object but the `used` one, which is in the file at `path`.
     ///
-    /// One file under two names is not a duplicate.
+    /// A file that is reached under two names, as through a link, does not duplicate itself.
     fn duplicates_of(&self, path: &Arc<Path>, used: &Definition) -> Vec<Diagnostic> {
         let key = &used.key;
         let used_file_id = self.files.get(path).and_then(|file| file.file_id);
@@ -368,8 +383,9 @@ impl Catalog {
 
         let mut all = Vec::new();
         for diagnostic in self.diagnostics.values().flatten() {
-            match unread_pod(diagnostic) {
-                // With an InferencePool, Pods are read after all, if they have an address.
+            match ignored_pod_name(diagnostic) {
+                // The diagnostic says that Pods are ignored. But if there is an InferencePool, Pods with an address are used. So drop
+                // the diagnostic for such a Pod, and for any other Pod add a hint about the address.
                 Some(name) if *has_pools => {
                     if !read_pods.contains(name) {
                         all.push(diagnostic.clone().with_hint(POD_HINT));
@@ -381,9 +397,9 @@ impl Catalog {
 
         for (key, duplicates) in &self.duplicates {
             let matters = match key.kind {
-                // Ingresses may all be another controller's.
+                // If we serve no Ingresses, they are all another controller's, and their duplicates are not our concern.
                 Kind::Ingress | Kind::IngressClass => *serves_ingresses,
-                // Pods are read only for pools.
+                // Pods are used only as members of InferencePools.
                 Kind::Pod => *has_pools,
                 _ => true,
             };
@@ -403,6 +419,7 @@ impl Catalog {
             .values()
             .any(|object| matches!(object, Object::IngressClass(class) if named_gateway(class).is_some()))
     }
+
     fn pod_names(&self) -> BTreeSet<&str> {
         self.served.keys().filter(|key| key.kind == Kind::Pod).map(|key| &*key.name).collect()
     }
@@ -411,8 +428,8 @@ impl Catalog {
 const POD_HINT: &str =
     "to be a member of an InferencePool, it needs an IP address, without a port, in status.podIP";
 
-/// The name of the Pod, if a diagnostic says that a Pod is not read because of its kind.
-fn unread_pod(diagnostic: &Diagnostic) -> Option<&str> {
+/// The name of the Pod, if `diagnostic` is the one that says that a Pod is ignored because we do not read its kind.
+fn ignored_pod_name(diagnostic: &Diagnostic) -> Option<&str> {
     let document = diagnostic.document.as_deref()?;
     if diagnostic.rule != &KIND_NOT_READ {
         return None;

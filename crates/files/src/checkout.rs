@@ -1,8 +1,13 @@
-//! A GitOps repository as it is checked out, for `check --for cluster`. Nothing here is exact enough for serving.
+//! Reads a GitOps repository as it is checked out, for `portcullis check --for cluster`.
 //!
-//! [`layout`] finds how Flux, Argo CD and kustomize deploy each file, and [`variables`] reads its objects accordingly.
-//! A file that several overlays include has several *deployments*. [`patches`] are not applied. The fields that they
-//! change are *unknown*, as are those with a variable that has no value.
+//! The files of such a repository are not yet what a cluster gets: Flux, Argo CD and kustomize first set namespaces, substitute
+//! variables and apply patches. This module approximates that, so that a check does not report false errors. What it cannot judge,
+//! it reports as "not checked". That is more serious if the object may hold a *protection*, such as authentication. The result is
+//! not exact enough for serving.
+//!
+//! [`layout`] finds how each file is deployed, and [`variables`] reads its objects accordingly. A *deployment* is one way in which a
+//! file is applied, so a file that several overlays include has several. [`patches`] are not applied. The fields that they change
+//! are *unknown*, as are those with a variable that has no value.
 
 mod layout;
 mod patches;
@@ -27,19 +32,22 @@ use crate::rules::{
 };
 use crate::yaml::Location;
 
-/// How many bytes are parsed in all for the further deployments of one file, each of which reads it again.
+/// A file is parsed again for each of its deployments. This limits the total bytes parsed for the deployments after the first.
 const MAX_REREAD_BYTES: usize = 2 << 20;
 
 /// How a file starts that git-crypt has not decrypted.
 const GIT_CRYPT: &[u8] = b"\0GITCRYPT";
 
-/// For each object, the fields that may have another value in a cluster. `metadata` means that a reference to the object may
-/// find another one there.
+/// For each object, the fields that may have another value in a cluster.
+///
+/// The path `metadata` has a special meaning: the object's identity is uncertain, so in a cluster a reference to it may find a
+/// different object.
 pub type UnknownFields = BTreeMap<ObjectKey, Vec<FieldPath>>;
 
 /// Turns a diagnostic into one that says that its subject could not be checked.
 ///
-/// It gets the rule for an unchecked protection if `may_protect` is set, or if its object is of a kind that can protect.
+/// The result has the more serious rule `PROTECTION_NOT_CHECKED` if `may_protect` is set, or if its object is of a kind that can hold
+/// a protection.
 #[must_use]
 pub fn not_checked(diagnostic: Diagnostic, may_protect: bool) -> Diagnostic {
     let may_protect = may_protect || diagnostic.object.as_ref().is_some_and(|key| key.kind.can_protect());
@@ -56,9 +64,9 @@ fn note(path: FieldPath, message: impl Into<String>) -> Diagnostic {
 #[derive(Default)]
 pub(crate) struct Checkout {
     layout: Layout,
-    /// The first definition of each object, and the root of its deployment.
+    /// The first definition of each object, and the root directory of the deployment that made it.
     first: HashMap<ObjectKey, (PathBuf, Definition)>,
-    /// The policies that a further deployment of their file puts into another namespace.
+    /// The policies that exist only because a later deployment of their file puts them into another namespace.
     copied_policies: HashSet<ObjectKey>,
     pub(crate) unknown: UnknownFields,
 }
@@ -71,7 +79,7 @@ impl Checkout {
 
     /// Reads the objects of the file at `path` like [`contents::read`], but once for each way in which it is deployed.
     ///
-    /// Diagnostics call the file `file`.
+    /// `file` is the name to use for the file in diagnostics.
     pub(crate) fn read(
         &mut self,
         path: &Path,
@@ -114,10 +122,11 @@ impl Checkout {
         contents
     }
 
-    /// Reduces the `contents` of a further deployment of a file to the objects that it adds. `keys` are those of the
-    /// earlier deployments.
+    /// Reduces the `contents` of a later deployment of a file to the objects that it adds. `keys` are the objects of the earlier
+    /// deployments.
     ///
-    /// A policy whose name is known from another namespace is kept as a copy, since it may have a target in this one.
+    /// An object with a known name in another namespace is normally dropped. A policy is kept, since it may protect something in that
+    /// namespace. `remove_unused_copies` drops it later if it does not.
     fn retain_new_objects(&mut self, contents: &mut Contents, deployment: &Deployment, keys: &[ObjectKey]) {
         contents.diagnostics.retain(|diagnostic| {
             diagnostic.object.as_ref().is_some_and(|key| is_new_object(key, deployment, keys))
@@ -154,7 +163,8 @@ impl Checkout {
         self.first.contains_key(&ObjectKey::new(kind, namespace, target.name.as_str()))
     }
 
-    /// Records the definitions in `contents`. One that another deployment has made first is replaced by a note.
+    /// Records the definitions in `contents`. If another deployment has already defined one of the objects, that definition is removed
+    /// from `contents`, and a note is added instead.
     fn define_all(&mut self, contents: &mut Contents, deployment: &Deployment) {
         contents.definitions.retain(|definition| {
             let unknown = contents.unknown.remove(&definition.key).unwrap_or_default();
@@ -186,7 +196,7 @@ impl Checkout {
             return Ok(());
         }
 
-        // If the two differ, a reference may find either one in a cluster.
+        // If the two definitions differ, it is not known which one a cluster has. Mark the object's identity as unknown.
         let differs = first.object != *object;
         if differs {
             fields.push(FieldPath::of("metadata"));
@@ -200,9 +210,10 @@ impl Checkout {
     }
 }
 
-/// Whether a further `deployment` of a file adds the object `key` to the `known` ones of its earlier deployments.
+/// Whether the object `key` of a later `deployment` of a file is new, compared with the `known` objects of its earlier deployments.
 ///
-/// The same name in another namespace is taken for another cluster's overlay, unless a Component adds it.
+/// The same name in another namespace does not count as new, because that is usually an overlay for another cluster. A kustomize
+/// Component is the exception: it is meant to be added to several namespaces of one cluster.
 fn is_new_object(key: &ObjectKey, deployment: &Deployment, known: &[ObjectKey]) -> bool {
     if deployment.is_component {
         return !known.contains(key);
@@ -241,8 +252,8 @@ fn read_as(deployment: &Deployment, file: &Arc<PathBuf>, bytes: &[u8], namespace
     contents
 }
 
-/// Turns an error into a note if it only shows that the file is not rendered yet, or is another tool's. `text` is the
-/// file's.
+/// Turns an error into a "not checked" note if it only shows that the file is a template or patch that is not rendered yet, or
+/// belongs to another tool. `text` is the text of `file`.
 fn relaxed(diagnostic: Diagnostic, file: &Path, text: &str, unknown: &UnknownFields) -> Diagnostic {
     if [&TEMPLATE, &PLACEHOLDER, &KUSTOMIZE_PATCH, &HELM_CHART].contains(&diagnostic.rule) {
         return not_checked(diagnostic, mentions_protection(text));
@@ -251,12 +262,13 @@ fn relaxed(diagnostic: Diagnostic, file: &Path, text: &str, unknown: &UnknownFie
         let may_protect = diagnostic.object.is_none() && !is_named_as_secret(file);
         return not_checked(diagnostic, may_protect);
     }
-    if is_irrelevant(&diagnostic, text, unknown) { not_checked(diagnostic, false) } else { diagnostic }
+    let may_protect = false;
+    if is_irrelevant(&diagnostic, text, unknown) { not_checked(diagnostic, may_protect) } else { diagnostic }
 }
 
 /// Whether a diagnostic is about a file or document that is not meant for us, or about a field whose value is unknown.
 fn is_irrelevant(diagnostic: &Diagnostic, text: &str, unknown: &UnknownFields) -> bool {
-    // A file that cannot be read as objects is judged by its text.
+    // The file could not be parsed. It is ours only if its text mentions the Gateway API, or has a line with a kind that we read.
     if [&NOT_YAML, &NOT_UTF8, &NOT_AN_OBJECT].contains(&diagnostic.rule) {
         let mut kinds = text.lines().filter_map(|line| line.strip_prefix("kind:"));
         return !mentions_gateway_api(text) && !kinds.any(is_known_kind);
@@ -269,7 +281,8 @@ fn is_irrelevant(diagnostic: &Diagnostic, text: &str, unknown: &UnknownFields) -
         return !looks_like_object && !document.api_version.as_deref().is_some_and(mentions_gateway_api);
     }
 
-    // An unknown top-level field, such as `metadata`, excuses no error.
+    // An error within an unknown field may not exist in the cluster. Top-level fields do not count: `metadata` only marks an
+    // uncertain identity, and would otherwise excuse too much.
     let Some(fields) = diagnostic.object.as_ref().and_then(|key| unknown.get(key)) else { return false };
     diagnostic.is_error()
         && fields.iter().any(|field| field.steps().len() > 1 && diagnostic.path.is_within(field))
@@ -288,9 +301,9 @@ fn mentions_protection(text: &str) -> bool {
     kinds.chain(["ExternalAuth", "ExtensionRef", "caCertificateRefs"]).any(|word| text.contains(word))
 }
 
-/// Whether a file's path has the word "secret", which is all that can be known of an encrypted file.
+/// Whether a file's path has the word "secret". For an encrypted file, the path is the only clue to its contents.
 ///
-/// Such a file probably holds no protection, since a missing Secret leaves nothing unprotected.
+/// Such a file probably has only Secrets. Not checking those is harmless: a missing Secret blocks requests, and opens nothing.
 fn is_named_as_secret(file: &Path) -> bool {
     file.to_string_lossy().to_ascii_lowercase().contains("secret")
 }

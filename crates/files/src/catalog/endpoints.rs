@@ -1,7 +1,10 @@
-//! Finds the changes to endpoints that need not be deferred together with other changes.
+//! Lets changes to endpoints take effect while other changes to the manifests have to wait.
 //!
-//! While such a change waits, requests go to backends that are gone. It is safe to pass on unless a deferred change
-//! affects a rule that uses those endpoints.
+//! When a file may be half-written, its changes are deferred, so that no route is served without its authentication or other
+//! protection. If changes to endpoints waited too, requests would meanwhile go to backends that are gone.
+//!
+//! A change to endpoints is safe to apply at once unless a deferred change affects a route that uses those endpoints. This module
+//! decides that from the references between objects, and defers when in doubt.
 
 use std::collections::{HashMap, HashSet};
 
@@ -35,7 +38,7 @@ impl Graph {
     }
 }
 
-/// How the served and the pending versions of all objects depend on each other.
+/// How all objects depend on each other. Both the version being served and the waiting version of an object contribute edges.
 #[derive(Default)]
 struct Dependencies {
     /// Edges from an object to those that behave differently when it changes.
@@ -70,8 +73,8 @@ impl Dependencies {
             self.selecting.insert(key.clone());
         }
 
-        // Some annotations apply to all Ingresses of a host, so those are linked through a node for the host. No Ingress
-        // is without a namespace, so that node's key is free.
+        // Some annotations of one Ingress apply to all Ingresses of its host. So link those Ingresses in both directions through an
+        // artificial node for the host. Its key has an empty namespace, so it cannot collide with a real Ingress.
         if let Object::Ingress(ingress) = object {
             for host in ingress.hosts() {
                 let host = ObjectKey::new(Kind::Ingress, "", host);
@@ -81,7 +84,7 @@ impl Dependencies {
         }
     }
 
-    /// Whether only resolution can tell which rules an object affects.
+    /// Whether an object can affect routes in ways that the graph does not show. Then any route has to be assumed affected.
     fn may_affect_any_rule(&self, key: &ObjectKey) -> bool {
         let is_shared = matches!(key.kind, Kind::Gateway | Kind::ListenerSet | Kind::ReferenceGrant);
         is_shared || !key.kind.is_namespaced() || self.selecting.contains(key)
@@ -89,7 +92,7 @@ impl Dependencies {
 }
 
 impl PendingChange {
-    /// Whether this change concerns only endpoints, and no protection.
+    /// Whether this change concerns only endpoints, and cannot add or remove a protection, such as a Backend's TLS settings.
     fn is_endpoint_change(&self) -> bool {
         matches!(self.key.kind, Kind::EndpointSlice | Kind::Backend)
             && matches!(self.impact, Impact::Other | Impact::Supports)
@@ -97,18 +100,18 @@ impl PendingChange {
 }
 
 impl Catalog {
-    /// Whether the object of `change` is rejected, in the version that was passed on or in the pending one.
+    /// Whether the object of `change` is invalid, either in the version that the store has or in the waiting one.
     fn involves_rejection(&self, change: &PendingChange) -> bool {
         let is_newly_rejected = self.defined_in.contains_key(&change.key) && change.object.is_none();
         self.rejections.get(&change.key).is_some() || is_newly_rejected
     }
 
-    /// The objects among the `waiting` changes that are endpoints and can be passed on now, because no other waiting change
-    /// affects a rule that uses them.
+    /// The keys of the `waiting` changes to endpoints that can be applied now, because no other waiting change affects a route that
+    /// uses those endpoints.
     pub(crate) fn unrelated_endpoints(&self, waiting: &[PendingChange]) -> HashSet<ObjectKey> {
         let (endpoints, others): (Vec<_>, Vec<_>) =
             waiting.iter().partition(|change| change.is_endpoint_change());
-        // What a rejected object covers is not known here, so it may be related to anything.
+        // The references of an invalid object are not known, so it may be related to any endpoints.
         if endpoints.is_empty() || others.iter().any(|change| self.involves_rejection(change)) {
             return HashSet::new();
         }
@@ -124,7 +127,8 @@ impl Catalog {
         }
 
         let used = dependencies.uses.reachable_from(affected);
-        // Endpoints that vanish together with other objects of their file may return, once that file is written in full.
+        // If endpoints have vanished from a file that has other waiting changes, the file may just be half-written. They may come
+        // back, so their removal waits too.
         let unsettled_files: HashSet<_> = others.iter().flat_map(|change| &change.files).collect();
         let may_return = |change: &PendingChange| {
             change.object.is_none() && change.files.iter().any(|file| unsettled_files.contains(file))

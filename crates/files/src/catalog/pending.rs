@@ -1,4 +1,8 @@
-//! The changes that were read but not yet passed on, and what each means for the protections being served.
+//! Classifies the changes that were read from files but not yet applied to the store, so that the caller can decide which must wait.
+//!
+//! A file may be read while it is half-written. Applying that state could remove a *protection* (authentication, an allow list, or
+//! anything else that restricts requests), or add a route before its protection. Such changes are deferred until the files have
+//! settled. A *rejected* object is an invalid one, for which the store denies traffic.
 
 use super::{Catalog, protections};
 use crate::contents::Definition;
@@ -11,12 +15,12 @@ use std::sync::Arc;
 /// What a change means for the protections being served.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Impact {
-    /// The change may remove a protection, or it replaces an object by its copy. A half-written file looks the same.
+    /// The change may remove a protection, or switches an object over to a duplicate definition. A half-written file can cause either.
     Removes,
-    /// The change adds the first protecting policy of its kind, which cannot allow more than is allowed now.
+    /// The change adds a protecting policy, and no policy of its kind is being served. So it cannot allow more than is allowed now.
     Protects,
-    /// The change extends a protecting policy, or adds one that may override another. Half of such a change can allow more
-    /// than all or none of it, as an Allow rule does without its last condition.
+    /// The change extends a protecting policy, or adds one that may override another. If it is half-written, it can allow more than
+    /// both the old and the finished version: an Allow rule may still lack its last condition, for example.
     Overrides,
     /// The change adds a route, a match or a listener, whose protection may not be written yet.
     Exposes,
@@ -38,7 +42,7 @@ pub(crate) struct PendingChange {
 }
 
 impl Catalog {
-    /// The pending changes, each with its impact. Empty if no change can have to wait.
+    /// The pending changes, each with its impact. Empty if there is nothing to protect, so that no change needs to wait.
     pub(crate) fn pending_changes(&self) -> Vec<PendingChange> {
         if !self.may_defer() {
             return Vec::new();
@@ -48,7 +52,7 @@ impl Catalog {
         let mut changes = Vec::new();
         for key in &self.dirty {
             let Some(mut change) = self.pending_change(key) else { continue };
-            // Only the first policy of a kind is sure to override none.
+            // If a policy of the same kind is served already, the new one may override it, and so allow more.
             if change.impact == Impact::Protects && protected_kinds.contains(&key.kind) {
                 change.impact = Impact::Overrides;
             }
@@ -64,7 +68,8 @@ impl Catalog {
         let new_file = chosen.as_ref().map(|(origin, _)| &origin.path);
         let definition = chosen.as_ref().map(|(_, definition)| *definition);
 
-        // When a copy takes over, the original may be missing only because its file is half-written.
+        // The object is defined in two files, and the other file's definition takes over. But the original may be missing only because
+        // its file is half-written, so treat this like a removal.
         let is_takeover = self.duplicates.contains_key(key) && old_file != new_file;
         let impact = if is_takeover { Impact::Removes } else { self.impact(key, definition)? };
 
@@ -86,7 +91,8 @@ impl Catalog {
         self.dirty.iter().filter(|key| self.origins.contains_key(*key) && !self.defined_in.contains_key(*key))
     }
 
-    /// Whether any change might have to wait. That is so only if there is a protection to lose, or a copy that could take over.
+    /// Whether any change might have to wait. That is so only if there is a protection to lose, or a duplicate definition that could
+    /// take over.
     pub(super) fn may_defer(&self) -> bool {
         self.has_protections() || !self.duplicates.is_empty()
     }
@@ -115,7 +121,8 @@ impl Catalog {
             return Some(Impact::Removes);
         }
 
-        // A rejected object keeps its last good version.
+        // A rejected definition changes nothing, since the object keeps its last good version. And if no protection is being served,
+        // no change can weaken one.
         let is_rejected = definition.is_some() && new.is_none();
         if is_rejected || !self.has_protections() {
             return Some(Impact::Other);
@@ -124,6 +131,7 @@ impl Catalog {
         Some(match (old, new) {
             _ if old == new => return None,
             (Some(old), _) if protections::loses_content(old, new) => Impact::Removes,
+            // A new policy without settings can override a broader policy, and so remove its protection.
             (None, Some(new)) if protections::is_empty_policy(new) => Impact::Removes,
             (_, Some(new)) if key.kind.can_protect() && protections::is_protection(new) => Impact::Protects,
             (None, _) if protections::serves_nothing(key.kind) => Impact::Supports,

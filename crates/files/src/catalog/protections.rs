@@ -1,6 +1,7 @@
-//! Whether a change to an object may remove a protection.
+//! Decides whether a change to an object may remove a *protection*: authentication, an allow list, TLS verification, or anything
+//! else that restricts traffic. Such a change is deferred, in case it comes from a half-written file.
 //!
-//! Only resolution knows which traffic a protection covers, so this errs on the side of "may".
+//! This looks at single objects, and cannot know which traffic a protection really covers. So when in doubt, it says "may".
 
 use std::collections::BTreeMap;
 
@@ -54,7 +55,10 @@ enum RuleDetail {
     /// Only the names and matches, which select the traffic that a policy protects.
     Selection,
 }
-/// Whether `new` lacks something of `old` that a protection may depend on. `None` is a removed object.
+
+/// Whether `new` lacks something of `old` that a protection may depend on. `new` is `None` if the object is removed.
+///
+/// A half-written file has less than the whole, so additions do not count.
 pub(super) fn loses_content(old: &Object, new: Option<&Object>) -> bool {
     let detail = if is_protection(old) { RuleDetail::Everything } else { RuleDetail::Selection };
     let Some(before) = relevant_content(old, detail) else { return false };
@@ -62,7 +66,7 @@ pub(super) fn loses_content(old: &Object, new: Option<&Object>) -> bool {
     after.is_none_or(|after| !contains(&after, &before))
 }
 
-/// Whether `new` may serve requests that `old` does not. `None` is an absent object.
+/// Whether `new` may serve requests that `old` does not. `old` is `None` if the object is new.
 pub(super) fn adds_traffic(old: Option<&Object>, new: &Object) -> bool {
     if serves_nothing(new.kind()) {
         return false;
@@ -71,7 +75,8 @@ pub(super) fn adds_traffic(old: Option<&Object>, new: &Object) -> bool {
     relevant_content(old, RuleDetail::Selection) != relevant_content(new, RuleDetail::Selection)
 }
 
-/// Whether a policy has only targets, as when it is truncated. It would override a broader policy with nothing.
+/// Whether a policy has targets but no protecting settings, as when its file is cut off. Such a policy would still override a
+/// broader one, and leave its targets unprotected.
 pub(super) fn is_empty_policy(object: &Object) -> bool {
     if !object.kind().can_protect() {
         return false;
@@ -95,7 +100,7 @@ fn relevant_content(object: &Object, detail: RuleDetail) -> Option<Value> {
 
 /// The part of an object that a protection may depend on.
 ///
-/// That is null if only the object's existence matters, and `None` if not even that does.
+/// `Some(Value::Null)` means that only the object's existence matters. `None` means that no protection can depend on the object.
 fn content(object: &Object) -> Option<Value> {
     fn as_json(content: &impl Serialize) -> Option<Value> {
         Some(to_value(content).unwrap_or_default())
@@ -187,7 +192,7 @@ fn contains(whole: &Value, part: &Value) -> bool {
             part.iter().all(|(name, part)| whole.get(name).is_some_and(|whole| contains(whole, part)))
         }
         (Value::Array(whole), Value::Array(part)) => {
-            // The iterator is shared, so each item is sought only after the previous one.
+            // All searches use the same iterator, so each item is looked for only after the previous match. That checks the order.
             let mut whole = whole.iter();
             part.iter().all(|part| whole.any(|whole| contains(whole, part)))
         }

@@ -1,4 +1,5 @@
-//! The rejected objects that were reported to the store.
+//! Remembers which invalid objects have been reported to the store, so that each report is sent once, and retracted when the object
+//! is fixed or removed. The store needs these reports to deny the traffic that an invalid object was meant to cover.
 
 use portcullis_api::ObjectKey;
 use portcullis_store::{AdmissionError, Change, Report, ReportKey};
