@@ -1,4 +1,10 @@
-//! Parses a file's bytes into objects.
+//! Parses the bytes of one manifest file into objects and diagnostics.
+//!
+//! Each object goes through *admission*, the validation that an API server would do, and is admitted or *rejected*. A rejected object
+//! does not affect the others. But some errors, such as invalid YAML, make the whole file *unusable*.
+//!
+//! A *protecting* policy is one that can restrict requests, for example by authentication. Such a policy is remembered even if it is
+//! rejected or its file is unusable, so that its targets are blocked instead of being served without it.
 
 mod definition;
 pub(crate) mod explain;
@@ -30,14 +36,15 @@ pub(crate) const NAMESPACE_NAME: &str = "kubernetes.io/metadata.name";
 pub(crate) struct Contents {
     pub(crate) definitions: Vec<Definition>,
     pub(crate) diagnostics: Vec<Diagnostic>,
-    /// Whether some document could not be identified. It may be any object that is now missing from the file.
+    /// Whether the kind or name of some document could not be read. An object that the file had before and now lacks may be that
+    /// document, and so must not count as deleted.
     pub(crate) has_unidentified: bool,
     /// The first document that is neither a Kubernetes object nor an error. It may be all that is left of a
     /// truncated file.
     pub(crate) non_object: Option<Position>,
     /// If the file is a kustomization, its patch files, relative to its directory.
     pub(crate) patches: Vec<PathBuf>,
-    /// The fields in which a stand-in has taken the place of a variable.
+    /// When a GitOps checkout is read: the fields that have a made-up value, because the value of a variable is not known.
     pub(crate) unknown: UnknownFields,
     /// Which namespaces the objects name, and whether any leaves its namespace out.
     pub(crate) namespace_use: NamespaceUse,
@@ -52,23 +59,26 @@ pub(crate) struct UnusableFile {
 }
 
 impl UnusableFile {
-    /// A file that is unusable for the reasons in `diagnostics`. Each of its `policies` comes with its YAML.
+    /// A file that is unusable for the reasons in `diagnostics`. Each of `policies` is a definition and the YAML that it came from.
     fn new(diagnostics: Vec<Diagnostic>, policies: Vec<(Definition, Node)>) -> Self {
         let policies =
             policies.into_iter().map(|(policy, node)| policy.unusable(&node, &diagnostics)).collect();
         Self { diagnostics, policies }
     }
 }
+
 impl From<Diagnostic> for UnusableFile {
     fn from(diagnostic: Diagnostic) -> Self {
         Self { diagnostics: vec![diagnostic], policies: Vec::new() }
     }
 }
 
-/// Parses a file into its objects. A file of route tests has none.
+/// Parses a file into its objects. A file with route tests, which may lie among the manifests, has no objects.
 ///
-/// `namespace` replaces `default` for objects that name none. With a `deployment`, objects are read as it would apply
-/// them. The error holds everything that makes the file unusable, plus the diagnostics for the rest of it.
+/// `namespace` replaces `default` for objects that name none. `deployment` is given when a GitOps checkout is read, and supplies the
+/// namespace and variables that Flux or kustomize would apply.
+///
+/// The error has the diagnostics that make the file unusable, and also those for the rest of the file.
 pub(crate) fn read(
     file: &Arc<PathBuf>,
     bytes: &[u8],
@@ -154,9 +164,11 @@ struct DocumentCollector<'a> {
     parse_errors: CappedDiagnostics,
     /// The protecting policies, kept in case the file turns out to be unusable.
     policies: Vec<(Definition, Node)>,
-    /// The YAML nodes in the rejected objects so far. Past `MAX_REJECTED_NODES`, no more objects are read.
+    /// The number of YAML nodes in the objects rejected so far. Rejected objects are kept in memory as they were written, so past
+    /// `MAX_REJECTED_NODES`, no more objects are read.
     rejected_nodes: usize,
-    /// Whether the previous document was an object of a supported kind.
+    /// Whether the previous document was an object of a supported kind. If so, a document without a kind may be that object's second
+    /// half, cut off by a stray `---`.
     follows_object: bool,
 }
 
@@ -180,7 +192,8 @@ impl<'a> DocumentCollector<'a> {
         self.parse_errors.push(diagnostic(self.file, parse_error));
     }
 
-    /// Handles a document that makes its file unusable. If it is a protecting policy, its targets are kept.
+    /// Handles a document that makes its file unusable. If the readable `rest` of the document is a protecting policy, that policy is
+    /// remembered, so that its targets can be blocked.
     fn invalid_document(&mut self, InvalidDocument { parse_errors, rest }: InvalidDocument) {
         for parse_error in parse_errors {
             self.parse_error(parse_error);
@@ -271,7 +284,8 @@ impl<'a> DocumentCollector<'a> {
         if admitted.key.is_none() && admitted.diagnostics.iter().any(Diagnostic::is_error) {
             self.contents.has_unidentified = true;
         } else if node.get("metadata").is_none() {
-            self.record_non_object(node); // a file truncated inside `kind` names an unsupported kind
+            // A file that is cut off inside `kind` seems to end with an object of an unsupported kind. Only the missing `metadata` shows that.
+            self.record_non_object(node);
         }
 
         let definitions = match (admitted.key, admitted.object) {
@@ -288,6 +302,8 @@ impl<'a> DocumentCollector<'a> {
         if definitions.iter().any(|definition| definition.object.is_none()) {
             self.count_rejected(nodes, node.location);
         }
+
+        // If a rejected document has several definitions, the last one is the one that blocks its targets.
         if let Some(policy) = definitions.last()
             && policy.key.kind.can_protect()
         {
@@ -299,7 +315,8 @@ impl<'a> DocumentCollector<'a> {
         }
     }
 
-    /// Records the file's first object that names a namespace other than `default`, and its first that needs one but has none.
+    /// Records the file's first object that names a namespace other than `default`, and its first object that needs a namespace but has
+    /// none. A mix of both suggests that the user forgot a namespace, which is warned about later.
     fn record_namespace(&mut self, node: &Node, key: Option<&ObjectKey>) {
         let used = &mut self.contents.namespace_use;
         let written = node.get("metadata").and_then(|metadata| metadata.get("namespace")?.as_str());
@@ -322,9 +339,11 @@ impl<'a> DocumentCollector<'a> {
         }
     }
 
-    /// The definition of a Pod that has an address, which admission does not read. `None` for any other object.
+    /// The definition of a Pod that has an IP address. `None` for any other object.
     ///
-    /// The Pods of a checkout do not count, since its cluster runs its own.
+    /// Admission ignores Pods, but they are needed as the members of InferencePools, so they are read here.
+    ///
+    /// In a GitOps checkout, Pods are ignored, since the real cluster has its own.
     fn pod(&self, node: &Node, source: Source) -> Option<Definition> {
         if self.deployment.is_some() || node.get("kind").and_then(Node::as_str) != Some(Kind::Pod.as_str()) {
             return None;
@@ -345,11 +364,12 @@ impl<'a> DocumentCollector<'a> {
     }
 }
 
-/// If an object's text shows a root cause, such as encryption or an unrendered template, rejects the object with that
-/// cause in place of the diagnostics that follow from it. Otherwise the result of admission stands.
+/// Looks in an object's text for a root cause of its errors: encryption, an invisible character, or an unrendered template. If there is
+/// one, the object is rejected with that cause in place of the confusing errors that follow from it. Otherwise `admitted` is returned
+/// unchanged.
 ///
-/// `is_substituted` says that variables have been replaced already, so that those in `node` mean nothing if the object
-/// was admitted.
+/// `is_substituted` says that the object's variables were replaced before admission. `node` still shows them, but they are then no
+/// reason to reject an object that was admitted.
 fn with_root_cause(
     mut admitted: AdmissionResult,
     file: &Path,

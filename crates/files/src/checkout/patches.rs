@@ -1,4 +1,7 @@
-//! Which fields of which objects a kustomization's patches and replacements change.
+//! Finds which fields of which objects a kustomization's patches and replacements change.
+//!
+//! When a GitOps repository is checked, patches are not applied. Instead, the fields that they change count as unknown, so that no
+//! error is reported for a value that a patch replaces.
 
 use std::sync::Arc;
 
@@ -13,7 +16,7 @@ pub(crate) struct Patch {
     kind: Option<String>,
     /// The name of the objects that it applies to. `None` if that may be any name.
     name: Option<String>,
-    /// The changed fields, shortened to two steps at most, such as `spec.listeners`.
+    /// The changed fields. Each path is cut to two steps at most, such as `spec.listeners`, and stands for everything below it.
     fields: Vec<FieldPath>,
 }
 
@@ -29,6 +32,8 @@ impl Patch {
                 let file_text = read(written);
                 yaml::parse(file_text.as_deref().unwrap_or(written), |document| {
                     let Ok(body) = document else { return };
+
+                    // Without a `target`, a strategic merge patch names its object by its own `kind` and `metadata`.
                     let target = entry.get("target").unwrap_or(&body);
                     all.push(Patch::new(target, changed_fields(&body)));
                 });
@@ -45,7 +50,8 @@ impl Patch {
         all
     }
 
-    /// A patch of `fields` in the objects that `target` names. That is a selector, or a strategic merge patch itself.
+    /// A patch that changes `fields` in the objects that `target` selects. `target` is either a kustomize selector, or the body of a
+    /// strategic merge patch.
     fn new(target: &Node, fields: Vec<FieldPath>) -> Arc<Patch> {
         Arc::new(Patch {
             kind: literal(target, "kind"),
@@ -62,7 +68,8 @@ impl Patch {
     }
 }
 
-/// The value of `key` in a selector. `None` if it is missing or a regular expression, which is taken to match anything.
+/// The value of `key` in a selector. `None` if it is missing, or looks like a regular expression. Expressions are not evaluated, but
+/// assumed to match anything.
 fn literal(selector: &Node, key: &str) -> Option<String> {
     let value = text(selector, key)?;
     if value.contains(['*', '+', '|', '[', '(', '^', '$']) { None } else { Some(value.to_owned()) }

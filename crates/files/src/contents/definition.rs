@@ -1,4 +1,8 @@
-//! [`Definition`]: one object in a file, admitted or rejected.
+//! [`Definition`]: one object in a file, which has either passed validation (*admitted*) or failed it (*rejected*).
+//!
+//! A rejected route or policy cannot simply be skipped: its traffic would fall through to another route, or be served without the
+//! policy. So the store is told about it, and denies that traffic. The store needs a key for that. If the document has no usable key,
+//! for example because its name is invalid, a *substitute* key is made up.
 
 use crate::positions::Source;
 use crate::yaml::Node;
@@ -29,14 +33,15 @@ impl Definition {
         Self { key, object: Some(object), admission_error: None, is_substitute: false, source }
     }
 
-    /// The definitions for a rejected document: one under its own `key`, if it has one, and then one under a substitute
-    /// key, if its own is unusable.
+    /// The definitions for a rejected document. There are up to two: one under its own `key`, if it has one, and after that one under a
+    /// substitute key, if it needs one.
     pub(super) fn rejected(
         key: Option<ObjectKey>,
         diagnostics: &[Diagnostic],
         node: &Node,
         source: &Source,
     ) -> Vec<Self> {
+        // A document without a key may be of any kind, so it is assumed to cover traffic.
         let covers_traffic = key.as_ref().is_none_or(|key| is_salvaged(key.kind));
         let fails_closed = covers_traffic && diagnostics.iter().any(Diagnostic::is_error);
         let admission_error = fails_closed.then(|| admission_error(diagnostics, node));
@@ -62,7 +67,8 @@ impl Definition {
         }
     }
 
-    /// Turns a policy into a rejected substitute, because its file is unusable for the reasons in `diagnostics`.
+    /// Turns a policy into a rejected substitute, because its file is unusable for the reasons in `diagnostics`. Its targets are then
+    /// blocked until the file is fixed.
     pub(super) fn unusable(self, node: &Node, diagnostics: &[Diagnostic]) -> Self {
         Self {
             object: None,

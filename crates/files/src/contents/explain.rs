@@ -1,4 +1,5 @@
-//! Root causes that only a file's text reveals: missing quotes and invisible characters.
+//! Makes errors easier to fix, by adding causes that show only in a file's text and not in the parsed object: missing quotes and
+//! invisible characters.
 
 use crate::invisible;
 use crate::rules::INVISIBLE_CHARACTER;
@@ -7,7 +8,7 @@ use portcullis_api::admission::rules::{UNREADABLE, WRONG_TYPE};
 use portcullis_api::field_path::Step;
 use portcullis_api::{Diagnostic, FieldPath};
 
-/// Extends an admission diagnostic with what the text of its scalar reveals.
+/// If `diagnostic` is about a scalar in `object`, adds any cause that the scalar's text reveals.
 pub(super) fn with_cause(diagnostic: Diagnostic, object: &Node) -> Diagnostic {
     let Some(Content::Scalar(scalar)) = object.at(&diagnostic.path).map(|node| &node.content) else {
         return diagnostic;
@@ -28,10 +29,11 @@ pub(super) fn with_cause(diagnostic: Diagnostic, object: &Node) -> Diagnostic {
     diagnostic
 }
 
-/// The error for an invisible character in a name that admission did not recognize, if there is one.
+/// The error for an invisible character in `apiVersion`, `kind` or a field name that validation did not recognize. `None` if there is
+/// no such character.
 ///
-/// No-break spaces do not count as indentation, so the field moves to the top level and its contents would be
-/// dropped.
+/// The usual case is a line that is indented with no-break spaces. YAML does not count those as indentation, so the field becomes an
+/// unknown top-level field, and its contents would be dropped.
 pub(super) fn invisible_name(object: &Node, diagnostics: &[Diagnostic]) -> Option<Diagnostic> {
     for field in ["apiVersion", "kind"] {
         if let Some(character) = object.get(field).and_then(Node::as_str).and_then(invisible::find) {
@@ -44,7 +46,8 @@ pub(super) fn invisible_name(object: &Node, diagnostics: &[Diagnostic]) -> Optio
         return Some(error);
     }
 
-    // Admission stops at a missing `apiVersion` or `kind`, without naming the misspelt key.
+    // If the key `apiVersion` or `kind` itself has the character, validation only says that the key is missing. So after any error, check
+    // the top-level keys too.
     if !diagnostics.iter().any(Diagnostic::is_error) {
         return None;
     }
