@@ -14,7 +14,8 @@ pub const ANNOTATION: &str = "portcullis.dev/acknowledge";
 /// The warning about a mistake in the annotation.
 pub const INVALID_CODE: &str = "PC0780";
 
-/// The warnings about something that has happened to a running gateway, which nobody has chosen.
+/// The codes of warnings about something that has happened to a running gateway, such as a certificate that is about to
+/// expire. These warnings cannot be acknowledged, because they do not report a choice of the object's author.
 const INCIDENTS: [RangeInclusive<&str>; 6] = [
     "PC0370"..="PC0372",
     "PC0625"..="PC0625",
@@ -24,10 +25,14 @@ const INCIDENTS: [RangeInclusive<&str>; 6] = [
     "PC0911"..="PC0912",
 ];
 
-/// The warnings on the object that harms another namespace. Other such warnings are on the object that is harmed.
+/// The codes of warnings that say that an object harms another namespace. The object's author cannot acknowledge them,
+/// because someone else bears the consequences. The other warnings about harm across namespaces need no entry here: they
+/// are reported on the object that suffers the harm, whose author may accept it.
 const HARMING_OTHERS: [&str; 2] = ["PC0743", "PC0802"];
 
-/// The warnings on a policy that takes away the settings of a wider one, which may be the Gateway owner's.
+/// The codes of warnings that say that a policy replaces the settings of a policy with a wider target, such as a whole
+/// Gateway. If that Gateway is in another namespace, the replaced settings may be those of the Gateway's owner, and so the
+/// warning cannot be acknowledged.
 const REPLACING_POLICIES: [&str; 2] = ["PC0461", "PC0483"];
 
 /// One line of the annotation.
@@ -66,7 +71,7 @@ pub fn written_on(object: &Object) -> impl Iterator<Item = Acknowledgement<'_>> 
     })
 }
 
-/// What keeps an object from acknowledging a rule's diagnostics, if anything.
+/// Why `object` may not acknowledge the diagnostics of `rule`, or `None` if it may. A `Rule` describes one diagnostic code.
 #[must_use]
 pub fn obstacle(rule: &Rule, object: &ObjectKey, resolved: &Resolved) -> Option<Obstacle> {
     if rule.severity != Severity::Warning {

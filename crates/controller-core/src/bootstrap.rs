@@ -1,4 +1,6 @@
-//! Envoy's bootstrap, as modified by an EnvoyProxy.
+//! Builds Envoy's bootstrap configuration, and applies the changes that an EnvoyProxy asks for in `spec.bootstrap`.
+//!
+//! The same code validates `spec.bootstrap` during resolution, so that a mistake is reported before Envoy is started.
 
 use portcullis_api::envoy_proxy::EnvoyProxySpec;
 use portcullis_api::envoy_proxy::bootstrap::{Bootstrap, BootstrapType, JsonPatch};
@@ -8,7 +10,8 @@ use portcullis_resolve::{BootstrapValidator, Engine};
 use portcullis_xds::{BootstrapChange, PatchOperation, changed_bootstrap};
 use serde_json::Value;
 
-/// The Envoy engine for file mode.
+/// The `Engine` that tells the resolver that Envoy is the data plane and that the manifests come from files. It validates
+/// custom bootstraps.
 pub fn engine() -> Engine {
     with_validation(Engine::envoy_from_files())
 }
@@ -22,12 +25,15 @@ pub fn with_validation(engine: Engine) -> Engine {
 
 /// The bootstrap without any EnvoyProxy, against which a custom bootstrap is validated.
 fn default_bootstrap() -> Value {
-    Options::new("local", "local", "").canonical_bootstrap()
+    let (node, cluster, discovery_path) = ("local", "local", "");
+    Options::new(node, cluster, discovery_path).canonical_bootstrap()
 }
 
-/// The bootstrap for these settings, with Envoy's own field names. The error says why `spec.bootstrap` is invalid.
+/// The bootstrap that Envoy would be started with, given an EnvoyProxy's settings and the metric sinks. Fields have Envoy's
+/// own names. The error says why `spec.bootstrap` is invalid.
 pub fn started_with(settings: Option<&EnvoyProxySpec>, sinks: Vec<MetricSink>) -> Result<Value, String> {
-    let mut options = Options::new("local", "local", "");
+    let (node, cluster, discovery_path) = ("local", "local", "");
+    let mut options = Options::new(node, cluster, discovery_path);
     options.metrics = Metrics { sinks, ..Metrics::of(settings) };
     let default_bootstrap = options.canonical_bootstrap();
 

@@ -1,7 +1,8 @@
-//! The recent changes to a process's configuration.
+//! The recent changes to a process's configuration, so that a view such as the dashboard can show what changed and when.
 //!
-//! Only the versions of the changed objects are kept, so a change costs what it touches. A view rebuilds an earlier
-//! configuration from the current one.
+//! A copy of the whole configuration for each change would be too large. So a change stores only the objects that it
+//! edited, each in its version before and after. A view rebuilds an earlier configuration by undoing changes on a copy of
+//! the current one.
 
 use std::collections::{BTreeMap, HashMap, VecDeque};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
@@ -15,7 +16,8 @@ use portcullis_store::{Change, Report, ReportKey, Store};
 const MAX_CHANGES: usize = 100;
 /// The most changed objects that are kept, over all changes. The latest change is kept whatever its size.
 const MAX_OBJECTS: usize = 2_000;
-/// Edits within this long of a change's start belong to it, as do the objects of one `kubectl apply`.
+/// An edit that comes within this time after the start of a change is merged into that change. So the objects of one
+/// `kubectl apply`, which arrive one by one, appear as a single change.
 const MERGE_WITHIN: Duration = Duration::from_secs(2);
 
 /// The edits of objects that changed together. The objects include Secrets, so this type has no `Debug`.
@@ -36,7 +38,10 @@ pub struct Edit {
     after: Version,
 }
 
-/// What a store has of an object. An edit that admission rejects leaves a report, and may leave the previous object.
+/// The state of one object in a store. The default value means that the object does not exist.
+///
+/// Admission is the validation of an object before it is stored. If admission rejects an edit, the store holds a report of
+/// the rejection, and may still hold the last valid object. So both fields can be set.
 #[derive(Clone, Default, PartialEq)]
 struct Version {
     object: Option<Object>,
@@ -118,14 +123,15 @@ impl ConfigurationChange {
 pub struct ChangeHistory(Arc<Mutex<VecDeque<Arc<ConfigurationChange>>>>);
 
 impl ChangeHistory {
-    /// The recent changes, newest first. A change stays the same allocation until another edit joins it.
+    /// The recent changes, newest first. Every call returns the same `Arc` for a change, until a later edit is merged into it.
     #[must_use]
     pub fn read(&self) -> Vec<Arc<ConfigurationChange>> {
         self.changes().iter().cloned().collect()
     }
 
     fn changes(&self) -> MutexGuard<'_, VecDeque<Arc<ConfigurationChange>>> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner) // valid after every single change
+        // A poisoned lock is safe to use, because each single operation leaves the list valid.
+        self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     /// Adds edits to the latest change if that is recent, or else as a new change. Drops changes beyond the limits.
@@ -141,6 +147,7 @@ impl ChangeHistory {
             changes.push_front(Arc::new(ConfigurationChange { number, time, edits }));
         }
 
+        // The latest change is kept even if it alone has more than `MAX_OBJECTS` objects.
         let kept = count_within_limits(&changes).max(1);
         changes.truncate(kept);
     }

@@ -39,10 +39,11 @@ const PARTS: [(&str, &str); 3] =
 /// The latest status of each object.
 #[derive(Debug, Default)]
 pub struct ConditionTracker {
-    /// Packed, because there can be thousands: a listener without a hostname overlaps with every ListenerSet on its
-    /// port.
+    /// The statuses are stored in a compact form, because there can be thousands even if only unhealthy objects are stored.
+    /// For example, one listener without a hostname gives every ListenerSet on its port an overlap condition.
     latest: BTreeMap<ObjectKey, PackedJson>,
-    /// The last `True` or `False` of each condition that is now `Unknown`, by object, part and type.
+    /// The last `True` or `False` of each condition that is now `Unknown`. The key is the object, the part of the object (as
+    /// in `Transition::part`) and the condition's type.
     before_unknown: BTreeMap<(ObjectKey, String, String), String>,
 }
 
@@ -107,11 +108,14 @@ impl ConditionTracker {
         let is_ok_or_unknown =
             |condition: &Condition| is_ok(condition) || condition.status == ConditionStatus::Unknown;
 
+        // The object is not stored, so it was healthy or is new. If it has no failure now either, there is nothing to report.
         if !self.latest.contains_key(object) && is_numerous_with(status, is_ok_or_unknown) {
             return Vec::new();
         }
 
         let transitions = self.update(object, status.map(status_json), now);
+
+        // The object has recovered, and `transitions` says so. It need not be stored any longer.
         if is_numerous_with(status, is_ok) {
             self.latest.remove(object);
         }
@@ -144,8 +148,9 @@ impl ConditionTracker {
     }
 }
 
-/// Whether `status` is of a kind with many objects, and all its conditions satisfy `predicate`. Those kinds are routes,
-/// ListenerSets, policies and Ingresses, which have no conditions.
+/// Whether `status` belongs to a kind with many objects, and all its conditions satisfy `predicate`.
+///
+/// Those kinds are routes, ListenerSets, policies and Ingresses. An Ingress has no conditions, so it always passes.
 fn is_numerous_with(status: Option<&Status>, predicate: impl Fn(&Condition) -> bool) -> bool {
     match status {
         Some(Status::Route(route)) => {

@@ -1,4 +1,6 @@
-//! When a served certificate's expiry is a problem. `check`, the dashboard and the log agree on it.
+//! Decides when the coming expiry of a served certificate deserves a warning.
+//!
+//! The `check` command, the dashboard and the log all use these rules, so that they warn at the same time.
 
 use portcullis_api::Kind;
 use portcullis_model::{Certificate, Origin};
@@ -6,19 +8,23 @@ use portcullis_model::{Certificate, Origin};
 /// The code of the warning about a certificate that expires soon.
 pub const CERTIFICATE_EXPIRES_SOON_CODE: &str = "PC0711";
 
-/// How long before expiry to warn, in seconds: 14 days. ACME clients renew 30 days before, so by then renewal has
-/// failed.
+/// How long before expiry to warn, in seconds: 14 days. ACME clients renew a certificate 30 days before it expires. So if
+/// only 14 days are left, renewal has failed.
 pub const EXPIRY_WARNING_SECONDS: i64 = 14 * 24 * 60 * 60;
 
-/// Whether a certificate was obtained by ACME rather than from a Secret. Such a certificate gets no early warning: it
-/// may be short-lived, and a failed renewal is reported.
+/// Whether Portcullis obtained a certificate itself, by ACME, rather than reading it from a Secret.
+///
+/// Such a certificate gets no warning before it expires. It may be short-lived by design, and a failure to renew it is
+/// reported separately.
 #[must_use]
 pub fn is_automatic(certificate: &Origin) -> bool {
     *certificate.kind != *Kind::Secret.as_str()
 }
 
-/// How long before its expiry a certificate gets a warning, in seconds. A short-lived one gets it in the last quarter of its
-/// lifetime, since issuers renew when a third is left.
+/// How long before its expiry a certificate gets a warning, in seconds.
+///
+/// With a fixed period of 14 days, a short-lived certificate would have a warning for most of its life. So the period is at
+/// most a quarter of the lifetime. Issuers renew when a third is left, so by then the renewal is overdue.
 #[must_use]
 pub fn warning_period(certificate: &Certificate) -> i64 {
     if is_automatic(certificate.origin()) {

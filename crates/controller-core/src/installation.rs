@@ -1,4 +1,4 @@
-//! [`Installation`]: what sets one installation apart from the others in its cluster.
+//! [`Installation`]: the settings that let several installations of Portcullis share one Kubernetes cluster.
 
 use std::sync::Arc;
 
@@ -10,6 +10,7 @@ use portcullis_cluster::NamespaceScope;
 pub struct Installation {
     /// The controller name in this installation's GatewayClasses and IngressClasses. `None` for the built-in names.
     pub own_controller_name: Option<Arc<str>>,
-    /// The namespaces that this installation watches. A controller adds those of its Lease and its xDS Secret.
+    /// The namespaces that this installation watches. A controller also watches the namespaces that hold its leader election
+    /// Lease and the Secret for its xDS server.
     pub namespaces: NamespaceScope,
 }

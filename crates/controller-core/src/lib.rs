@@ -1,5 +1,8 @@
-//! What the control loop shares with the views of a configuration, so that they agree without the views depending on the
-//! loop or on the proxy.
+//! Types and rules that the control loop shares with the views of a configuration. A view is code that only reads and
+//! presents a configuration, such as the dashboard or the `check` command.
+//!
+//! The loop and the views must agree, for example on which conditions are healthy. With the shared parts in this crate,
+//! the views need not depend on the loop or on the proxy.
 //!
 //! Start with [`Snapshot`], [`ChangeHistory`] and [`ProcessReader`] (what a view reads of a process). Then
 //! [`conditions`] and [`condition_tracker`] (statuses as a cluster stores them), [`bootstrap`] and [`metric_sinks`] (how Envoy is started),

@@ -24,14 +24,19 @@ pub fn of(collectors: &[MetricCollector], settings: &Settings) -> Vec<MetricSink
 
 /// The sink for one collector. `index` makes the name of its static cluster unique.
 fn sink_for(index: usize, collector: &MetricCollector, settings: &Settings) -> Result<MetricSink, JsonError> {
-    let MetricCollector { sink, cluster, named } = collector;
+    let MetricCollector { sink, cluster, named: dns_endpoints } = collector;
     let origin = &sink.cluster.endpoints.origin;
     let header = |(name, value): &(portcullis_model::HeaderName, std::sync::Arc<str>)| {
         (name.as_str().to_owned(), value.to_string())
     };
 
     Ok(MetricSink {
-        cluster: static_cluster(&format!("portcullis_metrics_{index}"), cluster, named.as_deref(), settings)?,
+        cluster: static_cluster(
+            &format!("portcullis_metrics_{index}"),
+            cluster,
+            dns_endpoints.as_deref(),
+            settings,
+        )?,
         authority: format!("{}.{}", origin.name, origin.namespace),
         headers: sink.headers.iter().map(header).collect(),
         attributes: sink.attributes.iter().map(|(key, value)| (key.to_string(), value.to_string())).collect(),

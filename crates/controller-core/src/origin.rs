@@ -1,4 +1,6 @@
-//! From the model's origins back to objects.
+//! Finds the Kubernetes object that a part of the proxy's configuration was generated from.
+//!
+//! An `Origin` names that object with plain strings. The store is indexed by `ObjectKey`, which has a typed kind.
 
 use std::sync::Arc;
 

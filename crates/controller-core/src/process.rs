@@ -22,7 +22,7 @@ pub struct Startup {
     pub bound: BTreeSet<BindAddress>,
     /// Added to the port of every listener.
     pub port_offset: u16,
-    /// The number of echo backends.
+    /// The number of echo backends: built-in servers that stand in for real backends and reply with the request.
     pub echo_backends: usize,
     /// The address of the admin endpoint.
     pub admin: Option<SocketAddr>,
@@ -30,7 +30,7 @@ pub struct Startup {
 
 /// A configuration and what it resolves to, at one moment. The store includes Secrets, so this type has no `Debug`.
 pub struct Snapshot {
-    /// The objects, and the engines' reports.
+    /// The objects, and what the data plane (the built-in proxy or Envoy) has reported about them.
     pub store: Store,
     /// The positions of objects in their files.
     pub sources: SourceMap,
@@ -40,7 +40,7 @@ pub struct Snapshot {
     pub resolved: Resolved,
     /// The automatic certificates that listeners ask for. Their states are in the store.
     pub acme_requests: Arc<BTreeSet<AcmeKey>>,
-    /// The engine that the configuration is resolved for.
+    /// The kind of data plane that the configuration is resolved for.
     pub engine: Engine,
     /// Added to the port of every listener.
     pub port_offset: u16,
@@ -101,7 +101,8 @@ impl ProcessReader {
         (self.snapshot)()
     }
 
-    /// The live state of the endpoints in `snapshot`. `None` for fleets, and if Envoy cannot report it.
+    /// The live state of the endpoints in `snapshot`. `None` if Envoy cannot report it, or if the proxies are fleets: pods
+    /// that this process only configures, as a controller.
     pub fn endpoints(&mut self, snapshot: &Snapshot) -> Option<EndpointsReport> {
         (self.endpoints)(snapshot)
     }

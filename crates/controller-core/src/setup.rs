@@ -24,6 +24,8 @@ pub async fn connect(access: &ConnectOptions) -> Result<Client, FatalError> {
 /// The error for a failure to create the client, with a hint if selecting another cluster may help.
 fn connect_failure(error: &ConnectError, access: &ConnectOptions) -> FatalError {
     let failure = FatalError::new(error.to_string());
+
+    // The cluster was found, and the problem lies in its credentials or its proxy. Selecting another would not help.
     if matches!(error, ConnectError::Credentials(_) | ConnectError::Proxy(_)) {
         return failure;
     }
