@@ -1,5 +1,8 @@
-//! [`Adoption`]: gives an object of ours its owner back. Backup tools restore objects without `ownerReferences`, since
-//! the restored owner has a new uid.
+//! [`Adoption`]: restores the owner reference of an object that we generated, such as a Gateway's Service.
+//!
+//! When a backup tool restores a Gateway, the Gateway gets a new uid. The old `ownerReferences` would be invalid, so the
+//! tool restores the generated objects without them. Without an owner, those objects would not be garbage collected when
+//! the Gateway is deleted.
 
 use kube::Client;
 use portcullis_api::k8s_openapi::apimachinery::pkg::apis::meta::v1::{ObjectMeta, OwnerReference};
@@ -10,8 +13,11 @@ use serde_json::{Value, json};
 use crate::requests::{self, ApiError};
 use crate::writer::FIELD_MANAGER;
 
-/// An adoption in progress. The caller applies the desired body between [`begin`](Self::begin) and
-/// [`finish`](Self::finish). The owner is set last, so an interrupted adoption starts again.
+/// An adoption in progress.
+///
+/// The caller calls [`begin`](Self::begin), applies the desired object (its *body*) to the cluster, and then calls
+/// [`finish`](Self::finish), which sets the owner. The owner is set last so that an interruption does no harm: the object
+/// still has no owner, and is therefore adopted again.
 pub(crate) struct Adoption {
     /// The object's own uid.
     uid: Option<String>,
@@ -19,8 +25,9 @@ pub(crate) struct Adoption {
 }
 
 impl Adoption {
-    /// Confirms that the owner in a desired body exists, and takes it out of the body. The body must have the uid of
-    /// the live object.
+    /// Confirms that the owner named in `body` exists, and removes the owner references from `body`.
+    ///
+    /// `body` must contain the uid of the live object, so that we notice if that object is replaced during the adoption.
     pub(crate) async fn begin(client: &Client, body: &mut Value) -> Result<Adoption, ApiError> {
         let metadata = metadata(body)?;
         let owner = controller(&metadata).ok_or_else(ApiError::not_an_object)?.clone();
@@ -37,7 +44,7 @@ impl Adoption {
         requests::retry_on_conflict(|| self.set_owner(client, path, object)).await
     }
 
-    /// One attempt to add the owner. Does nothing if the object was replaced meanwhile, or already has a controller.
+    /// One attempt to add the owner. Does nothing if the object was replaced meanwhile, or already has a controlling owner.
     async fn set_owner(&self, client: &Client, path: &str, object: &str) -> Result<(), ApiError> {
         let live = metadata(&requests::get(client, path).await?)?;
         if live.uid != self.uid || controller(&live).is_some() {
@@ -47,8 +54,10 @@ impl Adoption {
         let mut owners = live.owner_references.unwrap_or_default();
         owners.push(self.owner.clone());
 
-        // The backup tool manages every field that it restored, so we could never remove one, such as a port. Fields
-        // that we do not set stay, without a manager.
+        // In `managedFields`, the backup tool is the manager of every field that it restored. Server-side apply keeps a field
+        // while anyone else manages it, so we could never remove such a field, for example a port. So we drop the entries of
+        // other managers, except those for subresources such as the status. The fields that we do not set stay in the object,
+        // without a manager.
         let mut managers = live.managed_fields.unwrap_or_default();
         managers
             .retain(|entry| entry.manager.as_deref() == Some(FIELD_MANAGER) || entry.subresource.is_some());
@@ -62,8 +71,10 @@ impl Adoption {
     }
 }
 
-/// Succeeds if the owner exists and is not being deleted. Otherwise the garbage collector would delete the adopted
-/// object, even after `kubectl delete --cascade=orphan`.
+/// Succeeds if the owner, a GatewayClass or a Gateway, exists and is not being deleted.
+///
+/// If we pointed an object at an owner that is gone, the garbage collector would delete the object. That would even hit an
+/// object that the user wanted to keep, with `kubectl delete --cascade=orphan`.
 pub(crate) async fn confirm_owner(
     client: &Client,
     namespace: &str,

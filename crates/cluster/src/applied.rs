@@ -1,11 +1,13 @@
-//! Drift detection for objects written by server-side apply.
+//! Helpers for objects that we write by server-side apply. They tell whether a live object differs from the object that
+//! we want, and so whether it must be applied again.
 
 use portcullis_fleet::cluster::digest;
 use serde_json::Value;
 
 /// A short hash of the applied body.
 pub(crate) fn hash(body: &Value) -> String {
-    digest(body.to_string().as_bytes(), 8)
+    let length_in_bytes = 8;
+    digest(body.to_string().as_bytes(), length_in_bytes)
 }
 
 /// Inserts a field into the object at a JSON pointer.
@@ -19,7 +21,8 @@ pub(crate) fn insert(body: &mut Value, pointer: &str, field: &str, value: impl I
 pub(crate) fn contains_desired(live: &Value, desired: &Value) -> bool {
     match (live, desired) {
         (Value::Object(live), Value::Object(desired)) => desired.iter().all(|(field, desired)| {
-            // Ownership was checked earlier, and others may have added owners.
+            // Owner references are not compared. The caller has already checked that the object is ours, and others may have
+            // added further owners.
             field == "ownerReferences" || live.get(field).is_some_and(|live| contains_desired(live, desired))
         }),
         (Value::Array(live), Value::Array(desired)) => {

@@ -23,13 +23,12 @@ impl Backoff {
         }
     }
 
-    /// Waits after an incomplete attempt.
+    /// Waits for the next delay in the series for an API server that responds.
     pub(crate) async fn wait(&mut self) {
         tokio::time::sleep(self.after_response.next().unwrap_or(MAX_BACKOFF)).await;
     }
 
-    /// Waits after a failure. The first error response after an outage starts from the shortest delay again,
-    /// because a freshly started API server will be ready soon.
+    /// Waits after a failed request. If the API server has throttled us, the delay that it asked for comes first.
     pub(crate) async fn wait_after(&mut self, failure: &ReadError) {
         if let Some(retry_after) = failure.throttled_for {
             tokio::time::sleep(retry_after).await;
@@ -39,6 +38,9 @@ impl Backoff {
         if has_responded {
             return self.wait().await;
         }
+
+        // The API server is unreachable, and may be restarting. When it is back, it may respond with errors for a moment, but
+        // will be ready soon. So the delays after error responses start from the shortest again.
         self.after_response = exponential(self.initial_delay, MAX_BACKOFF);
         tokio::time::sleep(self.while_unreachable.next().unwrap_or(MAX_BACKOFF_UNREACHABLE)).await;
     }

@@ -1,4 +1,5 @@
-//! [`Batch`]: the cluster's changes since the previous batch.
+//! [`Batch`]: the cluster's changes since the previous batch. The watcher sends batches to the control loop, which applies
+//! them to the store, its in-memory copy of the configuration.
 
 use crate::PackedJson;
 use portcullis_api::{Kind, ObjectKey};
@@ -16,8 +17,8 @@ pub struct Batch {
     pub seen: Vec<Observation>,
     /// Read errors that began or ended.
     pub problems: Vec<ReadProblem>,
-    /// Whether the initial sync is complete: every served kind was listed and every referenced object was read, so
-    /// the batches so far form a complete configuration. Once true, it stays true.
+    /// Whether the initial sync is complete: every kind that the API server serves was listed, and every referenced object was
+    /// read. The batches so far then form a complete configuration. Once true, it stays true.
     pub synced: bool,
 }
 
@@ -43,7 +44,7 @@ pub struct ObservedObject {
     pub version: &'static str,
     /// Distinguishes the object from an earlier one with the same name.
     pub uid: Arc<str>,
-    /// The precondition for a write.
+    /// Sent with a write as its precondition, so that the write fails if the object has changed since we saw it.
     pub resource_version: Arc<str>,
     /// The object's `metadata.generation`.
     pub generation: i64,
@@ -76,7 +77,7 @@ pub enum ProblemSubject {
     Kind(Kind),
     /// A single referenced object.
     Object(ObjectKey),
-    /// The objects of a kind in one namespace of a limited scope.
+    /// The objects of a kind in one namespace. This is used when the controller watches only some namespaces.
     InNamespace(Kind, Arc<str>),
 }
 

@@ -1,12 +1,16 @@
-//! [`WatchCache`]: the cluster's state as received so far, and which part of it was *delivered* to the store.
+//! [`WatchCache`]: holds what the watches have received from the cluster, and decides when to pass each change on to the
+//! store, from which the proxy's configuration is computed. A change that was passed on is *delivered*.
 //!
-//! Watches of different kinds are not ordered, so a route may arrive before its Service. An object that refers to an
-//! unknown object is therefore *deferred* until that object has been read.
+//! Each kind has its own watch, and watches are not ordered among each other. So a route may arrive before its Service,
+//! and would fail its requests if it were delivered at once. An object that refers to an unknown object is therefore
+//! *deferred*: held back while the missing object, its *dependency*, is read from the API server, up to a deadline.
 //!
-//! Each kind has a [`KindState`], which says whether its objects are known. While they are not, the changes that depend
-//! on them wait: see the module `waiting`.
+//! Each kind has a [`KindState`], which says whether we know its objects. We do not know them if, for example, the watch of
+//! that kind keeps failing. A change that depends on such a kind may be held back beyond its deadline: see the module
+//! `waiting`.
 //!
-//! The cache does no I/O: messages go in, batches and commands come out.
+//! The cache does no I/O. Messages from the watches go in. Out come batches of changes for the store, and commands for the
+//! watcher, which makes the requests.
 
 mod deferred;
 mod delivered;
@@ -56,7 +60,7 @@ pub(crate) enum Command {
     Unwatch(WatchKey),
     /// Start a read.
     Read(Read),
-    /// Cancel a read.
+    /// Cancel the read of this dependency.
     CancelRead(Dependency),
     /// Refresh API discovery.
     RefreshDiscovery,
@@ -65,7 +69,7 @@ pub(crate) enum Command {
 /// The progress of the initial sync.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum SyncStage {
-    /// Some kind, or the CRDs, are not known yet.
+    /// Some kind has not been listed yet, or the installed CRDs are not known yet.
     Listing,
     /// The references of the listed objects are being read.
     Reading,
@@ -78,18 +82,20 @@ pub(crate) struct WatchCache {
     stage: SyncStage,
     /// Whether the next batch is the first synced one.
     is_first_batch: bool,
-    /// Empty until discovery has responded.
+    /// The kinds and versions that the API server serves. Empty until API discovery has responded.
     discovered: DiscoveredKinds,
     watches: BTreeMap<WatchKey, Watch>,
     /// Whether a kind's state has changed during this call of [`Self::process`].
     has_state_changed: bool,
-    /// Whether the cache is only used to read the cluster once. A listed kind then stays current when its watch fails.
+    /// Whether the cache is only used to read the cluster once. A kind that has been listed then stays `KindState::Current`
+    /// even if its watch fails.
     is_for_snapshot: bool,
     namespaces: Namespaces,
+    /// The InferencePools, which determine the namespaces whose pods are watched.
     pools: Pools,
     /// Whether the installed CRDs have been reported.
     crds_reported: bool,
-    /// The kinds last reported as not served.
+    /// The kinds that the API server does not serve, as last reported to the store.
     unserved: Arc<[Kind]>,
     /// The objects that were delivered.
     delivered: HashMap<ObjectKey, DeliveredObject>,
@@ -105,7 +111,8 @@ pub(crate) struct WatchCache {
     ready: VecDeque<ObjectKey>,
     /// Dependencies that are being read or waited for.
     pending: HashMap<Dependency, PendingRead>,
-    /// When the lists that objects have recently shared may be read again.
+    /// Many deferred objects can depend on the same list, such as the policies of one namespace. For each list that was just
+    /// read for several objects, this is the earliest time of the next read. The pause lets further objects share that read.
     shared_checks: HashMap<Dependency, Instant>,
     /// Secrets and ConfigMaps that some object refers to.
     referenced: HashMap<ObjectKey, ReferencedObject>,
@@ -159,12 +166,14 @@ impl WatchCache {
         cache
     }
 
-    /// Keeps each listed kind current even if its watch fails, for a caller that reads the cluster only once.
+    /// Ignores the failures of a kind's watch once the kind has been listed. This is for a caller that reads the cluster only
+    /// once, and so needs nothing but the lists.
     pub(crate) fn ignore_failures_after_lists(&mut self) {
         self.is_for_snapshot = true;
     }
 
-    /// Processes messages that had all arrived by `now`. Returns whether the [view](Self::view) may have changed.
+    /// Processes messages that had all arrived by `now`. Returns whether the [view](Self::view), the summary of how up to date
+    /// the watches are, may have changed.
     pub(crate) fn process(
         &mut self,
         now: Instant,
@@ -206,11 +215,15 @@ impl WatchCache {
             return Some(Batch { problems, ..Batch::default() });
         }
 
+        // An empty batch is still sent in two cases: to announce the end of the initial sync, and to announce a change in
+        // the set of waiting objects.
         if self.batch.is_empty() && !self.is_first_batch && !self.has_waiting_changed {
             return None;
         }
+        // After the initial sync, such deferrals come from a namespace that we have just begun to watch. Its objects must
+        // reach the store together, so the batch is held until none of them is deferred.
         if self.has_initial_deferrals() {
-            return None; // a namespace is entering the scope, and must be delivered whole
+            return None;
         }
 
         self.is_first_batch = false;
@@ -255,6 +268,8 @@ impl WatchCache {
             return; // from a cancelled watch
         };
         let state = watch.state;
+
+        // A one-time read already has the complete list of this kind, so an interruption of the watch does not matter.
         if self.is_for_snapshot && state == KindState::Current && update.interrupts() {
             return;
         }
@@ -266,7 +281,7 @@ impl WatchCache {
                     self.set_state(key, state.listing());
                 }
 
-                // The objects of a namespace that is entering the scope are collected apart from the others.
+                // When we begin to watch a namespace, its objects are collected apart from the others, to be delivered together.
                 match self.namespaces.entering_mut(key) {
                     Some(entering) => entering.handle(key.kind, event),
                     None => self.apply_watch_event(key, event),
@@ -314,6 +329,7 @@ impl WatchCache {
         self.deliver_ready();
     }
 
+    /// Whether an object from the first lists, of the cluster or of a newly watched namespace, is still deferred.
     fn has_initial_deferrals(&self) -> bool {
         self.deferred.values().any(|deferred| deferred.is_initial)
     }

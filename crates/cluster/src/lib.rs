@@ -1,7 +1,8 @@
-//! The Kubernetes side: watches objects into the store, and writes statuses and generated objects back.
+//! The Kubernetes side of the controller. It watches the cluster's objects and passes them to the store, our in-memory
+//! copy of the configuration. It also writes statuses and generated objects back to the cluster.
 //!
-//! Nothing here interprets an object. Watched objects go through the same admission, defaulting and decoding in
-//! `portcullis-api` as files do.
+//! Nothing here interprets an object. A watched object is validated, defaulted and decoded by `portcullis-api`, exactly as
+//! a manifest from a file is.
 //!
 //! # Reading, in this order
 //!

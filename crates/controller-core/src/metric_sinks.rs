@@ -1,6 +1,7 @@
-//! The metric sinks in Envoy's bootstrap.
+//! Builds the sinks in Envoy's bootstrap through which Envoy pushes its metrics to OpenTelemetry (OTLP) collectors.
 //!
-//! Each OTLP collector gets a static cluster, because Envoy looks up the clusters of sinks at startup.
+//! Envoy looks up the cluster of a sink at startup, before xDS has delivered any cluster. So each collector gets a static
+//! cluster in the bootstrap.
 
 use portcullis_ads::JsonError;
 use portcullis_fleet::bootstrap::MetricSink;

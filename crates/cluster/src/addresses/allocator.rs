@@ -1,4 +1,7 @@
 //! [`AddressAllocator`]: assigns pool addresses to Gateways.
+//!
+//! The allocator does no I/O. It returns its decisions as *reports*: facts that the store keeps beside the objects, and
+//! from which the Gateways' statuses are computed.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
@@ -13,10 +16,12 @@ use crate::{Observation, ObservedObject};
 
 /// Assigns a stable, dedicated address to each of our Gateways that needs one.
 ///
-/// A Gateway keeps its addresses for its lifetime; after a restart they are recovered from its status. A new Gateway
-/// gets the lowest free address that no Gateway's spec names and no other controller's Gateway has.
+/// A Gateway keeps its addresses for its lifetime. After a restart they are recovered from its status. A new Gateway gets
+/// the lowest free address. An address is not free if the spec or the status of any Gateway has it, even a Gateway of
+/// another controller.
 ///
-/// Only the leader allocates. Followers adopt the statuses that it writes.
+/// Among the replicas of the controller, only the elected leader allocates. The others take the addresses from the
+/// statuses that the leader writes.
 #[derive(Debug)]
 pub struct AddressAllocator {
     pool: AddressPool,
@@ -69,7 +74,8 @@ impl AddressAllocator {
 
     /// Recomputes the allocation and returns the reports that changed.
     ///
-    /// Call it only once all Gateways are known, or it may reassign the address of one that is not loaded yet.
+    /// Call this only once all Gateways have been loaded. Otherwise the address of a Gateway that is not loaded yet looks
+    /// free, and may be given to another Gateway.
     pub fn update(&mut self, store: &Store, is_leader: bool) -> Vec<Change> {
         let requests = AddressRequests::collect(store, &self.controllers);
         let allocated = self.allocate(&requests, is_leader);
@@ -87,13 +93,15 @@ impl AddressAllocator {
 
     /// Computes the allocation: Gateways keep their current addresses, oldest first, and the rest get free ones.
     fn allocate(&self, requests: &AddressRequests, is_leader: bool) -> BTreeMap<ObjectKey, Arc<[IpAddr]>> {
-        // First, what each Gateway keeps. If two have the same address, it goes to the older one.
+        // First, decide which of its current addresses each Gateway keeps. If two Gateways have the same address, the older
+        // Gateway keeps it, because `needing_address` is sorted oldest first.
         let mut used = BTreeSet::new();
         let mut kept = Vec::new();
         for gateway in &requests.needing_address {
             let spec_addresses = requests.spec_addresses.get(gateway).map(Vec::as_slice).unwrap_or_default();
             let mut retained = Vec::new();
             for &ip in self.current_addresses(gateway, is_leader) {
+                // An address in the Gateway's own spec was chosen by its author, so it does not count as an allocation.
                 let is_allocatable = self.pool.contains(ip) && !spec_addresses.contains(&ip);
                 if is_allocatable && used.insert(ip) {
                     retained.push(ip);
@@ -105,8 +113,9 @@ impl AddressAllocator {
         // A new address may not be named in a spec.
         used.extend(requests.spec_addresses.values().flatten());
 
-        // Nor may it be in the status of another Gateway. The pool of another installation may overlap with ours, and a
-        // Gateway that is rejected or lacks its class gets its address back when it is corrected.
+        // Nor may a new address be in the status of a Gateway that we do not allocate for. That Gateway may belong to another
+        // installation, whose pool overlaps with ours. Or it may be ours, but currently invalid or without its GatewayClass,
+        // and then it should get its address back once it is corrected.
         let requesting: BTreeSet<&ObjectKey> = requests.needing_address.iter().collect();
         let others = self.in_status.iter().filter(|(gateway, _)| !requesting.contains(gateway));
         used.extend(others.flat_map(|(_, addresses)| addresses));
@@ -129,7 +138,10 @@ impl AddressAllocator {
         allocated
     }
 
-    /// The addresses that a Gateway has now: the leader's own allocation if there is one, else those in its status.
+    /// The addresses that a Gateway has now.
+    ///
+    /// The leader prefers its own last allocation, which may not have reached the Gateway's status yet. Without an allocation,
+    /// and in the other replicas, the addresses come from the status.
     fn current_addresses(&self, gateway: &ObjectKey, is_leader: bool) -> &[IpAddr] {
         if is_leader
             && let Some(allocated) = self.allocated.get(gateway)
@@ -230,7 +242,8 @@ pub(crate) fn is_ours(store: &Store, gateway: &Gateway, controllers: &[Arc<str>]
 /// one.
 fn needs_address(gateway: &Gateway) -> bool {
     let asks_for_assignment = |address: &GatewayAddress| {
-        // The Service behind a cluster IP needs an endpoint address too.
+        // A Gateway that asks for a cluster IP gets a Service. That Service needs an endpoint to forward to, and the endpoint's
+        // address comes from the pool.
         address.address_type == AddressType::IpAddress
             && (address.is_unspecified() || address.is_in_cluster())
     };

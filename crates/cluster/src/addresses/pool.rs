@@ -24,7 +24,7 @@ impl AddressPool {
         self.networks.iter().any(|network| network.contains(&address) && is_host(network, address))
     }
 
-    /// Whether the pool has addresses of this family. A Gateway gets one address for each family in the pool.
+    /// Whether the pool has addresses of this IP family. A Gateway gets one address for each family in the pool.
     pub(super) fn has(&self, family: Family) -> bool {
         self.networks.iter().any(|network| Family::of(network.addr()) == family)
     }
@@ -63,7 +63,7 @@ fn is_host(network: &IpNet, address: IpAddr) -> bool {
     }
 }
 
-/// Returns the lowest unused address and marks it as used.
+/// Advances `hosts` to the first address that is not in `used`, adds that address to `used`, and returns it.
 pub(super) fn next_free(
     hosts: &mut impl Iterator<Item = IpAddr>,
     used: &mut BTreeSet<IpAddr>,

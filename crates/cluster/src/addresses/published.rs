@@ -1,6 +1,8 @@
 //! `--publish-service`: reports the external addresses of a Service as the Gateways' addresses.
 //!
-//! In embedded mode, clients may reach the proxy through a load balancer and not at the node's own addresses.
+//! In embedded mode, the proxy runs inside the controller's process, and Gateways show the addresses of its node by
+//! default. If clients come through a load balancer, those addresses are of no use to them. The operator then names the
+//! load balancer's Service with this option.
 
 use std::net::IpAddr;
 

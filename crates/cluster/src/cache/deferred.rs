@@ -1,11 +1,13 @@
-//! Holds back a change until the objects that it depends on have been read, or a deadline passes.
+//! Holds back (*defers*) a change until the objects that it depends on have been read, or a deadline passes. Only then is
+//! the change *delivered* to the store, from which the proxy's configuration is computed.
 //!
-//! Watches of different kinds are not ordered. A new route that reached the store before its Service would fail its
-//! requests, and one that came before its policy would be served unprotected. A deletion waits likewise, until the
-//! objects that refer to the deleted one (its *referrers*) have been read again. A change that is still not safe to
-//! deliver at its deadline is left to the module `waiting`.
+//! Watches of different kinds are not ordered among each other. If a new route reached the store before its Service, its
+//! requests would fail. If it came before its authentication policy, it would be served unprotected. A deletion is deferred
+//! too, until the objects that refer to the deleted object (its *referrers*) have been read again. A change that is still
+//! not safe to deliver at its deadline is left to the module `waiting`.
 //!
-//! A *protecting* policy is one without which its target would be served less safely.
+//! A policy is *protecting* if its target would be served less safely without it. An edit *widens* an object if the object
+//! then admits more traffic, for example by a new hostname. The *targets* of an object are the objects that it refers to.
 
 use super::exposure::EditEffect;
 use super::received::ReceivedObject;
@@ -36,14 +38,16 @@ pub(super) struct DeferredObject {
     change: DeferredChange,
     /// What must still be read before the change is delivered.
     dependencies: HashSet<Dependency>,
-    /// The deadline. `None` while the initial lists are in progress, and once it has passed.
+    /// When to stop waiting for the dependencies. `None` while the initial lists are in progress, and after the deadline has
+    /// passed.
     pub(super) deadline: Option<Instant>,
-    /// Whether the change came from the initial lists, of the cluster or of a namespace that entered the scope.
+    /// Whether the change came from the initial lists, either of the whole cluster or of a newly watched namespace.
     pub(super) is_initial: bool,
-    /// What the change does to the object's exposure. An initial change has no effect, since it is delivered together
-    /// with all other objects.
+    /// Whether the change widens the object, or tightens its protection. For an initial change both are false: it is
+    /// delivered together with all other objects, so it cannot overtake a policy.
     pub(super) effect: EditEffect,
-    /// Whether the change may lack a protecting policy, because the objects of a protecting kind are not known.
+    /// Whether the change is held back because we do not know all protecting policies, for example because their watch is
+    /// failing. A policy that we have not seen may be meant for this object.
     pub(super) waits_for_protections: bool,
 }
 
@@ -71,7 +75,8 @@ impl DeferredObject {
         }
     }
 
-    /// Takes the [`ReceivedObject::text_to_block`] of the new version. `None` for a deletion.
+    /// Takes the [`ReceivedObject::text_to_block`] of the new version: the object as written, which is kept for the error
+    /// if neither its old nor its new version is safe to serve. `None` for a deletion.
     pub(super) fn take_text_to_block(&mut self) -> Option<Value> {
         match &mut self.change {
             DeferredChange::Version(received) => received.text_to_block.take(),
@@ -79,7 +84,8 @@ impl DeferredObject {
         }
     }
 
-    /// Makes any other version of the object count as newer.
+    /// Sets the resource version to the oldest possible, so that the next version received replaces this change. This is used
+    /// when the kind is listed again, because the listed version must count as the newest.
     pub(super) fn forget_version(&mut self) {
         match &mut self.change {
             DeferredChange::Version(received) => received.resource_version = ResourceVersion::oldest(),
@@ -102,7 +108,7 @@ impl DeferredObject {
 }
 
 impl WatchCache {
-    /// Delivers a new version of an object, or defers it in place of an earlier one.
+    /// Delivers a new version of an object, or defers it. It replaces any change of that object that is still deferred.
     pub(super) fn receive(&mut self, received: ReceivedObject) {
         self.add_references(&received.targets);
         let key = received.key.clone();
@@ -126,9 +132,12 @@ impl WatchCache {
 
     /// Delivers or defers a deletion.
     ///
-    /// The object's referrers may have been updated first, with their watch lagging behind, so they are read again
-    /// before the deletion is delivered. A policy's deletion also waits for the deferred policies, one of which may
-    /// replace it.
+    /// A user may first point a route at a new Service, and then delete the old Service. If the routes' watch lags behind, we
+    /// see the deletion first, and delivering it would break the route for a moment. So the deleted object's referrers are
+    /// read again first, unless there are too many.
+    ///
+    /// The deletion of a policy also waits for the deferred policies in its namespace, because one of those may be its
+    /// replacement.
     pub(super) fn remove(&mut self, key: &ObjectKey, resource_version: ResourceVersion) {
         self.tombstones.insert(key.clone(), resource_version.clone(), self.now);
 
@@ -142,13 +151,14 @@ impl WatchCache {
 
         let superseded = self.drop_deferred(key);
         let deadline = self.deadline_after(superseded.as_ref());
-        let deletion = DeferredObject::new(DeferredChange::Deleted(resource_version), false);
+        let is_initial = false;
+        let deletion = DeferredObject::new(DeferredChange::Deleted(resource_version), is_initial);
         self.deferred.insert(key.clone(), deletion);
         self.await_dependencies(key, deadline);
     }
 
-    /// The deadline of a newly deferred change. It inherits that of the change it replaces, so that frequent edits
-    /// cannot postpone the delivery.
+    /// The deadline of a newly deferred change. If the change replaces an earlier one, it inherits the earlier deadline, so
+    /// that frequent edits cannot postpone the delivery.
     fn deadline_after(&self, superseded: Option<&SupersededChange>) -> Instant {
         superseded.and_then(|superseded| superseded.deadline).unwrap_or(self.now + MAX_DEFERRAL)
     }
@@ -169,7 +179,8 @@ impl WatchCache {
         policies.cloned().map(Dependency::Object).collect()
     }
 
-    /// Makes an object wait for its unknown references. If there are none, it is ready.
+    /// Works out what the deferred change of `key` depends on, starts those reads, and sets the deadline. A change without
+    /// dependencies is queued for delivery.
     pub(super) fn await_dependencies(&mut self, key: &ObjectKey, deadline: Instant) {
         let Some(deferred) = self.deferred.get(key) else { return };
         let mut dependencies = match &deferred.change {
@@ -182,6 +193,7 @@ impl WatchCache {
         };
         let may_lack_policy = self.change_may_lack_policy(deferred);
 
+        // We never read from a namespace that we do not watch, so there is no point in waiting for it.
         dependencies.retain(|dependency| self.namespaces.is_watched(dependency.namespace()));
         for dependency in &dependencies {
             self.wait_for(dependency, key);
@@ -201,8 +213,8 @@ impl WatchCache {
     pub(super) fn change_may_lack_policy(&self, deferred: &DeferredObject) -> bool {
         deferred.received().is_some_and(|received| self.may_lack_policy(received, deferred.effect))
     }
-    /// What must be read before this version can be resolved: the references that the delivered version does not
-    /// have.
+
+    /// What must be read before this version can be delivered. References that the delivered version already has are skipped.
     fn dependencies_of(&self, received: &ReceivedObject, effect: EditEffect) -> HashSet<Dependency> {
         let delivered_targets =
             self.delivered.get(&received.key).map(|delivered| &*delivered.targets).unwrap_or_default();
@@ -214,12 +226,14 @@ impl WatchCache {
             }
         }
 
+        // The endpoints of an InferencePool are pods, so the pods of its namespace must have been listed.
         if received.key.kind == Kind::InferencePool {
             dependencies.extend(self.unlisted_pods(&received.key.namespace));
         }
 
         if effect.widens {
-            // A policy that was created earlier may arrive later, on another watch.
+            // A policy for the new traffic may have been created before this edit, and yet arrive later on its own watch. So the
+            // policies in the namespace that can target this kind are read first.
             let key = &received.key;
             for kind in protecting_kinds().filter(|kind| kind.target_kinds().contains(&key.kind)) {
                 self.require_kind_in_namespace(kind, &key.namespace, &mut dependencies);
@@ -243,16 +257,19 @@ impl WatchCache {
             dependencies.insert(Dependency::EndpointsOf(target.clone()));
         }
         if matches!(target.kind, Kind::Service | Kind::InferencePool) && !is_delivered {
-            // Its BackendTLSPolicy may be unknown too, and without that we would connect in plaintext.
+            // The backend is new to us, so we may not have seen its BackendTLSPolicy either. Without that policy, we would
+            // connect in plaintext.
             self.require_kind_in_namespace(Kind::BackendTlsPolicy, &target.namespace, dependencies);
         }
 
+        // A reference to another namespace needs a ReferenceGrant there. Attaching to a parent needs none.
         let crosses_namespaces = target.kind.is_namespaced() && target.namespace != referrer.namespace;
         let is_parent = matches!(target.kind, Kind::Gateway | Kind::ListenerSet);
         if crosses_namespaces && !is_parent {
             self.require_kind_in_namespace(Kind::ReferenceGrant, &target.namespace, dependencies);
         }
     }
+
     /// Adds a read of all objects of a kind in a namespace, if the kind is served.
     fn require_kind_in_namespace(
         &self,
@@ -265,7 +282,10 @@ impl WatchCache {
         }
     }
 
-    /// Makes the objects that waited for a namespace's policies also wait for those policies that are deferred.
+    /// Called when the policies of a namespace (`dependency`) have been read for the objects `keys`.
+    ///
+    /// A policy that was read may itself be deferred, and so not be in the store yet. The objects must not overtake it, so they
+    /// now wait for that policy. Policies among `keys` are left out, so that policies do not wait for each other.
     pub(super) fn await_deferred_policies(&mut self, dependency: &Dependency, keys: &[ObjectKey]) {
         let Dependency::InNamespace(kind, namespace) = dependency else { return };
         let policies = self.deferred_protections(|key| key.kind == *kind && key.namespace == *namespace);
@@ -307,6 +327,8 @@ impl WatchCache {
 
             let may_lack_policy = self.change_may_lack_policy(deferred);
             let Some(mut deferred) = self.deferred.remove(&key) else { continue };
+
+            // Once the flag is set, the change stays deferred until `resume_waiting` has it read the policies again.
             if may_lack_policy || deferred.waits_for_protections {
                 deferred.waits_for_protections = true;
                 self.deferred.insert(key, deferred);
@@ -325,7 +347,8 @@ impl WatchCache {
     pub(super) fn release_overdue(&mut self) {
         let overdue = self.overdue_keys();
 
-        // The first configuration waits longer for unanswered reads: proxies may be serving, and would lose what it lacks.
+        // Before the first configuration, the deadlines are extended while reads are unanswered. Proxies may still be serving
+        // what a previous controller sent them. An incomplete first configuration would take working routes away from them.
         if !self.is_synced() && self.has_unanswered_reads() {
             for key in &overdue {
                 if let Some(deferred) = self.deferred.get_mut(key) {
@@ -365,8 +388,9 @@ impl WatchCache {
         overdue
     }
 
-    /// Ends an overdue object's deadline, and drops its dependencies except those that outlast the deadline. A
-    /// deletion and an initial change keep none.
+    /// Clears an overdue object's deadline, drops the dependencies that it can safely do without, and queues it for delivery.
+    ///
+    /// `outlasts_deadline` decides which dependencies a new version keeps. A deletion and an initial change keep none.
     fn give_up_dependencies(&mut self, key: &ObjectKey) {
         let Some(deferred) = self.deferred.get(key) else { return };
         let can_wait = deferred.received().is_some() && !deferred.is_initial;
