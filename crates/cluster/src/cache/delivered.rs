@@ -1,4 +1,8 @@
-//! Delivers objects, that is, adds them to the next batch for the store. Each new version is delivered once, in order.
+//! Passes objects from the watch cache to the store, from which the proxy's configuration is computed. To *deliver* an
+//! object is to add it to the next batch of changes for the store. Each new version is delivered once, in order.
+//!
+//! A change can first be *deferred*: held back until the objects that it refers to have arrived. The batch also tells the
+//! status writer the live state of each object whose status we write. Such an entry is an `Observation`.
 
 use super::WatchCache;
 use super::deferred::DeferredObject;
@@ -22,9 +26,12 @@ pub(super) struct DeliveredObject {
     pub(super) is_relisted: bool,
     /// A hash of the content. A new version with the same hash is not delivered again. `None` while the object is
     /// blocked.
+    /// A hash of the content. A new version with the same hash is not delivered again. `None` after `block` has taken the
+    /// object out of the store, so that the next version is delivered whatever its content.
     fingerprint: Option<u64>,
+    /// The traffic that the object admits and the protections that it has. The next version is compared with this.
     exposure: Exposure,
-    /// Whether the object failed admission or is blocked, so that the store has an error instead of the object.
+    /// Whether the store has an error in place of the object, because the object failed validation or `block` took it out.
     is_rejected: bool,
     /// The objects that this one refers to, sorted.
     pub(super) targets: Arc<[ObjectKey]>,
@@ -33,7 +40,8 @@ pub(super) struct DeliveredObject {
 }
 
 impl WatchCache {
-    /// Accepts an object if it is newer than the version we have.
+    /// Takes in an object from a watch or a read, if it is newer than the version that we have. The object is then delivered or
+    /// deferred.
     pub(super) fn accept(&mut self, kind: Kind, raw: RawObject) {
         let Some(version) = self.served_version(kind) else { return };
         if raw.name().is_empty() {
@@ -43,13 +51,15 @@ impl WatchCache {
 
         let key = raw.key(kind);
         if !self.namespaces.is_watched(&key.namespace) {
-            return; // read before its namespace left the scope
+            return; // we stopped watching its namespace after the object was read
         }
         if watch_scope(kind) == WatchScope::Referenced && !self.referenced.contains_key(&key) {
-            return; // no longer referenced
+            return; // a Secret or ConfigMap that nothing refers to any longer
         }
 
         let resource_version = ResourceVersion::new(raw.resource_version());
+
+        // A slow read may bring an object whose deletion the watch has already reported.
         if self.tombstones.predates_deletion(&key, &resource_version) {
             return;
         }
@@ -144,8 +154,9 @@ impl WatchCache {
         self.on_delivered(&key);
     }
 
-    /// Adds an admitted object or the error of a rejected one to the batch. If the store has the other of the two from
-    /// the `old` version, that is removed first.
+    /// Adds the result of validating an object to the batch: either the object or its error.
+    ///
+    /// The store must not hold both. So an object removes the error of the `old` version, and an error removes the old object.
     fn push_admission(&mut self, key: &ObjectKey, admission: Admission, old: Option<&DeliveredObject>) {
         match admission {
             Admission::Admitted(object) => {
@@ -169,6 +180,11 @@ impl WatchCache {
     }
 
     /// Replaces a delivered object with an error, so that its traffic is refused until its next version is delivered.
+    ///
+    /// This is for an edit that does two things at once while we cannot read the policies: it adds or changes a protection,
+    /// such as an authentication filter, and it admits more traffic. The old version must not be served, because it lacks the
+    /// protection. The new version must not be served either, because a policy that we have not seen may be meant for the
+    /// additional traffic.
     pub(super) fn block(&mut self, key: &ObjectKey, error: Arc<AdmissionError>) {
         let Some(delivered) = self.delivered.get_mut(key) else { return };
         tracing::warn!(object = %key, "blocking an object until its policies can be read: an edit both protects and widens it");
@@ -204,8 +220,10 @@ impl WatchCache {
         self.on_forgotten(key);
     }
 
-    /// Updates the referrer index: replaces the previous version's references with those of the delivered one. Only
-    /// references to objects that traffic needs are indexed.
+    /// Updates `self.referrers`, the index of which objects refer to an object, for a new version of the object `key`.
+    ///
+    /// The index is used when a referenced object is deleted: its referrers are read again first, in case they have already
+    /// moved away from it. That only matters if traffic fails without the deleted object, so other kinds are not indexed.
     fn update_referrers(&mut self, key: &ObjectKey, old_targets: &[ObjectKey], new_targets: &[ObjectKey]) {
         for target in old_targets {
             if let Some(referrers) = self.referrers.get_mut(target) {
@@ -221,8 +239,11 @@ impl WatchCache {
         }
     }
 
-    /// Makes the status writer forget an object that was listed again. After etcd is restored, the writer would take the
-    /// listed version to be older than its own last write. The new state must follow in the same batch.
+    /// If the object has been listed again, makes the status writer forget what it knows of the object.
+    ///
+    /// The writer ignores a state whose resource version is lower than that of its own last write. But after etcd is restored
+    /// from a backup, resource versions go down, and the writer would ignore the true state. So we tell the writer that the
+    /// object was deleted. The caller must call `observe` next, so that the new state follows in the same batch.
     fn reset_observation(&mut self, key: &ObjectKey) {
         let Some(delivered) = self.delivered.get_mut(key) else { return };
         let was_relisted = std::mem::take(&mut delivered.is_relisted);
@@ -231,7 +252,8 @@ impl WatchCache {
         }
     }
 
-    /// Passes an object's live state to the status writer. `None` means that it was deleted.
+    /// Passes an object's live state to the status writer. `None` means that the object was deleted. For the kinds whose status
+    /// has a list of ancestors, that list also goes to the store.
     fn observe(&mut self, key: &ObjectKey, observed: Option<ObservedObject>) {
         if key.kind.is_policy() || matches!(key.kind, Kind::EnvoyProxy | Kind::XBackend) {
             self.report_ancestors(key, observed.as_ref());
@@ -241,8 +263,12 @@ impl WatchCache {
         }
     }
 
-    /// Reports the ancestor entries in a status. A policy's list may be too full for our entry, and in an
-    /// EnvoyProxy's list we have to remove the entries of deleted objects.
+    /// Tells the store which entries an object's live `status.ancestors` has. An ancestor is an object, usually a Gateway, for
+    /// which the status gives conditions.
+    ///
+    /// Computing the next status needs these entries for two reasons. The list has a maximum length and is shared with other
+    /// controllers, so their entries may leave no room for ours. And the list of an EnvoyProxy may have entries for objects that
+    /// have since been deleted, which we must remove.
     fn report_ancestors(&mut self, policy: &ObjectKey, observed: Option<&ObservedObject>) {
         let status = observed.map(ObservedObject::status).unwrap_or_default();
         let entries = AncestorEntry::read(&status, &policy.namespace);

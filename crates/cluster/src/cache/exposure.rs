@@ -1,9 +1,11 @@
 //! [`Exposure`]: the traffic that an object admits, and the protections that the object itself has.
 //!
-//! Comparing the exposure of two versions tells whether an edit *widens* the object (admits more traffic) or *tightens*
-//! it (protects more). The cache needs that to decide whether the edit may be delivered while some policies are not known.
+//! While the watch of some kind of policy is failing, we may be missing a policy that protects a route. An edit that brings
+//! new traffic to the route must then be held back, and an edit that adds a protection must not. Comparing the exposure of
+//! two versions tells whether an edit *widens* the object (admits more traffic), *tightens* it (protects more), or both.
 //!
-//! Only resolution knows the exact effect. This module compares fields, and errs on the side of "widens".
+//! The exact effect is only known once all objects are resolved together. This module just compares fields, and in doubt
+//! says that an edit widens.
 
 use portcullis_api::Kind;
 use portcullis_api::gateway::{ADDRESS_NAMESPACES_ANNOTATION, REQUIRE_ANNOTATION, REQUIRE_EXCEPT_ANNOTATION};
@@ -14,14 +16,14 @@ use std::sync::LazyLock;
 
 /// The filter types that decide on access.
 const PROTECTING_FILTERS: [&str; 2] = ["ExternalAuth", "ExtensionRef"];
-/// What a part has in place of a field that admits everything.
+/// Stands for "everything" in the hash of a `Part`, for example for the hostname of a route that lists no hostnames.
 const ANY: &Value = &Value::Null;
 
-/// What a new version of an object does, compared with the delivered one.
+/// What a new version of an object does, compared with the version that is being served.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(super) struct EditEffect {
-    /// The edit may bring traffic to a backend that did not get it, so a policy that we have not seen may be meant for
-    /// that traffic.
+    /// The edit may bring traffic to a backend that did not get that traffic before. A policy that we have not seen may be
+    /// meant to protect the new traffic.
     pub(super) widens: bool,
     /// The edit may add or change a protection of what is served.
     pub(super) tightens: bool,
@@ -40,8 +42,8 @@ pub(super) struct Exposure {
 struct Part {
     /// A hash of what is admitted.
     id: u64,
-    /// The ID of the part that admits all that this one does, such as every host in place of one. Equals `id` if there
-    /// is no such part.
+    /// The ID of the wildcard that covers this part. For the host `a.example`, it is the ID of the part "any host". If the old
+    /// version had the wildcard, this part admits nothing new. Equals `id` if no wildcard covers this part.
     wider: u64,
 }
 
@@ -76,6 +78,7 @@ impl Exposure {
 
     /// The effect of replacing `old`, which is `None` if the object is new.
     pub(super) fn effect(&self, kind: Kind, old: Option<&Self>) -> EditEffect {
+        // Some objects are themselves a protection, such as an authentication policy. Any edit of them may tighten.
         let is_protection = kind.can_protect() || kind == Kind::HttpRouteFilter;
         let Some(old) = old else {
             return EditEffect { widens: !self.parts.is_empty(), tightens: is_protection };
@@ -98,22 +101,24 @@ impl Exposure {
         self.parts.binary_search_by_key(&id, |part| part.id).is_ok()
     }
 
-    /// Adds a part that no other part includes. `what` keeps equal values of different fields apart.
+    /// Adds a part that no wildcard covers. `what` is a label that keeps equal values of different fields apart.
     fn add(&mut self, what: &str, value: impl Hash) {
         let id = hash((what, value));
         self.parts.push(Part { id, wider: id });
     }
 
-    /// Adds a part that is included in the part with the same `what` and the value [`ANY`].
+    /// Adds a part that a wildcard covers. The wildcard is the part with the same label `what` and the value [`ANY`].
     fn add_within_any(&mut self, what: impl Hash, value: &Value) {
         self.parts.push(Part { id: hash((&what, value)), wider: hash((&what, ANY)) });
     }
 
+    /// Adds a protection of the listener with this ID, or with `None` a protection of the whole object.
     fn protect(&mut self, listener: Option<u64>, settings: impl Hash) {
         self.protections.push(Protection { listener, settings: hash(settings) });
     }
 
-    /// Adds the annotations that restrict what may use the object, as one protection: any edit of them may tighten it.
+    /// Adds the annotations that restrict what may use the object. Together they count as one protection, so any edit of their
+    /// values counts as tightening.
     fn add_restrictions(&mut self, annotations: &Value) {
         let values = fields(
             annotations,
@@ -147,7 +152,8 @@ impl Exposure {
         let protecting_filters: Vec<&Value> = filters.filter(|filter| is_protecting_filter(filter)).collect();
 
         for conditions in items_or_any(rule, "matches") {
-            // A policy may target the rule by its name.
+            // The rule's name is part of the hash, because a policy may target a rule by its name. A renamed rule may need a
+            // policy that we have not seen.
             let traffic = hash((field(rule, "name"), conditions));
             self.add("match", traffic);
 
@@ -217,7 +223,8 @@ impl Exposure {
         }
     }
 
-    /// Adds an Ingress's further hosts, and each known annotation that may bear on access as a protection.
+    /// Adds what an Ingress's annotations contribute. `server-alias` admits further hosts, so it becomes a part. Each other known
+    /// annotation that may affect access becomes a protection.
     fn add_ingress_annotations(&mut self, annotations: &Map<String, Value>) {
         for (name, value) in annotations {
             let Some(annotation) = name.strip_prefix(ANNOTATION_PREFIX).and_then(Annotation::from_name)

@@ -1,4 +1,7 @@
-//! The watches of the served kinds.
+//! Keeps one watch running for each kind that the API server serves, and tracks the state of each watch.
+//!
+//! API discovery says which kinds are *served*, and in which version. That changes as CRDs are installed, upgraded and
+//! removed, so watches are started, replaced and stopped while the controller runs.
 
 use super::lists::ListInProgress;
 use super::state::KindState;
@@ -11,7 +14,8 @@ use portcullis_store::{Change, Report};
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-/// The API version of Pods. They are not discovered: they are built in, and only watched for InferencePools.
+/// The API version of Pods. Discovery is not asked for it, because Pods are built into Kubernetes. They are only watched in
+/// namespaces that have an InferencePool.
 const POD_VERSION: &str = "v1";
 
 /// A running watch.
@@ -37,7 +41,8 @@ impl WatchCache {
         self.discovered.get(&kind)?.version()
     }
 
-    /// Records the state of a watch, and continues with what waited for it.
+    /// Records the state of a watch. If the kind's objects are now known, failed reads of that kind are retried, and
+    /// InferencePools that waited for their Pods go ahead.
     pub(super) fn set_state(&mut self, key: &WatchKey, state: KindState) {
         let Some(watch) = self.watches.get_mut(key) else { return };
         if watch.state == state {
@@ -59,9 +64,11 @@ impl WatchCache {
     pub(super) fn watch_failed(&mut self, key: &WatchKey, previous: KindState, failure: ReadError) {
         let state = previous.failed(key.kind, &failure, self.now);
         self.set_state(key, state);
-        // The view also depends on whether the kind is used, which may have changed since the last failure.
+        // The flag makes the watcher publish its summary of the watches' health again. That is needed even if the state is
+        // unchanged: the summary also depends on whether the configuration uses this kind, and that may have changed.
         self.has_state_changed = true;
 
+        // A 404 suggests that the kind's CRD, or this version of it, has been removed.
         if failure.is_not_found() {
             self.commands.push(Command::RefreshDiscovery);
         }
@@ -70,7 +77,8 @@ impl WatchCache {
         }
     }
 
-    /// Follows the served kinds. When a kind's version changes, its objects are kept until the new list completes.
+    /// Applies a new result of API discovery. The objects of a kind that is no longer served are dropped. If only a kind's
+    /// version has changed, its objects are kept until the list in the new version completes.
     pub(super) fn set_discovered(&mut self, kinds: DiscoveredKinds) {
         let previous = std::mem::replace(&mut self.discovered, kinds);
         self.report_unserved();
@@ -93,7 +101,8 @@ impl WatchCache {
         }
     }
 
-    /// Starts, stops and replaces watches to match the served kinds, the namespaces in scope and those with pools.
+    /// Starts, stops and replaces watches as needed. Each served kind is watched in the namespaces that we are configured to
+    /// watch. Pods are watched in the namespaces that have an InferencePool.
     pub(super) fn update_watches(&mut self) {
         self.has_state_changed = true;
         let mut needed = BTreeMap::new();
@@ -123,11 +132,14 @@ impl WatchCache {
     fn start_watch(&mut self, key: &WatchKey, version: &'static str) -> Watch {
         let task_id = self.next_task_id();
         self.commands.push(Command::Watch { key: key.clone(), version, task_id });
+
+        // If we are still collecting the first objects of this namespace, those that an earlier watch brought are outdated.
         if let Some(entering) = self.namespaces.entering_mut(key) {
             entering.discard(key.kind);
         }
         Watch { version, task_id, state: KindState::Unlisted, list: None }
     }
+
     /// Reports the kinds that are not served, if they changed.
     fn report_unserved(&mut self) {
         let is_unserved = |kind: &Kind| {
@@ -145,11 +157,13 @@ impl WatchCache {
         match watch_scope(kind) {
             WatchScope::Whole if kind == Kind::Pod => self.accept(kind, raw.into_pod()),
             WatchScope::Whole => self.accept(kind, raw),
+            // The watches of Secrets and ConfigMaps carry only metadata. The content is read separately, if it is needed.
             WatchScope::Referenced => self.handle_metadata(&raw.key(kind), raw.resource_version()),
         }
     }
 
-    /// The keys of the delivered or deferred objects that satisfy a condition, sorted.
+    /// The keys of the objects that satisfy a condition, sorted. This covers the objects that were passed to the store, and those
+    /// that are still held back.
     pub(super) fn keys_where(&self, condition: impl Fn(&ObjectKey) -> bool) -> BTreeSet<ObjectKey> {
         self.delivered.keys().chain(self.deferred.keys()).filter(|key| condition(key)).cloned().collect()
     }

@@ -1,7 +1,11 @@
-//! Applies a list of all objects of a kind, which overrules what the cache has of that kind.
+//! Applies a list of all objects of a kind. A watch starts with such a list, and lists again if it cannot resume.
 //!
-//! After etcd is restored from a backup, resource versions go down. So a list replaces whatever we had before it began,
-//! even if that looks newer. Only an object that was read directly since the list began can be newer than the list.
+//! Normally the cache accepts a version only if its resource version is higher than the known one. But after etcd is
+//! restored from a backup, resource versions go down. So a list replaces whatever we had before the list began, even if
+//! that looks newer.
+//!
+//! There is one exception. The cache also *reads* single objects, outside any watch. An object that was read after the list
+//! began can really be newer than the list, so for such an object the resource versions are compared as usual.
 
 use super::WatchCache;
 use crate::kinds::{WatchScope, watch_scope};
@@ -27,7 +31,8 @@ impl WatchCache {
         }
     }
 
-    /// Records that a new version of an object has arrived ahead of the list in progress, if there is one.
+    /// Records that a new version of an object has arrived while a list is in progress, and before the list has reached that
+    /// object. Does nothing otherwise.
     pub(super) fn record_read(&mut self, key: &ObjectKey) {
         if let Some(list) = self.list_of(key)
             && !list.listed.contains(key)
@@ -39,6 +44,8 @@ impl WatchCache {
     /// Handles an item of a list.
     pub(super) fn handle_listed(&mut self, watch: &WatchKey, raw: RawObject) {
         let key = raw.key(watch.kind);
+
+        // Of Secrets and ConfigMaps, the cache keeps only those that some object refers to.
         let is_kept = watch_scope(key.kind) == WatchScope::Whole || self.referenced.contains_key(&key);
         if is_kept && let Some(list) = self.list_of(&key) {
             list.listed.insert(key.clone());
@@ -49,8 +56,8 @@ impl WatchCache {
         self.handle_change(watch.kind, raw);
     }
 
-    /// Makes the listed version of an object count as the newest. The object is delivered again only if its content
-    /// differs.
+    /// Forgets every resource version that we know of an object, so that the listed version counts as the newest. The object is
+    /// passed to the store again only if its content differs.
     fn forget_version(&mut self, key: &ObjectKey, listed: &ResourceVersion) {
         self.tombstones.remove(key);
         if let Some(referenced) = self.referenced.get_mut(key) {
@@ -61,7 +68,8 @@ impl WatchCache {
         }
 
         let Some(delivered) = self.delivered.get_mut(key) else { return };
-        // Only the metadata of a Secret is listed, and comparing its content takes a read.
+        // A list has only the metadata of a Secret or ConfigMap. Forgetting its version would make us read its content again,
+        // which is needless if the resource version is unchanged.
         let is_same_secret =
             watch_scope(key.kind) == WatchScope::Referenced && delivered.resource_version == *listed;
         if !is_same_secret {
@@ -74,15 +82,18 @@ impl WatchCache {
     pub(super) fn finish_list(&mut self, watch: &WatchKey, revision: &ResourceVersion) {
         let Some(list) = self.watches.get_mut(watch).and_then(|watch| watch.list.take()) else { return };
 
-        // A deletion that looks later than the list may predate a restore of etcd, and would hide newer versions.
+        // A tombstone records the resource version of a deletion, and makes us ignore lower versions of that object. A
+        // tombstone above the list's revision may date from before a restore of etcd. It would hide the restored object and
+        // its later edits, so it is dropped.
         self.tombstones.retain(|key, deleted| {
             let is_later_than_list = watch.covers(key) && deleted.is_provably_newer_than(revision);
             !is_later_than_list
         });
 
         for key in self.keys_where(|key| watch.covers(key) && !list.listed.contains(key)) {
-            // An object that was read during the list may exist all the same: if it is newer than the list, or if it
-            // is a Secret that the list passed over before it was referenced.
+            // An object that is missing from the list may still exist, if we read it while the list was in progress. Either it
+            // was created after the list's revision. Or it is a Secret or ConfigMap that was not recorded in `listed`, because
+            // nothing referred to it yet when the list reached it.
             let is_later = self.newest(&key).is_some_and(|newest| newest.is_newer_than(revision));
             let was_skipped = watch_scope(key.kind) == WatchScope::Referenced;
             let still_exists = list.read.contains(&key) && (is_later || was_skipped);
@@ -90,6 +101,8 @@ impl WatchCache {
                 self.remove(&key, revision.clone());
             }
         }
+
+        // What the watch saw earlier of an unlisted Secret or ConfigMap no longer counts either.
         for (key, referenced) in &mut self.referenced {
             if watch.covers(key) && !list.listed.contains(key) {
                 referenced.newest = None;

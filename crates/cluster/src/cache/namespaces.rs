@@ -1,8 +1,9 @@
-//! The namespaces of a limited scope, which enter and leave it as their Namespace objects change.
+//! Tracks which namespaces are watched when the controller is limited to some namespaces, its *scope*. Namespaces enter and
+//! leave the scope as their Namespace objects are created, relabelled and deleted.
 //!
-//! Each namespace has its own watches. A route must never be served without its policies, so the objects of a namespace
-//! that is *entering* are kept aside until all its kinds are listed, and are then delivered in one batch. The objects
-//! of a namespace that leaves are removed in one batch too.
+//! Each namespace then has its own watch for each kind. A route must never be served without its policies, so the objects of
+//! a namespace that is *entering* are kept aside until all its kinds are listed. They are then *delivered*, that is, passed
+//! to the store, in one batch. The objects of a namespace that leaves are removed in one batch too.
 
 use super::{SyncStage, WatchCache};
 use crate::batch::ProblemSubject;
@@ -17,7 +18,7 @@ use portcullis_store::{Change, Report};
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-/// The state of the scope. All collections stay empty if it is not limited.
+/// The state of the scope. All collections stay empty if the controller watches the whole cluster.
 pub(super) struct Namespaces {
     scope: NamespaceScope,
     /// Whether each Namespace that changed since the last update is in scope.
@@ -37,7 +38,7 @@ impl EnteringNamespace {
     pub(super) fn handle(&mut self, kind: Kind, event: Event) {
         match event {
             Event::Listing => self.discard(kind),
-            // Secrets and ConfigMaps are read once they are referenced.
+            // Secrets and ConfigMaps are not kept here. Each is read later, once an object refers to it.
             Event::Listed(object) | Event::Applied(object) if watch_scope(kind) == WatchScope::Whole => {
                 self.objects.insert(object.key(kind), object);
             }
@@ -63,12 +64,14 @@ impl Namespaces {
         self.scope.is_limited()
     }
 
-    /// Whether the objects of a namespace may be read and delivered. The empty name stands for kinds without one.
+    /// Whether the objects of a namespace may be read and delivered. Cluster-scoped objects have the empty string as their
+    /// namespace, and are always watched.
     pub(super) fn is_watched(&self, namespace: &str) -> bool {
         !self.scope.is_limited() || namespace.is_empty() || self.watched.contains(namespace)
     }
 
-    /// Records a new version of an object, or with `None` its removal. Only a Namespace matters.
+    /// Notes whether a changed Namespace is in scope. `metadata` is `None` if the Namespace was removed. Objects of other kinds
+    /// are ignored.
     pub(super) fn record(&mut self, key: &ObjectKey, metadata: Option<&ObjectMeta>) {
         if key.kind == Kind::Namespace && self.scope.is_limited() {
             let is_selected = metadata.is_some_and(|metadata| self.scope.selects(metadata));
@@ -94,7 +97,7 @@ impl Namespaces {
         kind == Kind::Pod || (self.scope.is_limited() && kind.is_namespaced())
     }
 
-    /// The namespace of a watch, if it is entering.
+    /// The objects collected so far for the namespace of a watch. `None` unless that namespace is entering.
     pub(super) fn entering_mut(&mut self, watch: &WatchKey) -> Option<&mut EnteringNamespace> {
         self.entering.get_mut(watch.namespace.as_ref()?)
     }
@@ -166,11 +169,15 @@ impl WatchCache {
             return false;
         }
 
-        // As in the initial sync, references are only looked up once all objects are known.
+        // Normally, `accept` starts to read whatever an object refers to and we do not have yet. Here the missing object is
+        // probably next in the loop. In the stage `Listing` no such reads start, so we switch to that stage for the loop, and
+        // look for missing references afterwards.
         let stage = std::mem::replace(&mut self.stage, SyncStage::Listing);
         for (name, entering) in listed {
             tracing::info!(namespace = &*name, "watching a namespace");
             self.namespaces.watched.insert(Arc::clone(&name));
+
+            // Objects in other namespaces may already refer to Secrets or ConfigMaps here, which we could not read until now.
             for key in self.referenced_in(&name) {
                 self.read(Dependency::Object(key));
             }
@@ -180,6 +187,8 @@ impl WatchCache {
         }
 
         self.stage = stage;
+
+        // If the initial sync is itself still listing, it will do this when its lists are complete.
         if stage != SyncStage::Listing {
             self.read_references_of_listed();
         }

@@ -1,7 +1,10 @@
-//! Pending reads, and the objects that wait for them.
+//! Tracks the reads that fetch missing objects, and the objects that wait for those reads.
 //!
-//! Watches of different kinds are not ordered, so an object may arrive before one that it refers to. It is then
-//! *deferred* (held back from the store) while that dependency is read directly, and *delivered* afterwards.
+//! Watches of different kinds are not ordered among each other, so a route may arrive before its Service. The route is then
+//! *deferred* (held back from the store), and becomes a *waiter* of the Service, its *dependency*. The dependency is read
+//! directly from the API server. A dependency is either one object or a list, such as the policies of a namespace.
+//!
+//! When the read completes, its waiters are *released*. A waiter with no other dependency is then *delivered* to the store.
 
 use super::state::KindState;
 use super::{Command, SyncStage, WatchCache};
@@ -17,7 +20,8 @@ use tokio::time::Instant;
 /// A dependency that is being read, or that is itself deferred.
 #[derive(Debug)]
 pub(super) struct PendingRead {
-    /// When the read begins or began. Later waiters need the next read, because this one's result may be too old for them.
+    /// When the read begins or began. A waiter that arrives later needs another read: its dependency may have been created after
+    /// this read began.
     starts_at: Instant,
     /// The ID of the read in flight. `None` if the dependency is awaited without a read.
     task_id: Option<u64>,
@@ -45,7 +49,8 @@ impl PendingRead {
 }
 
 impl WatchCache {
-    /// Starts a read, unless the same one is in flight or it would leave the scope.
+    /// Starts a read. Does nothing if the same read is in flight, the API server does not serve the kind, or we do not watch the
+    /// namespace.
     pub(super) fn read(&mut self, dependency: Dependency) {
         let Some(version) = self.served_version(dependency.kind()) else { return };
         if !self.namespaces.is_watched(dependency.namespace()) {
@@ -53,7 +58,7 @@ impl WatchCache {
         }
 
         let task_id = self.next_task_id();
-        // A list that several objects have just shared is not read again before its next check is due.
+        // The read starts at once, unless `share_next_check` has delayed it so that several waiters can share it.
         let starts_at = self.shared_checks.get(&dependency).map_or(self.now, |next| self.now.max(*next));
         let pending = self.pending.entry(dependency.clone()).or_insert_with(|| PendingRead::new(starts_at));
         if pending.task_id.is_none() {
@@ -104,11 +109,13 @@ impl WatchCache {
     }
 
     /// Releases the waiters of an object that was delivered.
+    /// Releases the waiters of an object that was delivered. A read of the object is no longer needed.
     pub(super) fn on_delivered(&mut self, key: &ObjectKey) {
         self.cancel_read(&Dependency::Object(key.clone()));
     }
 
-    /// Releases the waiters of a deferred object that was deleted.
+    /// Releases the waiters of a deferred object that was deleted, since it will never be delivered. If the object is being read,
+    /// the waiters stay for the result of that read.
     pub(super) fn on_forgotten(&mut self, key: &ObjectKey) {
         let dependency = Dependency::Object(key.clone());
         if self.pending.get(&dependency).is_some_and(|pending| pending.task_id.is_none()) {
@@ -165,7 +172,7 @@ impl WatchCache {
             return;
         }
 
-        // This read releases its waiters. Those that arrived after it began need another.
+        // Release the waiters that this read was started for. Those that arrived after it began need another read.
         let released = std::mem::replace(&mut pending.waiters, next_waiters);
         let remaining = pending.waiters.len();
         if released.len() + remaining > 1 {
@@ -182,8 +189,10 @@ impl WatchCache {
         self.release(dependency, released);
     }
 
-    /// Delays the next read of a list that several objects have waited for, so that those which follow share it too.
-    /// An object that comes alone is checked at once.
+    /// Delays the next read of a list that several objects have just waited for.
+    ///
+    /// Several waiters suggest a burst of changes, such as many routes applied together. With the delay, the objects that follow
+    /// share one read, instead of causing one each. After a single waiter this is not called, so a lone change is not delayed.
     fn share_next_check(&mut self, dependency: &Dependency) {
         if matches!(dependency, Dependency::InNamespace(..)) && self.is_synced() {
             self.shared_checks.retain(|_, next| *next > self.now);
@@ -201,10 +210,11 @@ impl WatchCache {
         is_in_flight
     }
 
-    /// Handles a failed attempt of a read. The read is retried and its waiters keep waiting, unless the failure is a
-    /// final denial.
+    /// Handles a failed attempt of a read. Normally the read is retried, and its waiters keep waiting. If the API server denies
+    /// the read and a retry would not help, the waiters are released.
     pub(super) fn read_failed(&mut self, dependency: &Dependency, task_id: u64, failure: ReadError) {
-        // A starting API server denies everything. Beside a working watch, a denial means that the roles lack this verb.
+        // A denial alone is not final, because an API server that is starting denies everything. But if the watch of this
+        // kind works, the server is up. Then the denial means that our RBAC roles allow the watch, but not this read.
         let is_kind_known = self.state(dependency.kind(), dependency.namespace()).is_known();
         let is_final = failure.is_forbidden() && is_kind_known && !is_list_of_protections(dependency);
         let is_referenced = self.is_referenced(dependency);
@@ -227,7 +237,7 @@ impl WatchCache {
             self.release(dependency, waiters);
         }
 
-        // If the kind is not known, its watch has reported the failure.
+        // If the kind's objects are not known, its watch is failing too, and reports the failure itself.
         if is_kind_known {
             self.set_problem(subject(dependency), Some(failure));
         }
@@ -238,7 +248,8 @@ impl WatchCache {
         self.pending.get(dependency).is_some_and(|pending| pending.has_failed)
     }
 
-    /// Whether some object waits for a response, and not only for another object.
+    /// Whether some object waits for a response of the API server, rather than for another deferred object. Reads of a kind that
+    /// the configuration is built without (`is_left_out`) do not count.
     pub(super) fn has_unanswered_reads(&self) -> bool {
         self.pending.iter().any(|(dependency, pending)| {
             let kind = dependency.kind();
@@ -252,6 +263,7 @@ impl WatchCache {
         let mut failed = Vec::new();
         for (dependency, pending) in &mut self.pending {
             if pending.has_failed && dependency.kind() == kind {
+                // Without a task ID, `read` starts a new read. That read is recent enough for all waiters.
                 pending.task_id = None;
                 pending.waiters.append(&mut pending.next_waiters);
                 failed.push(dependency.clone());
@@ -263,7 +275,10 @@ impl WatchCache {
         }
     }
 
-    /// Clears the error of a read. A watch that is not current may have an error under the same subject, which stays.
+    /// Clears the error of a read.
+    ///
+    /// The read of a namespace's list and the watch of that namespace report their errors under the same subject. While the watch
+    /// is not up to date, the error may be the watch's, and so it is left in place.
     fn clear_read_problem(&mut self, dependency: &Dependency) {
         let subject = subject(dependency);
         let watch = self.namespaces.watch_of(dependency.kind(), dependency.namespace());
@@ -291,8 +306,10 @@ fn subject(dependency: &Dependency) -> ProblemSubject {
     }
 }
 
-/// Whether a dependency is the list of a namespace's protecting policies. The roles of every release allow these reads,
-/// so a denial means that the permission is being revoked, and is never taken as final.
+/// Whether a dependency is the list of a namespace's policies of a kind that protects traffic, for example by authentication.
+///
+/// A denial of such a read is never taken as final, because the waiters would be served without their policies. The RBAC roles
+/// of every release allow these reads, so a denial means that someone is revoking the permission.
 fn is_list_of_protections(dependency: &Dependency) -> bool {
     matches!(dependency, Dependency::InNamespace(kind, _) if kind.can_protect())
 }

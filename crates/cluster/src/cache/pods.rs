@@ -1,6 +1,7 @@
-//! The watches of Pods. A namespace has one only while it has an InferencePool.
+//! Watches the Pods that are the endpoints of InferencePools.
 //!
-//! A pool is deferred until its namespace's Pods are listed, so that it is not delivered as empty.
+//! Nothing else needs Pods, so a namespace's Pods are watched only while that namespace has an InferencePool. A new pool is
+//! *deferred*: held back from the store until the Pods are listed. Otherwise the pool would first be served without endpoints.
 
 use super::WatchCache;
 use crate::message::WatchKey;
@@ -9,7 +10,7 @@ use portcullis_api::{Kind, ObjectKey};
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
-/// The InferencePools that are delivered or deferred.
+/// The InferencePools that the cache knows, including the deferred ones.
 #[derive(Default)]
 pub(super) struct Pools {
     keys: BTreeSet<ObjectKey>,
@@ -54,11 +55,12 @@ impl WatchCache {
         (!is_known).then(|| Dependency::InNamespace(Kind::Pod, Arc::clone(namespace)))
     }
 
-    /// Releases the pools that wait for a watch, if that watches Pods and its list has ended.
+    /// If `watch` is a watch of Pods and its list is complete, lets the deferred pools of its namespace go ahead.
     pub(super) fn release_pools(&mut self, watch: &WatchKey) {
         if let (Kind::Pod, Some(namespace)) = (watch.kind, &watch.namespace)
             && self.unlisted_pods(namespace).is_none()
         {
+            // No request is in flight. Cancelling the entry releases the objects that wait for it.
             self.cancel_read(&Dependency::InNamespace(Kind::Pod, Arc::clone(namespace)));
         }
     }

@@ -1,4 +1,6 @@
-//! Errors in reading the cluster.
+//! Logs errors in reading the cluster, and reports them to the control loop as *problems*.
+//!
+//! A problem has a subject, such as a kind or one object. It lasts until a later read of that subject succeeds.
 
 use super::WatchCache;
 use crate::batch::{ProblemSubject, ReadProblem};
@@ -7,6 +9,7 @@ use crate::message::ReadError;
 impl WatchCache {
     /// Sets or clears a subject's error, and reports it if it changed.
     pub(super) fn set_problem(&mut self, subject: ProblemSubject, failure: Option<ReadError>) {
+        // `self.log` decides which lines to write, if any, so that a lasting failure does not flood the log.
         let lines = match &failure {
             Some(failure) => self.log.failed(self.now, &subject, failure),
             None => self.log.succeeded(self.now, &subject),
@@ -26,7 +29,7 @@ impl WatchCache {
         self.batch.problems.push(ReadProblem { subject, message });
     }
 
-    /// Logs a failure that is not retried. It is not reported as a problem, because nothing would ever clear that.
+    /// Logs the failure of a read that is not retried. It is not reported as a problem, because no later success would clear it.
     pub(super) fn log_failure(&mut self, subject: &ProblemSubject, failure: &ReadError) {
         for line in self.log.failed(self.now, subject, failure) {
             line.write();

@@ -1,7 +1,8 @@
-//! [`ReceivedObject`]: an object from the API server, after admission.
+//! [`ReceivedObject`]: an object from the API server, after *admission*: our own validation, defaulting and decoding.
 //!
-//! Watches of different kinds are not ordered, so a route may arrive before the Service that it names. The cache defers
-//! objects of such kinds (`is_deferrable`) until it has seen what they refer to. This module lists those references.
+//! Watches of different kinds are not ordered among each other, so a route may arrive before the Service that it names. The
+//! cache therefore *defers* a route until it has seen what the route refers to, and only then *delivers* it to the store.
+//! `is_deferrable` says which kinds are treated like this. This module finds the references to wait for.
 
 use super::exposure::{EditEffect, Exposure};
 use crate::PackedJson;
@@ -19,7 +20,7 @@ use std::sync::Arc;
 #[derive(Debug)]
 pub(super) enum Admission {
     Admitted(Object),
-    /// Invalid, because it was stored under an older or less strict CRD, or cannot be decoded.
+    /// The object is invalid or cannot be decoded. The API server may have accepted it under an older or less strict CRD.
     Rejected(Arc<AdmissionError>),
 }
 
@@ -40,8 +41,11 @@ pub(super) struct ReceivedObject {
     pub(super) exposure: Exposure,
     /// How the exposure differs from that of the delivered version.
     pub(super) effect: EditEffect,
-    /// The object as written, if the edit both widens and tightens it. Should such an edit have to wait, neither
-    /// version is safe to serve, so the object is blocked with an error that holds this text.
+    /// The object as written. It is kept only if the edit both admits more traffic and changes a protection, such as an
+    /// authentication filter.
+    ///
+    /// Such an edit may have to wait because policies cannot be read. Then the old version lacks the new protection, and the new
+    /// version may lack a policy. So the object is replaced with an error, which needs this text.
     pub(super) text_to_block: Option<Value>,
 }
 
@@ -110,7 +114,8 @@ fn admission(key: &ObjectKey, version: &str, raw: RawObject) -> Admission {
         fields.insert("kind".to_owned(), names.kind.into());
     }
 
-    // Deferrable kinds have a status and may fail closed, and both need the text of a rejected object.
+    // The error keeps the text of a rejected object if its kind is deferrable, such as a route or a policy. The text is
+    // needed to write the object's status, and to find the traffic that must be refused rather than served without it.
     let written = if is_deferrable(key.kind) { content.clone() } else { Value::Null };
     if let Some(error) = raw.decode_error {
         let diagnostics = vec![error.diagnostic(key)];
@@ -129,7 +134,8 @@ fn admission(key: &ObjectKey, version: &str, raw: RawObject) -> Admission {
 fn targets(key: &ObjectKey, object: &Object) -> Arc<[ObjectKey]> {
     let mut targets = Vec::new();
     if key.kind.is_envoy_gateway_policy() {
-        // Not the objects that it attaches to: they could be served without the policy while it is deferred.
+        // A policy waits for what its settings refer to, but not for the routes or Gateways that it attaches to. If it did,
+        // those could be served without the policy while the policy is deferred.
         each_reference(object, &mut |target| targets.push(target));
     } else {
         each_target(object, &mut |target| targets.push(target));
@@ -139,7 +145,7 @@ fn targets(key: &ObjectKey, object: &Object) -> Arc<[ObjectKey]> {
         targets.push(ObjectKey::new(Kind::GatewayClass, "", gateway.spec.gateway_class_name.as_str()));
     }
     if key.kind.has_rules() || key.kind == Kind::ListenerSet {
-        // Listeners also select what may attach by the labels of its namespace.
+        // A listener may allow routes and ListenerSets by the labels of their namespace, so the Namespace must be known too.
         targets.push(ObjectKey::new(Kind::Namespace, "", Arc::clone(&key.namespace)));
     }
 

@@ -1,7 +1,8 @@
-//! Secrets and ConfigMaps: only referenced ones are read and kept.
+//! Reads and keeps only those Secrets and ConfigMaps that some object refers to. A cluster has many others, which are large
+//! or confidential and of no use to us.
 //!
-//! Their watches carry only metadata. The content is read when the first reference appears, and again whenever the
-//! watch shows a newer version.
+//! The watches of these two kinds carry only metadata. An object's content is read when the first reference to it appears,
+//! and again whenever the watch shows a newer version. The content is then *delivered*: passed on to the store.
 
 use super::WatchCache;
 use crate::batch::ProblemSubject;
@@ -13,7 +14,8 @@ use portcullis_api::ObjectKey;
 /// A Secret or ConfigMap that some object refers to.
 #[derive(Debug, Default)]
 pub(super) struct ReferencedObject {
-    /// The number of object versions that refer to it, including deferred ones.
+    /// The number of references to this object. A referrer counts twice while both its delivered version and a newer version,
+    /// which is held back, refer to this object.
     referrers: usize,
     /// The newest version seen by the metadata watch.
     pub(super) newest: Option<ResourceVersion>,
@@ -58,7 +60,8 @@ impl WatchCache {
             entry.newest = Some(resource_version);
         }
 
-        // A read in flight may return an older version. Marking it makes it repeat.
+        // A read that is in flight may return an older version than this one. So that read is marked as outdated, which
+        // makes it repeat when it completes.
         let is_being_read = self.mark_outdated(&Dependency::Object(key.clone()));
         if !is_being_read && self.is_stale(key) {
             self.read(Dependency::Object(key.clone()));
