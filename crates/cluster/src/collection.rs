@@ -69,7 +69,7 @@ impl Collection {
         self.with_fields(&format!("metadata.name={name}"))
     }
 
-    /// Fails a request that gets no response in this time. The wait for its turn does not count.
+    /// Fails a request that gets no response in this time. Time spent in the client's own rate limiter does not count.
     pub(crate) fn with_response_timeout(self, timeout: Duration) -> Self {
         Self { response_timeout: Some(timeout), ..self }
     }
@@ -98,7 +98,8 @@ impl Collection {
 
     /// Lists all objects in one response.
     pub(crate) async fn list(&self) -> Result<Vec<RawObject>, ReadError> {
-        let page = self.page(None, None).await?;
+        let (limit, continue_token) = (None, None);
+        let page = self.page(limit, continue_token).await?;
         Ok(page.items.into_iter().map(RawObject::from).collect())
     }
 
@@ -132,10 +133,10 @@ impl Collection {
         })
     }
 
-    /// The cluster's current revision, from a list that matches next to nothing.
+    /// The cluster's current revision. Every list reports it, so this asks for a list that has at most one object.
     pub(crate) async fn revision(&self) -> Result<Option<String>, ReadError> {
         let mut tiny_list = Self { labels: None, ..self.clone() };
-        // A selected name stays, because a role may allow only the named object.
+        // If the collection is already limited to one name, keep that name, because our RBAC role may allow no other.
         let selects_name = self.fields.as_ref().is_some_and(|fields| fields.starts_with("metadata.name="));
         if !selects_name {
             tiny_list = tiny_list.named("portcullis-no-such-object");
@@ -143,7 +144,8 @@ impl Collection {
         Ok(tiny_list.page(None, None).await?.resource_version)
     }
 
-    /// Watches the changes after a resource version. Without one, the watch begins with a streaming list.
+    /// Watches the changes after a resource version. Without a version, the watch first sends all existing objects as events.
+    /// Kubernetes calls that a streaming list.
     pub(crate) async fn watch(&self, resource_version: Option<&str>) -> Result<EventStream, ReadError> {
         let params = WatchParams {
             label_selector: self.labels.clone(),
@@ -151,7 +153,7 @@ impl Collection {
             send_initial_events: resource_version.is_none(),
             ..WatchParams::default()
         };
-        // Without a version a list is consistent. With "0" it could come from an outdated cache.
+        // An empty version asks for the latest state. The version "0" would let the API server use an outdated cache.
         let since = resource_version.unwrap_or_default();
         let request = if self.is_metadata_only {
             self.requests.watch_metadata(&params, since)

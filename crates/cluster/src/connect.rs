@@ -38,8 +38,10 @@ impl ConnectOptions {
     }
 }
 
-/// Reads `$KUBECONFIG`, or else `$HOME/.kube/config`, as kubectl does. Without `HOME`, [`Kubeconfig::read`] would look
-/// the user up through NSS, which can crash a statically linked binary.
+/// Reads the kubeconfig at `$KUBECONFIG`, or else at `$HOME/.kube/config`, as kubectl does.
+///
+/// If `HOME` is not set, [`Kubeconfig::read`] would ask the C library's name service (NSS) for the home directory, which can
+/// crash a statically linked binary. So in that case only `$KUBECONFIG` is used.
 fn default_kubeconfig() -> Result<Kubeconfig, KubeconfigError> {
     if std::env::var_os("HOME").is_some_and(|home| !home.is_empty()) {
         return Kubeconfig::read();

@@ -22,10 +22,9 @@ pub(super) struct DeliveredObject {
     /// The API version that the object was read in, such as `v1`.
     version: &'static str,
     pub(super) resource_version: ResourceVersion,
-    /// Whether a list has replaced the resource version since the status writer last got the object.
+    /// Set when the object's kind is listed again, as happens if a watch cannot resume. The listed resource version may be
+    /// lower than the one that the status writer knows. `reset_observation` deals with that, and clears this flag.
     pub(super) is_relisted: bool,
-    /// A hash of the content. A new version with the same hash is not delivered again. `None` while the object is
-    /// blocked.
     /// A hash of the content. A new version with the same hash is not delivered again. `None` after `block` has taken the
     /// object out of the store, so that the next version is delivered whatever its content.
     fingerprint: Option<u64>,

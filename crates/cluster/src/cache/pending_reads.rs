@@ -108,7 +108,6 @@ impl WatchCache {
         }
     }
 
-    /// Releases the waiters of an object that was delivered.
     /// Releases the waiters of an object that was delivered. A read of the object is no longer needed.
     pub(super) fn on_delivered(&mut self, key: &ObjectKey) {
         self.cancel_read(&Dependency::Object(key.clone()));

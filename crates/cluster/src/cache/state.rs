@@ -1,12 +1,15 @@
-//! [`KindState`]: what we know about the objects of a kind, and what follows from it.
+//! [`KindState`]: what we know about the objects of a kind, and which decisions of the watch cache depend on that.
 //!
-//! | decision | needs |
+//! If we lack an object, it either does not exist, or we have failed to read it. Confusing the two is dangerous: a route could
+//! be served without its authentication policy. A kind is *known* if an object that we lack may be treated as missing.
+//!
+//! | decision | requirement |
 //! |---|---|
-//! | The initial sync completes | Every kind is known, or [left out](WatchCache::is_left_out) |
-//! | A namespace enters the scope | The same in that namespace |
-//! | A new or widened route is delivered | The protecting kinds are known |
-//! | A missing reference is reported | Its kind is known |
-//! | Objects are removed | A watch event, a complete list, or [`KindState::Absent`] |
+//! | The initial sync completes | Every kind is known, or has failed for so long that it is [left out](WatchCache::is_left_out) |
+//! | A newly watched namespace is served | The same, within that namespace |
+//! | A route that admits new traffic is *delivered* (passed to the store) | The kinds of policy that could protect it are known |
+//! | A reference is reported as missing | The kind that it refers to is known |
+//! | Objects are removed | A watch event, a complete list, or [`KindState::Absent`] says that they are gone |
 
 use super::WatchCache;
 use super::kinds::served;
@@ -30,7 +33,7 @@ pub(super) enum KindState {
     Stale,
     /// The API server has responded with the HTTP status `code` ever since the time `since`.
     Unreadable { code: u16, since: Instant },
-    /// We may not read the objects. The other kinds are served without them, because that leaves nothing unprotected.
+    /// We may not read the objects, but we can do without this kind: no traffic is left unprotected if its objects are missing.
     NotPermitted,
     /// A ready API server has confirmed that it does not serve the kind.
     Absent,
@@ -42,13 +45,14 @@ impl KindState {
         matches!(self, Self::Current | Self::NotPermitted | Self::Absent)
     }
 
-    /// The state once a list has begun. A failure lasts until the list completes.
+    /// The state once a list has begun. Only `Current` changes. A kind that has failed counts as failed until the list completes.
     pub(super) const fn listing(self) -> Self {
         if matches!(self, Self::Current) { Self::Stale } else { self }
     }
 
     /// The state after a failed request for this kind.
     pub(super) fn failed(self, kind: Kind, failure: &ReadError, now: Instant) -> Self {
+        // Without a response, the fault lies with the connection and not with this kind.
         let Some(code) = failure.code else { return Self::Stale };
         // Neither an expired resource version nor throttling says anything about this kind.
         if failure.is_expired() || failure.throttled_for.is_some() {
@@ -58,14 +62,17 @@ impl KindState {
             return Self::NotPermitted;
         }
 
+        // The same error again keeps `since`, so that we know how long it has lasted.
         match self {
             Self::Unreadable { code: previous, .. } if previous == code => self,
             _ => Self::Unreadable { code, since: now },
         }
     }
 
-    /// Whether a failure in this state is reported as a problem. An expired resource version is routine. So is a 404,
-    /// until discovery has had the time to confirm that the CRD was deleted.
+    /// Whether a failure in this state is reported to the operator as a problem.
+    ///
+    /// An expired resource version is routine, and is never reported. A 404 usually means that the kind's CRD was deleted. It is
+    /// reported only if it lasts longer than API discovery needs to confirm the deletion.
     pub(super) fn is_problem(self, failure: &ReadError, now: Instant) -> bool {
         match self {
             Self::Unreadable { code: 404, since } => since + UNSERVED_GRACE <= now,
@@ -85,7 +92,7 @@ pub(super) fn protecting_kinds() -> impl Iterator<Item = Kind> {
 }
 
 impl WatchCache {
-    /// The state of a kind in a namespace. A kind without a watch there, as outside the scope, is `Unlisted`.
+    /// The state of a kind in a namespace. It is `Unlisted` if no watch covers it, for example in a namespace that we do not watch.
     pub(super) fn state(&self, kind: Kind, namespace: &Arc<str>) -> KindState {
         match self.discovered.get(&kind) {
             Some(Availability::Absent) => KindState::Absent,
@@ -107,10 +114,12 @@ impl WatchCache {
 
     /// Whether the initial sync goes on without a kind, because the API server keeps failing to serve it.
     ///
-    /// A broken conversion webhook fails lists with 500, and watches with the 429 of a watch cache that is not ready.
+    /// The usual cause is a broken conversion webhook of the kind's CRD. Lists then fail with 500. Watches fail with 429, because
+    /// the API server's own cache of the kind never becomes ready.
     pub(super) fn is_left_out(&self, kind: Kind, state: KindState) -> bool {
         let KindState::Unreadable { code: 429 | 500, since } = state else { return false };
-        // A snapshot's reader would take the missing objects as absent.
+        // A caller that reads the cluster only once gets no later correction, and would take the missing objects as absent.
+        // So nothing is left out for such a caller.
         !self.is_for_snapshot && !is_needed_at_start(kind) && since + MAX_FAILURE_AT_START <= self.now
     }
 
@@ -118,12 +127,13 @@ impl WatchCache {
         state.is_known() || self.is_left_out(kind, state)
     }
 
-    /// Whether nothing that was delivered would change if the objects of a kind were known.
+    /// Whether a kind only matters when an object refers to it, and no delivered object does. Not knowing it then does no harm.
     fn is_unused(&self, kind: Kind) -> bool {
         is_used_by_reference(kind) && !self.referrers.keys().any(|target| target.kind == kind)
     }
 
-    /// Whether every kind is known or left out, except in the namespaces that we may not read.
+    /// Whether every kind is known or left out, so that the initial lists are done. A namespace in which access has been denied
+    /// for long is skipped, so that it does not hold up the other namespaces.
     pub(super) fn is_cluster_known(&self) -> bool {
         if !self.is_discovered() {
             return false;
@@ -149,15 +159,16 @@ impl WatchCache {
             && namespaced.all(|(kind, _)| self.is_known_or_left_out(kind, self.state(kind, namespace)))
     }
 
-    /// Whether the policies that may protect the objects of a namespace are known. True outside a limited scope, where
-    /// no policy would be read.
+    /// Whether the policies that may protect the objects of a namespace are known.
+    ///
+    /// If only some namespaces are watched, this is true for all others, because we never read their policies anyway.
     pub(super) fn are_protections_known(&self, namespace: &Arc<str>) -> bool {
         let is_outside_scope =
             self.namespaces.is_limited() && (namespace.is_empty() || !self.namespaces.is_watched(namespace));
         is_outside_scope || protecting_kinds().all(|kind| self.state(kind, namespace).is_known())
     }
 
-    /// How far the delivered objects can be trusted. The worst consequence of any kind that is not known decides.
+    /// How far the delivered objects can be trusted. Each kind that is not known lowers the result, and the worst one decides.
     pub(crate) fn view(&self) -> ClusterView {
         if !self.is_synced() {
             return ClusterView::Starting;
@@ -170,20 +181,22 @@ impl WatchCache {
         discovery_views.chain(watch_views).max().unwrap_or(ClusterView::Current)
     }
 
-    /// The view that a watch in this state degrades the cache to. `None` if the delivered objects lack nothing from it.
+    /// How far the delivered objects can be trusted, judging by this one watch. `None` if they lack nothing from this watch.
     fn degraded_view(&self, key: &WatchKey, state: KindState) -> Option<ClusterView> {
         let is_delivered = key.namespace.as_ref().is_none_or(|name| self.namespaces.is_watched(name));
         if !is_delivered || state.is_known() || self.is_unused(key.kind) {
             return None;
         }
 
-        // The owner of a namespace can revoke our Role there, which must not cut off the other namespaces' proxies.
+        // Missing policies normally make the view `Outdated`, which cuts off the proxies of all namespaces. But the owner of a
+        // single namespace can revoke our Role there, and must not be able to cause that. So an error in one namespace only makes
+        // the view `Partial`.
         let is_local_failure = key.namespace.is_some() && matches!(state, KindState::Unreadable { .. });
         Some(view_without_kind(key.kind.can_protect() && !is_local_failure))
     }
 }
 
-/// The view when the objects of a kind are not known, by whether protecting policies may be missing.
+/// The view when the objects of a kind are not known. It is worse if those objects are policies that protect traffic.
 const fn view_without_kind(may_lack_protections: bool) -> ClusterView {
     if may_lack_protections { ClusterView::Outdated } else { ClusterView::Partial }
 }

@@ -22,7 +22,7 @@ impl Tombstones {
     /// Records a deletion and drops expired tombstones.
     pub(super) fn insert(&mut self, key: ObjectKey, resource_version: ResourceVersion, now: Instant) {
         while let Some((_, old)) = self.order.pop_front_if(|(expires_at, _)| *expires_at <= now) {
-            // An object deleted twice keeps the tombstone of its second deletion.
+            // If the object was deleted again later, `entries` has the newer tombstone, which must stay.
             if self.entries.get(&old).is_some_and(|(_, expires_at)| *expires_at <= now) {
                 self.entries.remove(&old);
             }

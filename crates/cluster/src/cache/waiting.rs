@@ -1,9 +1,14 @@
-//! Changes that *wait* beyond their deadline, because we cannot see what they depend on.
+//! Decides which changes must *wait* beyond their deadline, because we cannot read what they depend on.
 //!
-//! The delivered version is served meanwhile. A deletion never waits, nor does an edit that only tightens a protection.
+//! The watch cache holds back (*defers*) a change while it reads the objects that the change depends on. Normally it gives up
+//! at a deadline, and *delivers* the change to the store anyway. That is not safe if, for example, the policies that should
+//! protect a new route cannot be read. Then the change waits, and the previous version of the object is served meanwhile.
 //!
-//! An edit that both tightens a protection and admits more traffic can be neither served nor put off. Its object is
-//! blocked until the edit can be delivered.
+//! An edit *widens* an object if it admits more traffic. It *tightens* the object if it adds or changes a protection, such as
+//! authentication. An edit that only tightens never waits, and neither does a deletion.
+//!
+//! If a waiting edit both widens and tightens, neither version is safe: the old version lacks the new protection, and the new
+//! version may lack a policy. The object is then *blocked*: its traffic is refused until the edit can be delivered.
 
 use super::WatchCache;
 use super::deferred::DeferredObject;
@@ -43,29 +48,32 @@ impl WatchCache {
 
     /// Whether a change still needs a dependency after its deadline.
     pub(super) fn outlasts_deadline(&self, dependency: &Dependency, effect: EditEffect) -> bool {
+        // New traffic must never be served before the policies that may protect it have been read.
         if effect.widens && dependency.kind().can_protect() {
             return true;
         }
 
-        // A protection does not wait. Without what it refers to, it blocks its traffic, which is the right result.
+        // A new protection must take effect at once. If an object that the protection refers to is missing, the protected
+        // traffic is refused. That is better than serving the traffic unprotected.
         if effect.tightens {
             return false;
         }
 
         let is_unknown = !self.state(dependency.kind(), dependency.namespace()).is_known();
-        // A slow read is no loss if a watch brings the object too. The watches of Secrets and ConfigMaps bring only
-        // metadata.
+        // Otherwise the change goes ahead if the read is merely slow, because the watch will bring the object too. That does
+        // not hold for Secrets and ConfigMaps: their watches bring only metadata, so the read is the only source.
         let is_only_source = watch_scope(dependency.kind()) == WatchScope::Referenced;
         is_unknown || is_only_source || self.has_failed(dependency)
     }
 
-    /// Records that a change is still deferred after its deadline. Blocks the object if the change cannot be put off.
+    /// Records that a change is still deferred after its deadline. If the change both widens and tightens, blocks the object.
     pub(super) fn begin_waiting(&mut self, key: &ObjectKey) {
         if self.waiting.insert(key.clone()) {
             tracing::info!(object = %key, "a change waits until the policies and references that it depends on are read");
             self.has_waiting_changed = true;
         }
 
+        // Only an edit that both widens and tightens has this text. It is taken, so the object is blocked only once.
         let written = self.deferred.get_mut(key).and_then(DeferredObject::take_text_to_block);
         let Some(written) = written else { return };
         let message = "the edit changes a protection and admits more traffic, whose policies cannot be read";
@@ -86,7 +94,8 @@ impl WatchCache {
             }
         }
 
-        // A policy that is itself deferred may be the one that a resumed change has waited for.
+        // The policy that a resumed change was missing may have arrived, but still be deferred itself. So each resumed change
+        // also waits for all deferred policies.
         let policies = self.deferred_protections(|_| true);
         for key in resumed {
             self.await_dependencies(&key, self.now + MAX_DEFERRAL);

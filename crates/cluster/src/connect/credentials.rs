@@ -1,4 +1,7 @@
-//! Credentials that change while the process runs: token files and exec plugins.
+//! Credentials for the API server that change while the process runs.
+//!
+//! A ServiceAccount's token file is rotated, and the credential from a kubeconfig's exec plugin expires. This module caches the
+//! current credential, and fetches a new one when needed.
 
 use std::sync::Arc;
 
@@ -48,12 +51,13 @@ struct CachedCredential {
     fetched: Instant,
     /// Whether the API server responded 401 to this credential.
     is_rejected: bool,
-    /// Reports failures to read the token file. It schedules nothing: the next refresh is the retry.
+    /// Reports failures to read the token file. Despite its type's name it schedules nothing: the next refresh tries again.
     reading: Retry,
 }
 
 impl Credentials {
-    /// Takes the changing credentials out of `user`, and fetches them for the first time.
+    /// Fetches the first credential from the token file or exec plugin of `user`. Both settings are removed from `user`, so that
+    /// kube does not use them as well.
     pub(super) async fn take_from(user: &mut AuthInfo) -> Result<Credentials, String> {
         // Static credentials take precedence, and a token file takes precedence over a plugin.
         let is_static = user.token.is_some() || user.username.is_some() || user.auth_provider.is_some();
@@ -83,7 +87,7 @@ impl Credentials {
         let is_file_due = is_file && cached.fetched.elapsed() >= TOKEN_FILE_INTERVAL;
         if cached.is_due() || is_file_due {
             match self.source.fetch().await {
-                // As in client-go, a token file may be removed once it has been read.
+                // If the token file cannot be read any more, we keep using the previous token, as client-go does.
                 Err(cause) if is_file => {
                     cached.reading.failed(format_args!("{cause}; using the previous token"));
                 }
@@ -109,7 +113,8 @@ impl Credentials {
 }
 
 impl CachedCredential {
-    /// Whether to fetch the credential again: it is rejected, missing or expiring, and was not fetched just now.
+    /// Whether to fetch the credential again. That is needed if it was rejected, if the last fetch failed, or if it expires soon.
+    /// A minimum interval applies, so that a lasting failure does not cause a fetch for every request.
     fn is_due(&self) -> bool {
         let is_usable = self.result.as_ref().is_ok_and(|credential| !credential.expires_soon());
         let needs_refresh = self.is_rejected || !is_usable;

@@ -29,7 +29,7 @@ struct Status {
     client_key_data: Option<String>,
 }
 
-/// The plugin's credential. The error is a message that never quotes the plugin's standard output.
+/// Runs the plugin and returns its credential. An error never quotes the plugin's standard output, which may hold a secret.
 pub(super) async fn run(config: &ExecConfig) -> Result<Credential, String> {
     let program = config.command.as_deref().ok_or("the credential plugin has no command")?;
     let credential = output(program, config).await.and_then(|output| parse(&output));

@@ -1,6 +1,7 @@
 //! The connections to the API server, direct or through a proxy.
 //!
-//! kube's own client is not used, because it would resolve names with `getaddrinfo`.
+//! kube's own client is not used, because it would resolve names with the C library's `getaddrinfo`. This client uses our own
+//! resolver, `portcullis_dns`.
 
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
@@ -18,16 +19,19 @@ use tower::{BoxError, Service, ServiceBuilder};
 
 use crate::limits::{TCP_KEEPALIVE_IDLE, TCP_KEEPALIVE_INTERVAL, TCP_KEEPALIVE_RETRIES};
 
-/// A client with a connection pool of its own. The transport adds credentials, retries, and times the responses.
+/// Creates a bare client with its own connection pool. The module `transport` wraps it to add changing credentials, retries and
+/// response timeouts.
 pub(super) fn new(config: &Config) -> Result<Client, kube::Error> {
     // kube uses the process's default crypto provider. Installing one fails only if there is one already.
     let _ = rustls::crypto::aws_lc_rs::default_provider().install_default();
 
     let resolver = tower::service_fn(|name: Name| {
-        // The connector fills in the port.
+        // The port 0 is a placeholder. The connector replaces it with the port of the URL.
         async move { portcullis_dns::lookup_host(name.as_str(), 0).await.map(Vec::into_iter) }.boxed()
     });
     let mut tcp = HttpConnector::new_with_resolver(resolver);
+
+    // Without this, the TCP connector would reject `https` URLs. TLS is added on top of it later.
     tcp.enforce_http(false);
     tcp.set_connect_timeout(config.connect_timeout);
     tcp.set_keepalive(Some(TCP_KEEPALIVE_IDLE));

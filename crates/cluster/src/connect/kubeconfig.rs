@@ -1,4 +1,4 @@
-//! The client configuration of a kubeconfig's context.
+//! Turns a context of a kubeconfig into the configuration of an API server client.
 //!
 //! `kube`'s own loader is not used, because it fails on common values of `NO_PROXY`, such as a trailing comma.
 
@@ -10,7 +10,8 @@ use rustls_pki_types::pem::PemObject;
 
 use super::ConnectError;
 
-/// The configuration of a context, or of the current one, and the `proxy-url` of its cluster.
+/// The client configuration for the named context, or for the current context if none is named. Also returns the cluster's
+/// `proxy-url`, which the caller weighs against the proxy variables of the environment.
 pub(super) fn load(
     kubeconfig: Kubeconfig,
     context: Option<&str>,

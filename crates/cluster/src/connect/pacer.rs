@@ -1,11 +1,13 @@
-//! [`Pacer`]: decides when a request may be sent to the API server.
+//! [`Pacer`]: decides when a request may be sent to the API server, so that the API server rarely has to throttle us.
 //!
-//! API Priority and Fairness gives us a number of seats that we cannot read, and rejects a request that finds none.
-//! Each rejection makes its `Retry-After` longer. So we begin with few concurrent requests, add one at a time while
-//! others wait, and halve the number after a rejection.
+//! The API server limits how many requests of a client it handles at once (API Priority and Fairness). We cannot read that
+//! limit. A request beyond it is rejected with 429, and each rejection makes the `Retry-After` longer. So we keep a limit of our
+//! own. It starts low, grows by one while requests are queueing, and is halved after a rejection.
 //!
-//! A rejection takes no time, so even one request at a time could collect hundreds of them in a second. Therefore all
-//! requests pause after one. An open watch holds no seat in the API server, and no `Slot` here.
+//! That alone is not enough. A rejection comes back at once, so even with one request at a time we could collect hundreds of
+//! rejections in a second. Therefore requests also pause after each rejection.
+//!
+//! Once a watch is established, it no longer counts towards the API server's limit, and so it holds no `Slot` here either.
 
 use std::collections::BTreeMap;
 use std::sync::{Mutex, MutexGuard, PoisonError};
@@ -21,7 +23,7 @@ use crate::limits::{
     THROTTLING_MEMORY,
 };
 
-/// The message of the problem that throttling is reported as, and of a request that fails by it.
+/// The message with which throttling is reported to the operator. A request that fails because of throttling has it too.
 pub(super) const THROTTLED: &str = "the API server throttles this client (429 Too Many Requests)";
 
 /// The order in which waiting requests are sent.
@@ -29,7 +31,7 @@ pub(super) const THROTTLED: &str = "the API server throttles this client (429 To
 pub(super) enum Priority {
     /// A request for a Lease. It never waits, because a leader that cannot renew for 10 seconds steps down.
     Lease,
-    /// A read of EndpointSlices. Clients' requests are lost while endpoints are outdated.
+    /// A read of EndpointSlices. While our endpoints are outdated, the proxies send traffic to pods that are gone.
     Endpoints,
     Read,
     Write,
@@ -61,19 +63,20 @@ struct State {
     in_flight: usize,
     waiters: BTreeMap<Ticket, oneshot::Sender<()>>,
     last_ticket: u64,
-    /// The requests that were not rejected since the limit last changed.
+    /// The number of accepted requests since the limit last changed. Only counted while other requests are queueing.
     successes: usize,
     limit_changed_at: Instant,
     /// When the limit was last halved.
     halved_at: Option<Instant>,
-    /// When a request was last rejected. `None` once that is [`THROTTLING_MEMORY`] ago.
+    /// When a request was last rejected. Reset to `None` after [`THROTTLING_MEMORY`] without a rejection.
     throttled_at: Option<Instant>,
     /// The rejections since `throttled_at` was last `None`.
     rejections: u32,
     writes_paused_until: Instant,
-    /// When all requests so far would have been sent, if they were spaced evenly at [`MAX_REQUESTS_PER_SECOND`].
+    /// The state of the rate limit: the time at which the latest request would be sent, if all requests were spaced evenly at
+    /// [`MAX_REQUESTS_PER_SECOND`].
     paid_until: Instant,
-    /// Puts throttling into the log, the metrics and the problems.
+    /// Reports throttling to the operator, in the log, the metrics and the list of current problems.
     report: Retry,
 }
 
@@ -114,6 +117,7 @@ impl Pacer {
         // Receiving cannot fail: only dropping the slot removes a waiter without a grant.
         let _ = granted.await;
 
+        // Besides the limit on concurrency, there is a rate limit and the pause after a rejection. A Lease skips both.
         if priority != Priority::Lease {
             let allowed_at = self.lock().reserve_rate();
             wait_until(allowed_at).await;
@@ -136,13 +140,14 @@ impl Pacer {
             state.report.succeeded();
         }
 
-        // A limit that nobody waits for has not been put to the test.
+        // If no request is queueing, we are not using the full limit. A success then does not show that a higher one would work.
         if state.waiters.is_empty() {
             return;
         }
         state.successes += 1;
 
-        // One rejection may be chance, but several show where the limit is.
+        // The more rejections we have had lately, the longer we wait before raising the limit. One rejection may be chance, but
+        // several show that we are close to the API server's limit.
         let growth_interval = THROTTLED_PAUSE.saturating_mul(state.rejections).min(MAX_GROWTH_INTERVAL);
         let is_too_soon = state.limit_changed_at.elapsed() < growth_interval;
         if state.successes >= state.limit && state.limit < MAX_CONCURRENCY && !is_too_soon {
@@ -158,23 +163,28 @@ impl Pacer {
         state.rejections = state.rejections.saturating_add(1);
         state.report.failed(THROTTLED);
 
-        // Requests that were sent together are rejected together, for one cause.
+        // Requests that were sent together are rejected together. If this request was sent before the last halving, that
+        // halving has already dealt with the cause.
         if state.halved_at.is_some_and(|halved_at| sent_at <= halved_at) {
             return;
         }
         state.halved_at = Some(Instant::now());
+
+        // Fewer requests than the limit may be in flight, and even those were too many. So the smaller number is halved.
         let limit = (state.limit.min(state.in_flight) / 2).max(1);
         state.set_limit(limit);
     }
 
-    /// Sends no write for this long. The writers retry by schedules of their own, which know no `Retry-After`.
+    /// Sends no write for this long. The callers retry failed writes on their own schedules, and do not know the `Retry-After`.
+    /// This pause makes them honour it.
     pub(super) fn pause_writes(&self, duration: Duration) {
         let mut state = self.lock();
         state.writes_paused_until = state.writes_paused_until.max(Instant::now() + duration);
     }
 
     fn lock(&self) -> MutexGuard<'_, State> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner) // valid after every single change
+        // A poisoned lock is safe to use, because each single operation leaves the state valid.
+        self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 
@@ -195,7 +205,7 @@ impl State {
                 return;
             }
             self.in_flight += 1;
-            // If the waiter is being cancelled, its slot gives the grant back.
+            // Sending fails if the request is being cancelled. Dropping its `Slot` then undoes the increment above.
             let _ = first.remove().send(());
         }
     }
@@ -207,7 +217,8 @@ impl State {
         self.grant_slots();
     }
 
-    /// Counts a request against the rate, and returns when it may be sent. A second's worth may be sent at once.
+    /// Counts a request against the rate limit, and returns when it may be sent. Requests may run up to one second ahead of the
+    /// even spacing, which allows a burst.
     fn reserve_rate(&mut self) -> Instant {
         let second = Duration::from_secs(1);
         let now = Instant::now();
@@ -227,7 +238,7 @@ impl Drop for Slot<'_> {
     }
 }
 
-/// Sleeps until `time`. Returns at once if that has passed, since even a timer in the past takes up to a millisecond.
+/// Sleeps until `time`. If that has passed, no timer is set, because even an expired timer takes up to a millisecond to fire.
 async fn wait_until(time: Instant) {
     if time > Instant::now() {
         sleep_until(time).await;

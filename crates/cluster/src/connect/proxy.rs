@@ -1,4 +1,6 @@
-//! Selects the proxy for the API server, by the rules of Go's `httpproxy` package, which client-go uses.
+//! Selects the HTTP or SOCKS proxy through which we connect to the API server.
+//!
+//! It follows the rules of Go's `httpproxy` package, which client-go uses, so that we choose the same proxy as kubectl.
 
 use std::net::IpAddr;
 
@@ -66,7 +68,7 @@ fn excludes(entry: &str, host: &str, port: u16) -> bool {
         return parse_ip(host).is_some_and(|ip| network.contains(&ip));
     }
 
-    // The colons of a bare IPv6 address separate no port.
+    // An entry may end in `:port`, and then covers only that port. A bare IPv6 address has colons too, but no port.
     let name = if parse_ip(entry).is_none()
         && let Some((name, entry_port)) = entry.rsplit_once(':')
     {

@@ -1,4 +1,6 @@
-//! Sends a request in its turn, and again when the API server asks for that with `Retry-After`.
+//! Sends a request when the `Pacer` allows it, and repeats it if the API server asks for that with `Retry-After`.
+//!
+//! The pacer limits how many requests are in flight. Each of them holds one *slot*.
 
 #[cfg(test)]
 mod tests;
@@ -27,8 +29,8 @@ pub(super) enum Outcome<B> {
     Throttled(String),
 }
 
-/// Sends a request by calling `attempt`. Repeats it while the API server throttles it or is briefly unavailable, up to a
-/// total delay that depends on which of the two it is.
+/// Sends a request by calling `attempt`. Repeats it while the API server throttles us or is briefly unavailable. Each of these
+/// two cases has its own limit on the total delay.
 pub(super) async fn send<B, F>(
     pacer: &Pacer,
     priority: Priority,
@@ -44,10 +46,12 @@ where
 
         if is_throttled(&response) {
             if priority == Priority::Lease {
-                // The API server asks for up to 32 seconds, and the Lease expires after 15.
+                // The API server may ask for a delay of up to 32 seconds, but the leader's Lease expires after 15. So a request
+                // for the Lease is repeated sooner.
                 delay = DEFAULT_RETRY_AFTER;
             }
             if waited + delay > THROTTLED_RETRY_TIME {
+                // We give up, and the caller will retry on its own schedule. The pause keeps that retry from coming too soon.
                 if priority == Priority::Write {
                     pacer.pause_writes(delay);
                 }
@@ -82,7 +86,8 @@ where
 
     let response = match timeout(MAX_SLOT_TIME, &mut pending).await {
         Ok(response) => response?,
-        // A kind whose requests hang, as on a webhook, must not hold up the other kinds.
+        // The request is slow, for example because a webhook hangs. We keep waiting for it but free its slot, so that a few
+        // hanging requests cannot hold up all others.
         Err(_) => {
             pacer.accepted();
             drop(slot);
@@ -98,8 +103,9 @@ where
     Ok(response)
 }
 
-/// Whether API Priority and Fairness has rejected the request, which it does in plain text. A 429 with a Status in JSON
-/// is about one resource instead, such as one whose watch cache is not ready.
+/// Whether the API server's rate limiter (API Priority and Fairness) has rejected the request. Its 429 has a plain text body.
+///
+/// A 429 with a JSON body is not throttling. It is about one resource, for example one that the API server has not cached yet.
 fn is_throttled<B>(response: &Response<B>) -> bool {
     let content_type = response.headers().get(CONTENT_TYPE);
     let is_json = content_type.is_some_and(|value| value.as_bytes().starts_with(b"application/json"));

@@ -1,9 +1,10 @@
 //! The HTTP transport to the API server: it adds the current credentials, paces requests, and detects silent
 //! connections.
 //!
-//! A quiet watch looks like a dead connection, and TCP keepalive proves nothing behind a proxy or load balancer. So a
-//! [`Probe`] keeps one connection of its own for as long as the watches keep theirs. When a probe gets no response,
-//! every watch and request is broken off.
+//! A watch on which nothing happens looks the same as a dead connection. TCP keepalive cannot tell them apart if a proxy or load
+//! balancer is in between, because that replies to the keepalives itself. So the watcher regularly sends a small request, a
+//! [`Probe`]. Probes use a connection of their own, which stays open as long as those of the watches. If a probe gets no response,
+//! we assume that the other connections are dead too, and break off every watch and request.
 
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex, PoisonError};
@@ -46,8 +47,8 @@ struct Transport {
     credentials: Credentials,
     pacer: Pacer,
     pool: Mutex<Arc<Pool>>,
-    /// The connection of the probes. It stays open, because a new connection would say nothing about the old ones, as
-    /// after a NAT gateway has lost its table.
+    /// The connection of the probes. It is reused, because only an old connection shares the fate of the watches. For example, when a
+    /// NAT gateway loses its table, all old connections are dead, and yet a new connection works.
     probe_pool: Mutex<Arc<Pool>>,
     /// Notified when a probe has failed.
     probe_failures: watch::Sender<()>,
@@ -57,7 +58,8 @@ struct Transport {
 struct Pool {
     client: Client,
     certificate: Option<ClientCertificate>,
-    /// Whether one of the pool's connections was silent, so that the idle ones probably are too.
+    /// Set when one of the pool's connections has stopped responding. The idle connections are then probably dead too, so the next
+    /// request replaces the pool.
     is_suspect: AtomicBool,
 }
 
@@ -91,7 +93,7 @@ pub(super) async fn client(mut config: Config) -> Result<Client, ConnectError> {
 }
 
 impl Transport {
-    /// Sends a request in its turn, with retries. A request that stays throttled gets a 429 with a Status in JSON.
+    /// Sends a request when the pacer allows it, with retries. A request that stays throttled gets a 429 with a Status in JSON.
     async fn send(self: Arc<Self>, request: Request<Body>) -> Result<Response<ResponseBody>, BoxError> {
         let (mut head, body) = request.into_parts();
         if head.extensions.get::<Probe>().is_some() {
@@ -121,7 +123,8 @@ impl Transport {
         head.extensions.insert(ResponseTimeout(PROBE_TIMEOUT));
         let response = self.attempt(&self.probe_pool, head, Bytes::new()).await;
         if response.is_ok() {
-            // On an idle client, nothing else would end the report of throttling.
+            // The pacer stops reporting throttling only when it hears of an accepted request. On an idle client, probes are the
+            // only requests.
             self.pacer.accepted();
         } else {
             let pool = self.pool.lock().unwrap_or_else(PoisonError::into_inner);
@@ -193,7 +196,8 @@ impl Pool {
     }
 }
 
-/// Marks the pool as suspect if a request ends without a response after a long wait, whoever timed it out.
+/// A guard that marks the pool as suspect if a request ends without a response after a long wait. It works on drop, so that it
+/// also notices when a caller cancels the request by a timeout of its own.
 struct PendingRequest<'p> {
     pool: &'p Pool,
     /// When the request was sent. `None` once its response has arrived.
@@ -220,7 +224,7 @@ fn with_silence_timeout(body: Body, pool: Arc<Pool>) -> ResponseBody {
     StreamBody::new(frames.fuse().boxed())
 }
 
-/// The body of a watch, which fails when a probe does.
+/// The body of a watch. Reading it fails as soon as a probe fails.
 fn until_probe_fails(body: Body, probe_failures: watch::Receiver<()>) -> ResponseBody {
     let frames = stream::try_unfold((body, probe_failures), |(mut body, mut probe_failures)| async move {
         let frame = tokio::select! {
@@ -240,7 +244,8 @@ fn is_watch(uri: &Uri) -> bool {
     parameters(uri).any(|parameter| parameter == "watch=true")
 }
 
-/// The URI of a watch with our `timeoutSeconds`, which is longer than kube allows.
+/// The URI of a watch, with `timeoutSeconds` replaced by our own value. It is set here because kube allows no value that long.
+/// The value is random within a range, so that the watches do not all end at once.
 fn with_watch_timeout(uri: &Uri) -> Result<Uri, http::uri::InvalidUri> {
     let others: Vec<&str> =
         parameters(uri).filter(|parameter| !parameter.starts_with("timeoutSeconds=")).collect();
