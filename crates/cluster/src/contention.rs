@@ -1,10 +1,11 @@
 //! [`Contention`]: notices writes that something else keeps undoing, slows them down, and reports them.
 //!
-//! Two controllers that serve one class each correct what the other wrote, as fast as the API server responds. Neither
-//! can tell which of them is right, so both keep writing, but with growing delays.
+//! If two installations serve the same GatewayClass, each keeps correcting what the other wrote, as fast as the API server
+//! responds. Neither can tell which of them is right. So both keep writing, but with growing delays.
 //!
-//! The evidence is a *repeat*: having to write what we last wrote to that object. A change of leader, a write conflict
-//! or another implementation's entry in the same status causes no repeat.
+//! We notice this by *repeats*. A write is a repeat if it has the same content as our last write to that object, which means
+//! that someone has undone our last write. Normal events cause no repeat: not a change of leader, not a write conflict, and not
+//! another implementation adding its own entry to the same status.
 
 #[cfg(test)]
 mod tests;
@@ -17,13 +18,15 @@ use std::time::Duration;
 use portcullis_io::{Operation, Retry};
 use tokio::time::{Instant, sleep, sleep_until};
 
-/// After this many repeats an object is contended. Fewer may be the edits of a user.
+/// After this many repeats, an object counts as *contended*: something is fighting us over it. Fewer repeats may just come from a
+/// user's edits.
 const MAX_REPEATS: u32 = 5;
 /// The delay before the first repeat of a contended object. It doubles with each further one.
 const FIRST_DELAY: Duration = Duration::from_secs(1);
-/// The longest delay, which is also how long the other writer's last value can outlast it.
+/// The longest delay. If the other controller is shut down, its last value stays for at most this long.
 const MAX_DELAY: Duration = Duration::from_secs(30);
-/// How long writes and repeats are remembered. It exceeds [`MAX_DELAY`], which the other controller waits too.
+/// How long writes and repeats are remembered. This must exceed [`MAX_DELAY`]. The other controller delays its writes too, and
+/// we must not forget the contention during such a delay.
 const MEMORY: Duration = Duration::from_secs(60);
 /// How often writes older than `MEMORY` are forgotten.
 const SWEEP_INTERVAL: Duration = Duration::from_secs(5);
@@ -35,11 +38,11 @@ pub(crate) struct Contention(Arc<Mutex<State>>);
 /// A write to one object, as far as it is needed to recognise a repeat.
 #[derive(Clone, Debug)]
 pub(crate) struct WriteIntent {
-    /// The object, as it is reported.
+    /// The object's name, as it appears in reports.
     object: String,
     /// A hash of what the object should become.
     content: u64,
-    /// The version that is replaced, for writers that may send one write twice.
+    /// The version of the live object that this write replaces, if the writer gives it. See `replacing`.
     replaces: Option<String>,
 }
 
@@ -68,8 +71,10 @@ impl WriteIntent {
         Self { object, content: hasher.finish(), replaces: None }
     }
 
-    /// Names the version that is replaced. Replacing the same version again is no repeat: it only means that our first
-    /// write is not observed yet.
+    /// Names the version of the live object that this write replaces.
+    ///
+    /// A writer may send the same write twice, because its watch has not shown the first write yet. Both writes then replace the same
+    /// version. Nobody has undone anything, so the second write does not count as a repeat.
     pub(crate) fn replacing(self, version: Option<&str>) -> Self {
         Self { replaces: version.map(str::to_owned), ..self }
     }
@@ -82,8 +87,8 @@ impl Contention {
         Self(Arc::new(Mutex::new(State { writes: BTreeMap::new(), report })))
     }
 
-    /// Until when a write must wait. `None` if it may be sent now. Only the repeats of a contended object wait, so a
-    /// change takes effect at once.
+    /// Until when a write must wait. `None` if it may be sent now. Only a repeat to a contended object waits. A write with new content
+    /// is always sent at once.
     pub(crate) fn delayed_until(&self, write: &WriteIntent) -> Option<Instant> {
         let state = self.lock();
         let last = state.writes.get(&write.object)?;
@@ -104,7 +109,8 @@ impl Contention {
         }
     }
 
-    /// Records a write that succeeded. Spawns a task on the current runtime, which ends when no write is remembered.
+    /// Records a write that succeeded. If no other write is remembered, this also spawns the task that forgets old writes, on the
+    /// current runtime.
     pub(crate) fn record(&self, write: WriteIntent) {
         let mut state = self.lock();
         if state.writes.is_empty() {
@@ -132,7 +138,8 @@ impl State {
         let was_contended = last.is_contended();
         let replaces_same_version = replaces.is_some() && replaces == last.replaced;
         if last.content != content {
-            // The delays start again, so that a change is not hidden for long if its first write is undone.
+            // This is new content, so the delay goes back to its shortest. Otherwise, if the other controller undid this write, the
+            // user's change would be lost for up to `MAX_DELAY`.
             last.repeats = last.repeats.min(MAX_REPEATS);
         } else if !replaces_same_version {
             last.repeats = last.repeats.saturating_add(1);

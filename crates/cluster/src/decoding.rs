@@ -1,8 +1,10 @@
 //! Decodes the API server's JSON, each object by itself.
 //!
-//! The API server stores JSON that `serde_json` rejects, such as a value that is nested 130 levels deep, and any tenant
-//! can write it. Such an object must not fail the list or the watch that carries it. So the readable parts are kept,
-//! among them its identity and what it would protect, and the object carries its [`DecodeError`].
+//! The API server stores some JSON that `serde_json` rejects, such as a value that is nested 130 levels deep. Any tenant can
+//! write such an object, so it must not fail the whole list or watch that carries it.
+//!
+//! Instead we keep the parts of the object that can be decoded, together with a [`DecodeError`]. Those parts tell us which object
+//! it is. For a broken policy they also tell us its targets, whose traffic must be refused rather than served unprotected.
 
 mod split;
 #[cfg(test)]
@@ -26,8 +28,8 @@ pub static UNDECODABLE_OBJECT: Rule = Rule {
 pub struct DecodedObject {
     /// The object, with null in place of each value that cannot be decoded.
     pub value: Value,
-    /// The first value that cannot be decoded. `metadata.managedFields` does not count: it configures nothing, so it is
-    /// left out instead.
+    /// The first value that cannot be decoded. A failure within `metadata.managedFields` is no error, because that field configures
+    /// nothing. The field is then left out of `value`.
     pub error: Option<DecodeError>,
 }
 
@@ -92,7 +94,7 @@ pub fn decode_object(json: &[u8]) -> DecodedObject {
 /// Decodes a page of a list.
 ///
 /// # Errors
-/// If the body is not a list. An item is never the cause.
+/// If the body is not a list. An undecodable item does not fail the list: it carries its own error.
 pub fn decode_list(json: &[u8]) -> Result<DecodedList, MalformedResponse> {
     let text = String::from_utf8_lossy(json);
     let members = split::members(&text).ok_or(MalformedResponse::List)?;
@@ -112,7 +114,7 @@ pub fn decode_list(json: &[u8]) -> Result<DecodedList, MalformedResponse> {
 /// Decodes a line of a watch.
 ///
 /// # Errors
-/// If the line is not an event. The object's content is never the cause.
+/// If the line is not an event. An undecodable object does not fail the event: it carries its own error.
 pub fn decode_event(line: &[u8]) -> Result<DecodedEvent, MalformedResponse> {
     let text = String::from_utf8_lossy(line);
     let members = split::members(&text).ok_or(MalformedResponse::Event)?;
@@ -124,7 +126,7 @@ pub fn decode_event(line: &[u8]) -> Result<DecodedEvent, MalformedResponse> {
     })
 }
 
-/// The text of a member. Of several with one name the last counts, as in `serde_json`.
+/// The JSON text of the member with this name. If several members have the name, the last one counts, as in `serde_json`.
 fn member<'t>(members: &[(String, &'t str)], name: &str) -> Option<&'t str> {
     members.iter().rfind(|(other, _)| other == name).map(|(_, text)| *text)
 }
@@ -173,8 +175,8 @@ fn salvage_members(
     let mut fields = Map::new();
     for (name, text) in members {
         let member_path = path.field(&name);
-        // All or nothing: an update without `managedFields` keeps the stored ones, and one with a part would replace
-        // them.
+        // `managedFields` is kept whole or dropped whole, because we may send this object back in an update. An update without
+        // the field leaves the stored value alone. An update with only a part of it would overwrite the stored value.
         if is_metadata && name == "managedFields" && parse_at(text, &member_path).is_err() {
             continue;
         }
@@ -183,8 +185,8 @@ fn salvage_members(
     Value::Object(fields)
 }
 
-/// Parses the value at `path` within the depth that is left there. The error quotes nothing of the value, since it may
-/// be secret.
+/// Parses the value at `path`. The depth of the path counts towards the limit on nesting. The error quotes nothing of the value,
+/// since the value may be secret.
 fn parse_at(text: &str, path: &FieldPath) -> Result<Value, String> {
     let too_deep = || format!("the object is nested more than {MAX_OBJECT_DEPTH} levels deep");
     match serde_json::from_str(text) {

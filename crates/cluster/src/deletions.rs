@@ -1,11 +1,14 @@
 //! The only place that deletes Kubernetes objects.
 //!
-//! A cache can lack what exists: it may lag, or a starting API server may hide a kind. A deleted Service takes its load
-//! balancer and address with it. So a writer only proposes a [`Deletion`], and live reads must confirm its [`Ground`].
-//! An unconfirmed one fails with [`ApiError::Unconfirmed`], and is retried like any other write while it is proposed.
+//! A wrong deletion is costly: a deleted Service takes its load balancer and its address with it. And our caches can be wrong
+//! about what is still needed, because a watch may lag, or a starting API server may hide a kind.
 //!
-//! Read in this order: [`Deletion`], [`Basis`] (what a living owner's objects were computed from), `owners` (which
-//! controller a Gateway or GatewayClass belongs to).
+//! So a writer only proposes a [`Deletion`], together with its reason, the [`Ground`]. This module checks that reason against
+//! fresh reads from the API server. If they do not confirm it, the deletion fails with [`ApiError::Unconfirmed`]. Like any failed
+//! write, it is then retried for as long as the writer proposes it.
+//!
+//! Read in this order: [`Deletion`], [`Basis`] (the settings from which we concluded that an object is not needed), and `owners`
+//! (which controller a Gateway or GatewayClass belongs to).
 
 mod basis;
 mod owners;
@@ -34,7 +37,8 @@ pub(crate) struct Deletion {
     pub(crate) owner: Owner,
 }
 
-/// The controller in an object's `ownerReferences`.
+/// The object that we created an object for, such as a Service's Gateway. It is the entry of `ownerReferences` that has
+/// `controller: true`.
 #[derive(Clone, Debug, PartialEq)]
 pub(crate) struct Owner {
     pub(crate) key: ObjectKey,
@@ -46,9 +50,10 @@ pub(crate) struct Owner {
 pub(crate) enum Ground {
     /// The owner is ours, and its settings no longer ask for the object.
     Unneeded(Basis),
-    /// The owner, a Gateway, has no class with one of these `controllerName`s.
+    /// The owner is a Gateway whose GatewayClass has none of these `controllerName`s, which are ours.
     NotOurs(Vec<Arc<str>>),
-    /// The owner, a Gateway or GatewayClass, is not ours or has no fleet of its own.
+    /// The object is part of a *fleet*: the proxy pods that we run for a Gateway or a GatewayClass, with their Service and other
+    /// objects. The owner should no longer have a fleet, for example because it now belongs to another controller.
     NoFleet { controllers: Vec<Arc<str>>, namespaces: Namespaces },
 }
 

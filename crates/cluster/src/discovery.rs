@@ -1,7 +1,9 @@
 //! API discovery: tracks which kinds the API server serves, and in which versions.
 //!
-//! The CRD watch in [`crds`] triggers a refresh, and the discovery API says what is served. A starting API server responds
-//! to it before it has loaded the CRDs, so a kind that is missing there is unknown until [`absence`] has confirmed it.
+//! The discovery API says what is served. We ask it periodically, and whenever the watch in [`crds`] sees a CRD change.
+//!
+//! A starting API server responds to discovery before it has loaded the CRDs. If we believed it, we would drop all objects of
+//! those kinds. So a kind that is missing in the response counts as *unknown*, until [`absence`] has confirmed that it is *absent*.
 
 mod absence;
 mod crds;
@@ -23,8 +25,8 @@ use tokio::sync::mpsc::error::SendError;
 use tokio::sync::{Notify, watch};
 use tokio::time::{Instant, timeout};
 
-/// Reports the served kinds and their CRDs' bundle versions, at the start and on every change. `refresh` triggers a
-/// new discovery request.
+/// Reports the served kinds, and the Gateway API release (bundle version) of each CRD, at the start and on every change.
+/// Notifying `refresh` triggers a new discovery request.
 pub(crate) async fn run(
     client: Client,
     scope: NamespaceScope,
@@ -108,8 +110,10 @@ impl Discovery {
         }
     }
 
-    /// Reports an absent kind as unknown as soon as its CRD is created. Its first objects may be created too before
-    /// discovery shows the kind.
+    /// Changes a kind from absent to unknown as soon as its CRD is created.
+    ///
+    /// Discovery shows a new kind only after a delay, and objects of that kind may be created meanwhile. If the kind still counted as
+    /// absent, we would assume that it has no objects.
     async fn report_new_crds(&mut self, messages: &Sender<WatcherMessage>) -> Sent {
         let installed = self.crds.borrow_and_update().clone();
         let mut kinds = self.reported.clone();
@@ -144,7 +148,7 @@ impl Discovery {
         if kinds != self.reported || has_recovered {
             self.report_kinds(kinds, messages).await?;
         }
-        // A brief doubt is normal while a CRD is created or deleted.
+        // A kind is often unknown for a moment while its CRD is created or deleted. So only a lasting doubt is a failure.
         if is_lasting && let Some(doubt) = doubt {
             self.report_failure(doubt, messages).await?;
         }
@@ -168,7 +172,7 @@ impl Discovery {
         let mut readiness = Ok(());
         if Kind::ALL.iter().any(|kind| self.is_newly_missing(&document, *kind)) {
             readiness = absence::check_readiness(&self.client).await;
-            // Only a document from after that check is complete.
+            // The first document may date from before the API server became ready, and so be incomplete. Fetch it again.
             document = self.document().await?;
         }
 
@@ -180,6 +184,8 @@ impl Discovery {
                     Ok(()) => Availability::Absent,
                     Err(doubt) => {
                         round.doubt.get_or_insert(doubt);
+
+                        // Until the doubt is cleared, a kind that was served keeps its version.
                         self.reported_version(kind).map_or(Availability::Unknown, Availability::Served)
                     }
                 },
@@ -215,12 +221,15 @@ impl Discovery {
 
     /// The availability of a served kind, which is `NotPermitted` if the kind is optional and we may not list it.
     ///
-    /// The roles of earlier releases lack the optional kinds, and the controller must still start with those roles.
+    /// The optional kinds were added in later releases of Portcullis. After an upgrade, the controller may still run with the RBAC
+    /// roles of an earlier release, which lack those kinds, and it must start all the same.
     async fn check_permission(&self, kind: Kind, version: &'static str) -> Result<Availability, ReadError> {
+        // A kind may be served under a former name, from before it was renamed. Reading it under that name is optional too.
         let is_former = kind.former().is_some_and(|former| former.version == version);
         let is_optional =
             is_former || matches!(kind, Kind::IngressClass | Kind::Ingress | Kind::InferencePool);
-        // Every release that has a limited scope grants the namespaced kinds, except InferencePools.
+        // If only some namespaces are watched, most kinds need no check. The roles of every release that supports such a
+        // limit allow all namespaced kinds, except InferencePools.
         let is_granted = self.scope.is_limited() && kind.is_namespaced() && kind != Kind::InferencePool;
         let was_checked = self.reported_version(kind) == Some(version);
         if !is_optional || is_granted || was_checked {
@@ -234,7 +243,8 @@ impl Discovery {
                 }
                 Ok(Availability::NotPermitted)
             }
-            // Roles are checked before the storage, so the kind is permitted. Its watch reports the failure.
+            // The API server checks permissions before it reads its storage. So these errors show that we are permitted. The
+            // kind's watch will run into the same error, and report it.
             Err(error) if matches!(error.code, Some(429 | 500)) && error.throttled_for.is_none() => {
                 Ok(Availability::Served(version))
             }
@@ -243,12 +253,14 @@ impl Discovery {
     }
 }
 
-/// Our preferred version of a kind among those served, or else the version of its former name.
+/// The version in which to read a kind: the first of `known_versions` that is served. Kinds that are built into Kubernetes always
+/// count as served.
 fn preferred_version(document: &APIGroupDiscoveryList, kind: Kind) -> Option<&'static str> {
     known_versions(kind).find(|version| is_built_in(kind) || is_served(document, kind, version))
 }
 
-/// The versions in which we can read a kind, the preferred one first.
+/// The versions in which we can read a kind, the preferred one first. If the kind was renamed, the version under its former name
+/// comes last.
 fn known_versions(kind: Kind) -> impl Iterator<Item = &'static str> {
     kind.versions().iter().copied().chain(kind.former().map(|former| former.version))
 }

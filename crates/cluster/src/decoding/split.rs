@@ -1,7 +1,8 @@
-//! Splits a JSON object or list into the texts of its values, without decoding them.
+//! Splits a JSON object or list into the texts of its values, without decoding them. The caller can then decode each value by
+//! itself, so that one bad value does not fail the others.
 //!
-//! `serde_json` can skip a value of any depth, which this module uses to find where each value ends. Its `RawValue`
-//! would do that too, but that feature gives one field name a special meaning in all JSON that the process parses.
+//! To find where a value ends, we let `serde_json` skip it, which works at any depth of nesting. `serde_json::RawValue` would be
+//! the usual tool. But its Cargo feature gives one field name a special meaning in all JSON that the process parses.
 
 use serde::de::IgnoredAny;
 use serde_json::Deserializer;

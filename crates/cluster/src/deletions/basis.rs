@@ -1,4 +1,7 @@
-//! [`Basis`]: the cached objects from which an owner's desired objects were computed.
+//! [`Basis`]: the cached settings from which we computed the objects that a Gateway or another *owner* should have.
+//!
+//! If an object is no longer among them, we want to delete it. But the cache may be outdated. So before the deletion, the basis
+//! is compared with the API server, and any difference stops the deletion.
 
 use std::collections::BTreeMap;
 
@@ -9,12 +12,12 @@ use serde_json::Value;
 
 use crate::requests::{self, ApiError};
 
-/// The revisions of an owner, its class and their EnvoyProxies, as the store has them. The value is `None` for an object
-/// that the store lacks.
+/// The revisions of an owner, its GatewayClass and their EnvoyProxies, as our cache (the store) has them. The value is `None` for
+/// an object that the store lacks.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub(crate) struct Basis(BTreeMap<ObjectKey, Option<Revision>>);
 
-/// Identifies an object's spec.
+/// Identifies one version of an object's spec. Unlike the resource version, it does not change when the status is written.
 #[derive(Clone, Debug, PartialEq)]
 struct Revision {
     uid: Option<String>,
@@ -44,7 +47,7 @@ impl Basis {
         Basis(revisions)
     }
 
-    /// Succeeds if the API server has each object as the store does.
+    /// Succeeds if the API server has the same revision of each object, and also lacks each object that the store lacks.
     pub(super) async fn confirm(&self, client: &Client) -> Result<(), ApiError> {
         for (key, cached) in &self.0 {
             let live = requests::find(client, key).await?;

@@ -1,6 +1,10 @@
-//! Live reads that tell which controller a Gateway or GatewayClass belongs to, and whether it has a fleet of proxies.
+//! Checks directly with the API server that a Gateway or GatewayClass no longer needs what we created for it. This is done
+//! before every such deletion, because our cache may be outdated.
 //!
-//! They read only the few fields that decide this, so they also work for objects that admission rejects.
+//! A *fleet* is the proxy pods that we run, with their Service and other objects. Normally each of our Gateways has its own fleet.
+//! If a GatewayClass *merges* its Gateways (`mergeGateways` in its EnvoyProxy), they share one fleet, which the class owns.
+//!
+//! The checks read only the few fields that they need, so they also work for objects that fail validation.
 
 use std::sync::Arc;
 
@@ -75,6 +79,7 @@ pub(super) async fn confirm_no_fleet(
     let LiveClass::Ours(class) = class else { return class.confirm_foreign() };
 
     let name = name(&class);
+    // `None` means that we cannot tell. That never confirms a deletion by itself.
     let merges = merges_gateways(client, &class).await?;
 
     // A Gateway of ours has a fleet of its own, unless its class merges its Gateways.
@@ -86,7 +91,8 @@ pub(super) async fn confirm_no_fleet(
         };
     }
 
-    // A class of ours has a fleet while it may merge its Gateways and may have one.
+    // The owner is a class of ours. Its fleet may go if the class certainly does not merge its Gateways, or if it certainly has
+    // no Gateway.
     if merges == Some(false) {
         return Ok(format!("GatewayClass {name} no longer merges its Gateways"));
     }
@@ -112,8 +118,10 @@ fn confirm_none_has_class(gateways: &[Value], class: &str) -> Result<(), ApiErro
     }
 }
 
-/// Succeeds unless a Gateway has an address but names a missing class. Such a Gateway may be a merged fleet's last one,
-/// with a typing error in its class.
+/// Fails if a Gateway has an address but names a class that does not exist.
+///
+/// Someone may have mistyped the class of that Gateway, which may have been the last Gateway of a shared fleet. Deleting the fleet
+/// would then lose its address over a typing error.
 async fn confirm_none_lost_its_class(client: &Client, gateways: &[Value]) -> Result<(), ApiError> {
     let classes = requests::list(client, Kind::GatewayClass, None).await?;
     let has_class = |gateway: &Value| classes.iter().any(|class| name(class) == class_name(gateway));

@@ -1,7 +1,10 @@
-//! Confirms that a kind which discovery lacks is really absent.
+//! Confirms that a kind which is missing in API discovery is really absent.
 //!
-//! The API server must be ready. Behind a load balancer, another instance may have responded to discovery, so there is
-//! a second check: the kind's CRD, which every instance reads from etcd, or else the kind's own endpoint.
+//! A starting API server responds to discovery before it has loaded the CRDs. If we believed it, we would drop all objects of
+//! those kinds. So the first check is that the API server is ready.
+//!
+//! Behind a load balancer, the instance that says it is ready may not be the one that responded to discovery. So there is a second
+//! check. We look for the kind's CRD, which every instance reads from etcd. In some cases we also try to list the kind itself.
 
 use super::crds::{self, InstalledCrds};
 use super::{Discovery, known_versions, probe};
@@ -17,8 +20,10 @@ use tokio::time::timeout;
 
 /// Fails if the API server says that it is not ready, or does not respond.
 ///
-/// Call this only after the API server has responded to discovery. It has loaded its RBAC roles by then, so a denial
-/// means that a role or a proxy hides the endpoint, and the other checks must do.
+/// A 403 or 404 counts as ready. It means that our role or a proxy hides `/readyz`, so we have to rely on the other checks.
+///
+/// Call this only after the API server has responded to discovery. Before that, it may not have loaded its RBAC roles, and a 403
+/// would just mean that it is starting.
 pub(super) async fn check_readiness(client: &Client) -> Result<(), ReadError> {
     let mut request = Request::new(Vec::new());
     *request.uri_mut() = http::Uri::from_static("/readyz");
@@ -40,6 +45,7 @@ impl Discovery {
         kind: Kind,
         readiness: &Result<(), ReadError>,
     ) -> Result<(), ReadError> {
+        // A kind that was already confirmed as absent stays so, even while the API server is not ready.
         let was_absent = self.was_absent(kind);
         if !was_absent {
             readiness.clone()?;
@@ -60,7 +66,8 @@ impl Discovery {
         // If we may not list the CRDs, the endpoints of all versions are the only second check.
         if installed == InstalledCrds::Forbidden && !was_absent {
             for version in known_versions(kind) {
-                // Roles are checked before the path, so a denial says nothing against the ready API server.
+                // The API server checks permissions before it looks up the path. So a 403 does not suggest that the kind exists,
+                // and we trust the discovery of a ready API server.
                 match self.confirm_not_found(kind, version).await {
                     Err(failure) if failure.is_forbidden() => {}
                     result => result?,
@@ -82,7 +89,7 @@ impl Discovery {
 
     /// Whether the CRD exists, and the API server is going to serve this version of it.
     async fn crd_serves(&self, kind: Kind, version: &str) -> Result<bool, ReadError> {
-        // A list, because the roles do not allow `get`.
+        // We list the CRD by its name, because our RBAC roles do not allow `get` on CRDs.
         let crds = Collection::new(self.client.clone(), None, &crds::resource());
         let matching = crds.named(&crds::name(kind, version)).list().await?;
         Ok(matching.iter().any(|crd| serves(crd, version)))

@@ -1,4 +1,8 @@
-//! Watches CRD metadata, to trigger discovery, and to tell which CRDs and bundle versions are installed.
+//! Watches the metadata of CRDs. The watch serves three purposes:
+//!
+//! - A change to the CRD of one of our kinds triggers API discovery, so that we soon start or stop watching that kind.
+//! - It tells which CRDs exist, which helps to confirm that a kind is really absent.
+//! - It tells which release of the Gateway API (the *bundle version*) each CRD comes from.
 
 use super::known_versions;
 use crate::collection::Collection;
@@ -35,12 +39,12 @@ pub(super) enum InstalledCrds {
 }
 
 impl InstalledCrds {
-    /// Whether a CRD of this kind is known to exist, under its present or former name.
+    /// Whether a CRD of this kind is known to exist. If the kind was renamed, a CRD with its former name counts too.
     pub(super) fn has(&self, kind: Kind) -> bool {
         known_versions(kind).any(|version| self.has_crd_of(kind, version))
     }
 
-    /// Whether the CRD that would have this version is known to exist.
+    /// Whether the CRD for this version of a kind is known to exist. The version matters because a renamed kind has two CRDs.
     pub(super) fn has_crd_of(&self, kind: Kind, version: &str) -> bool {
         matches!(self, Self::Listed(names) if names.contains(&name(kind, version)))
     }
@@ -139,8 +143,10 @@ impl CrdWatch {
         }
     }
 
-    /// Records that listing CRDs is forbidden, unless versions were already reported. Those stay valid, because a
-    /// starting API server denies every request until it has loaded its RBAC roles.
+    /// Records that we may not list CRDs.
+    ///
+    /// If we have already reported the versions, nothing changes and they stay valid. The denial may then be temporary: a restarting
+    /// API server denies every request until it has loaded its RBAC roles.
     fn handle_denial(&mut self) {
         if self.reported.is_none() {
             self.versions.clear();

@@ -1,4 +1,5 @@
-//! Asks a kind's own endpoint whether it is served and may be listed.
+//! Tests whether a kind is served and whether we may list it, by trying to list it. API discovery tells nothing about
+//! permissions, and may be incomplete while the API server starts.
 
 use crate::collection::Collection;
 use crate::kinds::resource;
@@ -9,7 +10,8 @@ use portcullis_api::Kind;
 
 /// Tests whether a kind can be listed, by listing at most one object.
 ///
-/// In a limited scope, tries the named namespaces in turn until one does not deny it. Succeeds if there is none to try.
+/// If the controller watches only some namespaces, this tries those that are configured by name, until one does not deny the
+/// request. If no namespace is configured by name, it succeeds without a request.
 pub(super) async fn list_one(
     client: &Client,
     scope: &NamespaceScope,
@@ -37,5 +39,6 @@ async fn list_one_in(
     version: &str,
 ) -> Result<(), ReadError> {
     let collection = Collection::new(client.clone(), namespace, &resource(kind, version));
-    collection.metadata_only().page(Some(1), None).await.map(drop)
+    let (limit, continue_token) = (Some(1), None);
+    collection.metadata_only().page(limit, continue_token).await.map(drop)
 }
