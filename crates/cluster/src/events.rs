@@ -1,4 +1,7 @@
-//! Events for the problems of objects that have no conditions: Ingresses and their classes.
+//! Writes Kubernetes Events for the problems of Ingresses and IngressClasses.
+//!
+//! Other objects show their problems in status conditions. These two kinds have no conditions, so an Event is how a user sees
+//! the problem in `kubectl describe`.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::hash::{DefaultHasher, Hash, Hasher};
@@ -15,7 +18,7 @@ use tokio::time::{sleep, timeout};
 use crate::requests::{self, ApiError};
 use crate::writer::FIELD_MANAGER;
 
-/// The most Events for one version of an object, errors first.
+/// The most Events for one version of an object. If it has more problems, errors are preferred to warnings.
 const MAX_EVENTS: usize = 10;
 const MAX_MESSAGE_CHARS: usize = 1000;
 /// The pause after each request.
@@ -26,7 +29,8 @@ const REQUEST_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// Writes Events while this controller is the leader.
 ///
-/// An Event's name is a hash of its content, so a restart or a new leader does not repeat one that still exists.
+/// An Event's name is a hash of its content. After a restart or a change of leader, the same Event gets the same name, so the
+/// API server rejects the duplicate.
 pub struct EventWriter {
     updates: mpsc::UnboundedSender<(ObjectKey, Vec<Value>)>,
     _task: JoinSet<()>,
@@ -54,7 +58,7 @@ impl EventWriter {
         if about.namespace.is_empty() { "default" } else { &about.namespace }
     }
 
-    /// Replaces the Events that have yet to be written about an object with those for its errors and warnings.
+    /// Queues an Event for each of an object's errors and warnings. Any Events still queued for that object are discarded.
     pub fn update(&self, object: &Object, diagnostics: &[Diagnostic]) {
         let errors = diagnostics.iter().filter(|diagnostic| diagnostic.severity() == Severity::Error);
         let warnings = diagnostics.iter().filter(|diagnostic| diagnostic.severity() == Severity::Warning);
@@ -122,6 +126,7 @@ async fn write_all(
     let mut queue = EventQueue::default();
     let mut has_warned = false;
     loop {
+        // Wait for an update only if there is nothing to write. Then take all updates that have arrived.
         if queue.turns.is_empty()
             && let Some((key, events)) = updates.recv().await
         {
@@ -131,20 +136,24 @@ async fn write_all(
             queue.set(key, events);
         }
 
-        // The object leaves the queue if it has no Event left, or if this controller is not the leader.
+        // The queue can only be empty here if the `EventWriter` was dropped.
         let Some((key, mut events)) = queue.pop() else { return };
+
+        // The object is not queued again if it has no Event left, or if this controller is not the leader.
         let Some(event) = events.pop() else { continue };
         if !*leading.borrow() {
             continue;
         }
 
         match create(&client, &key, &event).await {
-            // A conflict means that the Event exists already.
+            // Neither error is worth a retry. `Conflict` means that the Event exists already, and `NotFound` that its namespace is gone.
             Ok(()) | Err(ApiError::Conflict | ApiError::NotFound) => {}
             Err(ApiError::NoResponse(_) | ApiError::Status { code: 429 | 500.., .. }) => {
                 events.push(event);
                 sleep(RETRY_INTERVAL).await;
             }
+
+            // Any other error, such as a missing permission, would probably recur for every Event. So it is logged only once.
             Err(error) if !has_warned => {
                 has_warned = true;
                 tracing::warn!(object = %key, "cannot write an Event: {error}");

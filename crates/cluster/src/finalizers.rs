@@ -29,7 +29,7 @@ pub struct ClassFinalizer {
     client: Client,
     controllers: Vec<Arc<str>>,
     leading: watch::Receiver<bool>,
-    /// The writes whose effect the store does not reflect yet.
+    /// The writes that were started, and whose effect our cache of the cluster (the store) does not show yet.
     started: BTreeMap<ObjectKey, Write>,
     tasks: WriteTasks<ObjectKey>,
 }
@@ -80,8 +80,9 @@ impl ClassFinalizer {
                 namespaces: store.watched_namespaces().cloned(),
             };
 
-            // In a limited scope, the class may have Gateways that we cannot see. So the finalizer stays until it keeps
-            // the class from being deleted.
+            // If we watch only some namespaces, the class may have Gateways that we cannot see. So we leave its finalizer alone
+            // even if the class looks unused. Only when someone deletes the class do we remove the finalizer, which would
+            // otherwise block the deletion for ever.
             let is_limited = store.watched_namespaces().is_some();
             if is_limited && !write.is_in_use && class.metadata.deletion_timestamp.is_none() {
                 continue;
@@ -92,6 +93,7 @@ impl ClassFinalizer {
                 continue;
             }
 
+            // If the same write was started by an earlier call, its task is still retrying, or has just succeeded.
             if previous.get(&key) != Some(&write) {
                 self.tasks
                     .spawn(key.clone(), |cancellation| write.clone().run(self.client.clone(), cancellation));
@@ -102,7 +104,7 @@ impl ClassFinalizer {
     }
 }
 
-/// The names of the classes that Gateways refer to, including Gateways that admission rejects.
+/// The names of the classes that Gateways refer to. A Gateway that fails our validation counts too, since it still exists.
 fn used_classes(store: &Store) -> HashSet<&str> {
     let admitted = store.list(Kind::Gateway).filter_map(|object| match object {
         Object::Gateway(gateway) => Some(gateway.spec.gateway_class_name.as_str()),
@@ -133,8 +135,8 @@ fn changed_finalizers(class: &ObjectMeta, is_in_use: bool) -> Option<Vec<&str>> 
 }
 
 impl Write {
-    /// Retries the write until it succeeds or is cancelled, so a permission that is granted later takes effect. Logs a
-    /// failure only if its status code differs from the last one logged.
+    /// Retries the write until it succeeds or is cancelled. Even a denied write is retried, because the permission may be granted
+    /// later. A failure is logged only if its status code differs from the last one logged.
     async fn run(self, client: Client, mut cancellation: CancellationToken) {
         let mut delays = retry::delays();
         let mut delay = Duration::ZERO;
@@ -160,8 +162,10 @@ impl Write {
         }
     }
 
-    /// Reads the class and patches its finalizers, if it still needs that. The list is replaced whole, so the patch holds
-    /// only for the version that was read.
+    /// Reads the class, and patches its finalizers if they still need the change.
+    ///
+    /// A merge patch replaces the whole list of finalizers. So the patch names the resource version that was read, and fails if
+    /// someone else has changed the class since.
     async fn attempt(&self, client: &Client) -> Result<(), ApiError> {
         let key = self.observed.key();
         let Some(class) = requests::find(client, &key).await? else { return Ok(()) };
@@ -173,6 +177,8 @@ impl Write {
             return Ok(());
         }
         let Some(finalizers) = changed_finalizers(&metadata, self.is_in_use) else { return Ok(()) };
+
+        // Our cache may lack a Gateway that was just created, so ask the API server before removing the protection.
         if !self.is_in_use {
             confirm_class_is_unused(client, &key.name, &self.namespaces).await?;
         }

@@ -1,9 +1,11 @@
 //! Reconciles the Kubernetes objects of fleets and reports their status. A fleet is the set of proxy pods of one
 //! Gateway, or of a GatewayClass that merges its Gateways.
 //!
-//! Only the leader writes, by server-side apply and only when something differs. An object that we did not create
-//! for the fleet is never modified, even if its name matches. Objects that are no longer desired are deleted once
-//! live reads confirm it (`deletions`); those of a deleted owner are garbage-collected through their owner reference.
+//! That Gateway or GatewayClass is the fleet's *owner*. The fleet's objects are its Deployment, its Service and so on.
+//!
+//! Only the leader writes. It uses server-side apply, and only when something differs. An object that we did not create for the
+//! fleet is never modified, even if its name matches. An object that is no longer desired is deleted, once fresh reads from the
+//! API server confirm that (see `deletions`). If the owner itself is deleted, Kubernetes garbage-collects the fleet's objects.
 //!
 //! Read in this order:
 //!
@@ -11,7 +13,7 @@
 //! - [`FleetWriter`]: the handle of the reconciler.
 //! - `observed`, `diff` and `executor`: the live objects, the actions that they need, and running those.
 //! - `status`, with `nodes` and `load_balancer`: a fleet's addresses and readiness.
-//! - `rollouts`: whether a fleet's pods follow its workload.
+//! - `rollouts`: whether the rollout of a fleet's pods is stuck.
 //! - [`FleetServiceTracker`]: a fleet's IP families, and where its pods run.
 //! - [`FleetPods`]: where the pods' metrics are.
 
@@ -78,14 +80,15 @@ impl DesiredFleet {
 /// The desired state of every fleet, keyed by its owner.
 pub(crate) type DesiredFleets = BTreeMap<ObjectKey, DesiredFleet>;
 
-/// The fleets, together with the namespaces that they were computed from. In any other namespace we cannot tell an
-/// orphan from an object whose owner we do not see.
+/// The desired fleets, together with what they were computed from.
 #[derive(Debug, Default, PartialEq)]
 struct DesiredState {
-    /// `None` until the store is synced.
+    /// `None` until the store, our cache of the cluster, is synced.
     fleets: Option<DesiredFleets>,
+    /// The namespaces that the store covers, or `None` for all. We must not touch objects in any other namespace. We do not see the
+    /// Gateways there, so every object would look as if its owner no longer wanted it.
     namespaces: Namespaces,
-    /// What each fleet was computed from, if that is known.
+    /// For each fleet, the revisions of the objects that it was computed from. They are checked before any of its objects is deleted.
     bases: BTreeMap<ObjectKey, Basis>,
     /// The `controllerName`s of our classes, if they are known.
     controllers: Vec<Arc<str>>,
@@ -109,8 +112,9 @@ impl FleetPlan {
         FleetPlan(DesiredState { namespaces, ..self.0 })
     }
 
-    /// Says what the fleets were computed from, which includes the namespaces. An object that a fleet no longer needs is
-    /// then deleted only if these inputs are current.
+    /// Records the inputs that the fleets were computed from, and takes the namespaces from those inputs too.
+    ///
+    /// An object that a fleet no longer needs is then deleted only if the API server confirms that these inputs are up to date.
     #[must_use]
     pub fn computed_from(self, inputs: &FleetInputs<'_>) -> FleetPlan {
         let mut state = self.0;
@@ -152,7 +156,8 @@ impl FleetStatus {
     }
 }
 
-/// A reason to check that fleets still have their Secrets.
+/// A reason to check that fleets still have their Secrets. Those Secrets are not written here, but by the receiver of these
+/// events.
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum SecretEvent {
@@ -175,8 +180,8 @@ pub struct FleetWriter {
 }
 
 impl FleetWriter {
-    /// Starts on the current runtime. Only fleets created under the `controllerName` in `controller` are managed.
-    /// Nothing is written until [`set_desired`](Self::set_desired) is called.
+    /// Starts on the current runtime. `controller` is our `controllerName`: fleets that were created under another name are left
+    /// alone. Nothing is written until `set_plan` is called.
     #[must_use]
     pub fn start(client: Client, controller: Arc<str>, leading: watch::Receiver<bool>) -> FleetWriter {
         let (desired, desired_receiver) = watch::channel(None);
@@ -206,14 +211,14 @@ impl FleetWriter {
         self.stalled_rollouts.clone()
     }
 
-    /// Follows the Secrets that have a fleet's label. This writer does not maintain them.
+    /// Follows the Secrets that have a fleet's label. This writer only watches them, on behalf of the code that writes them.
     #[must_use]
     pub fn secret_events(&self) -> broadcast::Receiver<SecretEvent> {
         self.secret_events.subscribe()
     }
 
-    /// Starts reading the objects of all namespaces, so that the fleets' statuses are known as soon as the desired state
-    /// is first set. Does nothing once that is set.
+    /// Starts watching the fleets' objects in all namespaces, before the first plan is set. The statuses are then known as soon as
+    /// that plan arrives. Does nothing if a plan has been set.
     pub fn prefetch(&self) {
         if self.desired.borrow().is_none() {
             self.desired.send_replace(Some(Arc::default()));

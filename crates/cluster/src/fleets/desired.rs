@@ -1,5 +1,7 @@
-//! Computes which fleets should exist, and the desired state of each. A fleet is the proxy pods of one Gateway or
-//! GatewayClass.
+//! Computes which fleets should exist, and which Kubernetes objects each of them should have.
+//!
+//! A *fleet* is a set of proxy pods with its Deployment, Service and so on. Normally each Gateway is the *owner* of its own fleet.
+//! If a GatewayClass *merges* its Gateways (`mergeGateways` in its EnvoyProxy), they share one fleet, which the class owns.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::Display;
@@ -87,7 +89,8 @@ impl FleetInputs<'_> {
             let Some(uid) = self.uid(&owner) else { continue };
             match envoy_proxy {
                 EffectiveEnvoyProxy::Unusable(why) => {
-                    // It is also unknown whether the class merges its Gateways, so its fleet is kept too.
+                    // The EnvoyProxy also says whether the class merges its Gateways, so we do not know that either. If the class
+                    // has a shared fleet, that fleet must be kept too.
                     let class =
                         ObjectKey::new(Kind::GatewayClass, "", gateway.spec.gateway_class_name.as_str());
                     if let Some(class_uid) = self.uid(&class) {
@@ -106,7 +109,7 @@ impl FleetInputs<'_> {
             }
         }
 
-        // A fleet that could be computed takes precedence over one that is left unchanged.
+        // An owner can be in both maps, if only some Gateways of a class have an unusable EnvoyProxy. Then the computed fleet wins.
         let mut desired: BTreeMap<ObjectKey, DesiredFleet> = BTreeMap::new();
         for (owner, fleet) in fleets {
             desired.insert(owner, desired_fleet(&fleet, &pod_inputs(&fleet), defaults));

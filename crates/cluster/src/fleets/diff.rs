@@ -1,5 +1,7 @@
-//! Compares the live and the desired Kubernetes objects of a fleet (a set of proxy pods), and computes the actions
-//! that make them equal.
+//! Compares the live and the desired Kubernetes objects of a fleet, and computes the writes that make them equal.
+//!
+//! A *fleet* is a set of proxy pods with its Deployment, Service and so on. Its *owner* is the Gateway or GatewayClass that it
+//! serves. In this file, a parameter `controller` is our `controllerName`, with which we annotate the objects that we create.
 
 use std::collections::BTreeSet;
 
@@ -16,7 +18,8 @@ use crate::contention::WriteIntent;
 use crate::deletions::{Deletion, Owner};
 use crate::raw::RawObject;
 
-/// Holds a hash of the applied body, so that a removed field is detected.
+/// The annotation that holds a hash of the body that we applied. The comparison ignores extra fields in the live object, so it
+/// would miss a field that we no longer want. Removing a field changes this hash, and so causes an update.
 const APPLIED: &str = "portcullis.dev/fleet-applied";
 /// Kubernetes' default for a Deployment's `replicas` and an autoscaler's `minReplicas`.
 const DEFAULT_REPLICAS: i64 = 1;
@@ -24,14 +27,15 @@ const DEFAULT_REPLICAS: i64 = 1;
 /// A write to one object.
 #[derive(Clone, Debug, PartialEq)]
 pub(super) enum Action {
-    /// Creates an object, because we own none with this name. With `may_be_foreign`, an existing object of another owner
-    /// is used as it is.
+    /// Creates an object, because we own none with this name. If someone else's object has the name, that is an error, unless
+    /// `may_be_foreign` is set: then that object is used as it is.
     Create { id: ObjectId, body: Value, may_be_foreign: bool },
     /// Updates an object that belongs to the fleet but differs. The body includes its uid.
     ///
-    /// With `min_replicas`, the object is a Deployment that others scale. It keeps its replicas, but gets at least these.
+    /// `min_replicas` is set if the object is a Deployment that an autoscaler or a user scales. The update then keeps the live
+    /// number of replicas, unless that is below `min_replicas`.
     Update { id: ObjectId, body: Value, min_replicas: Option<i64> },
-    /// Like `Update`, for an object of the fleet that was restored without its owner.
+    /// Like `Update`, for an object of the fleet that was restored from a backup without its owner reference. Also sets the owner.
     Adopt { id: ObjectId, body: Value, min_replicas: Option<i64> },
     /// The object belongs to the fleet but is no longer desired.
     Delete { id: ObjectId, deletion: Deletion },
@@ -47,7 +51,10 @@ impl Action {
         }
     }
 
-    /// What the object should become, whichever object has its name now. It is used to notice writes that are undone.
+    /// Describes this write for `Contention`, which notices when we have to make the same write again and again.
+    ///
+    /// The description uses the hash in `APPLIED` and not the whole body, which may contain a uid. So a write still counts as the
+    /// same if someone deletes the object and we create it again.
     pub(super) fn intent(&self, observed: &ObservedState) -> WriteIntent {
         let ObjectId { resource, namespace, name } = self.id();
         let object = format!("{}/{namespace}/{name}", resource.kind());
@@ -77,8 +84,8 @@ pub(super) fn actions(observed: &ObservedState, controller: &str, desired: &Desi
         desired_ids.insert(id);
     }
 
-    // A Gateway without a valid listener has no desired Service, but must keep its address. So a Service only
-    // makes way for another, which is created first.
+    // A Gateway without a valid listener has no desired Service. Deleting its old Service would lose the Gateway's address. So an
+    // old Service is deleted only if another Service is desired, and the actions above create that one first.
     let has_service = desired_ids.iter().any(|id| id.resource == Resource::Service);
     for (id, object) in observed.objects() {
         let is_stale = !desired_ids.contains(id) && is_created_for(object, controller, uid);
@@ -93,7 +100,8 @@ pub(super) fn actions(observed: &ObservedState, controller: &str, desired: &Desi
     actions
 }
 
-/// Deletions of objects that this controller created for an owner not in `owners`, each with its owner's uid.
+/// The deletions of the objects that we created for an owner that no longer has a fleet. `owners` has the uids of the owners
+/// that still have one. Each deletion comes with the uid of the object's owner.
 pub(super) fn orphaned(
     observed: &ObservedState,
     controller: &str,
@@ -136,8 +144,9 @@ pub(super) fn id(manifest: &Manifest) -> ObjectId {
     ObjectId { resource: manifest.resource, namespace: namespace.to_owned(), name: manifest.name.clone() }
 }
 
-/// The fewest replicas of a Deployment whose settings give it no number: its autoscaler's minimum, or else 0. `None`
-/// for any other manifest.
+/// The minimum number of replicas for a Deployment that others scale: its autoscaler's minimum, or 0 without an autoscaler.
+///
+/// `None` if the manifest is not a Deployment, or if it sets a fixed number of replicas.
 fn min_replicas(manifest: &Manifest, fleet: &[Manifest]) -> Option<i64> {
     if manifest.resource != Resource::Deployment || manifest.body.pointer("/spec/replicas").is_some() {
         return None;
@@ -170,7 +179,7 @@ fn write_action(
             Some(Action::Adopt { id, body, min_replicas })
         }
         _ => {
-            // Left out, `replicas` would start below the autoscaler's minimum.
+            // Without `replicas`, a new Deployment would start with one pod, which is below the autoscaler's minimum.
             if let Some(replicas) = min_replicas
                 && replicas > DEFAULT_REPLICAS
             {
@@ -181,7 +190,7 @@ fn write_action(
     }
 }
 
-/// A manifest's body with the annotations that mark it as written by this controller: its name, and the body's hash.
+/// A manifest's body with the two annotations that mark it as written by us: our `controllerName`, and a hash of the body.
 fn annotated_body(manifest: &Manifest, controller: &str) -> Value {
     let mut body = manifest.body.clone();
     if let Some(metadata) = body.pointer_mut("/metadata").and_then(Value::as_object_mut) {
@@ -193,7 +202,9 @@ fn annotated_body(manifest: &Manifest, controller: &str) -> Value {
     insert(&mut body, "/metadata/annotations", APPLIED, body_hash);
     body
 }
-/// Whether this controller created the object for the fleet of the desired `body`, and nothing controls it now.
+
+/// Whether the object looks as if it was restored from a backup: we created it for the same fleet as the desired `body`, but it
+/// has no controlling owner now. An object that is being deleted does not count.
 fn is_restored(object: &RawObject, controller: &str, body: &Value) -> bool {
     let fleet_label = |object: &Value| object.pointer("/metadata/labels")?.get(FLEET).cloned();
     is_created_by(object, controller)

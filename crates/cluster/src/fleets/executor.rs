@@ -33,8 +33,10 @@ pub(super) struct Executor {
 }
 
 impl Executor {
-    /// Runs the actions of the owner with this uid in order, retrying each until it succeeds and reporting every
-    /// failure. `ground` is what live reads must confirm before each deletion among them.
+    /// Runs the actions for one fleet in order. Each is retried until it succeeds, and every failure is reported.
+    ///
+    /// `owner` is the uid of the fleet's Gateway or GatewayClass. `ground` is the reason for any deletions among the actions. It is
+    /// checked against the API server before each deletion.
     pub(super) async fn execute(
         self,
         owner: Arc<str>,
@@ -61,7 +63,8 @@ impl Executor {
         FailedAttempt { error, is_new }: FailedAttempt,
     ) {
         let reason = failure_message(action, &error);
-        // Keeping an object leaves nothing out of date, so it is no failure of the fleet.
+        // The API server did not confirm the reason for a deletion, so the object stays for now. A leftover object does not make
+        // the fleet outdated, so this is not reported as a failure.
         if matches!(error, ApiError::Unconfirmed(_)) {
             if is_new {
                 tracing::info!(owner = &**owner, "{reason}");
@@ -82,6 +85,7 @@ async fn send(client: &Client, action: &Action, ground: &Ground) -> Result<Effec
     match action {
         Action::Create { body, may_be_foreign, .. } => create(client, &path, body, *may_be_foreign).await,
         Action::Update { body, min_replicas, .. } => update(client, &path, body, *min_replicas).await,
+        // The object was restored from a backup without its owner reference. Update it, and then set the owner again.
         Action::Adopt { id, body, min_replicas } => {
             let mut body = body.clone();
             let adoption = Adoption::begin(client, &mut body).await?;
@@ -95,7 +99,8 @@ async fn send(client: &Client, action: &Action, ground: &Ground) -> Result<Effec
     }
 }
 
-/// Creates an object unless one has its name. Fails with a conflict if that is another's and may not be.
+/// Creates an object, unless an object with its name exists. If the existing object is not ours, this fails with a conflict.
+/// With `may_be_foreign`, such an object is accepted instead.
 async fn create(client: &Client, path: &str, body: &Value, may_be_foreign: bool) -> Result<Effect, ApiError> {
     match requests::get::<Value>(client, path).await {
         Err(ApiError::NotFound) => {}
@@ -111,7 +116,8 @@ async fn create(client: &Client, path: &str, body: &Value, may_be_foreign: bool)
     Ok(Effect::Written)
 }
 
-/// Applies a body to the live object with the body's uid. `min_replicas` is set for a Deployment that others scale.
+/// Applies a body to the live object that has the body's uid. `min_replicas` is set for a Deployment whose number of replicas
+/// is up to an autoscaler or a user.
 async fn update(
     client: &Client,
     path: &str,
@@ -128,8 +134,11 @@ async fn update(
     }
 }
 
-/// Updates a Deployment that others scale. If we applied `replicas` before and now left it out, the API server would
-/// reset it to 1. So the live number is applied again, on condition that it is still the live one.
+/// Updates a Deployment whose number of replicas is up to an autoscaler or a user.
+///
+/// We cannot simply leave `replicas` out. If we applied that field before, server-side apply would remove it, and so reset it
+/// to 1. Instead we read the live number and apply that. The resource version makes the write fail if the number changes in
+/// between.
 async fn update_scaled(
     client: &Client,
     path: &str,

@@ -1,4 +1,7 @@
-//! The errors that a load balancer's controller reports for a Service: in its status, or in events.
+//! Finds out why the load balancer of a Service does not work, so that the Gateway's status can say so.
+//!
+//! Kubernetes has no single place for such errors. Depending on the provider, they appear in the status of a port, in the
+//! Service's conditions, or in Events. This module looks at all three.
 
 use serde_json::Value;
 
@@ -25,7 +28,8 @@ const BAD_WHEN_FALSE: [&str; 4] = ["Ready", "Available", "Programmed", "Satisfie
 pub(super) struct Attempt {
     /// The uid of the Service.
     pub(super) service: String,
-    /// The event's resource version. Timestamps are too coarse to order a failure and its retry.
+    /// The event's resource version, by which we find the latest attempt. Timestamps are too coarse for that: a failure and its
+    /// successful retry may have the same time.
     version: u128,
     /// The event's reason and message, if the attempt failed.
     warning: Option<String>,
@@ -51,7 +55,8 @@ impl Attempt {
     }
 }
 
-/// Whether the first word of a reason in camel case ends in "ing".
+/// Whether an event's reason announces an action rather than its result: its first word ends in "ing", as in
+/// `EnsuringLoadBalancer`. Splitting at capitals drops each word's first letter, which does not matter here.
 fn is_in_progress(reason: &str) -> bool {
     let first_word = reason.split(char::is_uppercase).find(|word| !word.is_empty());
     first_word.is_some_and(|word| word.ends_with("ing"))

@@ -1,4 +1,6 @@
-//! The nodes at which a NodePort Service takes traffic.
+//! Chooses the node addresses that a Gateway's status shows when its proxies are behind a NodePort Service.
+//!
+//! Such a Service has no address of its own. Clients connect to a node, so we publish the nodes that can take the traffic.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
@@ -20,7 +22,7 @@ pub(super) struct NodeState {
     /// For each IP family, the node's external addresses, or else its internal ones.
     addresses: Vec<IpAddr>,
     is_ready: bool,
-    /// Whether the node is excluded from load balancers or about to be removed. Cordoning does neither.
+    /// Whether the node is excluded from load balancers or about to be removed. A node that is merely cordoned is not avoided.
     is_avoided: bool,
 }
 
@@ -65,7 +67,7 @@ fn addresses_with_type(status: &Value, address_type: &str) -> impl Iterator<Item
         .filter_map(|entry| text(entry, "/address").parse().ok())
 }
 
-/// The fields that we need from an EndpointSlice of a fleet's Service.
+/// The fields that we need from an EndpointSlice of the proxies' Service.
 #[derive(Debug)]
 pub(super) struct SliceState {
     /// The name of the Service.
@@ -88,8 +90,8 @@ impl SliceState {
     }
 }
 
-/// The addresses of the ready nodes, sorted. Avoided nodes count only if there are no others, as in a cluster with one
-/// node.
+/// The addresses of the ready nodes, sorted. Nodes with `is_avoided` are used only if there are no others. That happens, for
+/// example, in a cluster whose only node is also its control plane.
 ///
 /// With `externalTrafficPolicy: Local`, `with_pods` names the only nodes that forward traffic.
 pub(super) fn node_port_addresses(

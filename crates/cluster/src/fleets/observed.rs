@@ -1,5 +1,7 @@
-//! The live objects of fleets (sets of proxy pods), their pods, and the Nodes, EndpointSlices and Events that their
-//! status needs.
+//! Watches the live Kubernetes objects of fleets, and keeps a copy of them.
+//!
+//! A *fleet* is a set of proxy pods with its Deployment, Service and so on. The reconciler compares this copy with the desired
+//! objects. To compute a fleet's status, it also needs the fleet's pods and some Nodes, EndpointSlices and Events.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
@@ -114,6 +116,7 @@ impl ObservedState {
     /// The addresses at which a NodePort Service takes traffic. `is_local` is whether its
     /// `externalTrafficPolicy` is `Local`. `None` until nodes and EndpointSlices have been listed.
     pub(super) fn node_addresses(&self, service: &ObjectId, is_local: bool) -> Option<Vec<IpAddr>> {
+        // EndpointSlices are watched either in the whole cluster or in each namespace.
         let has_slices_of_cluster = self.is_listed(&WatchTarget::Slices.into());
         let namespace = Some(service.namespace.as_str().into());
         let has_slices =
@@ -123,6 +126,7 @@ impl ObservedState {
         }
 
         if !is_local {
+            // With the policy `Cluster`, every node forwards traffic, whether or not it has a pod.
             return Some(node_port_addresses(&self.nodes, None));
         }
         let slices =
@@ -131,7 +135,7 @@ impl ObservedState {
         Some(node_port_addresses(&self.nodes, Some(&with_pods)))
     }
 
-    /// The attempts to configure the load balancer of the Service with this uid.
+    /// What Events report about the attempts to provision the load balancer of the Service with this uid.
     pub(super) fn attempts(&self, namespace: &str, uid: &str) -> impl Iterator<Item = &Attempt> {
         in_namespace(&self.attempts, namespace).filter(move |attempt| attempt.service == uid)
     }
@@ -175,7 +179,7 @@ impl ObservedState {
         }
     }
 
-    /// Drops the state that a watch covers.
+    /// Drops the state that a watch covers. If the watch is limited to one namespace, the state of other namespaces stays.
     fn clear(&mut self, watch: &FleetWatch) {
         let is_outside =
             |namespace: &str| watch.namespace.as_deref().is_some_and(|watched| watched != namespace);
