@@ -1,7 +1,8 @@
-//! [`Freshness`]: whether the watches of a watcher are up to date.
+//! [`Freshness`]: tells whether our watches of the cluster are up to date. A controller with outdated objects should neither lead
+//! nor configure proxies, since it may lack a new policy.
 //!
-//! A quiet watch cannot be told from one whose connection is dead. So a *probe*, a cheap request on a long-lived
-//! connection, regularly tests whether the API server still responds.
+//! A watch on which nothing happens looks the same as one whose connection is dead. So we regularly send a *probe*, a cheap request
+//! on a long-lived connection, to test whether the API server still responds.
 
 use std::collections::HashMap;
 use std::time::Duration;
@@ -16,8 +17,8 @@ use crate::connect::Probe;
 use crate::limits::{CONFIRM_TIMEOUT, MIN_PROBE_INTERVAL, PROBE_INTERVAL, SILENCE_TIMEOUT};
 use crate::message::ReadError;
 
-/// The path of a probe. Everybody may request it, and API Priority and Fairness exempts it. Any response will do, so it
-/// need not wait for etcd.
+/// The path of a probe. Every client may request it, and the API server never throttles it. Any response shows that the connection
+/// works, so the check of etcd is left out to avoid waiting for it.
 const PROBE_PATH: &str = "/livez?exclude=etcd";
 
 /// Whether the watches of a [`ClusterWatcher`](crate::ClusterWatcher) are up to date. Clones share their state.
@@ -34,9 +35,9 @@ pub struct Freshness {
 pub enum ClusterView {
     /// Every kind is current, or known to be absent.
     Current,
-    /// Some kind is not current, but the API server responds and the policies that protect are known.
+    /// Some kind is not current. But the API server responds, and we know all policies that protect traffic, such as authentication.
     Partial,
-    /// The API server does not respond, or a protection may be missing.
+    /// The API server does not respond, or we may be missing a policy that protects traffic.
     Outdated,
     /// The initial sync is not complete.
     #[default]
@@ -85,15 +86,17 @@ impl Freshness {
         interrupted.map(|state| state.last_current.elapsed()).max().unwrap_or_default()
     }
 
-    /// Whether some watch has had no response for 40 seconds, or all have failed for as long. Errors for only some
-    /// kinds do not count: they would affect every replica alike.
+    /// Whether some watch has had no response for 40 seconds, or all watches have failed for that long.
+    ///
+    /// Error responses for only some kinds do not count. Every replica of the controller would get the same errors, so it would not help
+    /// to let another replica take over.
     #[must_use]
     pub fn is_disconnected(&self) -> bool {
         self.watches.borrow().is_disconnected()
     }
 
-    /// The view once a probe has shown that the connection works. Waits at most 5 seconds, for the initial sync and the
-    /// probe together. After that, the view is `Outdated` at best.
+    /// The view, after a new probe has shown that the connection works. This waits at most 5 seconds for the initial sync and the probe
+    /// together. If that time runs out, the result is `Outdated` or `Starting`.
     pub async fn confirmed_view(&self) -> ClusterView {
         let confirm = async {
             // Waiting cannot fail: `self` holds the sender.
@@ -135,8 +138,8 @@ impl Freshness {
     /// Waits until a new probe has got a response, and no watch has lost its connection. Callers that wait together
     /// share the probe.
     ///
-    /// No earlier probe counts, however recent: since then the connection may have failed, and the caller may have got
-    /// a policy from another controller.
+    /// An earlier probe does not count, however recent it is. The connection may have failed since, and we may have missed a new policy.
+    /// A proxy that already has that policy from another replica would lose it if we configured that proxy.
     pub(crate) async fn confirm(&self) {
         let asked_at = Instant::now();
         self.confirmation.send_replace(Some(asked_at));
@@ -146,8 +149,8 @@ impl Freshness {
         drop(watches.wait_for(|watches| watches.is_confirmed(asked_at)).await);
     }
 
-    /// Probes the connection regularly, and for [`Self::confirm`]. After a failure, the client itself breaks off the
-    /// watches.
+    /// Sends probes forever: at regular intervals, and whenever [`Self::confirm`] asks for one. When a probe fails, the client's
+    /// transport breaks off the watches, so nothing more is needed here.
     pub(crate) async fn probe_connection(self, client: Client) {
         let mut confirmations = self.confirmation.subscribe();
         loop {
@@ -163,7 +166,7 @@ impl Freshness {
         }
     }
 
-    /// Adds a watch, until the result is dropped.
+    /// Starts tracking a watch. It is tracked until the returned `WatchTracker` is dropped.
     pub(crate) fn register(&self) -> WatchTracker {
         let now = Instant::now();
         let state = WatchState { phase: Phase::Listing, last_response: now, last_current: now };
@@ -184,7 +187,7 @@ async fn probe(client: &Client) -> bool {
     *request.uri_mut() = Uri::from_static(PROBE_PATH);
     request.extensions_mut().insert(Probe);
     let Ok(response) = client.send(request).await else { return false };
-    // The connection is kept only if the body is read.
+    // The body must be read, or the connection would be closed instead of being reused by the next probe.
     response.into_body().collect_bytes().await.is_ok()
 }
 
@@ -204,7 +207,7 @@ impl WatchState {
             && self.last_current.elapsed() >= SILENCE_TIMEOUT
     }
 
-    /// Whether the watch counts as out of date. One that is merely being reopened does not, until it is silent.
+    /// Whether the watch counts as out of date. Reconnecting is routine, so it counts only once there has been no response for too long.
     fn is_interrupted(&self) -> bool {
         match self.phase {
             Phase::Watching => false,

@@ -1,4 +1,4 @@
-//! Which kinds are watched, and how.
+//! The properties of each kind that decide how it is watched, and what happens when it cannot be read.
 
 use kube::core::{ApiResource, GroupVersionKind};
 use portcullis_api::Kind;
@@ -20,7 +20,8 @@ pub(crate) const fn watch_scope(kind: Kind) -> WatchScope {
     }
 }
 
-/// Whether objects of this kind are deferred until their references have been read.
+/// Whether a new object of this kind is held back until the objects that it refers to have been read. For example, a route is held
+/// back until its Service is known.
 pub(crate) const fn is_deferrable(kind: Kind) -> bool {
     writes_status_of(kind) || matches!(kind, Kind::HttpRouteFilter | Kind::IngressClass)
 }
@@ -61,22 +62,22 @@ pub(crate) const fn writes_status_of(kind: Kind) -> bool {
     }
 }
 
-/// Whether the rest of a namespace is served while this kind may not be listed in it. The absence of such a kind leaves
-/// nothing unprotected.
+/// Whether we carry on without this kind in a namespace where we may not list it. That is safe only for kinds whose absence leaves
+/// no traffic unprotected.
 pub(crate) const fn is_dispensable(kind: Kind) -> bool {
     matches!(kind, Kind::InferencePool | Kind::Pod)
 }
 
-/// Whether the objects of this kind only have an effect where another object names them. That object fails closed
-/// without them.
+/// Whether an object of this kind has an effect only if another object, such as a route, refers to it. If the referenced object is
+/// missing, the route fails the affected requests, so nothing is served unprotected.
 pub(crate) const fn is_used_by_reference(kind: Kind) -> bool {
     matches!(kind, Kind::InferencePool | Kind::Backend | Kind::XBackend | Kind::HttpRouteFilter)
 }
 
-/// Whether a starting controller waits for this kind however long the API server fails to serve it.
+/// Whether a starting controller must wait for this kind, however long the API server fails to serve it.
 ///
-/// Routes and listeners are needed too: without one, its requests would go to a broader one, which may lack its
-/// protection.
+/// That holds for the policies that protect traffic, and also for routes and listeners. If a route were missing, its requests would
+/// match a broader route, which may lack the protection of the missing one.
 pub(crate) const fn is_needed_at_start(kind: Kind) -> bool {
     let protects_nothing =
         matches!(kind, Kind::BackendTrafficPolicy | Kind::XBackendTrafficPolicy | Kind::XTelemetryPolicy);
@@ -88,7 +89,8 @@ pub(crate) const fn is_built_in(kind: Kind) -> bool {
     matches!(kind, Kind::Service | Kind::EndpointSlice | Kind::Secret | Kind::ConfigMap | Kind::Namespace)
 }
 
-/// The API resource for a version of a kind. The version of the kind's former name selects that name and group.
+/// The API resource for a version of a kind. If the kind was renamed, and `version` is from before the renaming, the resource has the
+/// former name and group.
 pub(crate) fn resource(kind: Kind, version: &str) -> ApiResource {
     if let Some(former) = kind.former().filter(|former| former.version == version) {
         let names = GroupVersionKind::gvk(former.group, version, former.name);

@@ -1,8 +1,8 @@
 //! Leader election with a `coordination.k8s.io` Lease, following client-go's algorithm.
 //!
-//! The leader renews every 2 s and steps down 10 s after its last successful renewal. Another candidate takes over
-//! once the Lease has not changed for 15 s by its own clock. Clocks are never compared across machines, and the 5 s
-//! margin covers writes that are still in flight.
+//! The leader renews the Lease every 2 s, and steps down 10 s after its last successful renewal. Another candidate takes over once it
+//! has seen no change of the Lease for 15 s. It measures that time on its own clock, so clocks are never compared across machines.
+//! The 5 s between the two limits let the old leader's last writes finish before the new leader starts.
 
 mod lease;
 #[cfg(test)]
@@ -128,7 +128,8 @@ impl Elector {
         debug!(lease = %self.lock, %cause, "cannot release the lease");
     }
 
-    /// Releases the Lease, reading it again after a conflict: a renewal that was cancelled may have been written.
+    /// Releases the Lease. After a conflict, it reads the Lease and tries once more. The conflict may come from our own last renewal,
+    /// which the API server can have carried out even though we cancelled the request.
     async fn try_release(&mut self) -> Result<(), ApiError> {
         match self.lock.release().await {
             Err(ApiError::Conflict) => {
@@ -167,6 +168,7 @@ impl Elector {
             let start = Instant::now();
             match timeout(RENEW_DEADLINE, self.lock.acquire_or_renew(Some(&self.freshness))).await {
                 Ok(Ok(true)) => return start,
+                // The request worked, but the Lease is not ours.
                 Ok(Ok(false)) => self.last_warning = None,
                 Ok(Err(error)) => self.warn_once(error),
                 Err(_) => self.warn_once(ApiError::timeout(RENEW_DEADLINE)),
@@ -189,15 +191,19 @@ impl Elector {
 
             let start = Instant::now();
             next_attempt = start + RETRY_PERIOD;
+
+            // `None` skips the check that the watches are up to date. That is only required for taking the Lease over.
             match timeout_at(deadline, self.lock.acquire_or_renew(None)).await {
                 Ok(Ok(true)) => renewed_at = start,
+                // Another candidate holds the Lease, or the deadline has passed.
                 Ok(Ok(false)) | Err(_) => return,
                 Ok(Err(error)) => self.warn_once(error),
             }
         }
     }
 
-    /// Logs a warning, unless it would repeat the previous one, or the watcher's report of an outage.
+    /// Logs a warning, unless it would repeat the previous warning. If the API server is unreachable, the watches already report that, and
+    /// this logs only at debug level.
     fn warn_once(&mut self, error: ApiError) {
         if self.freshness.has_unreachable_watch() {
             debug!(lease = %self.lock, refusal = %error, "cannot acquire or renew the lease, retrying");

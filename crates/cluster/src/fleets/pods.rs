@@ -1,7 +1,8 @@
-//! The running pods of fleets, and where each serves its metrics.
+//! Keeps the running pods of each fleet (the proxies of one Gateway or GatewayClass), and the address at which each pod serves
+//! its metrics. The controller connects to those addresses to show traffic in the dashboard.
 //!
-//! The addresses are those that kubelets report. Those of EndpointSlices would not do: whoever can write one in a
-//! Gateway's namespace could make the controller connect anywhere.
+//! The addresses are taken from the pods' statuses, which the kubelets write. They are deliberately not taken from EndpointSlices.
+//! Whoever can write an EndpointSlice in a Gateway's namespace could otherwise make the controller connect to any address.
 
 use std::collections::BTreeMap;
 use std::net::{IpAddr, SocketAddr};
@@ -55,8 +56,8 @@ pub(super) struct ObservedPod {
 }
 
 impl ObservedPod {
-    /// Reads a pod. `None` unless it is running and has a metrics port. The address of a pod that has ended may be
-    /// another's by now.
+    /// Reads a pod. `None` unless it is running and has a metrics port. A pod that has ended still shows its IP address, but another
+    /// pod may have that address by now.
     pub(super) fn from_pod(pod: &RawObject) -> Option<ObservedPod> {
         let status = pod.status.as_ref().filter(|status| text(status, "/phase") == "Running")?;
         let ip: IpAddr = text(status, "/podIP").parse().ok()?;

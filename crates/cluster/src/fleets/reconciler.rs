@@ -1,7 +1,8 @@
-//! The reconcile loop for fleets, each the proxy pods of one owner: a Gateway or a GatewayClass.
+//! The reconcile loop for fleets. A *fleet* is a set of proxy pods with its Deployment, Service and so on. Its *owner* is the
+//! Gateway or GatewayClass that it serves.
 //!
-//! After every change it compares desired and live objects, runs one write task per owner if this controller is the
-//! leader, and reports the statuses that changed.
+//! After every change, the loop compares the desired objects with the live ones. If this controller is the leader, it runs one
+//! task per owner to write the differences. Leader or not, it reports the fleets whose status has changed.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -47,14 +48,16 @@ pub(super) enum Message {
 #[derive(PartialEq)]
 struct StartedActions {
     actions: Vec<Action>,
-    /// What live reads must confirm before each deletion among the actions.
+    /// The reason for any deletions among the actions. It is checked against the API server before each deletion.
     ground: Ground,
-    /// The fingerprints of the affected objects at that time. If one changes, the actions are started again.
+    /// A hash of each affected live object when the actions were started, or `None` if the object did not exist. If a hash changes,
+    /// the actions are started again.
     fingerprints: Vec<Option<u64>>,
 }
 
 /// The task behind a `FleetWriter`.
 pub(super) struct Reconciler {
+    /// Our `controllerName`.
     controller: Arc<str>,
     leading: watch::Receiver<bool>,
     desired: watch::Receiver<Option<Arc<DesiredState>>>,
@@ -75,7 +78,7 @@ pub(super) struct Reconciler {
     tasks: WriteTasks<Arc<str>>,
     watch_tasks: JoinSet<()>,
     watches: BTreeMap<FleetWatch, AbortHandle>,
-    /// Whether the addresses of nodes have ever been needed, so that Nodes and EndpointSlices are watched.
+    /// Whether Nodes and EndpointSlices are watched. That begins when the first fleet with a NodePort Service appears, and never ends.
     watches_nodes: bool,
 }
 
@@ -137,6 +140,8 @@ impl Reconciler {
             tokio::select! {
                 () = debounce => {
                     self.reconcile();
+
+                    // A rollout can become stalled just by the passing of time, so reconcile again then even without an event.
                     reconcile_at = self.rollouts.take_deadline();
                     continue;
                 }
@@ -199,7 +204,8 @@ impl Reconciler {
         match message {
             Message::Watch(key, event) if self.watches.contains_key(&key) => {
                 match (key.target, &event) {
-                    // After a restore of etcd, a list can lack a write that succeeded without ever being observed.
+                    // `started` keeps us from repeating a write whose result the watch has not shown yet. If etcd was restored from a
+                    // backup, that write may be lost and will never show. So after each list, any needed write is started afresh.
                     (WatchTarget::Resource(_), Event::Complete) => self.started.clear(),
                     (WatchTarget::Secrets, Event::Complete) => {
                         drop(self.secret_events.send(SecretEvent::Listed));
@@ -232,7 +238,8 @@ impl Reconciler {
         self.update_watches(&desired);
         self.publish_pods();
 
-        // Until all objects are listed, one that exists would seem to be missing.
+        // Nothing is compared until the plan is set and all live objects are listed. Before that, an object that exists would seem
+        // to be missing.
         let Some(fleets) = &desired.fleets else { return };
         if !self.is_listed() {
             return;
@@ -263,7 +270,7 @@ impl Reconciler {
         self.pods.send_replace(is_listed.then(|| Arc::new(self.observed.pods())));
     }
 
-    /// Whether the addresses of some fleet are those of the nodes.
+    /// Whether some fleet has a NodePort Service, so that its status needs the addresses of the nodes.
     fn needs_nodes(&self, desired: &DesiredFleets) -> bool {
         let is_node_port = |object: &Value| {
             object.pointer("/spec/type").is_some_and(|service_type| service_type == "NodePort")
@@ -279,7 +286,7 @@ impl Reconciler {
         desired.values().any(uses_node_ports)
     }
 
-    /// The actions that each owner needs, by its uid, and the ground of the deletions among them.
+    /// The actions that each owner needs, by the owner's uid. Each list comes with the reason for any deletions in it.
     fn pending_actions(
         &self,
         state: &DesiredState,

@@ -1,6 +1,9 @@
-//! Finds the fleets whose rollout has stalled: their workload is as desired, but its pods do not follow.
+//! Finds the fleets whose rollout has stalled, so that the Gateway's status can say why. A *fleet* is the proxy pods of one Gateway
+//! or GatewayClass, its *owner*. A rollout has stalled if the *workload* (the Deployment or DaemonSet) has been updated, but its
+//! pods do not follow.
 //!
-//! An obstacle counts only once it has lasted without progress, since an ordinary rollout meets brief ones.
+//! Even a healthy rollout meets brief obstacles, such as a slow image pull. So an obstacle is reported only after it has lasted for
+//! a grace period, during which no further pod was updated.
 //!
 //! Source: the Kubernetes documentation of Deployments, "Failed Deployment", and of `DaemonSetStatus`.
 
@@ -19,7 +22,8 @@ use super::observed::{ObjectId, ObservedState};
 use super::status::live_workload;
 use crate::raw::RawObject;
 
-/// How long a definite obstacle must last. A registry or an admission webhook may fail once, and Kubernetes retries.
+/// The grace period for an obstacle that looks permanent, such as an image that cannot be pulled. Even that may pass: a registry or
+/// an admission webhook may fail once, and Kubernetes retries.
 const GRACE: Duration = Duration::from_secs(30);
 /// How long a rollout may make no progress while pods start or drain: the default `progressDeadlineSeconds`.
 const PROGRESS_DEADLINE: Duration = Duration::from_secs(600);
@@ -40,7 +44,7 @@ enum PodState {
     Terminating,
     /// The pod may still become ready by itself, for example on a new node. The text says what it waits for.
     Starting(String),
-    /// The pod cannot start until somebody corrects what the text says.
+    /// The pod cannot start until somebody corrects a mistake. The text describes the mistake.
     Blocked(String),
 }
 
@@ -69,7 +73,8 @@ fn unready_state(pod: &str, status: &Value) -> PodState {
     let containers = || items(status, "/initContainerStatuses").chain(items(status, "/containerStatuses"));
     for container in containers() {
         match text(container, "/state/waiting/reason") {
-            // The kubelet alternates between the first two, and a status must not change with each attempt.
+            // The kubelet alternates between `ErrImagePull` and `ImagePullBackOff`. All these reasons get the same message, so that
+            // the Gateway's status does not change with each attempt.
             "ErrImagePull" | "ImagePullBackOff" | "ErrImageNeverPull" | "InvalidImageName" => {
                 let image = text(container, "/image");
                 return PodState::Blocked(format!("pod {pod} cannot pull the image {image}"));
@@ -138,7 +143,7 @@ impl<'a> Rollout<'a> {
         }
     }
 
-    /// What holds a Deployment up, if anything. A passed progress deadline counts at once.
+    /// What holds a Deployment up, if anything. If Kubernetes says that the progress deadline has passed, there is no further grace.
     fn deployment_obstacle(&self) -> Option<Obstacle> {
         let replica_failure = condition(self.status, "ReplicaFailure", "True");
         let failure = replica_failure.map(|condition| text(condition, "/message").to_owned());
@@ -149,7 +154,8 @@ impl<'a> Rollout<'a> {
             return Some(Obstacle { cause, grace: Duration::ZERO });
         }
         if let Some(cause) = failure {
-            // A pod that drains still counts against a quota, and then makes room for the next.
+            // Kubernetes cannot create a pod, perhaps because of a quota. A terminating pod still counts against the quota, and
+            // will make room when it is gone. So while there is one, the longer grace applies.
             let is_draining = self.pods.contains(&&PodState::Terminating);
             return Some(Obstacle { cause, grace: if is_draining { PROGRESS_DEADLINE } else { GRACE } });
         }
@@ -157,7 +163,7 @@ impl<'a> Rollout<'a> {
             return Some(Obstacle { cause, grace: GRACE });
         }
 
-        // A paused Deployment has no progress deadline.
+        // Kubernetes applies no progress deadline to a paused Deployment, so the check above would never report it.
         let is_paused = self.workload.content.pointer("/spec/paused") == Some(&Value::Bool(true));
         if is_paused && self.updated < self.desired {
             return Some(Obstacle { cause: "it is paused".to_owned(), grace: GRACE });
@@ -165,8 +171,8 @@ impl<'a> Rollout<'a> {
         None
     }
 
-    /// What holds a DaemonSet up, if anything. It has neither conditions nor a deadline, so only its counts and its pods
-    /// tell.
+    /// What holds a DaemonSet up, if anything. A DaemonSet has neither conditions nor a progress deadline, so we judge by its counts and
+    /// its pods.
     fn daemon_set_obstacle(&self) -> Option<Obstacle> {
         if let Some(cause) = self.blocked_pod() {
             return Some(Obstacle { cause, grace: GRACE });
@@ -175,6 +181,7 @@ impl<'a> Rollout<'a> {
             return None;
         }
 
+        // A DaemonSet waits `minReadySeconds` after each pod becomes ready, so that is added to the grace.
         let min_ready = Duration::from_secs(number(&self.workload.content, "/spec/minReadySeconds"));
         if !self.pods.is_empty() {
             let cause = self.starting_pod().unwrap_or_else(|| "a pod does not terminate".to_owned());
@@ -212,7 +219,7 @@ impl<'a> Rollout<'a> {
     }
 }
 
-/// The state of a held-up rollout. Its wait starts anew when any of this changes.
+/// How far a held-up rollout has got. When any of this changes, the grace period starts again.
 #[derive(Debug, PartialEq, Eq)]
 struct Stage {
     workload_uid: String,

@@ -1,6 +1,8 @@
-//! What the Services of fleets and their EndpointSlices say: the IP families to serve, and where the pods run.
+//! Reads two facts about each fleet from its Service and that Service's EndpointSlices: which IP families the proxies must listen
+//! on, and on which nodes and in which zones the pods run. A *fleet* is the proxy pods of one Gateway or GatewayClass, its *owner*.
 //!
-//! Both are read from the store, so that a restarted controller knows them before it configures any proxy.
+//! Both facts are read from the store, the controller's main cache of the cluster. So a restarted controller knows them before it
+//! configures any proxy.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
@@ -38,7 +40,7 @@ pub struct FleetServiceTracker {
     owners: BTreeMap<ObjectKey, ObjectKey>,
     /// The EndpointSlices of those Services.
     slices: BTreeSet<ObjectKey>,
-    /// Each fleet's wildcard addresses, one per IP family, as last reported.
+    /// The addresses that each fleet listens on, as last reported to the store: `0.0.0.0`, `::` or both.
     wildcards: BTreeMap<ObjectKey, Arc<[IpAddr]>>,
 }
 
@@ -61,8 +63,8 @@ impl FleetServiceTracker {
         service(store, &self.api_server).is_some_and(|service| wildcards(service).any(|ip| ip.is_ipv6()))
     }
 
-    /// Returns the reports that changed, and the pods of every fleet by its owner. `None` if the changes concern
-    /// no fleet.
+    /// Processes changes of the store. Returns the store reports for the fleets whose listening addresses changed, and the pods of every
+    /// fleet by its owner. `None` if the changes concern no fleet.
     pub fn update(
         &mut self,
         store: &Store,
@@ -110,7 +112,7 @@ impl FleetServiceTracker {
                 continue;
             }
 
-            // An EndpointSlice inherits the labels of its Service.
+            // An EndpointSlice inherits the labels of its Service, so the fleet's label identifies both kinds.
             let labels = store.get(key).and_then(|object| object.metadata().labels.as_ref());
             let is_labelled = labels.is_some_and(|labels| labels.contains_key(FLEET));
             let previous_owner = self.owners.remove(key);
@@ -147,8 +149,10 @@ fn service<'a>(store: &'a Store, key: &ObjectKey) -> Option<&'a Service> {
     }
 }
 
-/// Whether a Service restricts its clients with ranges of which none is IPv6. kube-proxy applies ranges by family,
-/// so it would let every IPv6 client in.
+/// Whether a Service restricts its clients to source ranges, of which none is IPv6.
+///
+/// kube-proxy applies the ranges of each IP family separately. Without an IPv6 range, it would let every IPv6 client in. So the
+/// proxies of such a Service do not listen on IPv6.
 fn allows_only_ipv4(service: &Service) -> bool {
     let spec_ranges = service.spec.as_ref().and_then(|spec| spec.load_balancer_source_ranges.as_deref());
     let annotations = service.metadata.annotations.as_ref();
@@ -159,7 +163,7 @@ fn allows_only_ipv4(service: &Service) -> bool {
     !ranges.is_empty() && !has_ipv6_range
 }
 
-/// The wildcard address of each IP family that a Service has and admits clients of.
+/// The wildcard addresses that the proxies behind a Service listen on: one for each of the Service's IP families.
 fn wildcards(service: &Service) -> impl Iterator<Item = IpAddr> {
     let families = service.spec.as_ref().and_then(|spec| spec.ip_families.as_deref()).unwrap_or_default();
     families.iter().filter_map(move |family| match family.as_str() {

@@ -1,4 +1,7 @@
-//! The addresses and readiness of a fleet (a set of proxy pods), from its live Service and Deployment or DaemonSet.
+//! Computes the addresses and the readiness of a fleet, which become part of its Gateways' statuses.
+//!
+//! A *fleet* is the proxy pods of one Gateway or GatewayClass, its *owner*. The addresses come from the fleet's live Service, and
+//! the readiness from its *workload*: its Deployment or DaemonSet.
 
 use std::sync::Arc;
 
@@ -29,7 +32,8 @@ pub(super) fn fleet_status(
 ) -> FleetStatus {
     let ids: Vec<ObjectId> = match desired {
         DesiredFleet::Objects { manifests, .. } => manifests.iter().map(id).collect(),
-        // The live objects keep serving, so they still give the addresses and the readiness.
+        // The desired objects cannot be computed, for example because the settings are invalid. The live objects keep serving, so
+        // they still give the addresses and the readiness.
         DesiredFleet::Stay { uid, .. } => owned_by(observed, uid).map(|(id, _)| id.clone()).collect(),
     };
     let update_error = match desired {
@@ -50,8 +54,10 @@ pub(super) fn fleet_status(
     }
 }
 
-/// A fleet's live Service: the one among `ids`, or else any that the fleet owns. An old Service counts while the Gateway
-/// has no listener, and until its replacement exists.
+/// A fleet's live Service. This is the desired Service among `ids` if that exists, and otherwise any Service that the fleet owns.
+///
+/// So an old Service keeps giving the addresses until its replacement exists, and also while the Gateway has no listener and thus
+/// no desired Service.
 fn live_service<'a>(
     observed: &'a ObservedState,
     desired: &'a DesiredFleet,
@@ -66,6 +72,7 @@ fn live_service<'a>(
     }
     owned_by(observed, desired.uid()).find(|(id, _)| id.resource == Resource::Service)
 }
+
 /// A fleet's live Deployment or DaemonSet.
 pub(super) fn live_workload<'a>(
     observed: &'a ObservedState,
@@ -84,8 +91,8 @@ pub(super) fn live_workload<'a>(
     Some((workload, object))
 }
 
-/// The live object with this ID, unless it belongs to another owner. When a Gateway is deleted and created again, the
-/// old one's objects still have the new one's names for a while.
+/// The live object with this ID, unless it belongs to another owner. When a Gateway is deleted and created again, the objects of the
+/// old Gateway remain for a while, under the names that the new Gateway's objects will have.
 fn live_object<'a>(
     observed: &'a ObservedState,
     desired: &DesiredFleet,
@@ -129,7 +136,8 @@ fn decode_service(object: &RawObject) -> Option<Service> {
     Service::deserialize(&content).ok()
 }
 
-/// Truncates to [`MAX_ADDRESSES`]. IPv6 and other addresses each get at least half of the slots if they need them.
+/// Keeps at most [`MAX_ADDRESSES`] addresses, in order. So that one IP family cannot crowd out the other, the IPv6 addresses may use
+/// at least half of the slots, and so may the remaining addresses.
 fn truncated(addresses: Vec<PublishedAddress>) -> Arc<[PublishedAddress]> {
     let ipv6_count = addresses.iter().filter(|address| is_ipv6(address)).count();
     let other_count = addresses.len() - ipv6_count;
