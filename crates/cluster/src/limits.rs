@@ -1,24 +1,34 @@
-//! The limits on reading a cluster, each with its unit and reason.
+//! The timeouts, intervals and other limits on reading a cluster, each with its reason.
+//!
+//! Some words that they use:
+//!
+//! - A changed object is *deferred* (held back) while we read the objects that it refers to, so that a route does not take effect
+//!   before its Service is known. Then it is *delivered* to the rest of the controller.
+//! - The *initial sync* is the first complete read of the cluster.
+//! - A *probe* is a cheap request that tests whether the connections to the API server still work.
+//! - A request is *throttled* or *rejected* if the API server responds with 429, because we send too many requests.
 
 use std::ops::RangeInclusive;
 use std::time::Duration;
 
-/// How long an object is deferred while its references are read. It waits longer only if they cannot be read. Its
-/// previous version serves meanwhile.
+/// How long an object is deferred while the objects that it refers to are read. It waits longer only if they cannot be read. The
+/// object's previous version is served meanwhile.
 pub(crate) const MAX_DEFERRAL: Duration = Duration::from_millis(500);
 /// How long an object is deferred during the initial sync, when thousands of Secrets may have to be read. The time is
 /// extended while reads are unanswered.
 pub(crate) const MAX_DEFERRAL_AT_START: Duration = Duration::from_secs(10);
-/// How long the initial sync waits for a namespace that we may not read, before the others are served without it. Longer
-/// than a starting API server denies every request, and than Helm takes to create the Roles.
+/// How long the initial sync waits for a namespace that we may not read, before the other namespaces are served without it.
+///
+/// A denial can be temporary: a starting API server denies every request, and Helm takes a moment to create the Roles. This time is
+/// longer than both.
 pub(crate) const MAX_DENIAL_AT_START: Duration = Duration::from_secs(30);
 /// How long the initial sync waits for a kind that it can do without, while the API server fails to serve it.
 pub(crate) const MAX_FAILURE_AT_START: Duration = Duration::from_secs(5);
-/// The pause between two lists of a namespace's policies or grants, while objects arrive too fast for each to be checked
-/// by a list of its own.
+/// Before a new route is delivered, we list the policies or ReferenceGrants of its namespace. If routes arrive in a burst, we pause
+/// this long between two such lists, so that many routes share one list.
 pub(crate) const SHARED_CHECK_INTERVAL: Duration = Duration::from_millis(100);
-/// A deletion is deferred while the object's referrers are read again, but only if there are at most this many.
-/// With more, it is delivered immediately.
+/// A deletion is deferred while the objects that refer to the deleted object are read again, in case they no longer do. If there are
+/// more of them than this, the deletion is delivered immediately.
 pub(crate) const MAX_REFERRERS_TO_CONFIRM: usize = 64;
 /// The first backoff after a failure. A restarting API server is back within seconds.
 pub(crate) const INITIAL_BACKOFF: Duration = Duration::from_millis(200);
@@ -30,17 +40,18 @@ pub(crate) const MAX_BACKOFF_UNREACHABLE: Duration = Duration::from_secs(2);
 pub(crate) const INITIAL_READ_BACKOFF: Duration = Duration::from_millis(20);
 /// The timeout of one read.
 pub(crate) const READ_TIMEOUT: Duration = Duration::from_secs(5);
-/// How long a deletion is remembered: longer than the response to a read can be in flight or queued.
+/// How long a deletion is remembered, so that a late response to a read cannot bring the object back. No response is in flight or
+/// queued for this long.
 pub(crate) const TOMBSTONE_TTL: Duration = Duration::from_secs(30);
-/// How long a streaming list may be idle before we fall back to a paginated one. API servers without streaming
-/// lists ignore the request for one, so it would never end.
+/// How long a streaming list may be idle before we fall back to a paginated list. An API server without streaming lists ignores that
+/// option and opens a plain watch, so the end of the list would never come.
 pub(crate) const STREAMING_LIST_IDLE_TIMEOUT: Duration = Duration::from_secs(10);
 /// The number of objects in a page of a list, as in client-go.
 pub(crate) const LIST_PAGE_SIZE: u32 = 500;
 /// The most levels of objects and lists in one object. It is the limit of `serde_json`.
 pub(crate) const MAX_OBJECT_DEPTH: usize = 127;
-/// Down to this level, the parts of an object that cannot be decoded are decoded one by one. That reaches the deepest
-/// field which tells what an object would protect, `spec.rules[0].matches[0].headers[0].value`.
+/// If an object cannot be decoded as a whole, its parts are decoded one by one, down to this level of nesting. We need the parts that
+/// say which traffic the object covers. The deepest of them is `spec.rules[0].matches[0].headers[0].value`.
 pub(crate) const SALVAGE_DEPTH: usize = 8;
 /// After how many seconds the API server is asked to end a watch, as in client-go. It varies, so that watches do not
 /// reopen together.
@@ -51,31 +62,33 @@ pub(crate) const QUIET_WATCH_TIMEOUT: Duration = Duration::from_secs(630);
 pub(crate) const BOOKMARK_TIMEOUT: Duration = Duration::from_secs(90);
 /// The time between two probes of the connection.
 pub(crate) const PROBE_INTERVAL: Duration = Duration::from_secs(10);
-/// The shortest time between two probes. It applies when proxies connect or the Lease is acquired, since each of them
-/// waits for the next probe.
+/// The shortest time between two probes. Accepting a proxy and acquiring the Lease each ask for an extra probe. This keeps many such
+/// requests from causing a flood of probes.
 pub(crate) const MIN_PROBE_INTERVAL: Duration = Duration::from_millis(500);
-/// How long a probe waits for its response. Every watch is reopened after that, so a busy API server must not exceed it.
+/// How long a probe waits for its response. If it times out, every watch is reopened. So this must be long enough even for a busy API
+/// server.
 pub(crate) const PROBE_TIMEOUT: Duration = Duration::from_secs(10);
-/// How long a connection is idle before TCP tests it. That keeps NAT entries, and finds a dead peer that the probe does
-/// not use.
+/// How long a connection is idle before TCP keepalive tests it. The tests keep NAT entries alive. They also detect the death of an API
+/// server instance other than the one that our probes are connected to.
 pub(crate) const TCP_KEEPALIVE_IDLE: Duration = Duration::from_secs(25);
 /// The time between two TCP keepalive tests that get no response.
 pub(crate) const TCP_KEEPALIVE_INTERVAL: Duration = Duration::from_secs(5);
 /// After this many TCP keepalive tests without a response, the connection fails.
 pub(crate) const TCP_KEEPALIVE_RETRIES: u32 = 4;
-/// How many requests may await their responses at first. Two replicas then fit into a small priority level.
+/// How many requests may await their responses at first. It is low enough that two replicas together stay within even a small
+/// allowance of the API server's rate limiter (API Priority and Fairness).
 pub(crate) const INITIAL_CONCURRENCY: usize = 4;
 /// The most requests that may await their responses. The limit grows to this while the API server throttles none.
 pub(crate) const MAX_CONCURRENCY: usize = 32;
 /// How long a request without a response counts towards the limit on concurrent requests.
 pub(crate) const MAX_SLOT_TIME: Duration = Duration::from_secs(1);
-/// The most requests in a second, besides those for the Lease and the probes. It writes 5,000 statuses in 20 seconds.
+/// The most requests in a second, not counting the Lease and the probes. At this rate, writing 5,000 statuses takes 20 seconds.
 pub(crate) const MAX_REQUESTS_PER_SECOND: u32 = 250;
-/// How long no request is sent after a rejection. The API server doubles `Retry-After` once it rejects three requests a
-/// second, of all clients together.
+/// How long no request is sent after a rejection. Rejections must be kept rare, because the API server doubles its `Retry-After` once
+/// it rejects three requests a second, counted over all clients.
 pub(crate) const THROTTLED_PAUSE: Duration = Duration::from_secs(1);
-/// After repeated rejections, the concurrency grows by one in this time. It is several times the pause that one request
-/// too many would cost.
+/// After repeated rejections, the limit on concurrent requests grows by one in this time. Raising it too far costs a rejection and so
+/// a `THROTTLED_PAUSE`. This interval is several times as long, so that little time is lost in pauses.
 pub(crate) const MAX_GROWTH_INTERVAL: Duration = Duration::from_secs(5);
 /// How long after a rejection a client counts as throttled.
 pub(crate) const THROTTLING_MEMORY: Duration = Duration::from_secs(30);
@@ -83,16 +96,18 @@ pub(crate) const THROTTLING_MEMORY: Duration = Duration::from_secs(30);
 pub(crate) const DEFAULT_RETRY_AFTER: Duration = Duration::from_secs(1);
 /// The longest `Retry-After` that is obeyed. The API server's own is at most 32 seconds.
 pub(crate) const MAX_RETRY_AFTER: Duration = Duration::from_secs(60);
-/// How long a throttled request waits for its retries, before its failure shows as staleness.
+/// How long a throttled request is retried. After that it fails, and a watch that needed it counts as out of date.
 pub(crate) const THROTTLED_RETRY_TIME: Duration = Duration::from_secs(8);
-/// How long a request for an unavailable resource waits for its retries. The watch cache of a new CRD is ready within
-/// this time.
+/// How long a request is retried while the API server says that the resource is unavailable. That happens just after a CRD is created,
+/// until the API server has filled its cache, which takes less than this time.
 pub(crate) const UNAVAILABLE_RETRY_TIME: Duration = Duration::from_secs(2);
 /// A watch that ends sooner than this is reopened with backoff.
 pub(crate) const MIN_WATCH_DURATION: Duration = Duration::from_secs(1);
-/// How long the API server may be silent: within the 45 s in which client-go notices.
+/// How long the API server may be silent before we give a connection up. client-go notices a dead connection within 45 s, and we are
+/// no slower.
 pub(crate) const SILENCE_TIMEOUT: Duration = Duration::from_secs(40);
-/// A request that fails after waiting this long discards the idle connections. Shorter than [`READ_TIMEOUT`].
+/// If a request gets no response for this long and then fails, the idle connections are discarded too, since they are probably dead.
+/// It is shorter than [`READ_TIMEOUT`], so that a read which times out has this effect.
 pub(crate) const SUSPECT_AFTER: Duration = Duration::from_secs(4);
 /// How long acquiring the Lease or accepting a proxy waits for the probe, and for watches that reconnect.
 pub(crate) const CONFIRM_TIMEOUT: Duration = Duration::from_secs(5);
@@ -123,10 +138,11 @@ pub(crate) const DISCOVERY_AFTER_CHANGE: [Duration; 7] = [
     Duration::from_secs(4),
     Duration::from_secs(8),
 ];
-/// How long a kind may be in discovery and not served, or the reverse, before that is a problem. A CRD is created and
-/// deleted in steps, and API servers wait 5 s for each other before they establish one.
+/// How long API discovery may disagree with a kind's own endpoint about whether the kind is served, before that is reported as a
+/// problem. They disagree for a moment whenever a CRD is created or deleted, because that happens in steps. Several API servers also
+/// wait 5 s for each other before they serve a new CRD.
 pub(crate) const UNSERVED_GRACE: Duration = Duration::from_secs(10);
-/// The maximum number of messages processed per batch, so that a flood cannot delay it indefinitely.
+/// The maximum number of messages processed for one batch of changes, so that a flood of messages cannot delay the batch indefinitely.
 pub(crate) const MAX_MESSAGES_PER_BATCH: usize = 512;
 /// The capacity of the message queue. When it is full, senders wait and unread events stay with the API server.
 pub(crate) const MESSAGE_QUEUE_CAPACITY: usize = 1024;

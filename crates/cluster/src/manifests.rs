@@ -1,5 +1,5 @@
-//! Checks that the embedded-mode manifests in `deploy/` are consistent and grant exactly the permissions that the
-//! code needs.
+//! Tests that the manifests in `deploy/` for embedded mode, where the proxy runs inside the controller's pod, are consistent and grant
+//! exactly the permissions that the code needs.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
@@ -59,7 +59,8 @@ fn the_cluster_role_permits_what_the_controller_does_and_no_more() {
     let mut needed = Permissions::new();
     for kind in Kind::ALL.iter().copied() {
         permit(&mut needed, kind.group(), kind.plural(), &["list", "watch"]);
-        // An object is read by name when it is referenced, or when one that it references is deleted. These are neither.
+        // We `get` an object when another object refers to it, or when an object that it refers to is deleted. Neither happens to
+        // these two kinds.
         if !matches!(kind, Kind::ReferenceGrant | Kind::EnvoyPatchPolicy) {
             permit(&mut needed, kind.group(), kind.plural(), &["get"]);
         }
@@ -70,6 +71,8 @@ fn the_cluster_role_permits_what_the_controller_does_and_no_more() {
         if has_our_status {
             permit(&mut needed, kind.group(), &format!("{}/status", kind.plural()), &["update"]);
         }
+
+        // A kind that was renamed is also read under its former name.
         if let Some(former) = kind.former() {
             permit(&mut needed, former.group, former.plural, &["get", "list", "watch"]);
             permit(&mut needed, former.group, &format!("{}/status", former.plural), &["update"]);

@@ -13,9 +13,11 @@ use std::io;
 use std::sync::Arc;
 use std::time::Duration;
 
-/// The beginnings of the errors with which the layers of the HTTP client only name themselves.
+/// The HTTP client wraps an error in several layers, each with a message that only names the layer. Such messages begin with these
+/// prefixes, and are left out of what we report.
 const LAYER_PREFIXES: [&str; 4] =
     ["ServiceError", "HyperError", "client error (", "Error reading events stream"];
+
 /// What discovery has found for each of our kinds.
 pub(crate) type DiscoveredKinds = BTreeMap<Kind, Availability>;
 
@@ -26,7 +28,7 @@ pub(crate) enum Availability {
     Served(&'static str),
     /// A ready API server has confirmed that the kind is not served.
     Absent,
-    /// The kind is served, but our RBAC roles are those of a release that did not read it.
+    /// The kind is served, but we may not list it. That happens if our RBAC roles are still those of an older release of Portcullis.
     NotPermitted,
     /// Discovery lacks the kind, but its absence is not confirmed.
     Unknown,
@@ -42,7 +44,7 @@ impl Availability {
     }
 }
 
-/// The bundle version of each Gateway API CRD, or `None` where the annotation is missing.
+/// The Gateway API release that each CRD comes from, according to its `bundle-version` annotation. `None` if it lacks the annotation.
 pub(crate) type BundleVersions = BTreeMap<Kind, Option<Arc<str>>>;
 
 /// What one watch covers.
@@ -161,8 +163,10 @@ impl ReadError {
         self.code == Some(410)
     }
 
-    /// Whether a watch must not resume. During an outage etcd may be restored from a backup, and then reach our resource
-    /// version again with another history.
+    /// Whether a watch that failed like this must list its objects again, rather than resume from its last resource version.
+    ///
+    /// That is obvious for an expired version (410). It also holds after an outage, because etcd may have been restored from a backup. It
+    /// may since have reached our resource version again by different writes, and resuming would miss those.
     pub(crate) fn needs_new_list(&self) -> bool {
         matches!(self.code, None | Some(410 | 502..=504))
     }

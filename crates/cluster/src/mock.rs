@@ -28,7 +28,7 @@ struct State {
     log: Vec<String>,
     /// Concurrent edits, each applied just before the next write.
     interference: VecDeque<(String, Edit)>,
-    /// Fields of `status` that the schema pruned.
+    /// The fields that are dropped from every `status` that is written, as if the CRD's schema lacked them.
     pruned: Vec<&'static str>,
     /// The HTTP statuses with which the next requests fail.
     failures: VecDeque<u16>,
@@ -272,8 +272,8 @@ fn is_custom_resource(path: &str) -> bool {
     path.starts_with("/apis/gateway.")
 }
 
-/// Overwrites an object's metadata with that of a request, as a write to the status of a built-in kind does. That
-/// subresource protects only the spec.
+/// Overwrites an object's metadata with that of a request. The real API server does this on a write to the status of a built-in kind:
+/// such a write ignores the request's spec, but not its metadata.
 fn take_metadata(object: &mut Value, request: &Value) {
     let metadata = object["metadata"].as_object_mut().unwrap();
     for field in ["annotations", "finalizers", "labels", "ownerReferences"] {

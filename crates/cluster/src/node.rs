@@ -1,4 +1,4 @@
-//! The node that this process runs on.
+//! Looks up the zone of the node that this process runs on, so that the proxy can prefer endpoints in the same zone.
 
 use std::sync::Arc;
 

@@ -1,8 +1,10 @@
-//! Which read failures are logged. An outage of the API server fails every watch at every retry, but is logged as one
-//! event.
+//! Decides which failures to read the cluster are logged.
 //!
-//! [`ReadLog`] logs the outage for the watcher's kinds. Every other watch has a [`FailureFilter`], and stays silent
-//! about outages.
+//! In an *outage*, the API server does not respond or says that it is unavailable. Every watch then fails at every retry, which would
+//! flood the log. So an outage is logged as one event, and other errors are logged only when they change.
+//!
+//! [`ReadLog`] does this for the main watches, those of the configuration. Each of the other watches has only a [`FailureFilter`], and
+//! leaves it to `ReadLog` to report outages.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -13,7 +15,8 @@ use crate::batch::ProblemSubject;
 use crate::limits::{OUTAGE_REMINDER_INTERVAL, OUTAGE_SETTLING_TIME};
 use crate::message::ReadError;
 
-/// Passes the failures of one watch that are neither part of an outage nor repeated.
+/// Picks out those failures of one watch that are worth reporting. A failure *passes* unless it is part of an outage or repeats the
+/// last reported failure.
 #[derive(Debug, Default)]
 pub(crate) struct FailureFilter {
     /// When the watch last failed because of an outage. `None` once the outage is over for this watch.
@@ -29,12 +32,15 @@ impl FailureFilter {
             self.last_outage = Some(now);
             return false;
         }
+
+        // An expired resource version is routine. The watch just lists again.
         if failure.is_expired() {
             return false;
         }
 
-        // An error soon after an outage still counts as part of it. One that was reported earlier shows that the API
-        // server is back to how it was.
+        // An API server that has just restarted denies requests for a moment. So a new error soon after an outage still counts as part
+        // of the outage. But if the error is the one that we reported before the outage, things are back to how they were, and the
+        // outage is over.
         let is_repeated = self.reported.as_ref() == Some(failure);
         let has_settled =
             self.last_outage.is_some_and(|last| now.duration_since(last) >= OUTAGE_SETTLING_TIME);
@@ -80,7 +86,7 @@ fn log_reminder(subject: &ProblemSubject, cause: &str, outage: Duration) {
     tracing::warn!(%subject, outage_seconds = outage.as_secs(), "still cannot read the cluster: {cause}");
 }
 
-/// Turns the failures and successes of all subjects into lines of the log.
+/// Turns failures and successes into lines of the log. Each has a *subject*, which says what was being read, such as a kind.
 #[derive(Debug, Default)]
 pub(crate) struct ReadLog {
     failing: BTreeMap<ProblemSubject, FailureFilter>,
@@ -92,7 +98,8 @@ struct Outage {
     since: Instant,
     /// When the last line about the outage was logged.
     last_line: Instant,
-    /// Whether that line said that there is no response. Error responses for one kind must not hide that.
+    /// Whether that line said that the API server does not respond at all. If it only reported an error response, and the API server then
+    /// stops responding, that is logged at once.
     is_unreachable: bool,
 }
 

@@ -4,8 +4,8 @@ use std::sync::Arc;
 
 use serde_json::Value;
 
-/// A serialized JSON value, which needs an eighth of the memory of a parsed one. The writer keeps two statuses per
-/// route.
+/// A JSON value that is stored as text, which needs an eighth of the memory of a parsed `Value`. That matters because the status writer
+/// keeps two statuses for every route: the desired one and the live one.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub struct PackedJson(Arc<str>);
 

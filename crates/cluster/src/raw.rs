@@ -13,7 +13,7 @@ use std::fmt;
 use std::hash::{BuildHasher, RandomState};
 use std::sync::LazyLock;
 
-/// Every client-side apply leaves a copy of the object in this annotation.
+/// `kubectl apply` leaves a copy of the whole object in this annotation. We have no use for the copy, so it is removed.
 const LAST_APPLIED: &str = "kubectl.kubernetes.io/last-applied-configuration";
 
 /// An unvalidated object from the API server.
@@ -25,7 +25,7 @@ pub(crate) struct RawObject {
     pub(crate) content: Value,
     /// The status, if any.
     pub(crate) status: Option<Value>,
-    /// A hash that is equal for objects that differ only in their status.
+    /// A hash of `content` and `decode_error`. It does not change when only the status does, so it tells whether the configuration changed.
     pub(crate) fingerprint: u64,
     /// Why `content` or `status` is incomplete, if it is.
     pub(crate) decode_error: Option<Box<DecodeError>>,
@@ -53,13 +53,16 @@ impl RawObject {
         }
     }
 
-    /// Reduces a Pod to what [`Pod`](portcullis_api::pod::Pod) has. That includes a part of its status, so that the
-    /// fingerprint changes with it and with nothing else.
+    /// Reduces a Pod to the few fields that our own [`Pod`](portcullis_api::pod::Pod) type has.
+    ///
+    /// Unlike for other kinds, some of these fields are in the status: the phase, the IP address and the readiness. They are moved into
+    /// `content`, so that the fingerprint changes exactly when a field that we use changes.
     pub(crate) fn into_pod(self) -> Self {
         let status = self.status.as_ref().unwrap_or(&Value::Null);
         let conditions =
             status.get("conditions").and_then(Value::as_array).map(Vec::as_slice).unwrap_or_default();
-        // Always a list: only in a file does a Pod without conditions count as ready.
+        // `conditions` must be present even if it is empty. A Pod without that field counts as ready, which is meant for Pods that are
+        // written by hand in files.
         let ready: Vec<Value> = conditions
             .iter()
             .filter(|condition| condition.get("type").is_some_and(|name| name == "Ready"))

@@ -1,4 +1,7 @@
-//! Direct reads that complement the watches, since a referenced object may arrive later than its referrer.
+//! Reads objects directly from the API server, in addition to the watches.
+//!
+//! Each kind has its own watch, so a route may arrive before the Service that it refers to. The watch cache then holds the route back,
+//! and asks for a read to find out quickly whether the Service exists.
 
 use crate::backoff::Backoff;
 use crate::collection::Collection;
@@ -51,7 +54,8 @@ pub(crate) struct Read {
     pub(crate) version: &'static str,
     /// Tags the read's messages, to tell them from those of an earlier read.
     pub(crate) task_id: u64,
-    /// The read must not begin earlier than this, because it also serves the objects that arrive until then.
+    /// The read must not begin before this time. Objects that arrive until then share this read, so its result must not be older than they
+    /// are.
     pub(crate) starts_at: Instant,
 }
 

@@ -36,12 +36,15 @@ impl LeaseLock {
 
     /// Makes one attempt to acquire or renew the Lease. Returns whether we now hold it.
     ///
-    /// A Lease that we hold is renewed without reading it first. It is read only after a conflict. `freshness`
-    /// is confirmed before any write.
+    /// A Lease that we hold is renewed without reading it first. It is read only if that renewal meets a conflict.
+    ///
+    /// If `freshness` is given, each write first waits until our watches are confirmed to be up to date. That keeps a controller
+    /// with outdated objects from becoming the leader.
     pub(super) async fn acquire_or_renew(&mut self, freshness: Option<&Freshness>) -> Result<bool, ApiError> {
         if let Some(lease) = self.held_lease() {
             confirm(freshness).await?;
             match self.replace(&lease, self.our_spec(&lease)).await {
+                // Someone has changed or deleted the Lease. Read it below to find out who holds it.
                 Err(ApiError::Conflict | ApiError::NotFound) => {}
                 other => return other.map(|()| true),
             }
@@ -64,12 +67,13 @@ impl LeaseLock {
 
         confirm(freshness).await?;
         match self.replace(&lease, self.our_spec(&lease)).await {
+            // Another candidate has written the Lease since we read it.
             Err(ApiError::Conflict | ApiError::NotFound) => Ok(false),
             other => other.map(|()| true),
         }
     }
 
-    /// Releases the Lease if we hold it.
+    /// Releases the Lease if we hold it. As in client-go, the Lease is not deleted: it gets an empty holder and a duration of one second.
     pub(super) async fn release(&mut self) -> Result<(), ApiError> {
         let Some(lease) = self.held_lease() else { return Ok(()) };
         let spec = LeaseSpec {
@@ -80,7 +84,7 @@ impl LeaseLock {
         self.replace(&lease, spec).await
     }
 
-    /// Reads the Lease again, for when a renewal was cancelled midway.
+    /// Reads the Lease again. After a renewal was cancelled, we do not know whether the API server carried it out.
     pub(super) async fn refresh(&mut self) -> Result<(), ApiError> {
         let lease = requests::get(&self.client, &self.path()).await?;
         self.observe(lease);
@@ -100,6 +104,7 @@ impl LeaseLock {
         let (lease, _) = self.observed.as_ref()?;
         self.is_ours(lease).then(|| lease.clone())
     }
+
     fn is_ours(&self, lease: &Lease) -> bool {
         holder(lease) == Some(&self.candidate.identity)
     }

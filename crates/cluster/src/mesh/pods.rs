@@ -1,4 +1,7 @@
-//! The pods that can be clients of the mesh.
+//! Watches the pods that can be clients of the service mesh.
+//!
+//! The mesh's proxy on each node intercepts a client's connections inside that pod's network namespace. So it must know which pods run
+//! on its node. Whether a pod's namespace is *enrolled* in the mesh is decided elsewhere.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -18,7 +21,8 @@ use crate::watch::run;
 
 /// The field selector for the pods that have a node, and may still open connections.
 const FIELDS: &str = "spec.nodeName!=,status.phase!=Succeeded,status.phase!=Failed";
-/// Parts of the names of runtime classes whose pods have a network stack of their own.
+/// A pod runs in a sandbox if the name of its runtime class contains one of these. A sandbox has its own network stack, in which the
+/// mesh cannot intercept connections.
 const SANDBOXES: [&str; 3] = ["gvisor", "kata", "runsc"];
 const QUEUED_EVENTS: usize = 256;
 
@@ -66,8 +70,8 @@ impl From<DecodedObject> for ObservedPod {
     }
 }
 
-/// Watches the pods on which `label` is not `disabled`, on the current runtime until the receiver is dropped. The value
-/// is `None` until the pods have been listed.
+/// Watches all pods that have not opted out of the mesh, by setting the label `label` to `disabled`. The watch runs on the current
+/// runtime until the receiver is dropped. The value is `None` until the pods have been listed.
 #[must_use]
 pub fn watch_client_pods(client: Client, label: &str) -> watch::Receiver<Option<ClientPods>> {
     let (event_sender, events) = mpsc::channel(QUEUED_EVENTS);

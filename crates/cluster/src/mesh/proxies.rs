@@ -1,4 +1,6 @@
-//! Asks the mesh's proxies about their pods, through the API server.
+//! Asks each proxy of the service mesh which pods it serves. There is one such proxy on every node.
+//!
+//! The requests go through the API server's `pods/proxy`, so they also work from outside the cluster.
 
 use futures::{StreamExt, stream};
 use k8s_openapi::api::core::v1::Pod;
@@ -9,7 +11,7 @@ use tokio::time::timeout;
 use crate::limits::READ_TIMEOUT;
 use crate::requests::{ApiError, get, list_at};
 
-/// The label of the pods of the chart's DaemonSet, encoded for a query.
+/// The label selector for the proxies' pods, `portcullis.dev/component=mesh-proxy`, percent-encoded for a query string.
 const SELECTOR: &str = "portcullis.dev%2Fcomponent%3Dmesh-proxy";
 /// The admin port of the mesh's proxies.
 const PORT: u16 = 19001;

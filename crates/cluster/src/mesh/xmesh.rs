@@ -16,7 +16,7 @@ use tokio::time::{sleep, timeout};
 use crate::limits::READ_TIMEOUT;
 use crate::requests::ApiError;
 
-/// How often the leader looks at the object. Its CRD may be installed at any time, so it is not watched.
+/// How often the leader reads the object. We poll rather than watch, because the XMesh CRD may be absent now and be installed later.
 const INTERVAL: Duration = Duration::from_secs(10);
 
 /// What a mesh says about itself.
@@ -114,8 +114,9 @@ fn accepted_condition(object: &DynamicObject, previous: Option<&Value>, now: &st
     })
 }
 
-/// The written conditions, which a merge patch must repeat. `Programmed` is dropped: it is only a default of the CRD,
-/// which nothing updates.
+/// The existing conditions that the new status keeps. A merge patch replaces the whole list, so it must repeat them.
+///
+/// `Programmed` is dropped. The CRD adds it as a default, and nothing would ever update it.
 fn conditions_to_keep(status: Option<&Value>) -> Vec<Value> {
     let written = status.and_then(|status| status.get("conditions")?.as_array());
     written.into_iter().flatten().filter(|condition| !has_type(condition, "Programmed")).cloned().collect()
