@@ -15,7 +15,7 @@ use crate::kinds::resource;
 use crate::message::error_chain;
 use crate::raw::RawObject;
 
-/// After this many conflicts in a row, a write backs off.
+/// How often `retry_on_conflict` tries at once. After that it returns the conflict, and its caller retries with a delay.
 const MAX_CONFLICTS: usize = 5;
 const CRDS: &str = "/apis/apiextensions.k8s.io/v1/customresourcedefinitions";
 
@@ -39,7 +39,8 @@ pub(crate) enum ApiError {
     /// No valid response was received.
     #[error("no response from the API server: {0}")]
     NoResponse(String),
-    /// A live read did not confirm what a deletion, withdrawal or adoption depends on, so it was not sent.
+    /// The write was not sent. Before a risky write, such as a deletion, we check its reason directly with the API server, in case
+    /// our cache is outdated. That check did not confirm the reason.
     #[error("a live read does not confirm it: {0}")]
     Unconfirmed(String),
 }
@@ -94,8 +95,10 @@ pub(crate) async fn get<T: DeserializeOwned>(client: &Client, path: &str) -> Res
     send(client, Method::GET, path, "application/json", &Value::Null).await
 }
 
-/// Reads an object in whichever version is served. `None` only if the API server says that this very object does not
-/// exist: a starting one also responds with 404 for a kind that it does not serve yet, but then names no object.
+/// Reads an object in whichever version is served.
+///
+/// Returns `None` only if the 404 names this very object. A starting API server also responds with 404 for a kind that it does not
+/// serve yet, but then it names no object. That must not be mistaken for a deletion, so it is an error.
 pub(crate) async fn find(client: &Client, key: &ObjectKey) -> Result<Option<Value>, ApiError> {
     for version in key.kind.versions() {
         let request = request(Method::GET, &path(key, version), "application/json", &Value::Null)?;
@@ -114,7 +117,8 @@ pub(crate) async fn find(client: &Client, key: &ObjectKey) -> Result<Option<Valu
 
 /// Lists the objects of a custom kind in one namespace, or in all.
 ///
-/// If the kind is not served, the list is empty only if its CRD does not exist. Otherwise this fails as unconfirmed.
+/// A 404 alone does not prove that there are no objects, because a starting API server may not serve the kind yet. So after a 404,
+/// the result is an empty list only if the kind's CRD does not exist either. Otherwise this fails with `Unconfirmed`.
 pub(crate) async fn list(
     client: &Client,
     kind: Kind,
@@ -127,7 +131,7 @@ pub(crate) async fn list(
         }
     }
 
-    // A list, because the RBAC roles of released versions may list CRDs, but not get one.
+    // We list the CRD by its name, because our RBAC roles allow `list` on CRDs, but not `get`.
     let selector = format!("fieldSelector=metadata.name%3D{}.{}", kind.plural(), kind.group());
     let crds = list_at(client, &format!("{CRDS}?{selector}")).await?;
     if crds.is_empty() { Ok(Vec::new()) } else { Err(ApiError::not_served(kind)) }
@@ -170,13 +174,15 @@ pub(crate) async fn merge_patch(client: &Client, path: &str, body: &Value) -> Re
 }
 
 /// Deletes the object with this uid. Fails with [`ApiError::Conflict`] if another object has its name.
-/// Writers use [`Deletion`](crate::deletions::Deletion) instead.
+///
+/// Writers should not call this directly. They use [`Deletion`](crate::deletions::Deletion), which first confirms the reason.
 pub(crate) async fn delete(client: &Client, path: &str, uid: &str) -> Result<(), ApiError> {
     let options = json!({"apiVersion": "v1", "kind": "DeleteOptions", "preconditions": {"uid": uid}});
     send::<Value>(client, Method::DELETE, path, "application/json", &options).await.map(|_| ())
 }
 
-/// Runs `attempt`, a read and a write that is conditional on it. Repeats it a few times while it fails with a conflict.
+/// Runs `attempt`, which should read an object and then write it with the resource version that it read. If someone else wrote in
+/// between, the attempt fails with a conflict, and is repeated a few times.
 pub(crate) async fn retry_on_conflict<T, F>(attempt: impl Fn() -> F) -> Result<T, ApiError>
 where
     F: Future<Output = Result<T, ApiError>>,
@@ -195,7 +201,7 @@ pub(crate) fn to_json(object: &impl Serialize) -> Result<Value, ApiError> {
     serde_json::to_value(object).map_err(|error| ApiError::NoResponse(error.to_string()))
 }
 
-/// Reads a ConfigMap that no object refers to. `None` if it does not exist.
+/// Reads a ConfigMap directly. The watches only bring those ConfigMaps that another object refers to. `None` if it does not exist.
 ///
 /// # Errors
 /// If the API server gives any other response.

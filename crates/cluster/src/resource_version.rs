@@ -21,8 +21,9 @@ impl ResourceVersion {
         Self::new("0")
     }
 
-    /// Whether this version, which arrived later, is newer than `other`. If either is not a number, any other version
-    /// counts as newer.
+    /// Whether this version is newer than `other`, which must have been received earlier.
+    ///
+    /// Versions that are not numbers cannot be ordered. Then we rely on the order of arrival: this version is newer if it differs.
     pub(crate) fn is_newer_than(&self, other: &Self) -> bool {
         match (self.number, other.number) {
             (Some(this), Some(other)) => this > other,

@@ -23,7 +23,7 @@ impl NamespaceScope {
         Self { names: names.into_iter().collect(), selector }
     }
 
-    /// Whether the scope can leave out a namespace.
+    /// Whether the scope is limited to certain namespaces, rather than covering all.
     #[must_use]
     pub fn is_limited(&self) -> bool {
         !self.names.is_empty() || self.selector.is_some()
@@ -43,10 +43,10 @@ impl NamespaceScope {
         self.names.iter()
     }
 
-    /// Whether a limited scope has this Namespace.
+    /// Whether a limited scope includes this Namespace.
     ///
-    /// A namespace that is being deleted leaves the scope at once. It loses its objects in no order, and with them the
-    /// Roles that let us read it.
+    /// A namespace that is being deleted leaves the scope at once. Kubernetes deletes its objects in no particular order, so a policy may
+    /// go before the route that it protects. The Roles that let us read the namespace go too.
     pub(crate) fn selects(&self, namespace: &ObjectMeta) -> bool {
         let is_named = namespace.name.as_deref().is_some_and(|name| self.names.contains(name));
         let is_labelled = self.selector.as_ref().is_some_and(|selector| selector.matches(namespace));

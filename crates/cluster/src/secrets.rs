@@ -1,4 +1,6 @@
-//! A Secret that every controller watches and the leader maintains.
+//! [`ManagedSecret`]: reads, watches and writes a Secret that Portcullis itself maintains, such as the certificates of its proxies.
+//!
+//! Every replica of the controller can watch such a Secret, so that they all share its content. The leader maintains it.
 
 use std::collections::BTreeMap;
 
@@ -118,8 +120,10 @@ impl ManagedSecret {
         live_owners.iter().any(|live| self.owners().iter().any(|ours| ours.uid == live.uid))
     }
 
-    /// Whether a live Secret looks restored from a backup: it has the labels of this fleet's Secret, and nothing controls
-    /// it.
+    /// Whether a live Secret looks as if it was restored from a backup, which drops owner references.
+    ///
+    /// That is the case if it has no controlling owner, but has the labels that we would give it: `managed-by`, and the label that names
+    /// its fleet (the proxy pods of one Gateway or GatewayClass).
     fn is_restored(&self, object: &Secret) -> bool {
         let has_our_label = |name: &str| {
             let our_value = label(&self.metadata, name);
@@ -128,10 +132,11 @@ impl ManagedSecret {
         controller(&object.metadata).is_none() && has_our_label(MANAGED_BY.0) && has_our_label(FLEET)
     }
 
-    /// Gives a Secret that was restored from a backup its owner back. Any other is left as it is.
+    /// If the Secret was restored from a backup without its owner reference, sets the owner again. Otherwise does nothing.
     ///
     /// # Errors
-    /// A one-line cause, if the write fails. With `OwnerReferencesPermissionEnforcement`, it needs the right to delete.
+    /// A one-line cause, if the write fails. If the cluster runs the admission plugin `OwnerReferencesPermissionEnforcement`, setting an
+    /// owner needs the permission to delete the Secret.
     pub async fn adopt(&self, observed: &ObservedSecret) -> Result<(), String> {
         let Some(owner) = controller(&self.metadata) else { return Ok(()) };
         if !self.is_restored(&observed.object) {

@@ -1,4 +1,5 @@
-//! A Service for each of our Gateways, so that in-cluster clients can reach it by name.
+//! Maintains a Service for each of our Gateways, so that in-cluster clients can reach the Gateway by name. This is for embedded mode,
+//! where the proxy runs inside the controller and has no pods of its own that a Service could select.
 //!
 //! The Service has no selector; its EndpointSlices hold the Gateway's addresses. Both live in the Gateway's
 //! namespace, are garbage-collected through an owner reference, and carry the labels and annotations of
@@ -49,6 +50,9 @@ impl ServiceWriter {
             Kind::Service | Kind::EndpointSlice => self.executor.tracks(key),
             _ => false,
         };
+
+        // Reports are the facts that the store keeps beside the objects, such as a Gateway's allocated addresses. Two kinds do not affect
+        // the Services: the rejection of an invalid object, and the addresses from `--publish-service`.
         let is_relevant_report =
             |key: &ReportKey| !matches!(key, ReportKey::Refused(_) | ReportKey::Published);
         changes.objects.iter().any(is_relevant_object) || changes.reports.iter().any(is_relevant_report)

@@ -13,7 +13,7 @@ use portcullis_api::label_selector::{LabelOperator, LabelRequirement, LabelSelec
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct NamespaceSelector(LabelSelector);
 
-/// A part of a selector that is no requirement.
+/// The error for a comma-separated part of a selector that cannot be parsed. It holds the text of that part.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("{0:?} is not one of KEY, !KEY, KEY=VALUE, KEY!=VALUE, KEY in (VALUES) and KEY notin (VALUES)")]
 pub struct InvalidNamespaceSelector(String);

@@ -1,4 +1,7 @@
-//! The cluster IPs of Gateways, which are those of their Services.
+//! Finds the cluster IPs of Gateways, so that their statuses can list them.
+//!
+//! A Gateway can ask for an address that is routable within the cluster. That address is the cluster IP which the API server assigns to
+//! the Service that we create for the Gateway. This module reads it from that Service, and passes it to the store as a *report*.
 
 use std::collections::{BTreeMap, HashMap};
 use std::net::IpAddr;
@@ -42,8 +45,8 @@ impl ClusterIpTracker {
     }
 }
 
-/// The cluster IPs of the Gateways that set `routability` in `spec.addresses`. Other Gateways do not list them in
-/// their status.
+/// The cluster IPs of each Gateway that sets `routability` in `spec.addresses`. Other Gateways have a Service too, but their statuses do
+/// not list its cluster IPs.
 fn requested_cluster_ips(store: &Store, controllers: &[Arc<str>]) -> BTreeMap<ObjectKey, Arc<[IpAddr]>> {
     let gateways_by_uid = requesting_gateways(store, controllers);
     if gateways_by_uid.is_empty() {

@@ -1,7 +1,7 @@
 //! A Gateway's desired Service and EndpointSlices, as bodies for server-side apply.
 //!
-//! They let in-cluster clients reach a Gateway by name in embedded mode. The Service has no selector: its
-//! EndpointSlices hold the Gateway's addresses.
+//! They let in-cluster clients reach a Gateway by name in embedded mode, where the proxy runs inside the controller. There are no proxy
+//! pods to select, so the Service has no selector. We write its EndpointSlices ourselves, with the Gateway's addresses.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
@@ -23,12 +23,12 @@ pub(super) struct DesiredObjects<'a> {
 }
 
 impl DesiredObjects<'_> {
-    /// The objects, given the Service's name.
+    /// All objects for the Gateway, each with its key. `service` is the name of the main Service.
     pub(super) fn objects(&self, service: &str) -> Vec<(ObjectKey, Value)> {
         let mut objects = self.service_and_slices(service, None);
 
-        // An explicitly requested cluster IP gets its own Service, because the API server may reject the address
-        // and a Service's cluster IP is immutable.
+        // A cluster IP that the Gateway names explicitly gets a Service of its own. Putting it on the main Service would not work well:
+        // the API server may reject the address, and the cluster IP of an existing Service cannot be changed.
         let in_cluster = self.gateway.spec.addresses.iter().filter(|entry| entry.is_in_cluster());
         for cluster_ip in in_cluster.filter_map(GatewayAddress::ip) {
             let name = names::with_address(service, cluster_ip);

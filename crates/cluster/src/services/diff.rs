@@ -1,4 +1,7 @@
-//! Computes the actions that give each Gateway its Service.
+//! Compares the live Services and EndpointSlices of Gateways with the desired ones, and plans the writes that make them equal.
+//!
+//! We only ever change objects that we created. Several installations of Portcullis may share a cluster, so this file also works out
+//! which installation created an object, and for which *owner* (a Gateway or an XBackend).
 
 use std::collections::HashSet;
 use std::net::{IpAddr, SocketAddr};
@@ -21,7 +24,8 @@ use crate::contention::WriteIntent;
 use crate::deletions::{Basis, Deletion, Ground, Owner};
 use crate::fleets::declared_ports;
 
-/// Holds a hash of the applied body, so that a removed field is detected.
+/// The annotation that holds a hash of the body that we applied. The comparison ignores extra fields in the live object, so it would miss
+/// a field that we no longer want. Removing a field changes this hash, and so causes an update.
 const APPLIED: &str = "portcullis.dev/applied";
 
 /// A write to one object.
@@ -31,9 +35,9 @@ pub(super) enum Action {
     Create { key: ObjectKey, body: Value },
     /// Updates an object that is ours but differs. The body includes its uid.
     Update { key: ObjectKey, body: Value },
-    /// Like `Update`, for an object that was restored without its owner.
+    /// Like `Update`, for an object that was restored from a backup without its owner reference. Also sets the owner.
     Adopt { key: ObjectKey, body: Value },
-    /// Deletes an object that is ours but is no longer desired, if live reads confirm the ground.
+    /// Deletes an object that is ours but is no longer desired. `ground` is the reason, which is first checked against the API server.
     Delete { key: ObjectKey, deletion: Deletion, ground: Ground },
 }
 
@@ -47,7 +51,10 @@ impl Action {
         }
     }
 
-    /// What the object should become, whichever object has its name now. It is used to notice writes that are undone.
+    /// Describes this write for `Contention`, which notices when we have to make the same write again and again.
+    ///
+    /// The description uses the hash in `APPLIED` and not the whole body, which may contain a uid. So a write still counts as the same if
+    /// someone deletes the object and we create it again.
     pub(super) fn intent(&self) -> WriteIntent {
         let object = self.key().to_string();
         match self {
@@ -69,7 +76,7 @@ pub(super) struct WritePlan {
 }
 
 impl WritePlan {
-    /// Adds an object that should exist. A live one is changed only if `is_owned`.
+    /// Adds an object that should exist. If a live object has its name, that object is changed only if `is_owned` accepts its metadata.
     pub(super) fn apply(
         &mut self,
         store: &Store,
@@ -83,8 +90,8 @@ impl WritePlan {
         self.desired.insert(key);
     }
 
-    /// Proposes to delete the objects of a kind that are ours but were not added. `ground` gives the ground for an
-    /// owner's objects, or `None` to keep them.
+    /// Proposes to delete the objects of a kind that are ours, but were not added with `apply`. Given an object's owner, `ground` returns
+    /// the reason for the deletion, or `None` to keep the object.
     pub(super) fn prune(
         &mut self,
         store: &Store,
@@ -120,7 +127,8 @@ pub(super) fn plan(
         }
 
         let desired = desired_objects(store, &object.key(), gateway, accepted, http3_ports);
-        // A Service needs a port. Without a valid listener, the objects stay as they are, and so does the cluster IP.
+        // A Service must have a port, so a Gateway without a valid listener has no desired Service. Its existing objects are kept as
+        // they are, so that the Gateway does not lose its cluster IP.
         if desired.ports.is_empty() {
             without_ports.insert(object.key());
             continue;
@@ -170,8 +178,8 @@ fn prune_gateway_objects(
     }
 }
 
-/// Whether the installation with these `controllerName`s created an object. An installation with a built-in name does
-/// not annotate its objects.
+/// Whether the installation with these `controllerName`s created an object. Only an installation with a custom name annotates its
+/// objects, so an object without the annotation comes from an installation with the default name.
 fn is_created_by(metadata: &ObjectMeta, controllers: &[Arc<str>]) -> bool {
     let annotation =
         metadata.annotations.as_ref().and_then(|annotations| annotations.get(CONTROLLER_ANNOTATION));
@@ -190,8 +198,9 @@ fn desired_objects<'a>(
     DesiredObjects { gateway, ports, addresses: addresses(store, key, gateway) }
 }
 
-/// The addresses that the Gateway is bound to: the usable ones in its spec, plus its allocated or shared ones.
+/// The addresses that the Gateway listens on, which become the endpoints of its Service.
 fn addresses(store: &Store, key: &ObjectKey, gateway: &Gateway) -> Vec<IpAddr> {
+    // First, the addresses that its spec names. Cluster IPs are no endpoints, and neither is an address that another Gateway has.
     let entries = &gateway.spec.addresses;
     let spec_addresses = entries.iter().filter(|entry| !entry.is_in_cluster()).filter_map(GatewayAddress::ip);
     let cluster_ips = store.cluster_ips(key).unwrap_or_default();
@@ -199,6 +208,7 @@ fn addresses(store: &Store, key: &ObjectKey, gateway: &Gateway) -> Vec<IpAddr> {
         .filter(|ip| !store.conflicting_addresses(key).contains(ip) && !cluster_ips.contains(ip))
         .collect();
 
+    // Then, if it leaves the choice to us: its own addresses from the pool, or else those that all Gateways share.
     let needs_assigned_address =
         entries.is_empty() || entries.iter().any(|entry| entry.is_unspecified() || entry.is_in_cluster());
     if needs_assigned_address {
@@ -221,7 +231,9 @@ fn is_missing_on_node(store: &Store, gateway: &Gateway, ip: IpAddr) -> bool {
     })
 }
 
-/// The name of the Gateway's existing Service, else a free name. `None` if others own all the candidates.
+/// The name for the Gateway's Service. Someone else's Service may have the preferred name, so there are several candidates.
+///
+/// Returns the candidate that our existing Service has, or else the first that is free. `None` if others have taken them all.
 fn service_name(store: &Store, gateway: &Gateway, is_owned: impl Fn(&ObjectMeta) -> bool) -> Option<String> {
     let gateway_name = gateway.metadata.name.as_deref()?;
     let namespace = gateway.metadata.namespace.as_deref()?;
@@ -244,7 +256,8 @@ pub(super) fn belongs_to(metadata: &ObjectMeta, gateway: &Gateway) -> bool {
     owners(metadata).any(|owner| uid == Some(owner))
 }
 
-/// Whether this installation created the object for a Gateway of this name, and nothing controls it now.
+/// Whether the object looks as if it was restored from a backup: this installation created it for a Gateway of this name, but it has no
+/// controlling owner now. An object that is being deleted does not count.
 fn is_restored(metadata: &ObjectMeta, gateway: &Gateway, controllers: &[Arc<str>]) -> bool {
     let gateway_label = metadata.labels.as_ref().and_then(|labels| labels.get(GATEWAY_NAME));
     is_applied_by_portcullis(metadata)
@@ -272,8 +285,9 @@ pub(super) fn is_created_for(metadata: &ObjectMeta, kind: Kind) -> bool {
 
 /// Whether an object has our `managed-by` label and the hash of an applied body, from whichever installation.
 fn is_applied_by_portcullis(metadata: &ObjectMeta) -> bool {
-    let manager = metadata.labels.as_ref().and_then(|labels| labels.get(MANAGED_BY.0));
-    manager.is_some_and(|manager| manager == MANAGED_BY.1)
+    let (manager_label, our_value) = MANAGED_BY;
+    let manager = metadata.labels.as_ref().and_then(|labels| labels.get(manager_label));
+    manager.is_some_and(|manager| manager == our_value)
         && metadata.annotations.as_ref().is_some_and(|annotations| annotations.contains_key(APPLIED))
 }
 
@@ -314,8 +328,8 @@ fn deletion(object: &Object) -> Option<Deletion> {
     Some(Deletion { uid: metadata.uid.clone()?, owner: Owner { key, uid: reference.uid.clone() } })
 }
 
-/// Whether the live object contains every desired field. Fields added by others are ignored, except in a
-/// selector, where they change the meaning.
+/// Whether the live object contains every desired field. Fields that others have added are ignored. The selector is the exception: an
+/// added label there changes which pods are selected, so it must be equal.
 fn matches_desired(object: &Object, body: &Value) -> bool {
     let serialized = match object {
         Object::Service(service) => serde_json::to_value(&**service),

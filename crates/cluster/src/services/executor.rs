@@ -31,7 +31,8 @@ struct SentAction {
     observed: Option<Object>,
 }
 
-/// Executes each action of successive plans once.
+/// Executes the actions of a plan. The plan is computed again after every change, and an action stays in it until the watch shows its
+/// result in the store, our cache of the cluster. So this remembers which actions it has sent, and sends each only once.
 pub(super) struct PlanExecutor {
     client: Client,
     leading: watch::Receiver<bool>,
@@ -60,8 +61,8 @@ impl PlanExecutor {
         self.desired.contains(key) || self.sent.contains_key(key)
     }
 
-    /// Starts the plan's new actions on the current runtime, and cancels those that it no longer has. Only the leader
-    /// makes a plan.
+    /// Starts the plan's new actions on the current runtime, and cancels the actions that are no longer in the plan. If this controller is
+    /// not the leader, it cancels everything, and `plan` is not called.
     pub(super) fn run(&mut self, store: &Store, plan: impl FnOnce() -> WritePlan) {
         if !*self.leading.borrow_and_update() {
             self.tasks.abort();
@@ -76,7 +77,7 @@ impl PlanExecutor {
         for action in actions {
             let key = action.key().clone();
             let current = SentAction { action, observed: store.get(&key).cloned() };
-
+            // If both the action and the live object are the same as last time, the write is under way or the watch has yet to show it.
             // An action is not repeated while its object is unchanged: the store does not reflect the write yet.
             if previous.get(&key) != Some(&current) {
                 self.tasks.spawn(key.clone(), |cancellation| {
@@ -142,7 +143,7 @@ async fn send(client: &Client, action: &Action) -> Result<(), ApiError> {
     let forced_path = format!("{path}?fieldManager={FIELD_MANAGER}&force=true");
     match action {
         Action::Create { body, .. } => {
-            // Server-side apply would also update an existing object, which may be another's.
+            // Server-side apply would also update an existing object, which may belong to someone else. So check first that there is none.
             match requests::get::<Value>(client, &path).await {
                 Err(ApiError::NotFound) => {}
                 Err(error) => return Err(error),

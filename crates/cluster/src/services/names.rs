@@ -1,4 +1,4 @@
-//! Service names derived from longer names.
+//! Names and label values for a Gateway's Services. A Gateway's own name may be too long or otherwise invalid for them.
 
 use std::net::IpAddr;
 

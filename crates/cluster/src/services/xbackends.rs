@@ -1,8 +1,11 @@
-//! A headless Service for each XBackend that selects pods, so that Kubernetes lists the pods in EndpointSlices.
+//! Maintains a headless Service for each XBackend that selects pods by label. Kubernetes then lists those pods in EndpointSlices, so we
+//! need not watch the pods ourselves.
 //!
-//! The Service is created when one of our Gateways uses the XBackend, and is garbage-collected with it. It stays while
-//! it is unused, since no live read short of a whole resolution could confirm that. Controllers with different names
-//! each have their own Service.
+//! The Service is created when one of our Gateways first uses the XBackend, and is garbage-collected with the XBackend. We do not delete
+//! it when the XBackend becomes unused. Every deletion must be confirmed by fresh reads from the API server, and to confirm that no route
+//! uses the XBackend we would have to read and resolve the whole configuration.
+//!
+//! If several installations with different controller names use an XBackend, each has its own Service.
 
 use std::sync::Arc;
 
@@ -26,7 +29,7 @@ pub struct XBackendServiceWriter {
 }
 
 impl XBackendServiceWriter {
-    /// Creates a writer without writing anything. `controller` is the engine's own `controllerName`.
+    /// Creates a writer without writing anything. `controller` is this installation's `controllerName`.
     #[must_use]
     pub fn new(client: Client, controller: Arc<str>, leading: watch::Receiver<bool>) -> Self {
         Self { controller, executor: PlanExecutor::new(client, leading) }
@@ -85,7 +88,8 @@ fn is_maintained_by(service: &ObjectMeta, controller: &str) -> bool {
 fn desired_service(key: &ObjectKey, backend: &XBackend, controller: &str) -> Option<(ObjectKey, Value)> {
     let selector = backend.spec.endpoint_selector.as_ref()?;
     let uid = backend.metadata.uid.as_deref()?;
-    // The uid makes the name as unpredictable as a generated one, but a repeated request creates no duplicate.
+    // Hashing the uid makes the name as unpredictable as one from `generateName`. Unlike with `generateName`, the name is the same each
+    // time, so a repeated request creates no duplicate.
     let name = hashed(&format!("xbackend-{}", key.name.replace('.', "-")), &format!("{controller}/{uid}"));
     let owner = json!({
         "apiVersion": Kind::XBackend.api_version(), "kind": Kind::XBackend.as_str(), "name": *key.name,
