@@ -1,10 +1,12 @@
 //! Merges our part of an object's `status` with what other controllers wrote.
 //!
-//! No I/O. [`merge`] takes the live status and the desired one. [`withdraw()`] removes what we wrote from an object
-//! that we no longer manage. Both return the status to write, or that nothing changed.
+//! This module does no I/O. [`merge`] takes the *live* status, which the API server has, and the *desired* status, which we computed.
+//! [`withdraw()`] removes what we wrote from an object that we no longer manage. Both return the status to write, or say that nothing
+//! changed.
 //!
-//! Other controllers' parts are preserved in every field. Entries of `status.parents` and `status.ancestors` name
-//! their owner. Conditions do not, so we own the types that we define for the kind and level ([`Level`]).
+//! What other controllers wrote must be preserved, so we have to tell it from our own parts. Each entry of `status.parents` and
+//! `status.ancestors` names its controller. A condition does not, so we go by its type. [`Level`] lists the types that are ours in each
+//! place of a status.
 
 mod conditions;
 mod entries;
@@ -30,7 +32,8 @@ pub(crate) struct MergeContext<'a> {
     pub(crate) controllers: &'a [Arc<str>],
     /// The RFC 3339 timestamp for conditions whose status changes.
     pub(crate) now: &'a str,
-    /// Fields that the served schema pruned.
+    /// The status fields that the API server drops, because the installed CRD lacks them. They are left out of the desired status, which
+    /// would otherwise always differ from the live one.
     pub(crate) pruned: &'a PrunedFields,
 }
 
@@ -39,15 +42,16 @@ pub(crate) struct MergeContext<'a> {
 pub(crate) enum MergeResult {
     /// Nothing changed.
     Unchanged,
-    /// The desired status is for another generation than the object or its conditions, so an update
-    /// will arrive.
+    /// Nothing is written, because the desired status was computed from another generation of the object. A new desired status will follow
+    /// once the current generation has been processed.
     Stale,
     /// The status to write.
     Write(Value),
 }
 
 impl MergeResult {
-    /// `Write` if `updated` differs from the live status. Only empty lists are no change from having no status.
+    /// `Write` if `updated` differs from the live status. If the object has no status at all, a status with nothing but empty lists is not
+    /// worth writing, and counts as unchanged.
     fn compare(live: &Value, updated: Map<String, Value>) -> MergeResult {
         let is_same = match live {
             Value::Object(live) => *live == updated,
@@ -81,7 +85,8 @@ pub(crate) fn merge(
     context.pruned.strip(&mut desired);
 
     let observed_generation = max_observed_generation(&desired).unwrap_or(generation);
-    // The object was restored or created anew, and its new status is on the way.
+    // A generation can only go down if the object was restored from a backup or created anew. The desired status is then for the
+    // earlier object.
     if observed_generation > generation {
         return MergeResult::Stale;
     }
@@ -93,7 +98,8 @@ pub(crate) fn merge(
             merger.top_level(live, &desired, &mut updated)
         }
         kind if kind.is_policy() => merger.entries(&entries::ANCESTORS, live, &desired, &mut updated),
-        // An Ingress's status names no controller, so it is never withdrawn: another may have taken the Ingress over.
+        // An Ingress's status does not say which controller wrote it. So we only set fields and never remove any, in case another
+        // controller has taken the Ingress over.
         Kind::Ingress => {
             if let Some(fields) = desired.as_object() {
                 updated.extend(fields.clone());
@@ -154,10 +160,11 @@ impl Merger<'_> {
     }
 }
 
-/// Whether a Gateway's status lists no address only because the Gateway is invalid, or its addresses are not known yet.
+/// Whether the desired status of a Gateway says nothing about its addresses. That is the case if it lists none merely because the Gateway
+/// is invalid, or because the addresses are not known yet.
 ///
-/// DNS records and the allocator depend on the live addresses, so those are removed only when the address itself is the
-/// problem.
+/// The live addresses are then kept, because DNS records and our own address allocator depend on them. They are removed only if the
+/// address itself is the problem.
 fn leaves_addresses_open(desired: &Value) -> bool {
     let is_not_programmed_for_another_reason = |condition: &Value| {
         text(condition, "type") == Some("Programmed")
@@ -190,6 +197,7 @@ fn take_first<'a>(values: &mut Vec<&'a Value>, condition: impl Fn(&Value) -> boo
     let position = values.iter().position(|value| condition(value))?;
     Some(values.remove(position))
 }
+
 /// The list in a field, or an empty one if the field is absent.
 fn list<'a>(parent: &'a Value, field: &str) -> &'a [Value] {
     parent.get(field).and_then(Value::as_array).map_or(&[], Vec::as_slice)

@@ -1,4 +1,7 @@
-//! List and watch, with retries.
+//! Lists the objects of a collection and then watches them for changes, with retries.
+//!
+//! The work is done by a `Reflector`. This module offers three ways to run one: `run` for a plain stream of events, `run_tracked` for the
+//! watches of the configuration, whose health is monitored, and `single_object` for one named object.
 
 mod event_stream;
 mod reflector;
@@ -32,12 +35,12 @@ pub(crate) async fn run<O: From<DecodedObject>, T>(
         let event = event_to_send(update, &mut failures)?;
         Some(wrap(event.convert()))
     };
-    // Nobody reads the freshness of such a watch.
+    // A reflector reports how up to date it is to a tracker. Nobody needs that here, so it gets a tracker of its own.
     let tracker = Freshness::default().register();
     Reflector::new(collection, events, to_message, tracker).run().await;
 }
 
-/// The event that stands for a reflector's update, if any. `failures` starts afresh whenever the watch works again.
+/// The event to send for a reflector's update, if any. `failures` suppresses repeated errors, and is reset whenever the watch works again.
 fn event_to_send(
     update: Update<DecodedObject>,
     failures: &mut FailureFilter,

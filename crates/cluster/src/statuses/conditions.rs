@@ -1,4 +1,7 @@
-//! Merges lists of conditions: ours are replaced by type, others are kept.
+//! Merges our conditions into a list of conditions that other controllers may write to as well.
+//!
+//! A condition does not say who wrote it, so we go by its type. Conditions of our types are replaced, and all others are kept. *Live* is
+//! what the API server has, and *desired* is what we computed.
 
 use portcullis_api::status::MAX_CONDITIONS;
 use serde_json::Value;
@@ -13,8 +16,10 @@ pub(super) fn observed_generation(condition: &Value) -> Option<i64> {
 impl Merger<'_> {
     /// The conditions to write. Existing ones keep their position and new ones are appended.
     ///
-    /// If the list is full, other controllers' conditions are kept and the last of ours are dropped. Fails if a live
-    /// condition of ours is newer than the desired status.
+    /// If the result would exceed `MAX_CONDITIONS`, the other controllers' conditions are kept, and the last of ours are dropped.
+    ///
+    /// Fails if a live condition of ours was computed from a later generation of the object than the desired status was. Writing would then
+    /// replace a newer result with an older one.
     pub(super) fn conditions(
         &self,
         level: Level,
@@ -54,7 +59,8 @@ impl Merger<'_> {
 
     /// Whether a live condition was computed from a later generation than the desired status.
     ///
-    /// A generation that the object has not reached does not count. It came with a restore, and no update would follow.
+    /// A generation beyond the object's own does not count. A backup tool can restore such a condition onto an object whose generation has
+    /// started again at 1. We would otherwise never replace that condition.
     fn is_newer_than_desired(&self, condition: &Value) -> bool {
         let Some(generation) = observed_generation(condition) else { return false };
         self.observed_generation < generation && generation <= self.live_generation

@@ -1,4 +1,7 @@
-//! `status.parents` and `status.ancestors`: lists in which each controller has its own entries.
+//! Merges our entries into `status.parents` or `status.ancestors`.
+//!
+//! These lists are shared. A route has one entry for each Gateway that it names, written by that Gateway's controller, and policies are
+//! similar. So we replace our own entries in the *live* list with the *desired* ones, and keep those of other controllers.
 
 use portcullis_api::xbackend::MAX_BACKEND_ANCESTORS;
 use serde_json::{Map, Value};
@@ -25,7 +28,8 @@ pub(super) struct EntryList {
 enum Owner {
     /// By its `controllerName`.
     Controller,
-    /// By its reference: an entry is ours if the desired status lists it. One listed without conditions is removed.
+    /// By its reference, for a list whose entries name no controller. An entry is ours if the desired status has an entry with the same
+    /// reference. To remove an entry, the desired status must therefore still list it, but without conditions.
     Reference,
 }
 
@@ -96,7 +100,8 @@ impl Merger<'_> {
                         self.conditions(entries.level, live_conditions, list(our_entry, "conditions"))?;
                     merged.push(with_conditions(our_entry, conditions));
                 }
-                // The entry is dropped, but the merge still fails if its conditions are newer than the desired status.
+                // Our entry is no longer desired, and is dropped. The call is only made for its error: if the entry comes from a later
+                // generation than the desired status, the desired status is outdated and must not be written.
                 _ => {
                     self.conditions(entries.level, live_conditions, &[])?;
                 }
@@ -120,7 +125,7 @@ impl Merger<'_> {
 }
 
 impl EntryList {
-    /// Whether a desired entry is written. In a list without controller names, one without conditions asks for removal.
+    /// Whether a desired entry is written. In a list with `Owner::Reference`, a desired entry without conditions is a request to remove it.
     fn should_keep(&self, entry: &Value) -> bool {
         self.owner == Owner::Controller || !list(entry, "conditions").is_empty()
     }

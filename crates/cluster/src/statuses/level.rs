@@ -1,4 +1,7 @@
-//! [`Level`]: where a list of conditions is, and which condition types we own there.
+//! [`Level`]: the places in a status that have a list of conditions, and the condition types that are ours in each place.
+//!
+//! A condition does not say which controller wrote it. When we update a status, we replace or remove the conditions of these types, and
+//! keep all others.
 
 use portcullis_api::Kind;
 
@@ -18,8 +21,8 @@ pub(super) enum Level {
 }
 
 impl Level {
-    /// The condition types that we define here. Envoy Gateway's own types are included, so that none goes stale when we
-    /// take over its class.
+    /// The condition types that are ours in this place. They include some types that only Envoy Gateway writes. When we take over its
+    /// GatewayClass, its old conditions are then removed, instead of staying for ever.
     ///
     /// Source: the condition types of `GatewayClassStatus`, `GatewayStatus`, `ListenerStatus`, `ListenerSetStatus`,
     /// `RouteParentStatus`, GEP-713 for policies, and `EnvoyProxyStatus`.

@@ -1,4 +1,4 @@
-//! `status.listeners` of Gateways and ListenerSets.
+//! Merges our listener statuses into the `status.listeners` that a Gateway or ListenerSet already has.
 
 use serde_json::{Value, json};
 
@@ -26,7 +26,7 @@ impl Merger<'_> {
         for field in ["name", "attachedRoutes"] {
             fields.insert(field.to_owned(), our_entry.get(field).cloned().unwrap_or_default());
         }
-        // Bundles before v1.5 require the list even where it is empty.
+        // The Gateway API CRDs before v1.5 require this list even if it is empty.
         let kinds = our_entry.get("supportedKinds").cloned().unwrap_or_else(|| json!([]));
         fields.insert("supportedKinds".to_owned(), kinds);
         fields.insert("conditions".to_owned(), conditions.into());

@@ -1,13 +1,14 @@
-//! [`PrunedFields`]: status fields that the API server prunes because its CRD is older or from the standard
-//! channel.
+//! [`PrunedFields`]: the status fields that the API server silently drops (*prunes*), because the installed CRD does not have them. That
+//! happens with an older CRD, or with one from the Gateway API's standard channel.
+//!
+//! The stored status would then always differ from the desired one, and we would write it again and again. So we learn these fields from
+//! the responses to our writes, and leave them out from then on.
 
 use std::collections::BTreeSet;
 
 use serde_json::Value;
 
-/// The paths of fields that were missing when a written status came back. `*` stands for every item of a list.
-///
-/// They are learned from responses, so that a status is written only once whichever schema is served.
+/// The paths of the fields that we wrote, but that were missing in the response. In a path, `*` stands for every item of a list.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(crate) struct PrunedFields {
     paths: BTreeSet<Vec<String>>,

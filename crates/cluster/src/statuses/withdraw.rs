@@ -1,4 +1,7 @@
-//! Removes our status from an object that we no longer manage.
+//! Removes (*withdraws*) our status from an object that we no longer manage, such as a Gateway that has moved to another class.
+//!
+//! Left in place, our status would claim that the object still works. But the new controller may already have written its own status, which
+//! we must not remove. So the difficulty is to tell which parts are still ours.
 
 use portcullis_api::Kind;
 use serde_json::{Map, Value, json};
@@ -59,16 +62,18 @@ fn field_at<'a>(fields: &'a Value, path: &[&str]) -> Option<&'a Value> {
     path.iter().try_fold(fields, |fields, step| fields.get(step))
 }
 
-/// The FieldsV1 name of a list item with this key field.
+/// The key under which `managedFields` lists an item of a list, such as `k:{"type":"Accepted"}`. Plain fields have keys such as `f:status`.
 fn item_key(key: &str, value: &str) -> String {
     format!("k:{}", json!({key: value}))
 }
 
-/// The status with our parts removed. `managed_fields` is the object's `metadata.managedFields`, and may be null
-/// for kinds whose statuses name their owner.
+/// The status with our parts removed.
 ///
-/// Entries of `parents` and `ancestors` name their owner. Elsewhere, only what [`FieldOwnership`] attributes to us
-/// is withdrawn: conditions are reset to the CRD's defaults and the rest is removed.
+/// In a route or policy, each entry of `parents` or `ancestors` names its controller, so we just remove our entries. `managed_fields` is
+/// not needed for those kinds, and may be null.
+///
+/// For the other kinds, `managed_fields` is the object's `metadata.managedFields`, and we remove only what [`FieldOwnership`] attributes to
+/// us. A condition for which the CRD has a default is reset to that default instead.
 pub(crate) fn withdraw(
     kind: Kind,
     generation: i64,
@@ -77,6 +82,7 @@ pub(crate) fn withdraw(
     context: &MergeContext<'_>,
 ) -> MergeResult {
     if !lacks_controller_name(kind) {
+        // Merging an empty desired status removes all our entries.
         return merge(kind, generation, live, &Value::Null, context);
     }
     let Some(mut updated) = live.as_object().cloned() else { return MergeResult::Unchanged };
@@ -106,7 +112,7 @@ fn replace_if_present(status: &mut Map<String, Value>, field: &str, list: Vec<Va
     }
 }
 
-/// The live conditions without ours. One of ours that the CRD has a default for is reset to that.
+/// The live conditions without ours. If the CRD has a default for one of our conditions, the default takes its place.
 fn remaining_conditions(level: Level, live: &[Value], ownership: &FieldOwnership<'_>) -> Vec<Value> {
     let mut remaining = Vec::new();
     for condition in live {
@@ -123,13 +129,14 @@ fn remaining_conditions(level: Level, live: &[Value], ownership: &FieldOwnership
 /// Whether we wrote the condition of this type, and no other controller has taken it over.
 fn is_our_condition(level: Level, condition_type: &str, ownership: &FieldOwnership<'_>) -> bool {
     let ownership = ownership.descend(&["f:conditions", &item_key("type", condition_type)]);
-    // A controller that has taken over with the same verdict owns only what it changed: the message or the generation.
+    // A write takes over only the fields that it changes. If another controller sets the condition to the same status as we did, we
+    // still own the field `status`. The takeover then shows only in the message or the generation.
     let is_taken_over =
         ownership.has_other_owner(&["f:message"]) || ownership.has_other_owner(&["f:observedGeneration"]);
     level.types().contains(&condition_type) && ownership.is_sole_owner(&["f:status"]) && !is_taken_over
 }
 
-/// A listener's entry without our conditions, or `None` if nothing foreign remains in it.
+/// A listener's entry without our conditions. `None` if we created the entry and no other controller has a condition in it.
 fn remaining_listener(entry: &Value, ownership: &FieldOwnership<'_>) -> Option<Value> {
     let key = item_key("name", text(entry, "name").unwrap_or_default());
     let ownership = ownership.descend(&["f:listeners", &key]);

@@ -43,8 +43,11 @@ impl EventStream {
     /// Waits for the next event. Cancellation safe.
     pub(super) async fn next(&mut self) -> Result<WatchEvent, StreamEnd> {
         self.body.read_until(b'\n', &mut self.line).await.map_err(broken)?;
-        // Taken, so that thousands of quiet watches do not each keep room for their largest object.
+        // The buffer is taken rather than cleared, which frees its memory. Otherwise each of thousands of quiet watches would keep a buffer
+        // as large as its largest object.
         let line = std::mem::take(&mut self.line);
+
+        // `read_until` returns without a newline only at the end of the body.
         if !line.ends_with(b"\n") {
             return Err(StreamEnd::Closed);
         }
@@ -67,8 +70,8 @@ fn broken(error: io::Error) -> StreamEnd {
     StreamEnd::Broken(ReadError::from(&kube::Error::ReadEvents(error)))
 }
 
-/// The end of a watch that sent something unreadable. The error has no HTTP status, so a new list follows and no change
-/// is missed.
+/// The end of a watch that sent something unreadable. That line may have been a change. The error has no HTTP status, which makes the
+/// caller list all objects again, so the change is not missed.
 fn malformed(error: MalformedResponse) -> StreamEnd {
     StreamEnd::Failed(ReadError::without_response(error))
 }

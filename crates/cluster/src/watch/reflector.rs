@@ -18,13 +18,14 @@ use crate::limits::{
 use crate::message::{Event, ReadError};
 use crate::resource_version::ResourceVersion;
 
-/// The annotation of the bookmark that ends a streaming list, as a JSON pointer.
+/// A *streaming list* is a watch that begins by sending all existing objects. A bookmark event with this annotation marks their end. The
+/// constant is a JSON pointer, in which `~1` stands for `/`.
 const INITIAL_EVENTS_END: &str = "/metadata/annotations/k8s.io~1initial-events-end";
 
 /// What a reflector reports.
 #[derive(Debug)]
 pub(crate) enum Update<O> {
-    /// Any event but [`Event::Complete`].
+    /// Any event but [`Event::Complete`], whose place is taken by `Listed`.
     Event(Event<O>),
     /// A list is complete, and shows the cluster at this revision.
     Listed(ResourceVersion),
@@ -33,7 +34,7 @@ pub(crate) enum Update<O> {
 }
 
 impl<O> Update<O> {
-    /// Whether the objects that were reported so far are no longer followed.
+    /// Whether this update means that the objects reported so far may go out of date, because the watch failed or is listing again.
     pub(crate) fn interrupts(&self) -> bool {
         matches!(self, Self::Event(Event::Failed(_) | Event::Listing))
     }
@@ -116,7 +117,8 @@ where
             self.follow(stream).await?;
         }
 
-        // Each time that the watch is reopened, a second request checks that it can resume from its version.
+        // The watch is reopened whenever it ends. Meanwhile etcd may have been restored from a backup, which the watch itself would not
+        // show. So a second request checks for that each time.
         loop {
             let stream = self.collection.watch(self.resource_version.as_deref()).await?;
             let resumed_from = ResourceVersion::new(self.resource_version.as_deref().unwrap_or_default());
@@ -133,7 +135,8 @@ where
     async fn list(&mut self) -> Result<Option<EventStream>, Interruption> {
         if self.streams_lists {
             match self.list_streaming().await {
-                // Throttling says nothing about streaming lists, and another request would ignore its `Retry-After`.
+                // Fall back to pages, unless we were throttled. Throttling does not mean that streaming lists are unsupported, and another
+                // request now would ignore the `Retry-After`.
                 Err(Interruption::Failed(failure)) if failure.throttled_for.is_none() => {
                     tracing::debug!(cause = failure.message, "streaming list failed, listing in pages");
                 }
@@ -188,8 +191,8 @@ where
         }
     }
 
-    /// Reports that a list begins. This precedes the request, so that the list is at least as new as anything that the
-    /// receiver had before.
+    /// Reports that a list begins. This is sent before the request is made. So the receiver can rely on the list being at least as new as
+    /// anything that it knew before this report.
     async fn begin_list(&mut self) -> Result<(), Interruption> {
         self.send(Update::Event(Event::Listing)).await
     }
@@ -225,7 +228,8 @@ where
                 Ok(event) => self.forward(event).await?,
                 Err(end) => break end,
             }
-            // The API server sends regular bookmarks only once the watch is past the version at which it began.
+            // After its first event, a watch gets a bookmark about every minute, so a shorter silence is suspicious. Before that, the API
+            // server may send nothing at all.
             max_silence = BOOKMARK_TIMEOUT;
         };
 
@@ -238,6 +242,7 @@ where
         match end {
             StreamEnd::Failed(failure) => return Err(failure.into()),
             StreamEnd::Broken(failure) if is_short_lived => return Err(failure.into()),
+            // The API server ends every watch after some minutes. That is routine, and shows that the connection worked until now.
             StreamEnd::Closed => self.tracker.watching(),
             // Load balancers close quiet connections. If the API server itself is gone, the next request fails.
             StreamEnd::Broken(failure) => {
@@ -275,16 +280,16 @@ where
     }
 }
 
-/// Completes if the cluster's revision is lower than the one that a watch resumes from, as after etcd was restored from
-/// a backup. Otherwise it never completes.
+/// Completes with an error if the cluster's revision is lower than the revision that a watch resumes from. Otherwise it never completes.
 ///
-/// The API server accepts such a watch, and sends nothing until it has reached that revision again.
+/// That happens after etcd is restored from a backup. The API server accepts such a watch, but sends nothing until it has reached that
+/// revision again, so we would silently miss changes. The error has the status 410, which makes the reflector list again.
 async fn detect_restore(collection: Collection, resumed_from: ResourceVersion) -> ReadError {
     let mut backoff = Backoff::new(INITIAL_BACKOFF);
     let revision = loop {
         match collection.revision().await {
             Ok(revision) => break revision,
-            // Any other failure, such as a missing permission, would last. So the check is skipped.
+            // Only an outage is worth a retry. Another failure, such as a missing permission, would not go away, so the check is skipped.
             Err(failure) if !failure.is_outage() => break None,
             Err(failure) => backoff.wait_after(&failure).await,
         }
