@@ -1,4 +1,7 @@
-//! [`ClusterWatcher`]: a cluster as a stream of batches.
+//! [`ClusterWatcher`]: turns a cluster into a stream of batches of changes, for the control loop to apply.
+//!
+//! The decisions are made by a `WatchCache`, which does no I/O: what to watch, what to read, and when a change is safe to pass on. The
+//! watcher runs the tasks that the cache asks for, and feeds their messages back into the cache.
 
 use crate::batch::Batch;
 use crate::cache::{Command, WatchCache};
@@ -28,7 +31,7 @@ pub struct ClusterWatcher {
     client: Client,
     cache: WatchCache,
     freshness: Freshness,
-    /// Whether `freshness` has yet to get the cache's view.
+    /// Whether the cache's *view*, its summary of how far its objects can be trusted, may have changed since it was copied to `freshness`.
     has_view_changed: bool,
     sender: Sender<WatcherMessage>,
     messages: Receiver<WatcherMessage>,
@@ -57,7 +60,8 @@ impl WatchOptions {
 impl ClusterWatcher {
     /// Starts watching the namespaces that `options` name, and the kinds without a namespace. Requires a tokio runtime.
     ///
-    /// A namespace enters or leaves with all its objects in one batch, which also reports the namespaces that are watched.
+    /// When a namespace starts or stops being watched, all its objects are added or removed in one batch. That batch also reports the new
+    /// set of watched namespaces.
     pub fn spawn(client: Client, options: WatchOptions) -> Self {
         let WatchOptions { scope } = options;
         let (sender, messages) = channel(MESSAGE_QUEUE_CAPACITY);
@@ -80,16 +84,16 @@ impl ClusterWatcher {
         }
     }
 
-    /// Configures the watcher for reading the cluster once: a kind stays current once it is listed, even if it may not be
-    /// watched.
+    /// Configures the watcher for reading the cluster only once. Each kind then only has to be listed. It does not matter if its watch fails
+    /// afterwards, for example because we lack the permission to watch.
     #[must_use]
     pub fn for_snapshot(mut self) -> Self {
         self.cache.ignore_failures_after_lists();
         self
     }
 
-    /// The objects whose newest version is not delivered, because what it depends on cannot be read. Every change of this
-    /// set is followed by a batch, which may be empty.
+    /// The objects whose newest version is being held back, because something that it depends on cannot be read. Every change of this set is
+    /// followed by a batch, which may be empty.
     #[must_use]
     pub fn waiting(&self) -> &BTreeSet<ObjectKey> {
         self.cache.waiting()
@@ -111,7 +115,8 @@ impl ClusterWatcher {
                 return batch;
             }
 
-            // The view is published only now, when the caller has applied all the batches that it stands for.
+            // The view is published only here, when no batch is left and the caller has applied all earlier ones. Otherwise it could say
+            // "up to date" while the caller's objects are not yet.
             if std::mem::take(&mut self.has_view_changed) {
                 self.freshness.set_view(self.cache.view());
             }

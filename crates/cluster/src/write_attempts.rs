@@ -1,4 +1,6 @@
-//! The attempts at one write of an object, for Services and for fleets.
+//! The retry loop for one write of a Kubernetes object that we generate, such as a Gateway's Service or Deployment.
+//!
+//! The loop limits concurrent requests, backs off after failures, and slows down a write that something else keeps undoing.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -60,7 +62,8 @@ impl WriteLimits {
         let mut delays = retry::delays();
         let mut previous_error = None;
         loop {
-            // No wait holds a permit, so a contended or failing object delays no other.
+            // The permit is held only during the request, and not during the waits. So an object whose writes keep failing, or keep being
+            // undone, does not delay the others.
             cancellation.wait(self.contention.wait(intent)).await?;
             let permit = cancellation.wait(self.permits.acquire()).await?.ok()?;
             let result = timeout(self.request_timeout, send()).await;

@@ -1,8 +1,8 @@
 //! Write tasks, which retry until they succeed or are superseded.
 //!
-//! A request that was already sent is never aborted for a newer one: the API server may still apply it, even after
-//! the newer one, and logs it as timed out. So a task is cancelled only while it waits, and its successor starts
-//! after it has ended.
+//! When a newer write supersedes a task, a request that the task has already sent is not aborted. The API server might apply an aborted
+//! request all the same, even after the newer write, and it would log the request as timed out. So a task is cancelled only while it is
+//! waiting, and its successor starts after it has ended.
 
 use std::collections::HashMap;
 use std::hash::Hash;
@@ -12,12 +12,13 @@ use tokio::task::JoinSet;
 
 /// Runs at most one write task per key. Dropping it aborts them all.
 pub(crate) struct WriteTasks<K> {
-    /// Whether each key's latest task should go on. The channel closes when the task ends.
+    /// For each key's latest task, a channel that says whether the task should go on. The channel closes when the task ends.
     latest: HashMap<K, watch::Sender<bool>>,
     tasks: JoinSet<()>,
 }
 
-/// Tells a write task when it is cancelled. The task keeps it until it ends.
+/// Tells a write task when it is cancelled. The task must keep the token until it ends, because dropping the token is what lets its
+/// successor start.
 pub(crate) struct CancellationToken(watch::Receiver<bool>);
 
 impl<K: Eq + Hash> WriteTasks<K> {
@@ -43,7 +44,7 @@ impl<K: Eq + Hash> WriteTasks<K> {
         });
     }
 
-    /// Cancels the tasks of all keys that do not match, and forgets the tasks that have ended.
+    /// Cancels the tasks whose keys `keep` rejects, and forgets the tasks that have ended.
     pub(crate) fn retain(&mut self, keep: impl Fn(&K) -> bool) {
         while self.tasks.try_join_next().is_some() {} // reap finished tasks
         self.latest.retain(|key, active| {

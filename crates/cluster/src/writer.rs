@@ -1,9 +1,10 @@
 //! [`StatusWriter`]: reconciles the statuses in the cluster with the desired ones.
 //!
-//! It tracks each object's live state ([`Observation`]) and desired status, and writes when they differ. Each
-//! object has at most one write in flight, the newest desired status wins, concurrency is bounded, and each write
-//! is conditional on the `resourceVersion` it was merged with. Only the leader writes. Followers track the same
-//! state, so that a new leader can start immediately.
+//! It tracks each object's live state ([`Observation`]) and its desired status, and writes when the two differ. An object has at most one
+//! write in flight. If its desired status changes several times meanwhile, only the newest is written. Each write is conditional on the
+//! `resourceVersion` that we last saw, so that it cannot overwrite what another controller has just added.
+//!
+//! Only the leader writes. The other replicas track the same state, so that a new leader can start immediately.
 
 mod counts;
 mod entry;
@@ -28,10 +29,11 @@ use queue::WorkQueue;
 /// Our field manager name in `metadata.managedFields`.
 pub const FIELD_MANAGER: &str = "portcullis";
 
-/// The field manager of the statuses that the controller with these names writes.
+/// The field manager under which the installation with these `controllerName`s writes statuses.
 ///
-/// Nothing but the field manager tells who wrote the status of a Gateway, so installations that shared one would withdraw
-/// each other's statuses. The name is hashed, because it may be longer than the 128 characters of a field manager.
+/// When a Gateway is no longer ours, we remove our part of its status, and only the field manager tells which part that is. If two
+/// installations used the same field manager, they would remove each other's statuses. So an installation with a custom controller name
+/// adds that name. It is hashed, because a field manager may have only 128 characters.
 pub(crate) fn status_manager(controllers: &[Arc<str>]) -> String {
     match own_controller_name(controllers) {
         Some(name) => format!("{FIELD_MANAGER}-{}", digest(name.as_bytes(), 8)),
@@ -56,8 +58,8 @@ enum Message {
 impl StatusWriter {
     /// Starts writing, on the current runtime, whenever `leading` is true.
     ///
-    /// `controllers` are the `controllerName`s whose entries in `parents` and `ancestors` are ours. The first is our
-    /// own.
+    /// `controllers` are the `controllerName`s whose entries in `parents` and `ancestors` are ours. The first is this installation's own
+    /// name, and any others are names whose classes it also serves.
     #[must_use]
     pub fn start(client: Client, controllers: Vec<Arc<str>>, leading: watch::Receiver<bool>) -> StatusWriter {
         let (messages, inbox) = mpsc::unbounded_channel();
@@ -71,7 +73,7 @@ impl StatusWriter {
         self.send(Message::Observed(observations));
     }
 
-    /// Sets the desired statuses, without `lastTransitionTime`s. `None` withdraws our part of a status.
+    /// Sets the desired statuses, without `lastTransitionTime`s. `None` removes our part of a status.
     ///
     /// An object is not written until it has been passed here once.
     pub fn set_desired(&self, statuses: Vec<(ObjectKey, Option<PackedJson>)>) {

@@ -1,4 +1,7 @@
 //! [`Entry`]: the status writer's state for one object, and the API request that follows from it.
+//!
+//! The writer compares the *desired* status with the *observed* one, which the API server has. If the object is no longer ours, the writer
+//! *withdraws* our status: it removes the parts that we wrote, and leaves those of other controllers.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -40,13 +43,15 @@ pub(super) struct Entry {
     pub(super) delays: Option<ExponentialBackoff>,
     /// The resource version that the request in flight was made against.
     sent_version: Option<Arc<str>>,
-    /// Whether a write conflicted with a version newer than `observed`.
+    /// Whether `observed` is known to be outdated, because a write based on it met a conflict. The object must then be read again.
     stale: bool,
-    /// The last status that the API server altered, as sent and as stored. Writing it again would change nothing.
+    /// Set if the API server stored something other than the last status that we sent, for example by dropping unknown fields. Holds what we
+    /// sent and what it stored. Sending the same again would change nothing, so this prevents an endless loop of writes.
     altered_write: Option<(PackedJson, Option<PackedJson>)>,
     /// The uid of the object that our status was withdrawn from.
     withdrawn: Option<Arc<str>>,
-    /// The generation at which a Gateway kept its addresses for want of a usable class.
+    /// Set if we withdrew a Gateway's status but left its addresses, because its GatewayClass is missing or invalid and may yet be corrected.
+    /// Holds the Gateway's generation at that time.
     kept_addresses: Option<i64>,
 }
 
@@ -62,7 +67,7 @@ impl Entry {
             return;
         }
 
-        // Another version may be the one that a write conflicted with, so the object need not be read again.
+        // If the watch brings a new version after a conflict, that saves us from reading the object again.
         let is_same_version = self
             .observed
             .as_ref()
@@ -79,7 +84,7 @@ impl Entry {
         self.stale = false;
     }
 
-    /// Records the result of a write, and learns which fields the schema prunes.
+    /// Records the result of a write. If the API server dropped some fields because its CRD lacks them, they are added to `pruned`.
     pub(super) fn record_write(
         &mut self,
         written: &Value,
@@ -124,7 +129,7 @@ impl Entry {
         self.desired = desired;
     }
 
-    /// Records the object as read after a conflict. The conflict counts towards the backoff until a write succeeds.
+    /// Records the object as read after a conflict. This does not reset the backoff. Only a successful write does.
     pub(super) fn record_read(&mut self, observed: ObservedObject) {
         self.stale = false;
         self.observe(observed);
@@ -146,6 +151,8 @@ impl Entry {
     /// Returns the delay before the retry, or `None` to retry at once. Only consecutive conflicts back off.
     pub(super) fn record_conflict(&mut self) -> Option<Duration> {
         let known_version = self.observed.as_ref().map(|observed| &observed.resource_version);
+
+        // If the watch has brought a newer version while the request was in flight, there is no need to read the object.
         self.stale = self.sent_version.as_ref() == known_version;
         match &mut self.delays {
             Some(delays) => delays.next(),
@@ -188,8 +195,10 @@ impl Entry {
         }
     }
 
-    /// What a write would be for, to notice writes that are undone. It leaves out the parts of other controllers, and
-    /// the times of transitions.
+    /// Describes the next write for `Contention`, which notices when we have to make the same write again and again.
+    ///
+    /// It uses the desired status rather than the merged one. The merged status also has the parts of other controllers and the transition
+    /// times, which would make every write look different.
     pub(super) fn intent(&self, key: &ObjectKey) -> WriteIntent {
         let uid = self.observed.as_ref().map(|observed| &observed.uid);
         WriteIntent::new(key.to_string(), &(uid, &self.desired))
@@ -202,8 +211,9 @@ impl Entry {
             .is_some_and(|(written, returned)| written.value() == *status && *returned == observed.status)
     }
 
-    /// The task that withdraws a status without controller names, unless that is done already. The task has to read the
-    /// object, because only its `managedFields` tell which conditions are ours.
+    /// The task that withdraws our status from a kind whose status names no controller, such as a Gateway. `None` if that is done already.
+    ///
+    /// The task has to read the object, because only its `managedFields` tell which conditions are ours.
     fn withdrawal(&self, kind: Kind, observed: &ObservedObject) -> Option<Task> {
         let is_withdrawn = observed.status.is_none()
             || self.withdrawn.as_ref() == Some(&observed.uid)
@@ -214,7 +224,7 @@ impl Entry {
 
 /// Whether `one` is an earlier version of the same object as `other`.
 ///
-/// Non-numeric versions are ordered by arrival.
+/// If a resource version is not a number, this is false, so the version that arrived last wins.
 fn is_older(one: &ObservedObject, other: &ObservedObject) -> bool {
     let resource_version = |observed: &ObservedObject| ResourceVersion::new(&observed.resource_version);
     one.uid == other.uid && resource_version(other).is_provably_newer_than(&resource_version(one))

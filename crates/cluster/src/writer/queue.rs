@@ -40,7 +40,7 @@ pub(super) struct WorkQueue {
     delayed: BTreeSet<(Instant, ObjectKey)>,
     requests: JoinSet<(ObjectKey, TaskResult)>,
     contention: Contention,
-    /// The fields that the served schemas prune, by kind and version.
+    /// The status fields that the API server drops because the installed CRD lacks them, by kind and version.
     pruned: HashMap<(Kind, &'static str), PrunedFields>,
     /// When each error was last logged as a warning, by kind and HTTP status.
     last_warnings: HashMap<(Kind, u16), Instant>,
@@ -154,7 +154,8 @@ impl WorkQueue {
         self.enqueue(key);
     }
 
-    /// Requeues the Gateways that keep their addresses for want of a usable class.
+    /// Requeues the Gateways whose status we removed except for the addresses, because their class was missing or invalid. Now that a class
+    /// has changed, it may turn out to be another controller's, and then the addresses must go too.
     fn reconsider_addresses(&mut self) {
         let mut gateways = Vec::new();
         for (key, entry) in &mut self.objects {
@@ -254,12 +255,13 @@ impl WorkQueue {
             TaskResult::Read(observed) => entry.record_read(observed),
             TaskResult::NothingToWithdraw(observed) => entry.record_withdrawal(observed),
             TaskResult::AddressesKept(observed) => entry.record_kept_addresses(observed),
+            // We wanted to remove our status, but a fresh read shows that the object is still ours. Our cache is probably lagging.
             TaskResult::Failed(ApiError::Unconfirmed(why)) => {
                 delay = entry.record_failure();
                 debug!(object = %key, "the status is kept: {why}");
             }
-            // If the object was deleted, the watch will say so too. A freshly started API server may not know the
-            // kind yet.
+            // A 404 does not prove a deletion, because a freshly started API server may not know the kind yet. So we retry. If the object
+            // was really deleted, the watch will say so, and that ends the retries.
             TaskResult::NotFound => delay = entry.record_failure(),
             TaskResult::Conflict => {
                 delay = entry.record_conflict();
@@ -280,7 +282,8 @@ impl WorkQueue {
         }
     }
 
-    /// Warns once about an error that affects every object of a kind, such as a missing permission.
+    /// Logs a failed write. An error such as a missing permission affects every object of a kind. So each kind and HTTP status gets at most one
+    /// warning per `WARNING_INTERVAL`, and the rest is logged at debug level.
     fn log_failure(&mut self, key: &ObjectKey, error: &ApiError) {
         let now = Instant::now();
         let last = self.last_warnings.get(&(key.kind, error.code()));

@@ -1,4 +1,5 @@
-//! Performs the API requests for one object's status.
+//! Performs the API requests for one object's status: writing it, reading it again after a conflict, or *withdrawing* it. To withdraw is to
+//! remove our part of the status from an object that is no longer ours.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -20,7 +21,7 @@ const REQUEST_TIMEOUT: Duration = Duration::from_secs(10);
 /// The requests to make.
 #[derive(Clone, Debug, PartialEq)]
 pub(super) enum Task {
-    /// Write this status, conditional on the version it was merged with.
+    /// Write this status. The write fails with a conflict if the object has changed since `observed`.
     Put { observed: ObservedObject, status: Value },
     /// Read the object again.
     Get { version: &'static str },
@@ -97,11 +98,13 @@ async fn withdraw_status(
     }
 }
 
-/// Writes a Gateway's `status`, from which our part is withdrawn, as far as its live class allows:
+/// Withdraws our part of a Gateway's status. `status` is what would remain.
 ///
-/// - Another controller's class: everything is withdrawn.
-/// - A missing or invalid class: the addresses stay, since the class may be corrected.
-/// - A valid class of ours: nothing is written, and the error is `Unconfirmed`.
+/// Removing a Gateway's addresses can remove its DNS records, so we first look at its `class`, freshly read from the API server:
+///
+/// - If the class is another controller's, everything is withdrawn.
+/// - If the class is missing or invalid, the addresses stay, since someone may correct the class.
+/// - If the class is ours and valid, our cache was wrong. Nothing is written, and the error is `Unconfirmed`.
 async fn withdraw_from_gateway(
     client: &Client,
     manager: &str,
@@ -138,13 +141,16 @@ fn status_after_withdrawal(
     controllers: &[Arc<str>],
 ) -> MergeResult {
     let managed_fields = object.pointer("/metadata/managedFields").unwrap_or(&Value::Null);
+
+    // A withdrawal writes no new condition, so it needs neither the time nor the fields that the CRD lacks.
     let context = MergeContext { controllers, now: "", pruned: &Default::default() };
     let status = &observed.status();
     withdraw(kind, observed.generation, status, managed_fields, &context)
 }
 
-/// Replaces the status, and nothing else. It is a PUT because the RBAC roles of released versions grant `update`, not
-/// `patch`.
+/// Replaces the status, and nothing else.
+///
+/// It is a PUT and not a PATCH, because the RBAC roles that Portcullis has shipped allow only `update` on statuses.
 async fn put(
     client: &Client,
     manager: &str,
@@ -152,6 +158,8 @@ async fn put(
     observed: &ObservedObject,
     mut status: Value,
 ) -> Result<TaskResult, ApiError> {
+    // Usually the request only has to name the object. We need the whole object if the API server would take more than the status from the
+    // request. We also need it for an XListenerSet, the former name of ListenerSet, whose status repeats the ports from its spec.
     let is_former_kind = key.kind.former().is_some_and(|former| former.version == observed.version);
     let mut object = if is_former_kind || !takes_only_status(key.kind) {
         get_unchanged(client, key, observed).await?
@@ -173,8 +181,8 @@ async fn put(
 
 /// Whether a PUT to `/status` ignores everything but the status, so that the object need not be read first.
 ///
-/// Only custom resources guarantee that. A built-in kind also stores the request's labels, annotations, finalizers and
-/// owners.
+/// Only custom resources guarantee that. For a built-in kind such as Ingress, the API server also stores the request's labels, annotations,
+/// finalizers and owners, so a request without them would erase them.
 ///
 /// Source: Kubernetes documentation, "Extend the Kubernetes API with CustomResourceDefinitions", "Status subresource".
 fn takes_only_status(kind: Kind) -> bool {
