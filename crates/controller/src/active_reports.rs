@@ -1,6 +1,7 @@
-//! A set of reports that is replaced as a whole.
+//! Turns "these are all my reports now" into the changes that the store needs.
 //!
-//! A report is a fact that the store holds besides objects, such as the result of binding a port.
+//! A report is a fact that the store holds besides objects, such as the result of binding a port. The store takes single additions and
+//! retractions, but a source of reports finds it easier to recompute its whole set each time.
 
 use std::collections::BTreeMap;
 

@@ -3,13 +3,14 @@
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, TcpListener};
 use std::sync::Arc;
 
-/// The addresses of Gateways that request none: those in `bind`, or the wildcard addresses if it is empty.
+/// The addresses to listen on for Gateways whose spec names no address. These are the configured addresses in `bind`, or the wildcard
+/// addresses if `bind` is empty.
 pub(crate) fn default_addresses(bind: &[IpAddr]) -> Arc<[IpAddr]> {
     if !bind.is_empty() {
         return bind.into();
     }
     let everywhere = [IpAddr::V4(Ipv4Addr::UNSPECIFIED), IpAddr::V6(Ipv6Addr::UNSPECIFIED)];
-    // Skip a family that the machine lacks, so that it is not reported as a bind failure.
+    // A trial bind tells whether the machine has this IP family. If not, the family is skipped, or every listener would report a failure.
     everywhere.into_iter().filter(|ip| TcpListener::bind((*ip, 0)).is_ok()).collect()
 }
 

@@ -1,5 +1,9 @@
-//! The Kubernetes controller: it watches a cluster, configures an embedded proxy or fleets of proxies, and writes
-//! back statuses and addresses.
+//! The Kubernetes controller: it watches a cluster, configures proxies, and writes back statuses and addresses.
+//!
+//! It has two modes. In *embedded* mode, one proxy runs inside this process and serves all Gateways. In *fleet* mode, the controller
+//! deploys a set of proxy pods (a *fleet*) for each Gateway, and configures them over xDS.
+//!
+//! Objects are kept in the *store*, together with *reports*: facts that are not in any object, such as whether a port could be bound.
 
 mod config;
 mod fleets;
@@ -54,7 +58,7 @@ pub struct ClusterController {
     pub rate_limits: GlobalRateLimits,
     /// Whether EnvoyPatchPolicies are enabled.
     pub applies_patches: bool,
-    /// Whether the Lua scripts and Wasm modules of policies are refused.
+    /// Whether policies with Lua scripts or Wasm modules are rejected.
     pub refuses_lua_and_wasm: bool,
     /// Creates the pages below `/ui/` on the admin address.
     pub dashboard: DashboardFactory,
@@ -117,12 +121,13 @@ impl ClusterController {
         let client = connect(&self.access).await?;
         let mut signals = Signals::listen()?;
 
-        // This proxy only serves the controller's own health and metrics.
+        // In fleet mode, this process proxies no traffic. It starts a minimal proxy all the same, whose admin endpoint serves the
+        // controller's own health checks and metrics.
         let (health, _) =
             native::start(ProxyOptions { workers: 1, access_log: None, ..options }, InheritedFds::default())?;
         health.disable_tap("a controller of fleets serves no requests: tap a pod of a native fleet instead");
 
-        // The fleets that GatewayClasses own are in the namespace of the xDS Secret.
+        // A fleet that all Gateways of a class share runs in the namespace of the xDS Secret, so that namespace must be watched too.
         let namespaces = installation.namespaces.clone().including(&config.ca_secret.namespace);
         let (watcher, election) = self.start_watcher_and_election(&client, namespaces, &health);
 
@@ -140,6 +145,8 @@ impl ClusterController {
         };
 
         let (fleets, reported) = Fleets::new(config.engine.clone());
+
+        // The xDS server must know when our watches are outdated, so that it does not hand out an old configuration.
         fleets.follow(Arc::new(ClusterSource(watcher.freshness())));
         fleets.share_replies(config, &client, self.candidate.identity.clone(), election.leading());
         let controllers = engine.controllers();
@@ -178,7 +185,8 @@ impl ClusterController {
             .with_controller_names(&self.controller_names)
     }
 
-    /// Starts watching, and ties leadership and the admin endpoint of `proxy` to the state of the watches.
+    /// Starts the watches and the leader election. This controller leads only while its watches are up to date. The admin endpoint of
+    /// `proxy` reports how up to date they are.
     fn start_watcher_and_election(
         &self,
         client: &Client,
@@ -249,8 +257,10 @@ impl Engines {
         }
     }
 
-    /// Marks the controller ready once the initial sync is complete. A controller of fleets gives its own proxy an empty
-    /// model for that, since only the embedded proxy gets one from the reconciler.
+    /// Marks the controller as ready, once the initial sync is complete.
+    ///
+    /// A proxy's admin endpoint reports readiness once that proxy has a configuration. The embedded proxy gets one anyway. The proxy in
+    /// `health` never would, so it is given an empty one.
     fn mark_ready(&self) {
         if let Self::Fleets { health, .. } = self {
             health.apply(&Arc::default());
@@ -281,6 +291,7 @@ enum Recompute {
     /// Everything, as a new leader must.
     Everything,
 }
+
 /// The event loop, and everything that reacts to a change in the cluster.
 struct ControlLoop {
     watcher: ClusterWatcher,
@@ -311,12 +322,23 @@ impl ControlLoop {
     ) -> Self {
         let controllers = engine.controllers();
 
-        // The Secret is named after the Lease, which all replicas of an installation share.
+        // All replicas need the same key for OIDC cookies, so it is kept in a Secret. The Secret is named after the Lease, because that name
+        // is the same for all replicas of an installation.
         let Candidate { namespace, name, .. } = &config.candidate;
         let (secret, oidc_key) = KeySecret::new(client.clone(), namespace, &format!("{name}-oidc"));
         let key_source = KeySource::Secret(Box::new(secret));
-        // A cluster has no port offset, echo backends, source files or state directory.
-        let reconciler = Reconciler::new(engine, data_plane, 0, None, SourceMap::default(), key_source, None);
+        // These arguments only matter when the configuration comes from files.
+        let (port_offset, echo_backends, state_directory) = (0, None, None);
+        let sources = SourceMap::default();
+        let reconciler = Reconciler::new(
+            engine,
+            data_plane,
+            port_offset,
+            echo_backends,
+            sources,
+            key_source,
+            state_directory,
+        );
 
         let reconnect_grace = if has_fleets { fleets::RECONNECT_GRACE } else { Duration::ZERO };
         let statuses = Statuses::start(client.clone(), controllers.clone(), leading.clone(), reconnect_grace);
@@ -401,7 +423,8 @@ impl ControlLoop {
         }
     }
 
-    /// Applies a batch of the cluster's changes. The first synced one is applied together with all that was buffered.
+    /// Applies a batch of the cluster's changes. Until the initial sync is complete, changes are only buffered. The batch that completes it is
+    /// applied together with all buffered changes.
     async fn apply_batch(&mut self, batch: Batch) -> Result<(), FatalError> {
         let have_problems_changed =
             self.read_problems.update(batch.problems, self.watcher.waiting(), batch.synced);
@@ -409,6 +432,7 @@ impl ControlLoop {
             self.reconciler.set_read_problems(self.read_problems.diagnostics(), self.read_problems.count());
         }
 
+        // If the addresses in some Gateway's status have changed, the allocation of addresses must be recomputed.
         let must_reallocate = self.gateways.observe(&batch.seen);
         let mut recompute = if must_reallocate { Recompute::Everything } else { Recompute::Affected };
         self.statuses.observe(batch.seen);
@@ -455,6 +479,7 @@ impl ControlLoop {
 
     /// Updates the statuses, the finalizers, the Services and the fleets' objects after a reconcile step.
     fn publish(&mut self, result: ApplyResult, recompute: Recompute) {
+        // Nothing is written before the initial sync is complete.
         if self.buffered.is_some() {
             return;
         }
@@ -498,7 +523,7 @@ impl ControlLoop {
             return;
         }
 
-        // The status has an ancestor for each of our Gateways that uses the XBackend.
+        // An XBackend's status has the form of a policy's, with an ancestor for each of our Gateways that uses the XBackend.
         let is_used = |backend: &_| match self.reconciler.status(backend) {
             Some(Status::Policy(status)) => !status.ancestors.is_empty(),
             _ => false,

@@ -1,4 +1,11 @@
-//! The control loop: sources feed the store, resolution feeds an engine, and the engine's reports feed the statuses.
+//! The control loop, which runs the same cycle in every mode:
+//!
+//! 1. Objects from files or from a cluster go into the *store*.
+//! 2. *Resolution* computes the proxy configuration and the statuses from the store.
+//! 3. The configuration goes to the *engine*: our own (*native*) proxy, or Envoy.
+//! 4. What the engine reports, such as a port that it could not bind, goes back into the store and so into the statuses.
+//!
+//! A *fleet* is a set of proxy pods that the controller deploys for a Gateway, and configures over xDS.
 //!
 //! No command line and no printing: callers pass plain configuration, and progress goes to `tracing`.
 //!

@@ -24,10 +24,10 @@ pub struct AddressConfig {
     pub node: Vec<IpAddr>,
 }
 
-/// How fleets of proxies are deployed and configured.
+/// The settings of fleet mode, in which the controller deploys a set of proxy pods (a *fleet*) for each Gateway and configures them over xDS.
 #[derive(Debug)]
 pub struct FleetConfig {
-    /// The engine of the proxies.
+    /// Which proxy the pods run: Envoy, or our own (*native*) proxy.
     pub engine: FleetEngine,
     /// The addresses that backends may have.
     pub upstreams: UpstreamScope,
@@ -45,7 +45,7 @@ pub struct FleetConfig {
     pub envoy_image: String,
     /// The Portcullis image.
     pub image: String,
-    /// Whether the platform assigns the user and group IDs of the proxies' pods.
+    /// Whether the platform assigns the user and group IDs of the proxies' pods, as OpenShift does. The pods then specify none.
     pub platform_uids: bool,
     /// Extra arguments for native proxies.
     pub proxy_args: Vec<String>,
@@ -54,8 +54,10 @@ pub struct FleetConfig {
 }
 
 impl FleetConfig {
-    /// Fails if the mesh is on while only some namespaces are watched. The mesh's pods call Services anywhere, and would
-    /// bypass the routes and policies of the namespaces that are not watched.
+    /// Fails if the mesh is on while only some namespaces are watched.
+    ///
+    /// A pod in the mesh can call a Service in any namespace. If we did not watch that namespace, we would not know its routes and policies,
+    /// and the call would bypass them.
     pub(super) fn check_namespaces(&self, namespaces: &NamespaceScope) -> Result<(), FatalError> {
         if self.mesh.is_some() && namespaces.is_limited() {
             let failure = FatalError::usage(

@@ -1,7 +1,10 @@
-//! Fleets of proxies: each fleet gets its own configuration, over xDS with mTLS.
+//! The xDS server for fleets. It gives each fleet its own part of the configuration, over mTLS.
 //!
-//! A fleet is the set of proxy pods of one Gateway, or of a GatewayClass that merges its Gateways. Its name is the
-//! `node.cluster` of its proxies. Their ACKs and NACKs come back as reports, from which statuses are derived.
+//! A *fleet* is the set of proxy pods of one Gateway, or of a GatewayClass whose Gateways share their proxies. That Gateway or class is the
+//! fleet's *owner*. A proxy says which fleet it belongs to in its xDS `node.cluster`.
+//!
+//! The control loop passes in a *model*, the configuration of all fleets. Each fleet's part is translated to a *snapshot* of xDS resources
+//! and published. The proxies' ACKs and NACKs go back to the loop as *reports*, the facts from which statuses are computed.
 
 mod acks;
 mod certificates;
@@ -57,13 +60,15 @@ pub(super) struct Fleets {
     server: Server,
     translation: FleetEngine,
     state: Arc<Mutex<State>>,
-    /// Notified when the next deadline for reporting a fleet as having no proxy may have moved earlier.
+    /// A fleet without a connected proxy is reported as such after a deadline. This wakes the task that waits for the next such deadline,
+    /// because an earlier one may have been added.
     deadline_changed: Arc<Notify>,
     /// Set once the server runs, if the mesh is on.
     mesh: OnceLock<Mesh>,
-    /// The ports that each fleet serves. They are kept outside `state` for views, which must not wait for a translation.
+    /// The ports that each fleet serves. They are kept outside `state`, which is locked during a translation, so that the dashboard can read
+    /// them without waiting.
     ports: watch::Sender<Arc<BTreeMap<Origin, Arc<Ports>>>>,
-    /// The numbers of each fleet's proxies. They are kept outside `state` for metrics, which must not wait either.
+    /// How many proxies each fleet has. These are kept outside `state` too, so that reading the metrics does not wait.
     proxy_counts: watch::Sender<Vec<FleetProxyCounts>>,
 }
 
@@ -172,7 +177,9 @@ impl Fleets {
         Ok(objects)
     }
 
-    /// Exchanges ACKs and NACKs with the other controllers, through two Secrets beside that of the CA.
+    /// Exchanges ACKs and NACKs with the other replicas of the controller, through two Secrets that are named after the CA's Secret.
+    ///
+    /// Each proxy is connected to only one replica, but the leader needs the replies of all proxies to write the statuses.
     pub(super) fn share_replies(
         self: &Arc<Self>,
         config: &FleetConfig,
@@ -223,11 +230,12 @@ impl Fleets {
         let mut changes: Vec<Change> = objects::status_changes(status).into_iter().collect();
         changes.extend(reports);
         state.send(changes);
-        // Earlier reports that are still queued go with these, so that the order is kept.
+        // Reports that are still queued are returned together with the new ones. Otherwise an older report could overwrite a newer one.
         std::mem::take(&mut state.changes)
     }
 
-    /// Records where the pods of all fleets run, and updates the proxies of the fleets in which that changed.
+    /// Records on which node and in which zone each proxy pod runs. A proxy prefers nearby endpoints, so a fleet is published again if the
+    /// locations of its pods have changed.
     fn set_pod_locations(&self, pods: BTreeMap<ObjectKey, PodLocations>) {
         if self.translation.has_fixed_locality() {
             return;
@@ -248,7 +256,7 @@ impl Fleets {
         state.send(changes);
     }
 
-    /// Tells the xDS server the source of its configuration. See [`Server::follow`].
+    /// Gives the xDS server a way to ask whether our view of the cluster is up to date. See [`Server::follow`].
     pub(super) fn follow(&self, source: Arc<dyn portcullis_ads::Source>) {
         self.server.follow(source);
     }
@@ -259,7 +267,7 @@ impl Fleets {
     }
 
     fn state(&self) -> MutexGuard<'_, State> {
-        // A panic during an update leaves the previous snapshot, which the next model replaces.
+        // A poisoned lock is safe to use. After a panic during an update, the previous snapshot stays published until the next model replaces it.
         self.state.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
@@ -363,13 +371,15 @@ impl State {
         changes
     }
 
-    /// Publishes a fleet's snapshot, with a variant for each pod that prefers other endpoints. Returns the reports that
-    /// changed.
+    /// Translates and publishes a fleet's snapshot. Returns the reports that changed.
+    ///
+    /// With topology-aware routing, pods in different places prefer different endpoints. Such a pod gets its own *variant* of the snapshot.
     fn publish(&mut self, server: &Server, fleet: &Origin, now: Instant) -> Vec<Change> {
         let Some(published) = self.fleets.get_mut(fleet) else { return Vec::new() };
         let Some(owner) = object_key(fleet) else { return Vec::new() };
         let Some(model) = published.model.of_fleet(fleet).map(Arc::new) else { return Vec::new() };
 
+        // The parts of the model that exceed a limit of the proxy are not sent. They are reported below, like rejections.
         let over_limit = published.translator.over_limit(&model);
         let snapshot = Arc::new(published.translator.update(&model));
         let no_pods = PodLocations::new();
@@ -390,7 +400,7 @@ impl State {
 
     /// Handles an event of the xDS server, such as a proxy's ACK or NACK.
     fn handle_event(&mut self, server: &Server, event: &Event) {
-        // If a proxy rejects a patch, the fleet's snapshot is published again without that patch.
+        // If a proxy rejects what an EnvoyPatchPolicy has patched, the fleet's snapshot is published again without that patch.
         if let Some(fleet) = self.fleet_withdrawing_patch(event) {
             let changes = self.publish(server, &fleet, Instant::now());
             return self.send(changes);
@@ -412,7 +422,7 @@ impl State {
         has_withdrawn.then(|| fleet.clone())
     }
 
-    /// Queues changes for the control loop, and sends NACKs to other controllers.
+    /// Queues reports for the control loop. Also passes our proxies' NACKs on to the other replicas, if they have changed.
     fn send(&mut self, changes: Vec<Change>) {
         let local_messages = self.nacks.local();
         if *self.local_nacks.borrow() != local_messages {
@@ -426,7 +436,7 @@ impl State {
     }
 }
 
-/// Converts the xDS server's events to store changes, and reports each fleet that has had no proxy until its deadline.
+/// Turns the xDS server's events into reports. Also reports each fleet that still has no connected proxy when its deadline passes.
 async fn process_events(
     mut events: UnboundedReceiver<Event>,
     server: Server,

@@ -1,11 +1,13 @@
-//! Derives bind and readiness reports from the ACKs and NACKs of each fleet's proxies.
+//! Works out from the ACKs and NACKs of the proxies whether each Gateway and listener is really being served.
 //!
-//! A fleet is the set of proxy pods of a Gateway or GatewayClass. Reports are the facts in the store from which
-//! statuses are derived: here, which ports are bound, which [`listeners`] no proxy has, and whether a fleet has no
-//! proxy.
+//! A *fleet* is the set of proxy pods of a Gateway or GatewayClass, its *owner*. The results are *reports*, the facts from which statuses
+//! are computed. They say which ports are bound, which [`listeners`] no proxy has yet, and whether a fleet has no proxy at all.
 //!
-//! An xDS listener stands for one port, and serves one or more Gateway API listeners. A *generation* numbers the
-//! snapshots that were published. A proxy has *settled* a generation once it has replied to all of it.
+//! The controller may have several replicas, and each proxy is connected to only one. So the replicas share what they know. The other
+//! replicas are called *peers* here.
+//!
+//! An xDS listener stands for one port, and serves one or more Gateway API listeners. The snapshots that we publish are numbered, and that
+//! number is the *generation*. A proxy has *settled* a generation once it has replied to every resource in it.
 
 mod listeners;
 
@@ -31,7 +33,8 @@ use listeners::PortListeners;
 /// absent. A proxy retries at least every three seconds.
 pub(in crate::cluster) const RECONNECT_GRACE: Duration = Duration::from_secs(15);
 
-/// The resource types that represent a bound address, for each engine. The resource name encodes the address.
+/// The xDS resource types that stand for a port: `Listener` for Envoy, and `NativePort` for our own proxy. The name of such a resource
+/// encodes its address.
 const LISTENER_TYPES: [ResourceType; 2] = [ResourceType::Listener, ResourceType::NativePort];
 
 /// The status message of a fleet without a connected proxy.
@@ -70,8 +73,8 @@ pub(super) struct PeerAcks {
     pub(super) listeners: BTreeSet<ListenerDigest>,
     /// The proxies of the controllers that are alive.
     pub(super) proxies: ConnectedProxies,
-    /// Whether nothing was recorded when this controller started, as after release 0.3.0. Ready pods then count as
-    /// having the listeners that existed at that time, so that an upgrade changes no status.
+    /// Whether no ACKs had been stored when this controller started. That happens after an upgrade from release 0.3.0, which stored none.
+    /// Ready pods are then assumed to have the listeners that existed at our start, so that the upgrade does not change any status.
     pub(super) was_unrecorded: bool,
 }
 
@@ -92,7 +95,7 @@ pub(super) struct FleetAckState {
     pod_readiness: HashMap<Arc<str>, Option<Arc<str>>>,
     /// Proxies of fleets that are not published yet, or were withdrawn.
     unpublished: HashMap<Arc<str>, HashMap<Arc<str>, Proxy>>,
-    /// Whether all fleets of the first model have been published.
+    /// Whether the first configuration (model) has been published for all its fleets. A fleet that appears later is a new one.
     has_model: bool,
     peers: PeerAcks,
 }
@@ -108,11 +111,11 @@ struct Fleet {
     desired: Versions,
     /// The generation in which each desired version first appeared, by the xDS listener's name.
     desired_since: BTreeMap<Arc<str>, Generation>,
-    /// The Gateway API listeners that each xDS listener serves, by that one's name.
+    /// The Gateway API listeners that each xDS listener serves, by the name of the xDS listener.
     ports: BTreeMap<Arc<str>, PortListeners>,
     /// The proxies connected to this controller, by `node.id`.
     proxies: HashMap<Arc<str>, Proxy>,
-    /// When the fleet is reported absent if it still has no proxy.
+    /// If the fleet still has no proxy at this time, that is reported.
     absent_after: Instant,
     /// `None` until the fleet's pods are observed. Then `Some(None)` if a pod is ready, or else the reason why none is.
     pod_readiness: Option<Option<Arc<str>>>,
@@ -136,7 +139,7 @@ struct Proxy {
     rejected: BTreeMap<Arc<str>, Nack>,
     /// The last generation to which the proxy has replied in full.
     settled: Generation,
-    /// Since when the proxy has owed a reply and sent none.
+    /// Set while the proxy has not settled the latest generation: the time of its last message, or of the update that it has not replied to.
     silent_since: Option<Instant>,
 }
 
@@ -303,7 +306,7 @@ impl FleetAckState {
         absent.map(|fleet| fleet.absent_after).min()
     }
 
-    /// Recomputes the reports of all fleets, which reports those whose proxies did not connect in time.
+    /// Recomputes the reports of all fleets, and returns those that changed. This is how a fleet gets reported once its `absent_after` has passed.
     pub(super) fn expire(&mut self, now: Instant) -> Vec<Change> {
         let mut changes = Vec::new();
         for fleet in self.fleets.values_mut() {
@@ -344,7 +347,8 @@ fn update_proxy(proxies: &mut HashMap<Arc<str>, Proxy>, node: &Node, event: &Eve
 impl Proxy {
     /// Records that the proxy has sent something, and whether it still owes a reply to the `newest` generation.
     ///
-    /// A proxy that keeps replying is current, even if snapshots follow each other too fast for it to settle.
+    /// Any message restarts `silent_since`. So a proxy that keeps replying counts as current, even if new snapshots come so fast that it never
+    /// settles the newest one.
     fn record_progress(&mut self, event: &Event, newest: Generation, now: Instant) {
         match event {
             Event::Settled { generation, .. } => self.settled = *generation,
@@ -363,18 +367,22 @@ impl Proxy {
         }
     }
 
-    /// The newest generation whose Gateway API listeners the proxy serves on the port `name`. `None` if the proxy lacks
-    /// the port, or has rejected its update.
+    /// Up to which generation the proxy has the port `name`. It serves the Gateway API listeners that the port had in that generation. `None`
+    /// if the proxy lacks the port, or has rejected an update of it.
     ///
     /// `version` is the port's desired version, which first appeared in the generation `since`.
     fn generation_on(&self, name: &str, version: &Arc<str>, since: Generation) -> Option<Generation> {
         let applied_version = self.applied.get(name)?;
+
+        // The proxy has the desired version. It may have acknowledged this one port before settling the whole generation.
         if applied_version == version {
             return Some(self.settled.max(since));
         }
         if self.rejected.contains_key(name) {
             return None;
         }
+
+        // The proxy has an older version of the port, and has yet to reply to the update.
         Some(self.settled)
     }
 
@@ -394,8 +402,8 @@ impl Proxy {
         self.rejected.insert(Arc::clone(&resource.name), rejected);
     }
 
-    /// Records that the proxy has settled the newest generation: it has every desired listener that it did not reject.
-    /// Of a rejected one, it keeps the version that it had.
+    /// Records that the proxy has settled the newest generation. It now has every desired listener that it did not reject. For a listener that
+    /// it rejected, it still has the previous version.
     fn mark_in_sync(&mut self, desired: &Versions) {
         self.rejected.retain(|name, rejected| desired.get(name) == Some(&rejected.version));
 
@@ -442,7 +450,7 @@ impl Fleet {
         self.pod_readiness == Some(None)
     }
 
-    /// Whether the fleet has no proxy on any controller.
+    /// Whether the fleet has no proxy on any replica. A ready pod that is not connected to us is assumed to be connected to a peer.
     fn is_absent(&self) -> bool {
         self.proxies.is_empty() && !self.has_ready_pod()
     }
@@ -477,7 +485,8 @@ impl Fleet {
         }
     }
 
-    /// The reports about the Gateway API listeners that no proxy has, although their port is reported as bound.
+    /// The reports about the Gateway API listeners that no proxy has acknowledged, although their port is reported as bound. That happens when a
+    /// listener is added to an existing port. If the port itself is not bound, the port's report already says so.
     fn pending_listeners(&self) -> Vec<Report> {
         let mut reports = Vec::new();
         for (name, listeners) in &self.ports {
@@ -521,7 +530,8 @@ impl Fleet {
         Some(Report::FleetBind(self.owner.clone(), bind_point(address_of(name)?), BindOutcome::Bound))
     }
 
-    /// The bind report of a port that no proxy of this controller has: bound if it was acknowledged and a pod is ready.
+    /// The report for a port that none of our own proxies has. It counts as bound if a pod is ready, and some proxy has acknowledged one of its
+    /// listeners, perhaps to a peer. Otherwise there is no report.
     fn bound_elsewhere(&self, name: &str) -> Option<Report> {
         let is_acknowledged = !self.ports.get(name)?.acknowledged().is_empty();
         if is_acknowledged && self.has_ready_pod() { self.bound_report(name) } else { None }
