@@ -1,4 +1,7 @@
-//! The Secrets with the client certificate that the proxies of each fleet present to the xDS server.
+//! Issues the client certificates that proxies present to the xDS server, and keeps them in Secrets that the proxy pods mount.
+//!
+//! There is one certificate for each *fleet*, the proxy pods of one Gateway or GatewayClass, and one for the proxies of the mesh.
+//! A Secret is written again when its certificate needs renewal, or when someone has deleted it.
 
 use std::collections::BTreeMap;
 use std::future::pending;
@@ -20,7 +23,8 @@ use super::server_tls::TlsReceiver;
 const INTERVAL: Duration = Duration::from_secs(600);
 /// The retry interval after an error.
 const RETRY_INTERVAL: Duration = Duration::from_secs(5);
-/// How long after its deletion a Secret is written again. If it went with its Gateway, it is no longer desired by then.
+/// How long we wait before writing a deleted Secret again. It may have been deleted together with its Gateway. By this time we will
+/// have learned that, and no longer want the Secret.
 const DELETION_DELAY: Duration = Duration::from_secs(1);
 
 /// The metadata of each fleet's Secret, by fleet name.
@@ -33,7 +37,7 @@ pub(super) struct Certificates {
     leading: watch::Receiver<bool>,
     desired: watch::Receiver<Arc<DesiredSecrets>>,
     secret_events: broadcast::Receiver<SecretEvent>,
-    /// The watch of the mesh's Secret. That has no fleet's label, so `secret_events` does not cover it.
+    /// A separate watch of the mesh's Secret. `secret_events` covers only Secrets with a fleet's label, which this Secret lacks.
     mesh_secret: Option<SecretReceiver>,
     /// The metadata and the last known content of each Secret, by fleet name.
     cached: BTreeMap<String, (Value, IssuedCertificate)>,
@@ -71,7 +75,7 @@ impl Certificates {
                         Ok(SecretEvent::Deleted(key)) => {
                             self.cached.retain(|_, (metadata, _)| !is_metadata_of(metadata, &key));
                         }
-                        // Any Secret may have changed unnoticed.
+                        // The Secrets were listed anew, or we have missed events. Any Secret may have changed.
                         Ok(_) | Err(RecvError::Lagged(_)) => self.cached.clear(),
                         Err(RecvError::Closed) => return,
                     }
@@ -107,6 +111,8 @@ impl Certificates {
         if !is_leader {
             return Ok(());
         }
+
+        // There is no CA yet, or the operator provides the certificates in files and we issue none.
         let Some(issuer) = current_tls.as_ref().and_then(|current_tls| current_tls.ca.as_ref()) else {
             return Ok(());
         };
@@ -129,7 +135,8 @@ impl Certificates {
         metadata: &Value,
     ) -> Result<(), String> {
         let now = SystemTime::now();
-        // `for_fleet` returns the existing certificate unless it has to be replaced.
+        // If the cached certificate is still good, no request is needed. `for_fleet` returns the certificate that it is given, unless that
+        // has to be replaced.
         if let Some((_, cached)) = self.cached.get(fleet)
             && issuer.for_fleet(fleet, Some(cached.clone()), now).is_ok_and(|current| current == *cached)
         {
@@ -147,7 +154,7 @@ impl Certificates {
         } else if let Some(observed) = &observed
             && let Err(problem) = secret.adopt(observed).await
         {
-            // The Secret is usable without an owner. One that was just written is adopted at the next check instead.
+            // `adopt` restores the owner reference of a Secret that came from a backup. If that fails, the Secret still works.
             tracing::info!(fleet, "the restored Secret stays without an owner: {problem}");
         }
 

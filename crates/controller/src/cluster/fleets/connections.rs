@@ -1,7 +1,10 @@
-//! Compares the pods of each fleet with the proxies that are connected, for metrics and problems.
+//! Notices proxy pods that are not connected to any controller, or that do not acknowledge their configuration.
 //!
-//! Metrics count the proxies of this controller, since Prometheus sums them. Problems consider the proxies of all
-//! controllers.
+//! For each *fleet* (the proxy pods of one Gateway or GatewayClass), this compares the running pods with the connected proxies. The
+//! result goes into metrics, and into the problems that are reported to the operator.
+//!
+//! A proxy may be connected to any replica of the controller. The metrics count only this replica's proxies, because Prometheus adds
+//! the replicas up. A problem is reported only after considering the proxies of all replicas.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -18,8 +21,8 @@ use super::acks::{FleetAckState, ProxyState};
 
 /// How often the comparison is made.
 const INTERVAL: Duration = Duration::from_secs(2);
-/// How long a pod may be without a controller before that is a problem. It must start or reconnect, and its controller
-/// must tell the others.
+/// How long a pod may be without a controller before that is a problem. The pod needs time to start or reconnect, and the replica that
+/// it connects to needs time to tell the others.
 const DISCONNECTED_GRACE: Duration = Duration::from_secs(30);
 /// The most proxies that a message names.
 const MAX_NAMED: usize = 3;
@@ -91,7 +94,7 @@ fn running(pods: &[FleetPod]) -> Vec<Arc<str>> {
 struct FleetConnections {
     /// Since when each pod has had no controller.
     disconnected: BTreeMap<Arc<str>, Instant>,
-    /// Reports the fleet's problem. Nothing is retried.
+    /// Reports the fleet's problem to the operator. Only the reporting part of `Retry` is used: there is nothing to retry.
     retry: Retry,
 }
 

@@ -1,7 +1,8 @@
-//! Topology-aware routing in fleets: each proxy gets the endpoints that are preferred on its node and in its zone.
+//! Topology-aware routing for proxy pods: each proxy gets the endpoints that are preferred on its node and in its zone, its *locality*.
 //!
-//! Proxies cannot read their Node, so the controller selects for them. A fleet is translated once, and only the
-//! resources that hold endpoints with hints or zone-aware routing are built again for a locality.
+//! The proxies cannot read their own Node, so the controller selects the endpoints for them. The pods of one Gateway (a *fleet*) share a
+//! common xDS snapshot. A pod that needs other endpoints gets a *variant* of that snapshot. Only the resources that depend on the
+//! locality are built again for a variant: those with topology hints or zone-aware routing.
 
 use std::collections::HashMap;
 use std::sync::Arc;
@@ -29,14 +30,16 @@ enum SelectedFor {
 /// Encoded endpoints. Each entry keeps its `Endpoints` alive, so that their memory address is not reused.
 type Cache = HashMap<CacheKey, (Arc<Endpoints>, Arc<Resource>)>;
 
-/// The snapshots of a native fleet's pods that differ from the translator's last one.
+/// The variants for a fleet of our own (native) proxies. A pod gets a variant only if its snapshot differs from the common one, which
+/// `translator` has just built.
 pub(super) fn native_variants(translator: &mut NativeTranslator, pods: &PodLocations) -> Variants {
     let localities: Vec<Locality> = pods.values().map(locality_of).collect();
     translator.set_localities(&localities);
     by_pod(pods, |locality| translator.snapshot_in(locality))
 }
 
-/// Gives each pod the snapshot of its location, if that has one. Pods in the same location share it.
+/// Gives each pod the variant for its location. `snapshot_in` returns `None` if the common snapshot will do. It is called only once for
+/// each location.
 fn by_pod(pods: &PodLocations, mut snapshot_in: impl FnMut(&Locality) -> Option<Snapshot>) -> Variants {
     let mut by_location: HashMap<&PodLocation, Option<Arc<Snapshot>>> = HashMap::new();
     let mut variants = Variants::new();
@@ -64,7 +67,7 @@ pub(super) struct EnvoyVariants {
 }
 
 impl EnvoyVariants {
-    /// The snapshots that differ from `common`, which `translator` last built from `model`.
+    /// The variants for the pods whose snapshot differs from `common`. `translator` must have just built `common` from `model`.
     pub(super) fn update(
         &mut self,
         translator: &Translator,
@@ -85,7 +88,7 @@ impl EnvoyVariants {
         variants
     }
 
-    /// The resource with the endpoints that are preferred in a locality, or `None` if none are.
+    /// The xDS resource with the endpoints that are preferred in a locality. `None` if the hints make no difference there.
     fn preferred(&mut self, endpoints: &Arc<Endpoints>, locality: &Locality) -> Option<Arc<Resource>> {
         let selected_for = match Selection::of(endpoints, locality) {
             Selection::SameNode => SelectedFor::Node(locality.node.clone()),

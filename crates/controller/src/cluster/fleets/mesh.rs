@@ -1,7 +1,8 @@
-//! The mesh's proxies, one on each node. All get the same routes, and each gets the enrolled pods of its node.
+//! Configures the proxies of the service mesh, of which there is one on each node.
 //!
-//! A pod is *enrolled* if it is a client of the mesh, which its namespace's label decides. A proxy's `node.id` is the
-//! name of its node.
+//! A pod is *enrolled* if it is a client of the mesh, which a label on its namespace decides. All proxies get the same routes. Each
+//! proxy must also know the enrolled pods of its node, so it gets its own *variant* of the xDS snapshot. A proxy's `node.id` is the name
+//! of its node.
 
 use std::collections::{BTreeSet, HashMap};
 use std::sync::Arc;
@@ -16,7 +17,7 @@ use portcullis_wire::{EnrolledPod, NativeTranslator};
 use tokio::sync::watch;
 use tokio::task::{AbortHandle, JoinSet};
 
-/// The `node.cluster` of the mesh's proxies. No Gateway or GatewayClass has such a name.
+/// The `node.cluster` of the mesh's proxies. It cannot collide with the name under which a Gateway's or GatewayClass's proxies connect.
 pub(super) const MESH_CLUSTER: &str = "mesh/";
 
 /// What the control loop knows of the mesh. Each part is `None` until the cluster has been read.
@@ -39,7 +40,7 @@ impl Mesh {
     ) -> Mesh {
         let description = MeshDescription {
             name: mesh_fleet().name.to_string(),
-            // Leaked only once: a process has one mesh, until it ends.
+            // The description needs a `&'static str`. The leak is harmless, because a process starts only one mesh.
             controller: controller.to_owned().leak(),
             features: &MESH_FEATURES,
         };
@@ -71,7 +72,8 @@ impl Mesh {
 
 /// Publishes the snapshots of the mesh's proxies whenever the routes, the pods or the zones change.
 ///
-/// Nothing is published before all inputs are known, so that a restarted controller unenrols no pod.
+/// Nothing is published before all inputs are known. Otherwise a restarted controller would at first publish no pods, and the proxies
+/// would take them all out of the mesh.
 async fn publish(server: Server, client: Client, mut inputs: watch::Receiver<MeshInputs>) {
     let mut pods = watch_client_pods(client.clone(), MESH_LABEL);
     let mut zones = Zones { client, by_node: HashMap::new(), lookups: JoinSet::new() };

@@ -42,7 +42,8 @@ use warnings::WarningLog;
 /// The kinds that determine which fleets exist and how they are deployed.
 const FLEET_KINDS: [Kind; 5] =
     [Kind::Gateway, Kind::GatewayClass, Kind::ListenerSet, Kind::EnvoyProxy, Kind::ClientTrafficPolicy];
-/// The kinds that determine metric sinks, which are part of Envoy's bootstrap.
+/// The kinds that can change a metric sink, for example through the Service of its collector. Sinks are part of Envoy's bootstrap, and so
+/// of the fleet's objects.
 const METRIC_SINK_KINDS: [Kind; 6] = [
     Kind::Service,
     Kind::Backend,
@@ -54,11 +55,13 @@ const METRIC_SINK_KINDS: [Kind; 6] = [
 
 /// The metric sinks of each fleet, by its owner.
 type SinksByFleet = BTreeMap<ObjectKey, Vec<MetricSink>>;
+
 /// Keeps the objects of all fleets up to date.
 pub(in crate::cluster) struct FleetObjects {
     fleets: Arc<Fleets>,
     services: FleetServiceTracker,
     writer: FleetWriter,
+    /// The fleets that must stop serving, because their Gateway has become invalid.
     idle: RefCell<IdleFleets>,
     warnings: RefCell<WarningLog>,
     certificates: watch::Sender<Arc<DesiredSecrets>>,
@@ -88,7 +91,7 @@ struct PodSettings {
     proxy_args: Vec<String>,
     /// The xDS settings for Envoys.
     settings: Settings,
-    /// Whether pods have IPv6 addresses, at which kubelets may probe them.
+    /// Whether the cluster's pods have IPv6 addresses. The kubelet may then send its health probes over IPv6.
     has_ipv6: bool,
 }
 
@@ -158,7 +161,8 @@ impl FleetObjects {
         })
     }
 
-    /// Follows the IP families and the pods of the fleets' Services. Returns the reports that changed.
+    /// Processes the changes to the fleets' Services and EndpointSlices, which tell the IP families and the pods' locations. Also passes
+    /// changed Namespaces on to the mesh. Returns the changed reports (facts for the store) about IP families.
     pub(in crate::cluster) fn track_services(&mut self, store: &Store, changes: &ChangeSet) -> Vec<Change> {
         if let Some(mesh) = self.fleets.mesh.get() {
             mesh.track_namespaces(store, changes);
@@ -174,6 +178,8 @@ impl FleetObjects {
         let changed_any_of =
             |kinds: &[Kind]| changes.objects.iter().any(|object| kinds.contains(&object.kind));
         let affects_metric_sinks = self.sends_metrics.get() && changed_any_of(&METRIC_SINK_KINDS);
+
+        // A fleet can also change when an object is rejected as invalid, or when the set of watched namespaces changes.
         let has_relevant_report = changes
             .reports
             .iter()
@@ -183,7 +189,7 @@ impl FleetObjects {
 
     /// Recomputes the desired objects and certificate Secrets of all fleets.
     pub(in crate::cluster) fn update(&self, reconciler: &Reconciler) {
-        // The callbacks fill these in as they are called for each Gateway and each fleet.
+        // `desired_fleets` below calls the closures for each Gateway and each fleet. As a side effect, they fill in these three values.
         self.sends_metrics.set(false);
         let sinks = RefCell::new(SinksByFleet::new());
         let desired_secrets = RefCell::new(self.fixed_secrets.clone());
@@ -250,8 +256,8 @@ impl FleetObjects {
         pod_inputs
     }
 
-    /// Adds the previous Secret of each fleet that is left as it is. Such a fleet keeps running, so its certificate must
-    /// still be renewed.
+    /// Adds the previous Secret of each fleet that is left as it is (`Stay`), for example because its settings are invalid. `prepare_pods` may
+    /// not have been called for such a fleet. But the fleet keeps running, so its certificate must still be renewed.
     fn keep_secrets_of_unchanged(
         &self,
         fleets: &BTreeMap<ObjectKey, DesiredFleet>,
@@ -362,8 +368,10 @@ impl PodSettings {
         cluster::Native { image: self.own_image.clone(), arguments }
     }
 
-    /// Where Envoy serves health and metrics. Unlike the native proxy, it does not start with `[::]` on a kernel
-    /// without IPv6, so that is used only where IPv6 is known to exist.
+    /// The address at which Envoy serves health checks and metrics.
+    ///
+    /// On a kernel without IPv6, Envoy fails to start if it is told to listen on `[::]`, whereas our own proxy copes. So `[::]` is used only
+    /// if IPv6 is known to exist.
     fn envoy_health_address(&self, fleet: &Fleet) -> SocketAddr {
         let family = fleet.settings.as_ref().and_then(|settings| settings.ip_family.as_ref());
         let has_ipv6 = self.has_ipv6 || matches!(family, Some(IpFamily::Ipv6 | IpFamily::DualStack));
@@ -395,7 +403,7 @@ impl PodSettings {
         let default_bootstrap = bootstrap.json();
 
         let custom_bootstrap = fleet.settings.as_ref().and_then(|settings| settings.bootstrap.as_ref());
-        // An invalid bootstrap is reported on its EnvoyProxy, which then applies to no fleet.
+        // The error can be ignored here. An EnvoyProxy with an invalid bootstrap was rejected earlier, and so applies to no fleet.
         let changed = custom_bootstrap.and_then(|custom| bootstrap::changed(&default_bootstrap, custom).ok());
         cluster::Envoy {
             image: self.image.clone(),

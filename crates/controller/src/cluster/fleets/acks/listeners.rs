@@ -1,7 +1,8 @@
-//! Which listeners of a fleet's port a proxy has acknowledged.
+//! Tracks which of the Gateway API listeners on one port have been acknowledged by a proxy, so that a listener's status says
+//! `Programmed` only once a proxy really has it.
 //!
-//! An acknowledgement stands until the listener is removed, because proxies keep their configuration without a
-//! controller.
+//! A listener stays acknowledged until it is removed, even if all proxies disconnect. They keep serving their configuration
+//! without a controller.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -12,15 +13,18 @@ use portcullis_ads::{Generation, names};
 use portcullis_model::{BindAddress, Listener, ListenerId, ListenerProtocol, Port};
 use serde::{Deserialize, Serialize};
 
-/// Identifies a listener by its address, name, protocol and hostname. It is equal in every controller and release.
+/// A hash of a listener's address, name, protocol and hostname. The replicas of the controller tell each other about listeners by
+/// this hash, so it must come out the same in every replica and in every release.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Deserialize, Serialize)]
 pub(in crate::cluster) struct ListenerDigest(u64);
 
 impl ListenerDigest {
-    /// The length of a digest. It is enough to rule out accidental collisions, and exact in any JSON parser.
+    /// The length of a digest. 48 bits are enough to rule out accidental collisions. They also survive a JSON parser that reads numbers
+    /// as floating point.
     const BYTES: usize = 6;
 
-    /// The digest of a listener. `None` for the copy of a listener that serves one host, since that has no status.
+    /// The digest of a listener. The configuration can also have internal copies of a listener, each for a single host. Such a copy has
+    /// no status of its own, so the result is `None`.
     pub(in crate::cluster) fn new(address: &BindAddress, listener: &Listener) -> Option<Self> {
         if listener.id.listed_host().is_some() {
             return None;
@@ -52,7 +56,7 @@ impl ListenerDigest {
 /// A listener that no proxy is known to have.
 pub(super) struct PendingListener {
     pub(super) id: ListenerId,
-    /// The generation of the first snapshot that has the listener.
+    /// The sequence number of the first xDS snapshot that has the listener.
     pub(super) generation: Generation,
     pub(super) published_at: Instant,
 }

@@ -1,7 +1,8 @@
-//! Fleets that stay deployed although resolution has nothing for them: their Gateway is rejected, or lacks its class.
+//! Makes the proxies of a broken Gateway stop serving.
 //!
-//! Proxies without a published snapshot keep their configuration. Those of such an *idle* fleet must stop serving, so
-//! they get an empty snapshot.
+//! If a Gateway becomes invalid or loses its GatewayClass, we keep its proxy pods (its *fleet*) and their address, in case the mistake is
+//! corrected. But the Gateway is no longer in the *model*, the computed configuration, so nothing is published for its fleet. Its proxies
+//! would go on serving their last configuration. So we publish an empty xDS snapshot for such an *idle* fleet.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -15,13 +16,14 @@ use portcullis_store::Store;
 
 use crate::cluster::fleets::Fleets;
 
-/// The owners for which an empty snapshot is published.
+/// The Gateways and GatewayClasses (the *owners* of fleets) for which an empty snapshot is published.
 #[derive(Default)]
 pub(super) struct IdleFleets(BTreeSet<ObjectKey>);
 
 impl IdleFleets {
-    /// Publishes an empty snapshot for each owner that has become idle, and withdraws those that are no longer needed.
-    /// Call it after the model of this store was applied.
+    /// Publishes an empty snapshot for each owner that has become idle, and withdraws the empty snapshots that are no longer needed.
+    ///
+    /// Call this after the model that was computed from `store` has been applied, because it reads from `fleets` which owners are served.
     pub(super) fn update(&mut self, fleets: &Fleets, store: &Store) {
         let served: BTreeSet<ObjectKey> = fleets.ports.borrow().keys().filter_map(object_key).collect();
         let mut idle = possible_owners(store);
@@ -29,7 +31,7 @@ impl IdleFleets {
 
         let audience = |owner: &ObjectKey| Audience::Cluster(identity::name(owner).into());
 
-        // An owner that is served now has a real snapshot, which must stay.
+        // An owner that is no longer idle because it is served again already has a real snapshot. That must not be withdrawn.
         for owner in self.0.difference(&idle).filter(|owner| !served.contains(owner)) {
             fleets.server.withdraw(&audience(owner));
         }
@@ -41,8 +43,10 @@ impl IdleFleets {
     }
 }
 
-/// The objects that may own a fleet which the model lacks: Gateways that are rejected or lack their class, and every
-/// GatewayClass, since it may merge only such Gateways. Empty unless the API server serves both kinds.
+/// The objects that may own a fleet which the model lacks.
+///
+/// These are the Gateways that are invalid or lack their class, and all GatewayClasses. A class can own a fleet that its Gateways share,
+/// and all those Gateways may be invalid. The result is empty unless the API server serves both kinds.
 fn possible_owners(store: &Store) -> BTreeSet<ObjectKey> {
     let kinds = [Kind::Gateway, Kind::GatewayClass];
     if !kinds.into_iter().all(|kind| store.is_served(kind)) {
