@@ -1,8 +1,11 @@
 //! The delta ADS client with which a native proxy receives its resources from a controller.
 //!
-//! [`Client::run`] connects, reports the versions that the proxy has, and passes each response to an
-//! [`UpdateHandler`], whose rejections become NACKs. It reconnects forever, and the proxy keeps its configuration
-//! meanwhile. [`ResourceCache`] stores the accepted resources for the next stream and for the cache file.
+//! A *native proxy* is Portcullis's own proxy, as opposed to Envoy.
+//!
+//! [`Client::run`] connects, reports the resource versions that the proxy has, and passes each response to an
+//! [`UpdateHandler`]. The resources that the handler rejects become a NACK. When the stream ends, the client retries
+//! forever, and the proxy keeps its configuration meanwhile. [`ResourceCache`] stores the accepted resources, so that
+//! the proxy can report their versions on the next stream and save them to a file.
 
 mod backoff;
 mod cache;
@@ -103,7 +106,8 @@ impl Client {
             };
             handler.set_connected(false);
 
-            // The stream worked, so its end starts a new series of failures.
+            // The stream worked before it ended. So the backoff starts again from its shortest delay, and the reason for the
+            // end is logged even if the same reason was logged before.
             if received_response {
                 backoff = Backoff::default();
                 last_logged = None;

@@ -10,7 +10,8 @@ const FILTER_PREFIX: &str = "portcullis.dev/filter/";
 /// The prefix of an announced name that stands for a [`ProxyFeature`].
 const FEATURE_PREFIX: &str = "portcullis.dev/feature/";
 
-/// The filters of the first release, whose proxies announce nothing.
+/// The filters of Portcullis's first release. Proxies of that release announce nothing, so a proxy that announces no
+/// filter is assumed to support these.
 pub const FIRST_RELEASE_FILTERS: FilterKinds = FilterKinds::of(&[
     FilterKind::RequestHeaders,
     FilterKind::ResponseHeaders,
@@ -20,11 +21,13 @@ pub const FIRST_RELEASE_FILTERS: FilterKinds = FilterKinds::of(&[
     FilterKind::Auth,
 ]);
 
-/// A part of the model, other than a filter kind, that the proxies of some release cannot decode or would ignore.
+/// A part of the configuration, other than a filter kind, that the proxies of older releases cannot decode or would
+/// ignore.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum ProxyFeature {
-    /// The settings that came with traffic policies and HTTPRouteFilters: cluster variants, direct responses, cookie
-    /// matches, an SNI for each request, and further options for client validation and telemetry.
+    /// The settings that were added together with traffic policies and HTTPRouteFilters: variants of a cluster (the same
+    /// backend with other settings), direct responses, cookie matches, an SNI for each request, and further options for
+    /// client validation and telemetry.
     TrafficPolicies,
     /// A SecurityPolicy's settings for the ExternalAuth and CORS filters.
     SecurityPolicies,
@@ -32,13 +35,14 @@ pub enum ProxyFeature {
     Ingresses,
     /// The peers whose PROXY header a listener trusts.
     ProxyProtocolPeers,
-    /// An ExternalAuth filter that lists no response headers copies none. Proxies without this feature copy all.
+    /// An ExternalAuth filter that lists no response headers copies no header from the authorization service's response.
+    /// Proxies without this feature copy all headers in that case.
     EmptyAuthHeaderList,
     /// CORS origins whose wildcard stands for one label.
     OriginLabels,
     /// More than one level of fallback backends.
     FallbackLevels,
-    /// A mirror's own Host.
+    /// A separate `Host` header for mirrored requests.
     MirrorHosts,
     /// A response override's conditions on request headers.
     OverrideRequestHeaders,
@@ -48,7 +52,7 @@ pub enum ProxyFeature {
     CertificateIssuer,
     /// CORS origins as regular expressions.
     OriginRegexes,
-    /// Claims that are copied to headers by their path.
+    /// JWT claims that are selected by their path in the token, and copied to headers.
     ClaimPaths,
 }
 
@@ -70,14 +74,15 @@ const FEATURES: [(ProxyFeature, &str); 13] = [
     (ProxyFeature::ClaimPaths, "claimPaths"),
 ];
 
-/// The announced name of [`ProxySupport::keeps_auth_path_prefix`]. It is no [`ProxyFeature`], because a new variant
-/// would break that released enum.
+/// The announced name of [`ProxySupport::keeps_auth_path_prefix`]. This feature and the next are not variants of
+/// [`ProxyFeature`], because that enum is part of the released API, and adding a variant would be a breaking change.
 const LITERAL_AUTH_PATH_PREFIX: &str = "literalAuthPathPrefix";
 /// The announced name of [`ProxySupport::enforces_rule_extras`].
 const LIMIT_KEYS_AND_CLIENT_HEADERS: &str = "limitKeysAndClientHeaders";
 
-/// Features that follow from a filter kind, for proxies of the second release, which announce only filters. Such a
-/// proxy has a feature if it has the filter that was added together with it. Later features do not belong here.
+/// The features that are inferred from a filter kind. Proxies of the second release announce their filters, but no
+/// features. Such a proxy has one of these features if it has the filter that was added together with the feature.
+/// Later features are always announced, so they do not belong here.
 const IMPLIED_FEATURES: [(ProxyFeature, FilterKind); 2] = [
     (ProxyFeature::TrafficPolicies, FilterKind::LocalRateLimit),
     (ProxyFeature::SecurityPolicies, FilterKind::BasicAuth),
@@ -103,8 +108,8 @@ impl ProxySupport {
         ProxySupport { filters, features: bits, keeps_auth_path_prefix: false, enforces_rule_extras: false }
     }
 
-    /// The support of a proxy of this release that enforces `filters`. It has every feature, except those that go with
-    /// a filter that it lacks.
+    /// What a proxy of this release supports if it enforces `filters`. The proxy has every feature, except that a feature
+    /// in `IMPLIED_FEATURES` also needs the filter that it is paired with there.
     #[must_use]
     pub fn with_filters(filters: FilterKinds) -> ProxySupport {
         let lacks_filter_for = |feature| {
@@ -115,7 +120,8 @@ impl ProxySupport {
         ProxySupport { keeps_auth_path_prefix: true, enforces_rule_extras: true, ..support }
     }
 
-    /// Reads an announcement. Names of a later release are ignored.
+    /// Reads the names that a proxy sent in `Node.client_features`. Unknown names, which a later release may send, are
+    /// ignored.
     #[must_use]
     pub fn from_announcement(announced: &[String]) -> ProxySupport {
         let names_after = |prefix| announced.iter().filter_map(move |name| name.strip_prefix(prefix));

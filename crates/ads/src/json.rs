@@ -1,4 +1,6 @@
-//! Envoy resources as protobuf JSON, with the field names of Envoy's documentation.
+//! Converts Envoy resources to protobuf JSON, with the field names of Envoy's documentation.
+//!
+//! Resources hold private keys and credentials, so JSON that is meant for display is redacted.
 
 mod parts;
 
@@ -16,9 +18,11 @@ static DESCRIPTORS: &[u8] = include_bytes!("envoy.binpb");
 /// The placeholder for a private key or a credential.
 pub const REDACTED: &str = portcullis_model::REDACTED;
 
-/// The placeholder for a key set. Envoy accepts it, but nobody can sign for its key.
+/// The placeholder for a JSON Web Key Set (JWKS) that holds a secret. It is well-formed, so that Envoy still accepts the
+/// redacted configuration. Its public key is made up, so nobody can sign a token that matches.
 const REDACTED_KEY_SET: &str = r#"{"keys":[{"kid":"[redacted]","kty":"OKP","crv":"Ed25519","x":"redacted-redacted-redacted-redacted-redactA"}]}"#;
 
+/// The type URL of an `Any` that holds a string.
 const STRING_TYPE: &str = "type.googleapis.com/google.protobuf.StringValue";
 
 /// Why a message cannot be converted to or from JSON.
@@ -131,7 +135,7 @@ fn redact_field(name: &str, value: &mut Value) {
         }
         // The htpasswd file of basic authentication. Envoy accepts one that has only a comment.
         ("users", value) => *value = json!({ "inline_string": format!("# {REDACTED}") }),
-        // API keys are numbered, because Envoy requires them to be distinct.
+        // The keys of API key authentication. The placeholders are numbered, because Envoy requires distinct keys.
         ("credentials", Value::Array(api_keys)) => {
             let keys = api_keys.iter_mut().filter_map(|credential| credential.get_mut("key"));
             for (index, key) in keys.enumerate() {
@@ -148,7 +152,7 @@ fn redact_field(name: &str, value: &mut Value) {
         ("configuration" | "filter_config", value) if has_text(value) => {
             *value = json!({ "@type": STRING_TYPE, "value": REDACTED });
         }
-        // A query may hold a credential.
+        // The query string of a URI may hold a credential.
         ("uri", Value::String(uri)) => {
             if let Some((without_query, _)) = uri.split_once('?') {
                 *uri = format!("{without_query}?{REDACTED}");

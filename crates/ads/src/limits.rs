@@ -2,8 +2,8 @@
 
 use std::time::Duration;
 
-/// How long a change waits for its dependencies to be acknowledged and warmed. Envoy does both immediately; this
-/// bounds the wait for a proxy that does not.
+/// How long a changed resource is held back while the proxy acknowledges and warms the resources that it depends on.
+/// Envoy does both immediately, so this timeout only matters for a proxy that does not.
 pub(crate) const ACK_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// The delay before a listener that could not bind its port is sent again.
@@ -11,12 +11,13 @@ pub(crate) const BIND_RETRY: Duration = Duration::from_secs(5);
 
 /// The first and the longest delay before a listener is sent again with an access log that Envoy could not open.
 ///
-/// The delay doubles, because Envoy logs each rejection. It is longer than the retry delays of this process's own I/O
-/// for the same reason, and because the failure affects only that one proxy.
+/// Envoy logs each rejection, so the delay doubles to keep Envoy's log quiet. The delay is also longer than those with
+/// which this process retries its own I/O: again because of Envoy's log, and because only that one proxy is affected.
 pub(crate) const LOG_FILE_RETRY: (Duration, Duration) = (Duration::from_secs(1), Duration::from_secs(60));
 
-/// The most unacknowledged responses that are tracked per type. Only endpoints, which wait for nothing, reach more than
-/// a few. Beyond this number, a NACK of the oldest response is not attributed to any resource.
+/// The most unacknowledged responses that are tracked per resource type. Beyond this number the oldest response is
+/// forgotten, so a NACK of it is not attributed to any resource. Only endpoints have more than a few such responses,
+/// because endpoints are sent without waiting for any acknowledgement.
 pub(crate) const MAX_UNACKED: usize = 1024;
 
 /// The most names that one proxy may subscribe to per type.
@@ -37,15 +38,16 @@ pub(crate) const KEEPALIVE: (Duration, Duration) = (Duration::from_secs(30), Dur
 /// How long a TLS handshake may take, or the HTTP/2 preface of a plaintext connection.
 pub(crate) const HANDSHAKE_TIMEOUT: Duration = Duration::from_secs(10);
 
-/// How long a controller whose configuration may be outdated turns a proxy away, before it admits the proxy as a last
-/// resort. The proxy tries about eight times meanwhile, each time at a random replica.
+/// How long a controller turns a proxy away while the controller's own configuration may be outdated. The proxy tries
+/// about eight times meanwhile, each time at a random replica, and so may find a controller that is up to date. If the
+/// proxy still comes back after this delay, it is admitted as a last resort.
 pub(crate) const LAST_RESORT_DELAY: Duration = Duration::from_secs(15);
 
 /// After this long without an attempt, a proxy that was turned away is assumed to have found another controller.
 pub(crate) const MAX_RETRY_GAP: Duration = Duration::from_secs(30);
 
-/// How long a new stream waits after the source of the configuration was confirmed to be current. The check may have
-/// brought in changes, which are published meanwhile.
+/// How long a new stream waits after the controller has confirmed that it is up to date with the source of its
+/// configuration. That check may itself have fetched changes, and the delay gives them time to be published.
 pub(crate) const CATCH_UP_DELAY: Duration = Duration::from_millis(500);
 
 /// How long the first requests of a stream may take to arrive. A proxy sends one for each type at once.
@@ -69,8 +71,8 @@ pub(crate) const ACCEPT_PAUSE: Duration = Duration::from_millis(100);
 /// The most disconnected Envoys whose NACKs are remembered.
 pub(crate) const MAX_NACK_HISTORY: usize = 1024;
 
-/// How many characters of a rate limit service's NACK are logged. The limit exists because these clients are not
-/// authenticated.
+/// How many characters of a rate limit service's NACK are logged. Rate limit services are not authenticated, so anyone
+/// who can connect could otherwise fill the log.
 pub(crate) const MAX_LOGGED_NACK_CHARS: usize = 500;
 
 /// The most concurrent connections of rate limit services. Each replica has one connection, with one stream. Further
@@ -80,8 +82,8 @@ pub(crate) const MAX_RATE_LIMIT_CONNECTIONS: usize = 64;
 /// Maximum size of a rate limit service's request in bytes. It holds only a node and perhaps an error message.
 pub(crate) const MAX_RATE_LIMIT_REQUEST_BYTES: usize = 64 << 10;
 
-/// The most module downloads in flight to the proxies of one fleet. Envoy fetches a new module once for each route that
-/// uses it, and would otherwise buffer all those copies at once.
+/// The most downloads of Wasm or dynamic modules in flight to one fleet (the proxies that share a configuration). Envoy
+/// fetches a new module once for each route that uses it, and would otherwise buffer all those copies at once.
 pub(crate) const MAX_MODULE_TRANSFERS: usize = 8;
 
 /// The delay before a rule is sent again that Envoy rejected because it is still fetching the rule's module.

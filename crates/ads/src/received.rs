@@ -42,11 +42,11 @@ pub struct RejectedResource {
     pub why: String,
 }
 
-/// The prefix of a NACK message that rejects only some resources of a response.
+/// The prefix of a NACK message that rejects only some resources of a response. A `name: reason` line follows for each.
 pub(crate) const PARTIAL_NACK_PREFIX: &str = "Error in resource(s) ";
 
-/// The NACK message for these resources, from which the server parses their names. The rest of the response counts
-/// as accepted.
+/// The NACK message that rejects these resources. xDS can only reject a response as a whole, so the message lists the
+/// names in a form that the server parses. The server counts the rest of the response as accepted.
 #[must_use]
 pub fn nack_message(rejected: &[RejectedResource]) -> String {
     let line = |rejected: &RejectedResource| {

@@ -2,13 +2,13 @@
 //!
 //! After a NACK, Envoy keeps the version that it had. That is not always good enough:
 //!
-//! - If the rejected version adds protection, such as client certificate validation, the old one still serves that
-//!   traffic unprotected. It is replaced by a version that refuses the traffic.
-//! - One bad rule or access log would block every other change to its route table or listener. The resource is sent
-//!   again without it.
+//! - The rejected version may add protection, such as client certificate validation. The old version would go on
+//!   serving the same traffic unprotected. So the old version is replaced by one that refuses this traffic.
+//! - One bad routing rule or access log would block every other change to its route table or listener. So the resource
+//!   is sent again without that rule or log. A rule that is left out in this way is called *dropped*.
 //!
-//! The server decides when to send a replacement. These traits build it, because that takes the translation from the
-//! model.
+//! The server decides when to send a replacement, but cannot build one: that takes the code that translates
+//! Portcullis's model to Envoy resources, which is in another crate. That crate implements the traits here.
 
 use std::any::Any;
 use std::fmt;
@@ -27,8 +27,8 @@ pub trait ListenerRecovery: Any + Send + Sync {
     /// The listener without the access logs that may have caused this NACK. `None` if it has no logs left to remove.
     fn without_logs(&self, nack_message: &str) -> Option<Arc<Resource>>;
 
-    /// Chooses what replaces the version that Envoy still has, after it rejected this listener. `accepted` is that
-    /// version, or `None` if Envoy received it on an earlier stream.
+    /// Chooses what Envoy should serve after it rejected this listener. `accepted` is the older version that Envoy still
+    /// has, or `None` if Envoy received that version on an earlier stream.
     fn fallback(&self, accepted: Option<&Resource>) -> Fallback;
 }
 
@@ -38,7 +38,8 @@ pub trait RouteTableRecovery: Any + Send + Sync {
     fn isolation(&self) -> Box<dyn RuleIsolation>;
 }
 
-/// Finds the rules for which one Envoy rejects one route table, by sending it variants of the table.
+/// Finds the rules for which one Envoy rejects one route table. The search sends that Envoy *variants* of the table,
+/// which leave out some of the rules, and observes which variants Envoy accepts.
 pub trait RuleIsolation: Send {
     /// The variant of `table` to send now. `accepted` is the version that Envoy has, if nothing was sent after it.
     fn variant(&mut self, table: &Arc<Resource>, accepted: Option<&Arc<str>>) -> Arc<Resource>;
@@ -49,10 +50,11 @@ pub trait RuleIsolation: Send {
     /// Handles the NACK of a variant.
     fn nack(&mut self, rejected: &Arc<Resource>, message: &str) -> NackOutcome;
 
-    /// The replacement for Envoy's current table, if the table that it rejected as a whole protects more traffic.
+    /// A table to replace the one that Envoy still has, after Envoy rejected a newer table as a whole. There is a
+    /// replacement only if the rejected table protects traffic that the older table serves unprotected.
     fn fail_closed(&self) -> Option<Resource>;
 
-    /// The dropped rules, once the search is over, if they changed since the last call.
+    /// The dropped rules. `None` while the search is running, and if the dropped rules are the same as at the last call.
     fn take_report(&mut self) -> Option<DroppedRulesReport>;
 
     /// Whether any rule is dropped.
@@ -86,7 +88,8 @@ pub enum NackOutcome {
 pub struct DroppedRulesReport {
     /// The rules, each with Envoy's error message.
     pub rules: Vec<DroppedRule>,
-    /// Creates the initial state for a similar Envoy, which starts without these rules and then tries them itself.
+    /// Creates the state of the search for a similar Envoy, which will probably reject the same rules. That Envoy first
+    /// gets the table without these rules, and is then sent the rules to see whether it rejects them too.
     pub for_new_proxy: Arc<dyn Fn() -> Box<dyn RuleIsolation> + Send + Sync>,
 }
 
@@ -109,7 +112,7 @@ pub enum Fallback {
     LastGood,
     /// The same listener without some access logs, and Envoy's error messages for them.
     WithoutLogs(Arc<Resource>, Arc<str>),
-    /// The last accepted version, changed to refuse the traffic that the rejected one protects.
+    /// The last accepted version, changed to refuse the traffic that the rejected version was meant to protect.
     Closed(Arc<Resource>),
     /// Nothing: the resource is removed.
     Removed,
@@ -125,7 +128,8 @@ impl Fallback {
     }
 }
 
-/// A route table that responds 421 to every request, so that clients retry on a new connection.
+/// A route table that responds 421 (Misdirected Request) to every request, so that clients retry on a new connection.
+/// Among other uses, it takes the place of a removed table, which Envoy goes on using while connections drain.
 #[must_use]
 pub fn misdirected_table(name: &str) -> RouteConfiguration {
     let response = DirectResponseAction { status: 421, ..DirectResponseAction::default() };

@@ -7,7 +7,8 @@ use backon::{BackoffBuilder, ExponentialBackoff, ExponentialBuilder};
 /// The upper bound of the first delay.
 const FIRST_DELAY: Duration = Duration::from_millis(200);
 
-/// The upper bound of every delay. Controllers rely on proxies reconnecting at least every three seconds.
+/// The upper bound of every delay. Controllers rely on this bound: they expect a running proxy that has no stream to
+/// try to connect at least every three seconds.
 const MAX_DELAY: Duration = Duration::from_secs(3);
 
 /// Exponential backoff with jitter, so that proxies that lost the same controller do not all reconnect at once.
@@ -17,7 +18,8 @@ pub(super) struct Backoff {
 
 impl Default for Backoff {
     fn default() -> Self {
-        // `backon` adds up to 100 % of jitter to a delay, even at its maximum. So it gets half of each upper bound.
+        // `backon` adds up to 100 % of jitter to a delay, even to the maximum delay. So `backon` is given half of each
+        // upper bound, and a delay with its jitter stays within the bound.
         let builder =
             ExponentialBuilder::default().with_min_delay(FIRST_DELAY / 2).with_max_delay(MAX_DELAY / 2);
         Self { delays: builder.without_max_times().with_jitter().build() }

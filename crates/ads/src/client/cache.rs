@@ -20,8 +20,8 @@ use crate::resource::ResourceType;
 const MAGIC: &[u8] = b"portcullis resources 1\n";
 /// The length in bytes of the checksum that follows the first line.
 const DIGEST_BYTES: usize = 32;
-/// The most resources in one response of the file. Building a response copies its resources, and a small copy stays in
-/// the processor's cache.
+/// The most resources in one response of the file. Building a response copies its resources. Responses are kept small
+/// so that this copy stays in the CPU cache.
 const RESOURCES_PER_RESPONSE: usize = 64;
 
 /// Resource versions by type and name.
@@ -102,7 +102,8 @@ impl ResourceCache {
     /// Serializes the cache for a fleet. The result contains private keys.
     #[must_use]
     pub fn to_file(&self, fleet: &str) -> Vec<u8> {
-        // The checksum is filled in last, so that the content is never copied.
+        // The checksum precedes the content that it covers. Zeros hold its place until the content is written, which saves
+        // building the content in a separate buffer and copying it.
         let mut file = [MAGIC, &[0; DIGEST_BYTES]].concat();
         file.extend(fleet.to_owned().encode_length_delimited_to_vec());
         for (kind, resources) in &self.types {
@@ -118,7 +119,7 @@ impl ResourceCache {
         file
     }
 
-    /// Reads a fleet's cache file. Resource types of other releases are skipped.
+    /// Reads a fleet's cache file. Another release may have written it, so resources of unknown types are skipped.
     ///
     /// # Errors
     /// When the file is corrupt, of another format, or for another fleet.

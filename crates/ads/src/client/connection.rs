@@ -72,7 +72,8 @@ impl Client {
 
 /// Makes a gRPC channel that runs over `stream`, and never opens another connection.
 async fn grpc_channel(stream: TlsStream<TcpStream>) -> Result<Channel, ConnectError> {
-    // tonic calls the connector again when the connection breaks. That call fails, because `Client::run` reconnects.
+    // tonic calls the connector to connect, and again whenever the connection breaks. Only the first call gets the
+    // stream. Later calls fail on purpose, because reconnecting is the job of `Client::run`.
     let unused_stream = Arc::new(Mutex::new(Some(TokioIo::new(stream))));
     let connector = service_fn(move |_| {
         let stream = unused_stream.lock().unwrap_or_else(PoisonError::into_inner).take();
@@ -89,8 +90,9 @@ async fn grpc_channel(stream: TlsStream<TcpStream>) -> Result<Channel, ConnectEr
 
 /// Performs the TLS handshake, and waits until the server has accepted the client's certificate.
 ///
-/// With TLS 1.3 the client finishes its handshake before the server checks its certificate. So this waits for what
-/// follows: an alert, or the HTTP/2 SETTINGS. A client that wrote first might only see a closed connection.
+/// With TLS 1.3 the client finishes its handshake before the server checks the client's certificate. So this waits for
+/// the server's next message: a TLS alert if the certificate was rejected, or else the HTTP/2 SETTINGS. If the client
+/// wrote without waiting, it might see only a closed connection, and miss the alert that gives the reason.
 async fn handshake(
     tls: TlsConnector,
     name: ServerName<'static>,

@@ -95,7 +95,7 @@ pub(crate) fn first_requests(node: core::Node, mut versions: Versions) -> Vec<De
     requests
 }
 
-/// The proxy's identity and features.
+/// The xDS `Node` with which the proxy identifies itself, and announces the filters and features that it supports.
 fn node_message(node: &Node, filters: FilterKinds) -> core::Node {
     core::Node {
         id: node.id.to_string(),

@@ -1,5 +1,5 @@
-//! Converts a resource to JSON part by part. One route table can hold every route, and takes 50 times its encoded
-//! size when it is decoded at once.
+//! Converts a resource to JSON part by part, to save memory. One route table can hold every route, and would take 50
+//! times its encoded size if it were decoded at once.
 //!
 //! A *part* is a nested message, such as a virtual host, that stays encoded until the caller expands it.
 
@@ -16,8 +16,10 @@ use super::{JsonError, redact};
 /// A message of up to this many bytes is decoded at once.
 const MAX_WHOLE_BYTES: usize = 4 << 10;
 
-/// The message types that a large message is split into, besides [`MATCHER`] and the types nested in it. Redaction goes
-/// by the names of fields, so none of these may be the type of a field that is redacted.
+/// The message types that a large message is split into, besides [`MATCHER`] and the types nested in it.
+///
+/// Redaction recognizes a secret by the name of its field, and a part is redacted on its own, without the name of the
+/// field that holds the part. So the type of a field that must be redacted may never be listed here.
 const PARTS: [&str; 3] = [
     "envoy.config.route.v3.VirtualHost",
     "envoy.config.route.v3.Route",
@@ -185,8 +187,8 @@ fn records_by_field(mut rest: &[u8]) -> Result<BTreeMap<u32, Vec<Record<'_>>>, D
     Ok(fields)
 }
 
-/// The payload of a field that occurs once. `None` if the field is not length-delimited, or if it occurs more than
-/// once, since its records must then be merged.
+/// The payload of a field that occurs once. `None` if the field is not length-delimited. Also `None` if the field occurs
+/// more than once: protobuf merges such records, so no single payload is the field's value.
 fn only_payload<'r>(records: &[Record<'r>]) -> Option<&'r [u8]> {
     if let [only] = records { only.payload } else { None }
 }
