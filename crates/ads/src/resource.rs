@@ -1,4 +1,7 @@
-//! Encoded resources, and snapshots of them.
+//! Encoded xDS resources, and snapshots: the complete set of resources that a proxy should have.
+//!
+//! There are two *engines*, or kinds of proxy: Envoy, and the *native proxy*, which is Portcullis's own. Each engine has
+//! its own resource types.
 
 use std::collections::BTreeMap;
 use std::fmt;
@@ -13,7 +16,7 @@ use crate::features::ProxySupport;
 use crate::recovery::{ListenerRecovery, RouteTableRecovery};
 use crate::resource_map::ResourceMap;
 
-/// Digest bytes in a version: enough to rule out accidental collisions.
+/// How many bytes of a resource's SHA-256 digest make up its version: enough to rule out accidental collisions.
 const VERSION_BYTES: usize = 12;
 
 /// The kind of proxy on a stream.
@@ -121,15 +124,16 @@ pub struct Resource {
     pub version: Arc<str>,
     /// The content. A Secret's content holds key material.
     pub body: Any,
-    /// The objects that the resource was generated from, on which a rejection is reported.
+    /// The Kubernetes objects that the resource was generated from. A rejection is reported in their status.
     pub origins: Vec<Origin>,
     /// Whether an EnvoyPatchPolicy changed or added the resource. If Envoy rejects it, the patch is withdrawn.
     pub is_patched: bool,
-    /// Rebuilds the resource without some rules. Set only for a route table.
+    /// Rebuilds the resource without the routing rules that Envoy rejects. Set only for a route table.
     pub(crate) table: Option<Arc<dyn RouteTableRecovery>>,
     /// Rebuilds the resource after a NACK. Set only for an Envoy listener.
     pub(crate) listener: Option<Arc<dyn ListenerRecovery>>,
-    /// Builds the replacement for a native proxy that lacks a filter or feature that the resource uses.
+    /// Builds a simpler replacement for this resource, for a native proxy of an older release that lacks a filter or
+    /// feature that the resource uses.
     downgrade: Option<PerProxy<Option<Arc<Resource>>>>,
     /// Tells whether a native proxy can decode the resource at all. `None` if every proxy can.
     is_decodable_by: Option<PerProxy<bool>>,
@@ -139,15 +143,15 @@ pub struct Resource {
 type PerProxy<T> = Arc<dyn Fn(ProxySupport) -> T + Send + Sync>;
 
 impl PartialEq for Resource {
-    /// Ignores the recovery data, which follows from the content.
+    /// Compares only the name, content and origins. The version and the means of rebuilding follow from the content.
     fn eq(&self, other: &Resource) -> bool {
         (&self.name, &self.body, &self.origins) == (&other.name, &other.body, &other.origins)
     }
 }
 
 impl Resource {
-    /// Encodes a resource. Equal messages must encode to equal bytes, so `message` must have no hash map with more
-    /// than one entry.
+    /// Encodes a resource. The version is a digest of the encoding, so equal messages must encode to equal bytes. A hash
+    /// map is encoded in random order, so `message` must have no hash map with more than one entry.
     #[must_use]
     pub fn new<M: Message + Name>(name: Arc<str>, message: &M, origins: Vec<Origin>) -> Resource {
         Resource::with_body(name, Any { type_url: M::type_url(), value: message.encode_to_vec() }, origins)
@@ -303,8 +307,8 @@ impl Snapshot {
         }
     }
 
-    /// Replaces the resources of a type, reusing the allocation of each unchanged resource, and of the map if none
-    /// changed.
+    /// Replaces the resources of a type. An unchanged resource keeps its existing `Arc`, and so does the whole map if no
+    /// resource changed.
     pub fn renew(&mut self, kind: ResourceType, resources: impl IntoIterator<Item = Arc<Resource>>) {
         let mut renewed: BTreeMap<_, _> =
             resources.into_iter().map(|resource| (Arc::clone(&resource.name), resource)).collect();
@@ -327,8 +331,8 @@ impl Snapshot {
     }
 }
 
-/// Replaces each of `resources` that has the same version in `previous` by the allocation there. Returns how many were
-/// replaced.
+/// Where `previous` has a resource of the same name and version, puts that resource's `Arc` into `resources`. Returns
+/// how many `Arc`s were reused.
 fn reuse_unchanged(resources: &mut BTreeMap<Arc<str>, Arc<Resource>>, previous: &ResourceMap) -> usize {
     let mut reused = 0;
 

@@ -1,4 +1,6 @@
-//! The resources of one type, as a persistent map: its versions share unchanged nodes.
+//! The resources of one type, as a persistent map: a modified copy shares its unchanged parts with the original.
+//!
+//! The server compares successive snapshots to find what to send. The sharing lets it skip the unchanged parts.
 
 use std::collections::BTreeMap;
 use std::fmt;
@@ -11,7 +13,8 @@ use crate::resource::Resource;
 /// A name and its resource.
 type Entry = (Arc<str>, Arc<Resource>);
 
-/// The resources of one type, by name. Cloning is O(1); making a change, and finding it again, is O(log n).
+/// The resources of one type, by name. Cloning is O(1). A change is O(log n), and so is finding that change with
+/// `changes_since`.
 #[derive(Clone, Default, PartialEq)]
 pub struct ResourceMap(SharedList<Entry>);
 
@@ -79,7 +82,8 @@ impl ResourceMap {
         let mut old_entries = gone.iter().map(|entry| &**entry).peekable();
         let mut names = Vec::new();
 
-        // Merges the two lists, which are in name order. A name in both was replaced, perhaps by an equal version.
+        // Merges the lists `gone` and `new`, which are both in name order. A name only in `gone` was removed, and a name
+        // only in `new` was added. A name in both was replaced, which counts as a change only if the version differs.
         for (name, resource) in new.iter().map(|entry| &**entry) {
             while let Some((removed, _)) = old_entries.next_if(|(old_name, _)| old_name < name) {
                 names.push(Arc::clone(removed));

@@ -1,9 +1,13 @@
 //! The delta ADS server.
 //!
-//! [`Server::update`] replaces a snapshot. Each stream's [`session`] updates its proxy in an order that breaks no
-//! traffic. A rejected resource is identified ([`nack`], [`nack_candidates`], and for single rules
-//! [`crate::recovery`]), quarantined, and reported as an [`Event`]. [`admission`] decides which proxies are served
-//! while the snapshots may be outdated.
+//! [`Server::update`] publishes a snapshot, which is the complete set of resources for some proxies. Each stream has a
+//! [`session`], which sends its proxy the changes in an order that breaks no traffic.
+//!
+//! After a NACK, the server identifies the rejected resource: from the error message ([`nack`]), or else by bisection
+//! ([`nack_candidates`]). [`crate::recovery`] narrows a rejected route table down to single rules. The resource is
+//! reported as an [`Event`], and *quarantined*: that version is not sent to that proxy again.
+//!
+//! [`admission`] decides which proxies are served while the snapshots may be outdated.
 
 mod accept;
 mod admission;
@@ -77,8 +81,9 @@ pub struct Server {
 pub struct ServeError(#[from] tonic::transport::Error);
 
 impl Server {
-    /// Creates a server and the receiver of its events. Proxies wait until something is published. Events are
-    /// small, and there is at most one per ACK or NACK.
+    /// Creates a server and the receiver of its events. A proxy gets no response until a snapshot is published for it.
+    ///
+    /// The channel is unbounded, but events are small, and there is at most one per ACK or NACK.
     #[must_use]
     pub fn new() -> (Server, UnboundedReceiver<Event>) {
         let (events, receiver) = mpsc::unbounded_channel();
@@ -88,14 +93,15 @@ impl Server {
         (Server { shared: Arc::new(state) }, receiver)
     }
 
-    /// Makes the server turn proxies away while `source` is not current, so that they find another controller. Only the
-    /// first call counts.
+    /// Tells the server where its snapshots come from. While `source` is not current, the server turns proxies away, so
+    /// that they find another controller. Only the first call has an effect.
     pub fn follow(&self, source: Arc<dyn Source>) {
         self.shared.admission.get_or_init(|| Admission::new(source));
     }
 
-    /// Replaces the snapshot of an audience (a set of proxies), and returns the generation that [`Event::Settled`] will
-    /// report. An unchanged snapshot sends nothing.
+    /// Replaces the snapshot of an audience (a set of proxies). An unchanged snapshot sends nothing.
+    ///
+    /// Returns the snapshot's generation (its sequence number), which [`Event::Settled`] reports once a proxy has it.
     pub fn update(&self, update: SnapshotUpdate) -> Generation {
         let SnapshotUpdate { audience, snapshot, variants } = update;
         let mut generation = 0;

@@ -1,4 +1,5 @@
-//! The accept loop of the TCP servers.
+//! The accept loop of the TCP servers. Each connection needs a semaphore permit, which lets a server bound its
+//! concurrent connections or handshakes.
 
 use std::sync::Arc;
 

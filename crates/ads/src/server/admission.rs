@@ -1,8 +1,12 @@
 //! [`Admission`]: which proxies a server admits while its configuration may be outdated.
 //!
-//! Proxies reach all controllers at one address, and try again until one admits them. A controller cannot know whether
-//! another is better informed. So a controller that may be outdated turns proxies away. It admits only those that keep
-//! coming back, as their *last resort*.
+//! A controller builds its snapshots from a *source*, such as the Kubernetes API. If it loses contact with the source,
+//! its snapshots may lack a recent *protection*, such as authentication on a route. Sending such a snapshot to a proxy
+//! that already has the protection would take the protection away.
+//!
+//! Proxies reach all controllers at one address, and try again until a controller admits them. A controller cannot know
+//! whether another controller is better informed. So a controller that may be outdated turns proxies away. A proxy that
+//! keeps coming back has evidently found no other controller, and may be admitted as a *last resort*.
 
 use std::collections::HashMap;
 use std::pin::Pin;
@@ -62,8 +66,8 @@ impl Admission {
         Self { source, attempts: Mutex::default() }
     }
 
-    /// Checks the state of the source for a new stream. If it is current, waits for the changes that the check brought
-    /// in to be published.
+    /// Checks the state of the source for a new stream. The check may itself fetch changes. So if the source is current,
+    /// this gives those changes time to be published, and then reads the state again.
     pub(crate) async fn confirm(&self) -> SourceState {
         let confirmed = self.source.confirm().await;
         if confirmed != SourceState::Current {
@@ -76,6 +80,7 @@ impl Admission {
     /// Records a proxy's attempt while the source is not current. Returns whether the proxy is admitted all the same,
     /// because it has been coming back for `LAST_RESORT_DELAY`.
     pub(crate) fn is_last_resort(&self, state: SourceState, node: &Node, has_configuration: bool) -> bool {
+        // Outdated snapshots could remove a protection that the proxy has, so the proxy is better off as it is.
         if state == SourceState::Outdated && has_configuration {
             return false;
         }
@@ -91,8 +96,8 @@ impl Admission {
         attempts.first + LAST_RESORT_DELAY <= now
     }
 
-    /// Completes when a stream that begins now has to end, because the source is lost. A stream that was admitted as a
-    /// last resort first has time to get its configuration.
+    /// Completes when a newly admitted stream has to end, because the source is lost. If the stream was admitted as a
+    /// last resort, the source may be lost already, so the proxy is first given time to get its configuration.
     pub(crate) async fn eviction(&self, is_last_resort: bool) {
         if is_last_resort {
             sleep(LAST_RESORT_DELAY).await;

@@ -81,7 +81,8 @@ pub enum Event {
         /// The proxy.
         node: Arc<Node>,
     },
-    /// The proxy acknowledged these resources. Their dependencies may still be in flight: see [`Event::Settled`].
+    /// The proxy acknowledged these resources. Resources that they depend on may still be in flight. [`Event::Settled`]
+    /// reports when the proxy has everything.
     Applied {
         /// The proxy.
         node: Arc<Node>,
@@ -90,8 +91,9 @@ pub enum Event {
         /// The acknowledged resources.
         resources: Vec<Arc<Resource>>,
     },
-    /// The proxy rejected this version of a resource, which is not sent to it again. It keeps the previous version
-    /// unless that protects less. Other resources are unaffected.
+    /// The proxy rejected this version of a resource, which is not sent to it again. The proxy keeps the previous
+    /// version, unless that version lacks a protection (such as TLS or authentication) that the rejected version adds.
+    /// Other resources are unaffected.
     Refused {
         /// The proxy.
         node: Arc<Node>,
@@ -104,8 +106,8 @@ pub enum Event {
         /// The proxy's error message.
         message: Arc<str>,
     },
-    /// Envoy rejected these rules and serves the route table without them until they change. Their requests get
-    /// 500. Replaces earlier reports for this table.
+    /// Envoy rejected these routing rules. It serves the route table without them until they change, and requests that
+    /// match them get a 500 response. This event supersedes earlier `Dropped` events for the same table.
     Dropped {
         /// The proxy.
         node: Arc<Node>,
@@ -114,8 +116,8 @@ pub enum Event {
         /// The dropped rules. Empty once all are served again.
         rules: Vec<DroppedRule>,
     },
-    /// The proxy has every resource of this generation that it subscribes to and did not reject, and obsolete ones
-    /// are removed. Endpoints have been sent, but their ACK is not awaited.
+    /// The proxy has caught up with this generation. It has every resource that it subscribes to, except those that it
+    /// rejected, and obsolete resources are removed. Endpoints have been sent, but their ACK is not awaited.
     Settled {
         /// The proxy.
         node: Arc<Node>,

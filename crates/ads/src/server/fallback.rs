@@ -13,21 +13,26 @@ use super::nack::Nack;
 use crate::recovery::Fallback;
 use crate::resource::{Resource, ResourceType};
 
-/// A fallback that is the rejected listener `sent` without some access logs. `previous_fallback` is set if `sent`
-/// was itself a fallback. `None` if `sent` is no listener, or if removing logs cannot help.
+/// Reacts to the NACK of the listener `sent` by removing access logs from it, since a bad log may be the cause.
+/// `previous_fallback` is set if `sent` was itself a fallback. `None` if `sent` is not a listener, or if removing logs
+/// cannot help.
 pub(crate) fn without_logs(
     sent: &Resource,
     nack: &Nack,
     previous_fallback: Option<&Fallback>,
 ) -> Option<Fallback> {
+    // A listener that cannot bind its address would fail without its logs too.
     if nack.reason != NackReason::Invalid {
         return None;
     }
     let resource = sent.listener.as_ref()?.without_logs(&nack.message)?;
+
+    // Nothing was removed, so Envoy would reject the result again.
     if resource.version == sent.version {
         return None;
     }
 
+    // Logs may be removed over several rounds. The message collects Envoy's errors from all rounds.
     let message = match previous_fallback {
         Some(Fallback::WithoutLogs(_, previous)) => format!("{previous}; {}", nack.message).into(),
         _ => Arc::clone(&nack.message),
@@ -35,10 +40,11 @@ pub(crate) fn without_logs(
     Some(Fallback::WithoutLogs(resource, message))
 }
 
-/// Chooses what replaces the version that Envoy still has of a rejected resource. `accepted` is that version, or `None`
-/// if Envoy received it on an earlier stream.
+/// Chooses what Envoy should serve after it rejected a resource. `accepted` is the older version that Envoy still has,
+/// or `None` if Envoy received that version on an earlier stream.
 pub(crate) fn for_rejected(rejected: &Resource, accepted: Option<&Resource>) -> Fallback {
     if rejected.body.type_url == ResourceType::Cluster.url() {
+        // The old cluster may stay only if it is known to have the TLS settings that the rejected cluster requires.
         let required_tls = backend_tls(rejected);
         let accepted_lacks_tls = required_tls.is_some() && required_tls != accepted.and_then(backend_tls);
         return if accepted_lacks_tls { Fallback::Removed } else { Fallback::LastGood };
@@ -46,7 +52,7 @@ pub(crate) fn for_rejected(rejected: &Resource, accepted: Option<&Resource>) -> 
     rejected.listener.as_ref().map_or(Fallback::LastGood, |listener| listener.fallback(accepted))
 }
 
-/// A cluster reduced to its TLS settings. `None` if it uses plaintext.
+/// A copy of a cluster with only its TLS settings, for comparing them. `None` if the cluster uses plaintext.
 fn backend_tls(cluster: &Resource) -> Option<Cluster> {
     let Cluster { transport_socket, transport_socket_matches, .. } =
         Cluster::decode(&*cluster.body.value).ok()?;

@@ -1,4 +1,5 @@
-//! A native proxy's stream without a socket or a runtime, for tests and instruction counts.
+//! An in-process ADS stream of a native proxy (Portcullis's own proxy). It needs no socket and no async runtime, which
+//! suits tests, and benchmarks that count instructions.
 
 use std::time::Instant;
 

@@ -1,8 +1,10 @@
 //! Serves the code of Wasm and dynamic modules by HTTP, on the connection that carries ADS.
 //!
-//! A route table names a module by its digest, and Envoy fetches and caches it. So a module of many megabytes is not
-//! part of every update, and needs no port or certificate of its own. A proxy gets only the modules of its own
-//! snapshot.
+//! A route table names a module only by its digest, and Envoy downloads and caches the code. So a module of many
+//! megabytes need not be part of every update. Sharing the ADS connection saves a separate port and certificate.
+//!
+//! Each snapshot is published for an *audience*, which is a set of proxies. A proxy may download only the modules in the
+//! snapshot of an audience that it may belong to.
 
 use std::collections::HashMap;
 use std::convert::Infallible;
@@ -59,8 +61,8 @@ impl ModuleService {
         Some((audience.clone(), Arc::clone(code.bytes())))
     }
 
-    /// Whether `peer` may act as a member of `audience`. A download names no node, so the authorizer is asked about one
-    /// that has only the audience's ID or cluster.
+    /// Whether `peer` may act as a member of `audience`. The authorizer decides about nodes, but a download request names
+    /// no node. So this makes up a node that has only the audience's ID or cluster, and asks the authorizer about that.
     fn may_join(&self, peer: &Peer, audience: &Audience) -> bool {
         let (id, cluster) = match audience {
             Audience::Everyone => ("", ""),
@@ -73,7 +75,7 @@ impl ModuleService {
     /// The semaphore that limits the concurrent downloads of an audience.
     fn transfers_of(&self, audience: Audience) -> Arc<Semaphore> {
         let mut transfers = self.transfers.lock().unwrap_or_else(PoisonError::into_inner);
-        // A semaphore that only this map refers to has no download in flight or waiting.
+        // Forgets idle semaphores. If only this map refers to a semaphore, no download is in flight or waiting.
         transfers.retain(|_, permits| Arc::strong_count(permits) > 1);
 
         let permits =
@@ -96,6 +98,7 @@ impl tower::Service<Request<Body>> for ModuleService {
     }
 
     fn call(&mut self, request: Request<Body>) -> Self::Future {
+        // Only TLS connections have a `ConnectionInfo`. The others come from the Unix socket.
         let peer = request.extensions().get::<ConnectionInfo>().map_or(&Peer::Local, |info| &info.peer);
         let sha256 = request.uri().path().rsplit('/').next().unwrap_or_default();
         let download = self.find(peer, sha256).map(|(audience, code)| (self.transfers_of(audience), code));

@@ -1,4 +1,6 @@
 //! Finds the rejected resources in a NACK's error message.
+//!
+//! An xDS NACK refers to a whole response. Only the text of its message may say which resources were at fault.
 
 use std::sync::Arc;
 
@@ -6,8 +8,8 @@ use super::event::NackReason;
 use crate::received;
 use crate::resource::Resource;
 
-/// The prefix and separator of the list of rejected resources, as written by Envoy's CDS, its LDS, and native
-/// proxies.
+/// The forms in which a message lists rejected resources, each as (text before the list, separator of the entries).
+/// They are written by Envoy's CDS, by Envoy's LDS, and by native proxies (Portcullis's own proxy).
 const LISTS: [(&str, &str); 3] = [
     ("Error adding/updating cluster(s) ", ", "),
     ("Error adding/updating listener(s) ", "\n"),
@@ -75,7 +77,8 @@ fn find_list(message: &str) -> Option<(&str, &'static str)> {
     None
 }
 
-/// The offset of a name's entry in the list. The name may also occur within other names and errors, which do not count.
+/// The offset of a name's entry in the list. The name may also occur within another name or an error text. So an
+/// occurrence counts only if it is at the start of the list or follows a separator, and is followed by `: `.
 fn entry_offset(list: &str, separator: &str, name: &str) -> Option<usize> {
     list.match_indices(name).map(|(offset, _)| offset).find(|&offset| {
         let starts_entry =

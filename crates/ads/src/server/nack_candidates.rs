@@ -1,4 +1,7 @@
-//! Bisects a response whose NACK names no resource.
+//! Finds the faulty resources of a rejected response by bisection, when the NACK's message names no resource.
+//!
+//! The response's resources are split into two groups, and each group is sent again in a response of its own. If the
+//! proxy rejects a group, the caller adds the group's names again, and they are split further.
 
 use std::collections::{HashSet, VecDeque};
 use std::sync::Arc;
@@ -26,7 +29,7 @@ impl NackCandidates {
         self.groups.is_empty() && self.testing.is_none()
     }
 
-    /// Whether a name must be kept out of ordinary responses.
+    /// Whether a resource is waiting to be tested. It must be kept out of ordinary responses, which it might make fail.
     pub(crate) fn contains(&self, name: &str) -> bool {
         self.names.contains(name)
     }
@@ -69,7 +72,7 @@ impl NackCandidates {
         }
     }
 
-    /// Sets a deadline for the current test, unless it has one.
+    /// Sets a deadline for the current test, unless it has one. If no test is running, clears the deadline.
     pub(crate) fn set_deadline(&mut self, deadline: Instant) {
         if self.testing.is_none() {
             self.deadline = None;

@@ -1,4 +1,8 @@
 //! Remembers NACKs across streams, so that reconnecting and new Envoys are not sent what will be rejected.
+//!
+//! An Envoy that reconnects gets back its own record. A new Envoy has no record, so it starts from what its *group*, the
+//! Envoys with the same `node.cluster` and version, has shown: the *dropped rules*, which are the routing rules that had
+//! to be left out of a route table before an Envoy accepted the table.
 
 use std::collections::HashMap;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
@@ -11,7 +15,8 @@ use crate::recovery::DroppedRulesReport;
 /// The NACKs of disconnected Envoys, and the dropped rules of each group.
 #[derive(Default)]
 pub(crate) struct NackHistory {
-    /// What each disconnected Envoy rejected. The key includes its version, since another version may accept more.
+    /// What each disconnected Envoy rejected. The key includes the Envoy's software version, since the same Envoy may
+    /// accept more after an upgrade.
     nodes: Mutex<HashMap<Arc<Node>, RejectedState>>,
     /// The dropped rules of each group, by the name of their route table.
     groups: Mutex<HashMap<ProxyGroup, HashMap<Arc<str>, DroppedRulesReport>>>,
@@ -21,8 +26,8 @@ pub(crate) struct NackHistory {
 type ProxyGroup = (Arc<str>, Arc<str>);
 
 impl NackHistory {
-    /// What a node rejected on its last stream. A new node starts without the rules that its group rejected, and tries
-    /// them once it is serving.
+    /// What a node rejected on its last stream. A node without a record first gets its route tables without the rules that
+    /// its group rejected. Once it is serving, it is sent those rules too, in case it accepts them.
     pub(crate) fn restore(&self, node: &Node) -> RejectedState {
         if let Some(rejected) = lock(&self.nodes).remove(node) {
             return rejected;
@@ -64,7 +69,7 @@ fn group(node: &Node) -> ProxyGroup {
     (Arc::clone(&node.cluster), Arc::clone(&node.version))
 }
 
-/// Bounds a map by clearing it. At worst, something is rejected once more.
+/// Bounds a map by clearing it. Forgetting is harmless: at worst, an Envoy is sent a bad resource and rejects it again.
 fn clear_if_full<K, V>(map: &mut HashMap<K, V>) {
     if map.len() >= limits::MAX_NACK_HISTORY {
         map.clear();

@@ -1,11 +1,12 @@
-//! Removes the configuration that Envoy quotes in a NACK. It may hold API keys and password hashes, and the message is
-//! logged and written to statuses.
+//! Removes the configuration that Envoy quotes in a NACK's message. That configuration may hold API keys and password
+//! hashes, and the message is logged and written to the status of Kubernetes objects.
 
 /// What protobuf puts before the text form of a message. Envoy quotes invalid configuration in that form, including its
 /// credentials.
 pub const DUMP_MARKER: &str = "goo.gle/debug";
 
-/// What ends the quoted configuration and precedes the reason. The text form has no line that begins with a colon.
+/// What ends the quoted configuration and precedes the reason. It cannot occur within the configuration, because no
+/// line of protobuf's text form begins with a colon.
 const DUMP_END: &str = "\n: ";
 
 /// Stands in for a reason that was cut off. Envoy truncates a NACK at 4,096 bytes, which is usually before the reason.

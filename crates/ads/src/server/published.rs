@@ -1,8 +1,8 @@
 //! The newest published snapshots, and the choice of which one a proxy gets.
 //!
 //! A snapshot is published for an [`Audience`]: all proxies, those with one `node.cluster`, or one proxy. The narrowest
-//! audience wins. Single proxies in an audience may get their own version of its snapshot ([`Variants`]), for endpoints
-//! that depend on where the proxy runs.
+//! audience that has a snapshot wins. A single proxy in an audience may get a *variant* of the audience's snapshot
+//! ([`Variants`]), because its endpoints may depend on where the proxy runs.
 
 use std::collections::HashMap;
 use std::sync::Arc;
@@ -42,8 +42,8 @@ impl SnapshotUpdate {
         SnapshotUpdate { audience, snapshot, variants: Variants::new() }
     }
 
-    /// Gives the members of the audience that `variants` names their own snapshot. A proxy outside the audience gets none
-    /// of them, whatever `node.id` it claims.
+    /// Gives each proxy that `variants` names its own snapshot. This applies only to members of the audience: a proxy
+    /// outside the audience never gets one of these snapshots, whatever `node.id` it claims.
     #[must_use]
     pub fn variants(self, variants: Variants) -> SnapshotUpdate {
         SnapshotUpdate { variants, ..self }

@@ -1,7 +1,9 @@
 //! Serves Envoy's rate limit service its configuration.
 //!
-//! The service speaks only state-of-the-world ADS and gets a single resource, so this shares no state with the delta
-//! server. Source: "xDS Management Server Based Configuration Loading" in the README of envoyproxy/ratelimit.
+//! The rate limit service speaks only state-of-the-world ADS, and gets a single resource. So this is a separate server,
+//! which shares no state with the delta ADS server for proxies.
+//!
+//! Source: "xDS Management Server Based Configuration Loading" in the README of envoyproxy/ratelimit.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -35,7 +37,7 @@ pub struct RateLimitConfigServer {
     logged_version: Arc<AtomicU64>,
 }
 
-/// The published configuration, encoded. Its version counts the changes, and `config` is `None` before the first.
+/// The published configuration, encoded. `version` counts the changes. `config` is `None` until one is published.
 #[derive(Default)]
 struct VersionedConfig {
     version: u64,
@@ -127,9 +129,11 @@ impl AggregatedDiscoveryService for RateLimitConfigServer {
 
 /// Sends the current configuration and each later one, until the stream ends.
 async fn send_changes(mut published: watch::Receiver<VersionedConfig>, responses: &Responses) {
+    // Makes the first wait return at once, so that the current configuration is sent.
     published.mark_changed();
     while published.changed().await.is_ok() {
-        // Waiting before the configuration is copied lets a slow client hold less memory, and skip versions.
+        // Waits for room in the channel before copying the configuration. So no copy is held while a slow client is
+        // awaited, and that client skips the versions that were replaced meanwhile.
         let Ok(slot) = responses.reserve().await else { return };
         if let Some(response) = published.borrow_and_update().response() {
             slot.send(Ok(response));

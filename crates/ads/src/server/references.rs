@@ -1,4 +1,7 @@
-//! The resources that Envoy fetches while it warms a cluster or listener.
+//! Finds the resources that Envoy fetches while it warms a cluster or listener.
+//!
+//! Envoy does not use a new cluster until it has the cluster's endpoints, nor a new listener until it has the listener's
+//! route tables. The server needs these references to know when warming is over.
 
 use envoy_types::pb::envoy::config::cluster::v3::Cluster;
 use envoy_types::pb::envoy::config::listener::v3::filter::ConfigType;

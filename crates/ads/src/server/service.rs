@@ -40,6 +40,7 @@ impl AggregatedDiscoveryService for Service {
         &self,
         request: Request<Streaming<DeltaDiscoveryRequest>>,
     ) -> Result<Response<Self::DeltaAggregatedResourcesStream>, Status> {
+        // Only TLS connections have a `ConnectionInfo`. The others come from the Unix socket.
         let connection = request.extensions().get::<ConnectionInfo>();
         let peer = connection.map_or(Peer::Local, |connection| connection.peer.clone());
         let closer = connection.map(|connection| connection.closer.clone());
@@ -55,8 +56,9 @@ impl AggregatedDiscoveryService for Service {
             authorizer: Arc::clone(&self.authorizer),
         };
 
-        // A proxy counts itself as connected once it has the response's headers. So if it may be turned away, they wait
-        // until the stream has decided on that.
+        // A proxy counts itself as connected once it has the response's headers, which are sent when this function
+        // returns. A server with admission control may still turn the proxy away. So such a server holds the headers
+        // back until the stream's task has decided, which the task signals by dropping `undecided`.
         let (undecided, decided) = oneshot::channel();
         tokio::spawn(stream.run(undecided));
         if self.shared.admission.get().is_some() {
