@@ -9,8 +9,11 @@
 //! 2. once these are acknowledged and the clusters' endpoints are sent: route tables and listeners;
 //! 3. once these are acknowledged: removals, in reverse order.
 //!
-//! Then the newest snapshot becomes the target. Endpoints bypass rounds: those of the newest snapshot are sent
-//! immediately.
+//! Then the newest snapshot becomes the target of the next round. Endpoints bypass rounds: the endpoints of the newest
+//! snapshot are sent immediately.
+//!
+//! The proxy is an Envoy or a *native* proxy (Portcullis's own), and the kind of proxy is called its *engine*. When the
+//! proxy has caught up with the newest snapshot, that snapshot's generation (sequence number) is reported as *settled*.
 
 #[cfg(test)]
 mod client;
@@ -44,12 +47,12 @@ use crate::resource::{Engine, Resource, ResourceType};
 use crate::resource_map::ResourceMap;
 use types::Subscriptions;
 
-/// A result of a request or of a round, which becomes an event.
+/// What a request or a round has brought about. The stream reports it to the server's owner as an `Event`.
 #[derive(Clone, Debug, PartialEq)]
 pub(crate) enum SessionEvent {
     Applied(ResourceType, Vec<Arc<Resource>>),
     Rejected(ResourceType, Nack),
-    /// The rules now dropped from a route table.
+    /// The name of a route table, and the routing rules that are now left out of it because Envoy rejected them.
     Dropped(Arc<str>, DroppedRulesReport),
     Settled(Generation),
 }
@@ -76,11 +79,12 @@ pub(crate) struct Session {
     newest: VersionedSnapshot,
     /// The snapshot that the current round sends.
     target: VersionedSnapshot,
-    /// The first response whose ACK is awaited: the round's first, or the first since the last timeout.
+    /// ACKs are awaited for this response and all later ones. It is the round's first response, or the first response
+    /// since the last timeout.
     first_awaited_nonce: Nonce,
     /// When the wait for ACKs times out. `None` until the wait begins.
     ack_deadline: Option<Instant>,
-    /// The dependencies that the round's resources are still waiting for.
+    /// The endpoints and route tables that Envoy still needs before it can use the clusters and listeners of this round.
     warming: HashSet<Reference>,
     /// The last generation that was reported as settled.
     settled: Generation,
@@ -122,8 +126,10 @@ impl Session {
         }
     }
 
-    /// Takes what Envoy rejected and is still published, for its next stream. Empty for a native proxy, which must be
-    /// sent a resource again: it waits for every referenced resource until it has accepted or rejected it.
+    /// Takes the record of what Envoy rejected and is still published, so that its next stream need not send that again.
+    ///
+    /// The record is empty for a native proxy, which must be sent a rejected resource again on each stream. Such a proxy
+    /// waits for every referenced resource until it has either accepted or rejected that resource.
     pub(crate) fn take_rejected(&mut self) -> RejectedState {
         if self.subscriptions.engine() == Engine::Native {
             return RejectedState::default();
@@ -147,7 +153,8 @@ impl Session {
         kind.engine() == self.subscriptions.engine()
     }
 
-    /// Records a newer snapshot. One for another engine is ignored, so the proxy keeps its configuration.
+    /// Records a newer snapshot. A snapshot that was built for the other engine is ignored, so the proxy keeps its
+    /// configuration.
     pub(crate) fn publish(&mut self, versioned: VersionedSnapshot) {
         if versioned.generation <= self.newest.generation
             || versioned.snapshot.is_for_other_engine(self.subscriptions.engine())
@@ -177,6 +184,7 @@ impl Session {
         request: &DeltaDiscoveryRequest,
         now: Instant,
     ) -> Result<(), TooManyNames> {
+        // A request that only changes the subscription has an empty nonce, which does not parse.
         if let Ok(nonce) = request.response_nonce.parse::<Nonce>() {
             self.handle_reply(kind, nonce, request.error_detail.as_ref(), now);
         }
@@ -207,8 +215,8 @@ impl Session {
             self.pending_events.push(SessionEvent::Applied(kind, applied));
         }
         for nack in nacks {
-            // A rejected resource no longer waits for its dependencies. A listener that only loses an access log still
-            // does.
+            // Envoy will not warm a rejected resource, so the round stops waiting for that resource's dependencies. If
+            // only an access log was rejected, the listener is served without the log, and still needs its route tables.
             if nack.reason != NackReason::AccessLog {
                 for reference in references(kind, &nack.resource) {
                     self.warming.remove(&reference);
@@ -300,14 +308,16 @@ impl Session {
         let batch = self.subscriptions.get_mut(kind).next_batch(change_kind, nonce, |name| {
             look_up(kind, name, &self.newest, &self.target, self.support)
         });
-        // There may be a report even without a batch: the proxy may turn out to have the right variant of a table
-        // already.
+        // This comes before the `?`, because there may be a report without a batch: the proxy may turn out to have the
+        // route table without its rejected rules already, so that nothing needs to be sent.
         self.report_dropped_rules(kind);
         let batch = batch?;
         self.nonce = nonce;
 
         if kind.is_endpoints() {
-            // Rounds never wait for endpoints, so a bisection of endpoints needs its own timeout.
+            // After a NACK that names no resource, the response is bisected: its resources are resent in smaller groups,
+            // one group at a time. For other types, the round's ACK timeout ends the wait for a group's reply. Rounds
+            // never wait for endpoints, so endpoints need a timeout of their own.
             self.subscriptions.get_mut(kind).end_bisection_test_at(now + limits::ACK_TIMEOUT);
         } else {
             self.ack_deadline = None; // progress restarts the timeout
@@ -315,8 +325,8 @@ impl Session {
 
         for reference in batch.resources.iter().flat_map(|resource| references(kind, resource)) {
             if reference.kind == ResourceType::Endpoints {
-                // Envoy subscribes to a name only once, but a new or changed cluster waits for endpoints even if
-                // Envoy already has them.
+                // A new or changed cluster stays in warming until Envoy receives its endpoints, even if Envoy already has
+                // them. Envoy does not ask for the same name twice, so the endpoints must be resent unasked.
                 self.subscriptions.get_mut(reference.kind).force_resend(&reference.name);
             }
             self.warming.insert(reference);
@@ -330,7 +340,8 @@ impl Session {
         let Session { subscriptions, warming, .. } = self;
         warming.retain(|reference| !subscriptions.get_mut(reference.kind).is_up_to_date(&reference.name));
 
-        // Route tables come after clusters, so clusters do not wait for them.
+        // A stage waits for endpoints, and for dependencies of the types that the stage awaits. In particular, the stage
+        // of clusters must not wait for route tables, which only a later stage sends.
         let blocks_stage =
             |reference: &Reference| reference.kind.is_endpoints() || kinds.contains(&reference.kind);
         let lacks_ack =
@@ -369,7 +380,8 @@ impl Session {
         self.reset_ack_wait();
     }
 
-    /// Reports the target's generation as settled, once.
+    /// Reports the target's generation as settled, once. Nothing is reported if the proxy has stopped replying or has
+    /// not subscribed yet: then there is nothing left to send, but the proxy may not have the configuration.
     fn settle(&mut self) {
         if self.is_unresponsive {
             return;

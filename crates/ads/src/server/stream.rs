@@ -1,4 +1,7 @@
-//! The I/O of one proxy's stream, driven by its [`Session`].
+//! The I/O of one proxy's stream. Its [`Session`] decides what to send.
+//!
+//! A controller whose configuration may be outdated *turns a proxy away*: it ends the stream, so that the proxy tries
+//! another controller. That can happen when the stream opens (admission), or later (eviction).
 
 use std::future;
 use std::sync::Arc;
@@ -42,6 +45,7 @@ struct FirstRequest {
     kind: ResourceType,
     request: DeltaDiscoveryRequest,
 }
+
 /// Why the server ends a stream.
 enum StreamError {
     /// The proxy violated the protocol or is not authorized, or the server is closing.
@@ -58,7 +62,9 @@ impl From<Status> for StreamError {
 
 impl Stream {
     /// Serves until the proxy disconnects, violates the protocol or is turned away, or the server closes.
-    /// `undecided` is dropped once the proxy is admitted or turned away.
+    ///
+    /// `undecided` is dropped once the proxy is admitted or turned away. The caller waits for that before it sends the
+    /// response's headers, which the proxy takes to mean that it is connected.
     pub(crate) async fn run(mut self, undecided: oneshot::Sender<()>) {
         match self.admit_and_serve(undecided).await {
             Ok(()) => {}
@@ -85,8 +91,8 @@ impl Stream {
         let _ = self.responses.send(Err(status)).await;
     }
 
-    /// Identifies the proxy, decides whether to admit it, and then serves it. What it rejected is restored from its
-    /// last stream, and saved for its next.
+    /// Identifies the proxy, decides whether to admit it, and then serves it. The record of the resources that the proxy
+    /// rejected is restored from the proxy's last stream, and saved for its next stream.
     async fn admit_and_serve(&mut self, undecided: oneshot::Sender<()>) -> Result<(), StreamError> {
         let Some(FirstRequest { node, kind, request }) = self.read_first_request().await? else {
             return Ok(());
@@ -149,8 +155,8 @@ impl Stream {
         Ok(true)
     }
 
-    /// Whether the proxy already has a configuration. Reads its first requests into `requests`, until one names a
-    /// resource that it has, or no more arrive in time.
+    /// Whether the proxy already has a configuration. A proxy reports the versions that it has in its first request for
+    /// each type. So this reads requests into `requests`, until one reports a version or no more arrive in time.
     async fn has_configuration(&mut self, requests: &mut Vec<DeltaDiscoveryRequest>) -> Result<bool, Status> {
         let deadline = tokio::time::Instant::now() + FIRST_REQUESTS_TIMEOUT;
         while requests.iter().all(|request| request.initial_resource_versions.is_empty()) {
@@ -223,7 +229,8 @@ impl Stream {
         }
     }
 
-    /// Passes the session's events to the server's owner. Dropped rules are also remembered for similar proxies.
+    /// Passes the session's events to the server's owner. The routing rules that Envoy rejected are also remembered, so
+    /// that similar Envoys can start without those rules.
     fn emit_session_events(&self, session: &mut Session, node: &Arc<Node>) {
         for session_event in session.take_pending_events() {
             if let SessionEvent::Dropped(table, dropped) = &session_event {
@@ -232,6 +239,7 @@ impl Stream {
             self.emit(to_event(node, session_event));
         }
     }
+
     fn emit(&self, event: Event) {
         let _ = self.shared.events.send(event); // the owner may have dropped the receiver
     }
@@ -239,8 +247,8 @@ impl Stream {
 
 /// Turns the removal of each route table into an update to a table that responds 421.
 ///
-/// Envoy keeps using a removed route table while its listener's connections drain, so they could reach routes that have
-/// since been protected or deleted.
+/// Envoy keeps using a removed route table while its listener's connections drain. Requests on those connections could
+/// still reach routes that have since been deleted, or protected by a policy. The 421 makes clients reconnect instead.
 fn retire_removed_tables(mut response: DeltaDiscoveryResponse) -> DeltaDiscoveryResponse {
     if response.type_url == ResourceType::Routes.url() {
         let retired = |name: String| {

@@ -1,7 +1,10 @@
 //! One proxy's subscription to one type: what it wants, what it was sent, and how it replied.
 //!
-//! A name that may need an update is pending until the session asks for the next response, and then unacknowledged
-//! until the proxy replies. A rejected version is quarantined: a fallback is served in its place.
+//! A name that may need an update is *pending* until the stream's session builds the next response. The name is then
+//! *unacknowledged* until the proxy replies. A version that the proxy rejects is *quarantined*: it is not sent again,
+//! and a fallback, such as the last accepted version, is served in its place.
+//!
+//! A rejected route table is treated more finely. Its faulty routing rules are searched for, and *dropped* from it.
 
 mod acks;
 mod sending;
@@ -27,7 +30,7 @@ pub(crate) enum Lookup {
     Found(Arc<Resource>),
     /// The resource does not exist.
     Absent,
-    /// The resource exists only in a newer snapshot than the one being sent (the current round).
+    /// The resource is not in the snapshot that is being sent (the current *round*), but is in a newer snapshot.
     NextRound,
 }
 
@@ -38,7 +41,7 @@ pub(crate) enum ChangeKind {
     Additions,
     /// Removed resources.
     Removals,
-    /// Both, for a type whose additions may depend on its removals.
+    /// Both in one response, because an addition may need what a removal frees, such as a listener's address.
     AdditionsAndRemovals,
 }
 
@@ -109,7 +112,7 @@ pub(crate) struct Subscription {
     /// The names in each response that has no reply yet.
     unacked: BTreeMap<Nonce, Vec<Arc<str>>>,
     quarantined: Quarantined,
-    /// The names being bisected after a NACK that named no resource.
+    /// The names that are resent in ever smaller groups, to find the cause of a NACK that named no resource.
     candidates: NackCandidates,
     /// The search for rejected rules in each route table.
     tables: Tables,
@@ -139,7 +142,8 @@ impl Subscription {
             self.resend.insert(Arc::clone(name));
             self.pending.insert(Arc::clone(name));
         } else if !self.started {
-            // A reconnecting proxy renews its subscriptions one type at a time, and may yet report having this version.
+            // A reconnecting proxy renews its subscriptions one type at a time, and has not reached this type yet. It may
+            // then report that it has this version, so remember that the resource must be sent all the same.
             self.resend.insert(name.into());
         }
     }

@@ -1,4 +1,7 @@
 //! A mock proxy that receives and acknowledges responses only when a test says so.
+//!
+//! It acts as either *engine*: Envoy, or the native proxy (Portcullis's own). A test makes it reject a resource version
+//! by listing that version as *poisoned*.
 
 use std::collections::{BTreeMap, BTreeSet, HashMap, VecDeque};
 use std::time::{Duration, Instant};
@@ -65,7 +68,7 @@ impl Client {
         client
     }
 
-    /// Opens a new stream, and reports its versions and subscriptions.
+    /// Opens a new stream, on which the proxy reports its versions and subscriptions.
     pub(super) fn reconnect(&mut self) {
         self.open_stream();
         for kind in kinds(self.engine) {
@@ -103,9 +106,10 @@ impl Client {
         self.session.publish(versioned);
     }
 
+    /// Subscribes to a name. The proxy forgets its version, like a real proxy that may have discarded the resource.
     pub(super) fn subscribe(&mut self, kind: ResourceType, name: &str) {
         self.names.entry(kind).or_default().insert(name.to_owned());
-        self.accepted_versions.remove(&(kind, name.to_owned())); // it may have discarded the resource
+        self.accepted_versions.remove(&(kind, name.to_owned()));
         self.request(kind, |request| request.resource_names_subscribe.push(name.to_owned()));
     }
 

@@ -1,7 +1,7 @@
 //! The order in which a round's changes are sent.
 //!
-//! A round brings a proxy to one snapshot. Dependencies are added before their users and removed after them (make
-//! before break).
+//! A *round* brings a proxy to one snapshot, in several stages. Dependencies are added before the resources that use
+//! them, and removed after those resources (make before break).
 
 use crate::resource::ResourceType::{
     Cluster, Endpoints, Listener, NativeCluster, NativeEndpoints, NativeListener, NativePort, NativeRoute,
@@ -24,23 +24,24 @@ const ENVOY: &[Stage] = &[
         changes: &[(Endpoints, Additions), (Secret, Additions), (Cluster, Additions)],
         awaited_types: &[Cluster],
     },
-    // One listener may take over the address of a removed one, so both go in one response. Tables come first: a new
-    // TLS listener may refer to a table that Envoy already has, and would not wait for its update.
+    // A new listener may take over the address of a removed listener, so additions and removals go in one response.
+    // Route tables are sent before listeners. A new TLS listener may refer to a table that Envoy already has, and Envoy
+    // would then serve the outdated table on that listener, without waiting for the table's update.
     Stage {
         changes: &[(Routes, Additions), (Listener, AdditionsAndRemovals)],
         awaited_types: &[Cluster, Listener, Routes],
     },
     Stage { changes: &[(Routes, Removals), (Cluster, Removals)], awaited_types: &[Routes, Cluster] },
-    // Envoy unsubscribes from these by itself when it no longer needs them.
+    // Envoy unsubscribes from endpoints and secrets by itself when it no longer needs them.
     Stage { changes: &[(Endpoints, Removals), (Secret, Removals)], awaited_types: &[Secret] },
 ];
 
-/// The types whose ACKs a native proxy's stages wait for: all but endpoints.
+/// The types whose ACKs are awaited from a native proxy (Portcullis's own proxy): all but endpoints.
 const NATIVE_AWAITED_TYPES: [ResourceType; 6] =
     [NativeSecret, NativeCluster, NativeRule, NativeRoute, NativeListener, NativePort];
 
-/// The stages for a native proxy: additions, then removals. It resolves references itself, so no type waits for
-/// another.
+/// The stages for a native proxy: additions, then removals. That proxy resolves references itself, so no addition has
+/// to wait for the ACK of another type.
 const NATIVE: &[Stage] = &[
     Stage {
         changes: &[

@@ -3,11 +3,12 @@
 use crate::resource::{Engine, ResourceType};
 use crate::server::subscription::Subscription;
 
-/// One subscription for each type of the proxy's engine.
+/// One subscription for each resource type of the proxy's engine. The engine is the kind of proxy: Envoy, or
+/// Portcullis's native proxy.
 pub(super) struct Subscriptions {
     engine: Engine,
     by_type: Vec<(ResourceType, Subscription)>,
-    /// Stands in for the types of the other engine. Never subscribed to.
+    /// What `get_mut` returns for a type of the other engine, so that callers need not handle a missing subscription.
     placeholder: Subscription,
 }
 
@@ -37,7 +38,8 @@ impl Subscriptions {
         self.by_type.iter_mut().map(|(kind, subscription)| (*kind, subscription))
     }
 
-    /// Whether the proxy has subscribed to the types that it needs in order to listen.
+    /// Whether the proxy has subscribed to the types that it needs before it can serve traffic. Envoy subscribes to its
+    /// other types only if a cluster or listener refers to them.
     pub(super) fn has_initial_subscriptions(&mut self) -> bool {
         let needed: &[ResourceType] = match self.engine {
             Engine::Envoy => &[ResourceType::Cluster, ResourceType::Listener],

@@ -1,8 +1,13 @@
 //! Handles ACKs and NACKs.
 //!
-//! A rejected version is *quarantined*: it is not sent again, and a fallback takes its place. Only a failed bind, a
-//! missing module and a log file that cannot be opened are retried. If a NACK names no resource, the response is
-//! bisected to find the one at fault.
+//! A rejected version is *quarantined*: it is not sent again, and a *fallback* takes its place. The fallback is the last
+//! accepted version, the same listener without some access logs, a version that refuses traffic, or removal. Only three
+//! errors are retried: a failed bind, a module that Envoy is still fetching, and a log file that cannot be opened.
+//!
+//! Two searches narrow a NACK down:
+//!
+//! - If the NACK names no resource, the response is *bisected*: its resources are resent in ever smaller groups.
+//! - If a route table is at fault, *variants* of it that lack some rules are sent, to isolate the faulty rules.
 
 use std::collections::HashMap;
 use std::sync::Arc;
@@ -28,13 +33,14 @@ pub(crate) struct Quarantine {
     pub(super) fallback: Fallback,
     /// When to retry, if the error may be temporary.
     retry: Option<Instant>,
-    /// The last delay before a retry, if the fallback lacks a log file that Envoy could not open. Such a version stays
-    /// in quarantine during a retry, so that the same failure is not reported again.
+    /// The last delay before a retry. Set only if the version was rejected for a log file that Envoy could not open.
+    /// Such a version stays in quarantine during a retry, so that the same failure is not reported again.
     log_file_delay: Option<Duration>,
 }
 
 impl Quarantine {
-    /// Whether the rejected version is to be sent, to see if its log file can be opened now.
+    /// Whether the rejected version is to be sent, to see if its log file can be opened now. `retry` is cleared when its
+    /// time has come.
     pub(super) fn is_retrying(&self) -> bool {
         self.log_file_delay.is_some() && self.retry.is_none()
     }
@@ -47,7 +53,7 @@ impl Quarantine {
         self.retry = Some(now + delay);
     }
 
-    /// Whether a retry has failed as the first attempt did.
+    /// Whether `nack` says that a retry of the log file has failed with the same error as the first attempt.
     fn is_repeated_by(&self, nack: &Nack) -> bool {
         let Fallback::WithoutLogs(_, first_messages) = &self.fallback else { return false };
         self.is_retrying()
@@ -62,7 +68,7 @@ impl Subscription {
         self.unacked.range(from..).next().is_some() || !self.candidates.is_finished()
     }
 
-    /// Ends the current bisection test without a result.
+    /// Stops waiting for the reply to the group that the bisection sent last (its current *test*).
     pub(crate) fn end_bisection_test(&mut self) {
         self.candidates.end_bisection_test();
     }
@@ -108,7 +114,7 @@ impl Subscription {
         (applied, access_log_nacks)
     }
 
-    /// The quarantine entry of which this resource is the fallback. `None` if the resource is no fallback.
+    /// If `resource` is the fallback for a quarantined version, returns that version's quarantine entry.
     fn quarantine_for_fallback(&self, resource: &Resource) -> Option<&Quarantine> {
         let quarantine = self.quarantined.get(&resource.name)?;
         let fallback = quarantine.fallback.resource()?;
@@ -147,9 +153,10 @@ impl Subscription {
         Some(in_flight.update)
     }
 
-    /// Handles a NACK, and returns the resources known to be at fault. These are quarantined. The others are sent
-    /// again: together if the fault is known, otherwise in ever smaller groups. For a faulty route table, another
-    /// variant is sent if a single rule may be the cause.
+    /// Handles a NACK, and returns the resources that are known to be at fault. Those resources are quarantined.
+    ///
+    /// The response's other resources are sent again: together if the fault is known, or else in ever smaller groups. If
+    /// a route table is at fault and a single rule may be the cause, another variant of the table is sent instead.
     pub(crate) fn handle_nack(&mut self, nonce: Nonce, message: &str, now: Instant) -> Vec<Nack> {
         self.candidates.record_reply(nonce);
         if is_temporary(message) {
@@ -168,7 +175,8 @@ impl Subscription {
         }
 
         if resources.is_empty() {
-            // Removals cannot be rejected, and sending them again would not help.
+            // The response held nothing but removals. A proxy cannot refuse a removal, and sending it again would not
+            // help, so the removals count as done.
             for name in &removed {
                 self.sent_versions.remove(name);
             }
@@ -176,8 +184,8 @@ impl Subscription {
             self.pending.extend(removed);
         }
 
-        // If the NACK names nothing but the response held only one resource, that one is at fault. This does not hold
-        // if the response also had a version that was superseded since, which may be the cause.
+        // If the NACK names nothing and the response held only one resource, that resource is at fault. The exception is
+        // a response that also held a version that has been superseded since: that version may have been the cause.
         let mut nacks = nack::parse_rejected(message, &resources);
         if nacks.is_empty()
             && !any_superseded
@@ -206,11 +214,13 @@ impl Subscription {
         to_report
     }
 
-    /// Quarantines a rejected resource and chooses its fallback. Returns the rejection, unless it is not final yet
-    /// or was already reported.
+    /// Quarantines a rejected resource and chooses its fallback. Returns the rejection to report. `None` if it was
+    /// already reported, or if the reply to the fallback must first show whether only an access log was at fault.
     fn fall_back(&mut self, mut nack: Nack, now: Instant) -> Option<Nack> {
         let sent = Arc::clone(&nack.resource);
         let name = &sent.name;
+
+        // The log file still cannot be opened. The fallback stays as it is.
         if let Some(quarantine) = self.quarantined.get_mut(name)
             && quarantine.is_repeated_by(&nack)
         {
@@ -230,13 +240,14 @@ impl Subscription {
             self.sent_versions.get(name).is_some_and(|versions| versions.accepted_version.is_some());
         let quarantine = self.quarantined.get_mut(name)?;
 
-        // Even the version that refuses the traffic was rejected, so only removal is safe.
+        // The previous fallback was a version that refuses the traffic, and even that was rejected. Only removal keeps the
+        // proxy from serving that traffic with its older, unprotected version.
         if let Some(Fallback::Closed(_)) = previous_fallback {
             quarantine.fallback = Fallback::Removed;
             return None;
         }
 
-        // An access log may be the cause. The reply to this fallback will tell.
+        // An access log may be the cause, so try the listener without logs. An ACK of that fallback will confirm it.
         if let Some(fallback) = fallback::without_logs(&sent, &nack, previous_fallback.as_ref()) {
             quarantine.fallback = fallback;
             if nack.is_about_log_file() {
@@ -246,6 +257,8 @@ impl Subscription {
             return None;
         }
 
+        // The rejected version may add a protection, such as authentication, that the proxy's older version lacks. If so,
+        // the older version must not go on serving that traffic.
         quarantine.fallback = if !has_accepted_version {
             // The proxy has no older version that could serve traffic unprotected.
             Fallback::LastGood
@@ -266,8 +279,8 @@ impl Subscription {
         }
     }
 
-    /// Handles a NACK that rejects only the resources it names. Returns the accepted and the rejected ones. Any
-    /// other NACK rejects the whole response.
+    /// Handles a native proxy's NACK, and returns the accepted resources and the rejected ones. Such a NACK is usually
+    /// *partial*: it rejects only the resources that it names. If it is not partial, it rejects the whole response.
     pub(crate) fn handle_partial_nack(
         &mut self,
         nonce: Nonce,
@@ -278,7 +291,7 @@ impl Subscription {
             return (Vec::new(), self.handle_nack(nonce, message, now));
         }
 
-        // There may be no NACKs, if the named resources were superseded.
+        // The list may be empty, if later responses have superseded the named resources.
         let nacks = nack::parse_rejected(message, &self.resources_in_flight(nonce));
         for nack in &nacks {
             let name = &nack.resource.name;
@@ -313,7 +326,8 @@ impl Subscription {
     fn quarantine(&mut self, nack: &Nack, now: Instant) {
         let name = &nack.resource.name;
 
-        // A version that was accepted once but is rejected now is no fallback: it would be resent forever.
+        // The proxy may reject a version that it accepted earlier. That version cannot be its own fallback, because it
+        // would be resent and rejected forever.
         let mut last_good = None;
         if let Some(sent) = self.sent_versions.get_mut(name) {
             sent.last_good.take_if(|accepted| accepted.version == nack.resource.version);
@@ -360,7 +374,8 @@ impl Subscription {
             if is_due {
                 pending.insert(Arc::clone(name));
             }
-            !is_due || quarantine.is_retrying()
+            let leaves_quarantine = is_due && !quarantine.is_retrying();
+            !leaves_quarantine
         });
     }
 
