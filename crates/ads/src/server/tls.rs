@@ -1,4 +1,7 @@
-//! Accepts mutual TLS connections.
+//! Accepts the mutual TLS connections of proxies, for the gRPC server (tonic).
+//!
+//! Each connection makes its client's certificates available to its streams, for authorization. It also lets a stream
+//! close the whole connection, which makes the proxy connect anew and so perhaps reach another controller.
 
 use std::io;
 use std::pin::Pin;
@@ -69,7 +72,7 @@ impl AsyncRead for Connection {
         buffer: &mut ReadBuf<'_>,
     ) -> Poll<io::Result<()>> {
         if self.close_requests.poll_recv(context).is_ready() {
-            // Closing the channel makes every later read fail too.
+            // A closed channel is always ready, so every later read fails too.
             self.close_requests.close();
             return Poll::Ready(Err(io::ErrorKind::ConnectionAborted.into()));
         }
@@ -95,7 +98,8 @@ impl AsyncWrite for Connection {
     }
 }
 
-/// Accepts connections and performs their handshakes with the current configuration, until the receiver is dropped.
+/// Accepts connections, performs their handshakes with the current `config`, and sends them to `connections`. Returns
+/// when the receiver of `connections` is dropped.
 pub(crate) async fn accept(
     listener: TcpListener,
     config: watch::Receiver<Arc<ServerConfig>>,

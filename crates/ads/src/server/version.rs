@@ -1,4 +1,4 @@
-//! A published snapshot, and the difference between two.
+//! A published snapshot with its generation (sequence number), and the difference between two snapshots.
 
 use std::sync::Arc;
 

@@ -1,7 +1,8 @@
 //! Computes the next delta xDS response for one resource type on one stream.
 //!
-//! For each pending name, it compares what the proxy has, or was last sent, with what it should have. That is normally
-//! the published resource. After a NACK it is the resource's fallback or, for a route table, a *variant*: the table
+//! A name is *pending* if it may need an update. For each pending name, this compares what the proxy has, or was last
+//! sent, with what the proxy should have. That is normally the published resource. If the proxy rejected that version,
+//! it is a *fallback*, such as the last accepted version. For a route table it may also be a *variant*: the table
 //! without the rules that this proxy rejects.
 //!
 //! If a NACK names no resource, the resources of that response are *candidates*. They are sent again in ever smaller
@@ -15,8 +16,9 @@ use crate::limits;
 use crate::recovery::Fallback;
 use crate::resource::Resource;
 
-/// Stands in for the accepted version if the proxy may or may not have the resource, because it subscribed again or was
-/// sent an update before it replied. It equals no real version, so the resource is sent again.
+/// Stands in for the accepted version when the server cannot know what the proxy has. That happens if the proxy
+/// subscribed to the name again, or was sent a second update before it replied to the first. This value equals no real
+/// version, so the resource is sent again.
 const UNKNOWN: &str = "";
 
 /// What to send for a name.
@@ -54,7 +56,7 @@ impl Subscription {
             }
         }
 
-        // Candidates for an unexplained NACK are sent alone, so that the reply is about their group only.
+        // A group of candidates is sent only in an otherwise empty response, so that the reply is about that group alone.
         let allows_additions = change_kind != ChangeKind::Removals;
         while batch.is_empty() && allows_additions {
             let Some(group) = self.candidates.next_group(nonce) else { break };
@@ -66,6 +68,7 @@ impl Subscription {
             }
         }
 
+        // A starting proxy waits for a first response, even if there are no resources to send.
         let mut send_even_if_empty = false;
         if allows_additions {
             send_even_if_empty = mem::take(&mut self.response_due);
@@ -77,8 +80,8 @@ impl Subscription {
         Some(batch)
     }
 
-    /// Adds what is due for a name to the batch. If that has to wait for a later stage or round, the name stays
-    /// pending.
+    /// Adds the update that is due for a name to the batch. The name stays pending if the update is not of the
+    /// `change_kind` that is being sent now, or if the resource is only in a newer snapshot.
     fn add_or_keep_pending(
         &mut self,
         name: Arc<str>,
@@ -87,6 +90,8 @@ impl Subscription {
         batch: &mut Batch,
     ) {
         let published = look_up(&name);
+
+        // The resource no longer exists, so its rejections are forgotten.
         if matches!(published, Lookup::Absent) {
             self.quarantined.remove(&name);
             self.tables.remove(&name);
@@ -123,8 +128,8 @@ impl Subscription {
             }
         }
 
-        // A proxy that subscribed again may have discarded the resource, and this response may be rejected or not
-        // contain it.
+        // A proxy that subscribed again may have discarded the resource. This response may not restore it: the proxy may
+        // reject the response, or the response may not contain the resource. So the accepted version is no longer known.
         let was_resend = self.resend.remove(&name);
         if was_resend
             && let Some(SentVersion { accepted_version: Some(accepted_version), .. }) =
@@ -138,7 +143,8 @@ impl Subscription {
     /// that was rejected as a whole, is returned as it is.
     fn variant(&mut self, name: &Arc<str>, resource: Arc<Resource>) -> Arc<Resource> {
         let Some(recovery) = &resource.table else {
-            self.tables.remove(name); // the search in an earlier version says nothing about this one
+            // If an earlier version was searched for faulty rules, that search says nothing about this version.
+            self.tables.remove(name);
             return resource;
         };
         if let Some(quarantine) = self.quarantined.get(name)

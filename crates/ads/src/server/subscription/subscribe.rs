@@ -29,8 +29,8 @@ impl Subscription {
         for name in &request.resource_names_unsubscribe {
             self.unsubscribe(name);
         }
-        // xDS transport protocol, "How the client specifies what resources to return": a first request without
-        // names is a wildcard for listeners and clusters. For native proxies it is one for every type.
+        // xDS transport protocol, "How the client specifies what resources to return": a first request without names
+        // is a wildcard subscription for listeners and clusters. For Portcullis's native proxy, that holds for every type.
         let allows_wildcard = matches!(kind, ResourceType::Cluster | ResourceType::Listener);
         let empty_means_wildcard = is_first_request && (allows_wildcard || kind.engine() == Engine::Native);
         if empty_means_wildcard && request.resource_names_subscribe.is_empty() {
@@ -57,20 +57,23 @@ impl Subscription {
             self.pending.insert(name.as_str().into());
         }
 
+        // A search for the rules that Envoy rejects in a route table carries over from the earlier stream. Each search
+        // needs to know which version of its table Envoy has now.
         for (name, isolation) in &mut self.tables {
             isolation.resume(request.initial_resource_versions.get(&**name).map(String::as_str));
         }
     }
 
-    /// Subscribes to every resource of the type. A proxy that has none yet gets a response even if there are none.
+    /// Subscribes to every resource of the type. A proxy that has no resource of the type yet is waiting for a first
+    /// response, so it gets one even if there is nothing to send.
     fn subscribe_to_all(&mut self, all: &ResourceMap) {
         self.wildcard = true;
         self.response_due = self.sent_versions.is_empty();
         self.pending.extend(all.keys().cloned());
     }
 
-    /// Subscribes to one name. The resource is sent even if it is unchanged, unless this is the first request and the
-    /// proxy reported having it.
+    /// Subscribes to one name. The resource is sent even if it is unchanged, because the proxy may have discarded it. The
+    /// exception is a first request in which the proxy reports that it has the resource.
     fn subscribe_to(&mut self, name: Arc<str>, is_first_request: bool) {
         self.pending.insert(Arc::clone(&name));
         let is_reported = is_first_request && self.sent_versions.contains_key(&name);
@@ -92,7 +95,8 @@ impl Subscription {
 
         let Some(name) = self.names.take(name) else { return };
         if self.wildcard {
-            // The proxy must learn whether the wildcard still covers the name.
+            // The proxy cannot tell whether the wildcard still covers the name, and so whether to keep the resource. The
+            // server tells it by sending either the resource or its removal.
             self.pending.insert(Arc::clone(&name));
             self.resend.insert(name);
         } else {
