@@ -1,5 +1,8 @@
-//! Access logs. Envoy logs requests in the connection manager, upstream attempts in the router, and connections in
-//! the listener.
+//! Translates the access logs of listeners into Envoy's loggers.
+//!
+//! Envoy attaches loggers in three places: the connection manager logs requests, the router logs upstream attempts, and
+//! the Envoy listener logs connections. Several Gateway listeners (`Listener` here) may share one Envoy listener and one
+//! connection manager, so a logger may need a filter that limits it to the traffic of its own Gateway listeners.
 
 mod proto;
 mod service;
@@ -85,8 +88,8 @@ pub(crate) fn for_listeners(
     envoy_logs
 }
 
-/// The listener-level logs of a port. For [`LogSubject::Everything`], these cover only connections that match no
-/// filter chain, because the rest are logged as requests.
+/// The loggers of a port's Envoy listener, which log connections. A log of [`LogSubject::Everything`] gets only the
+/// connections that match no filter chain here, because the other connections are logged as requests.
 pub(crate) fn for_connections(port: &Port, upstreams: &UpstreamRecorder<'_>) -> Vec<EnvoyLog> {
     // Each distinct log, with the first listener that has it.
     let mut logs: BTreeMap<&AccessLog, &Arc<Listener>> = BTreeMap::new();

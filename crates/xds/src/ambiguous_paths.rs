@@ -1,29 +1,37 @@
-//! Stops requests from bypassing a *protected* rule (one with access control or a rate limit, or that fails closed)
-//! with a path that the backend normalizes. For example, `//admin` does not match a protected `/admin` rule, but a
-//! backend may read it as `/admin`. Such a request gets 400. This is `ListenerTable::check_path` of
-//! `portcullis-routing` as Envoy filters.
+//! Stops requests from bypassing a protected rule with a path that the backend normalizes.
+//!
+//! A rule is *protected* if it has access control or a rate limit, or if it fails closed. Each of these is a
+//! *protection*. For example, `//admin` does not match a protected `/admin` rule, but a backend may read it as `/admin`.
+//! Such a request gets 400. This file builds Envoy filters that do what `ListenerTable::check_path` of
+//! `portcullis-routing` does in Portcullis's own proxy.
+//!
+//! # The check
 //!
 //! The *variants* of a path are the other paths that a backend may read it as. Routes list their protections in their
 //! metadata. The script `check.lua` matches routes again with each variant. It rejects the request if the variant's
 //! route has a protection that the request's route lacks, or if the authorization rules of the request's route are
 //! stricter for the variant.
 //!
-//! A Lua filter can match routes again only once, so there is one filter for each variant. They share one name, and
-//! with it the one script (and Lua VM) of the route table.
+//! A Lua filter can match routes again only once, so there is one filter for each variant. Envoy finds per-route
+//! configuration by filter name. So all these filters have the same name, and share the one script (and Lua VM) that
+//! the route table configures under that name.
 //!
-//! The first filter also does the work of `ListenerTable::normalized_path`. It cannot move a request to another route,
-//! whose filters Envoy has not created, so it redirects to the normalized path with 307.
+//! The first filter also serves the rules of Ingresses, which must match a path with its slashes merged (as in
+//! `ListenerTable::normalized_path`). The filter cannot move a request to the route that the merged path matches,
+//! because Envoy has not created that route's filters. So it redirects to the merged path with 307.
 //!
-//! The filters run after a Gateway listener's ExternalAuth filters, which may change what matches, and before a
-//! rule's:
+//! # Where the filters are
 //!
-//! - Usually they are behind the [`gate`], a composite filter in the connection manager that creates them only for
-//!   unusual paths. It is disabled unless the route table has the script, so protecting a rule changes no Envoy
-//!   listener and takes effect on open connections.
-//! - Where a Gateway listener has ExternalAuth, they are in the filter chain of each virtual host with a protected
-//!   rule ([`in_chain`]), where Envoy supports no gate.
-//! - Where a rule has Envoy match routes again after its filters, the chain has them too, because the gate sees only
-//!   the first match.
+//! The check must run after a Gateway listener's ExternalAuth filters, which may change which route matches, and before
+//! a rule's filters.
+//!
+//! - Usually the filters are behind the [`gate`], a composite filter in the connection manager that creates them only
+//!   for unusual paths. The gate is always present, but disabled unless the route table has the script. So protecting a
+//!   rule changes no Envoy listener, and takes effect on open connections.
+//! - If a Gateway listener has ExternalAuth, the filters are in the HTTP filter chain of each virtual host that has a
+//!   protected rule ([`in_chain`]). Envoy supports no gate there.
+//! - If a rule makes Envoy match routes again after the rule's filters, the filters are in that chain as well, because
+//!   the gate sees only the first match.
 
 mod path_condition;
 mod proto;
@@ -68,8 +76,11 @@ const GATE_FILTER: &str = "portcullis.path_check";
 const IN_CHAIN_FILTER: &str = "portcullis.path_check_in_chain";
 const SCRIPT: &str = include_str!("ambiguous_paths/check.lua");
 
-/// Request targets whose path has no variants. The check runs for all others, including those that are not UTF-8
-/// and those with lower-case digits in an escape, which Envoy does not normalize.
+/// Matches the request targets whose path has no variants: non-empty segments, and then an optional query. A segment has
+/// only characters and escapes that no backend reads differently, so no `;`, `%2F` or `%5C`, for example.
+///
+/// The check runs for all other targets. These include targets that are not UTF-8, and targets with lower-case digits in
+/// an escape, which Envoy does not normalize.
 const UNAMBIGUOUS_PATH: &str = concat!(
     r"(?:/(?:[!$&-.0-:=@-Z_a-z~]|%(?:[016-9A-F][0-9A-F]|2[0235DE]|3[0-9CEF]|4[1-9A-F]|5[0-9ABD-F]))+)*/?",
     r"(?:\?[!-~]*)?"
@@ -119,7 +130,8 @@ fn may_be_ambiguous() -> Predicate {
     }
 }
 
-/// Whether this rule makes it necessary to check the paths of its listener's requests.
+/// Whether this rule makes it necessary to check the paths of its listener's requests: it is protected, or it is an
+/// Ingress's rule that needs the redirect to the path with merged slashes.
 pub(crate) fn is_needed_for(rule: &Rule) -> bool {
     rule.is_protected() || rule.handling().merges_slashes
 }
@@ -130,10 +142,12 @@ pub(crate) fn in_chain(listener: &Listener) -> impl Iterator<Item = TypedExtensi
     variant_filters(filter_name(listener))
 }
 
-/// One Lua filter for each variant, which knows its number. The script comes from the route table.
+/// One Lua filter for each variant. The script comes from the route table, and reads from `n` in the filter's context
+/// which variant to check.
 fn variant_filters(name: &'static str) -> impl Iterator<Item = TypedExtensionConfig> {
     (1u32..).take(MAX_PATH_VARIANTS).map(move |number| {
-        // Text is shorter than a protobuf double, and every filter chain of a listener repeats it.
+        // The number is given as a string, which encodes shorter than a protobuf double. That matters because every
+        // filter chain of a listener repeats these filters.
         let number = Value { kind: Some(Kind::StringValue(number.to_string())) };
         let lua = Lua {
             clear_route_cache: Some(boolean(false)),
@@ -152,14 +166,20 @@ pub(crate) fn rule_metadata(rule: &Rule, listener: &Listener) -> Option<Metadata
     if let Some(conditions) = rule.authorization().and_then(path_condition::restricted_paths) {
         fields.push(("restricted".to_owned(), conditions));
     }
+
+    // A route that responds locally sends nothing to a backend, so the script does not require a rate limit of it.
     let responds_without_backend = !matches!(rule.action, Action::Forward(_));
     if responds_without_backend {
         fields.push(flag("local"));
     }
+
+    // An authorization service that is told the path may decode it, and let the request pass because it seems to lead to
+    // another backend. So a variant that leads to other backends counts as having a different protection.
     if let Some(backends) = rule.backends_authorized_by_path() {
         fields.push(flag(format!("backends/{}", names::digest(&backends))));
     }
-    // Only the rules of Ingresses merge slashes.
+    // Only the rules of Ingresses merge slashes. The rule's identity lets the script see whether the merged path leads
+    // to another rule.
     if rule.handling().merges_slashes {
         let identity = format!("{}/{}", rule.id.route, rule.id.index);
         fields.push(("ingress".to_owned(), Kind::StringValue(identity)));
@@ -171,8 +191,9 @@ pub(crate) fn rule_metadata(rule: &Rule, listener: &Listener) -> Option<Metadata
     Some(Metadata::default().with(filter_name(listener), fields))
 }
 
-/// The metadata field for a protection. Its name is equal for equal protections. Its value is the condition for the
-/// paths that the protection covers, or `true` for all paths.
+/// The metadata field for a protection. The script compares the protections of two routes by field name, so the name
+/// includes a digest of the protection's settings. The value is the condition for the paths that the protection covers,
+/// or `true` for all paths.
 fn protection_field(conditional: ConditionalProtection<'_>) -> (String, Kind) {
     let (name, paths) = match conditional.protection {
         Protection::Closed => flag("closed"),
@@ -191,8 +212,11 @@ fn protection_field(conditional: ConditionalProtection<'_>) -> (String, Kind) {
     }
 }
 
-/// The metadata of a virtual host, which lists the hostnames whose rules are not all protected alike. Only on those is
-/// a path rejected for having more variants than can be checked. `None` if there are no such hostnames.
+/// The metadata of a virtual host. It lists `uneven_domains`: the hostnames whose rules are not all protected alike.
+/// `None` if there are no such hostnames.
+///
+/// A path may have more variants than there are filters to check them. The script rejects such a path only on these
+/// hostnames, because elsewhere every variant leads to the same protections.
 pub(crate) fn host_metadata(uneven_domains: &[String], listener: &Listener) -> Option<Metadata> {
     if uneven_domains.is_empty() {
         return None;
@@ -265,8 +289,8 @@ impl CheckedListeners {
         LuaPerRoute { r#override: Some(Override::SourceCode(source)), ..Default::default() }
     }
 
-    /// Disables the gate in an `encoded` virtual host, unless the host's listener needs the gate or the table does not
-    /// enable it anyway.
+    /// Disables the gate in an `encoded` virtual host whose listener does not need it. The gate is enabled for a whole
+    /// route table, which several listeners may share. If the table does not enable the gate, nothing needs disabling.
     pub(crate) fn disable_gate_if_unused(&self, listener_index: usize, encoded: Bytes) -> Bytes {
         if !self.gated || self.filters.get(listener_index) == Some(&Some(GATE_FILTER)) {
             return encoded;
@@ -274,7 +298,7 @@ impl CheckedListeners {
 
         let disabled = any(&FilterConfig { disabled: true, ..FilterConfig::default() });
         let addition = proto::HostFilters { configs: [(GATE_FILTER.to_owned(), disabled)].into() };
-        // Concatenated messages are read as their union.
+        // Protobuf merges concatenated messages, so the addition can be appended without decoding the host.
         [&*encoded, &addition.encode_to_vec()].concat().into()
     }
 }

@@ -1,14 +1,15 @@
 //! Given a cluster or endpoints of the previous model, finds their version in the current model.
 //!
-//! Successive models share the `Arc` of whatever is unchanged.
+//! The model is the configuration that is translated for Envoy. After each change, the translator must find out which
+//! backends have changed. Successive models share the `Arc` of whatever is unchanged, which makes that cheap.
 
 use std::collections::HashSet;
 use std::sync::Arc;
 
 use portcullis_model::{Cluster, Endpoints, EndpointsKey, Model};
 
-/// A model's clusters and endpoints. Unchanged ones are recognised by their pointer, because looking up thousands
-/// by name takes half the time of an update.
+/// A model's clusters and endpoints. Unchanged ones are recognised by their pointer. Looking up thousands of them by name
+/// would take half the time of an update.
 pub(crate) struct Backends<'m> {
     pub(crate) model: &'m Model,
     /// The memory address of each of the model's clusters and endpoints.

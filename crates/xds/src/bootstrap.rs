@@ -79,7 +79,8 @@ fn patched(
     Ok(from_json(&json)?)
 }
 
-/// Parses and validates a bootstrap. Its `Any` values are kept as text, because only Envoy may know their types.
+/// Parses and validates a bootstrap. Its `Any` values are kept as JSON text, because they may have extension types that
+/// only Envoy knows.
 fn from_json(json: &Value) -> Result<DynamicMessage, JsonError> {
     let mut json = json.clone();
     any::wrap_all(&mut json);
@@ -96,7 +97,7 @@ fn to_json(message: &DynamicMessage) -> Result<Value, JsonError> {
     Ok(json)
 }
 
-/// Merges two messages by concatenating their encodings.
+/// Merges two messages by concatenating their encodings, which protobuf decodes as a merge.
 fn merged(base: &DynamicMessage, overlay: &DynamicMessage) -> Result<DynamicMessage, JsonError> {
     let mut bytes = base.encode_to_vec();
     bytes.extend(overlay.encode_to_vec());

@@ -1,8 +1,8 @@
-//! The pages that browsers get for Envoy's own errors.
+//! The HTML pages that browsers get for Envoy's own errors.
 //!
-//! A route has its pages in its metadata, where the local reply mappers of every listener look for them. So turning
-//! them on changes no listener, and a request that succeeds pays nothing. Envoy compiles the mappers' expressions for
-//! each filter chain, so keep those short.
+//! A route has its pages in its metadata. Every listener has local reply mappers, which look for the pages there. So
+//! turning the pages on changes no listener, and a request that succeeds pays nothing. Envoy compiles the mappers' CEL
+//! expressions again for each filter chain, so keep the expressions short.
 
 use envoy_types::pb::envoy::config::core::v3::SubstitutionFormatString;
 use envoy_types::pb::envoy::config::core::v3::substitution_format_string::Format;
@@ -12,7 +12,7 @@ use portcullis_model::{BrowserPage, Rule};
 use crate::ambiguous_paths::Metadata;
 use crate::values::text;
 
-/// The namespace of the metadata, whose keys are statuses.
+/// The namespace of the pages in a route's metadata. Each key is an HTTP status, and its value is the page.
 const NAMESPACE: &str = "portcullis.pages";
 
 /// Adds the pages to a route's metadata, if the route's rule has error pages.
@@ -37,7 +37,8 @@ pub(crate) fn body() -> SubstitutionFormatString {
     let keys = BrowserPage::ALL.map(|page| format!("{0}: '{0}'", page.status)).join(", ");
     let page = format!("xds.route_metadata.filter_metadata['{NAMESPACE}'][{{{keys}}}[response.code]]");
 
-    // This expression has no value if the ID is missing or has other characters, and is then omitted.
+    // A client may choose the request ID, so it is shown only if it is short and has only harmless characters. If the ID
+    // is missing or has other characters, this expression has no value, and `omit_empty_values` leaves it out.
     let request_id = format!(
         r"size(request.id) <= {} ? re.extract(request.id, '^[0-9A-Za-z{}]+$', r'{}\0') : ''",
         BrowserPage::MAX_REQUEST_ID_BYTES,

@@ -1,7 +1,8 @@
 //! Translates backends into Envoy Clusters.
 //!
 //! One backend may become several clusters, because routes can use it with different settings. A `UsedCluster` is a
-//! backend together with those settings.
+//! backend together with those settings. The cluster without such settings is the backend's *plain* cluster, and the
+//! others are its *variants*.
 
 mod blocked_addresses;
 mod connections;
@@ -43,8 +44,8 @@ use crate::{endpoints, tls};
 const HTTP_OPTIONS: &str = "envoy.extensions.upstreams.http.v3.HttpProtocolOptions";
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(5);
 
-/// The Envoy cluster for one use of a backend. `backend_endpoints` are needed only if they may be DNS names, which the
-/// cluster lists itself.
+/// The Envoy cluster for one use of a backend. `backend_endpoints` are needed only if they may be DNS names: Envoy gets
+/// IP addresses by EDS, but DNS names must be listed in the cluster itself.
 pub(crate) fn resource(
     name: &Arc<str>,
     used: &UsedCluster,
@@ -61,6 +62,8 @@ pub(crate) fn resource(
         with_endpoints(name, backend, dns_names, settings)
     };
 
+    // An InferencePool has an endpoint picker: a service that lists the endpoints to try for each request. The first
+    // case is a pool whose requests must stay within that list. The second is a picker that needs health checks.
     if picked::is_exclusive(used) {
         cluster.load_balancing_policy = Some(picked::only_list());
     }
@@ -71,8 +74,9 @@ pub(crate) fn resource(
         cluster.alt_stat_name = stat_name.to_string();
     }
 
-    // An extension's cluster may select among member clusters. Envoy then runs the upstream filters of this cluster,
-    // not those of the member.
+    // A DNS name may resolve to a blocked address, so a cluster that resolves names needs a filter that checks the
+    // address. An extension's cluster that selects among member clusters needs the filter too: a member may resolve
+    // names, and Envoy runs the upstream filters of the selecting cluster, not those of the member.
     let members = used.extension.as_ref().and_then(|extension| extension.members.as_ref());
     let resolves_names = dns_names.is_some() || backend.is_dynamic_resolver || members.is_some();
     let address_filter = if resolves_names { blocked_address_filter(settings, limits) } else { None };
@@ -122,10 +126,11 @@ fn shared_stat_name(used: &UsedCluster) -> Option<Arc<str>> {
         return None;
     }
     let client_certificate = used.client_certificate.as_deref();
+    let tls_defaults = None;
     Some(names::cluster(
         &used.cluster,
         client_certificate,
-        None,
+        tls_defaults,
         Http1Format::default(),
         ClusterVariant::Plain,
     ))
@@ -175,7 +180,7 @@ fn with_health_check(cluster: EnvoyCluster, backend: &Cluster) -> EnvoyCluster {
     let Some(check) = &backend.policy.health_check else { return cluster };
     EnvoyCluster {
         health_checks: vec![health_checks::health_check(check, backend)],
-        // Envoy would keep using a removed endpoint until it fails a check.
+        // Without this, Envoy would keep using a removed endpoint until the endpoint fails a check.
         ignore_health_on_host_removal: true,
         ..cluster
     }

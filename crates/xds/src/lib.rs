@@ -1,4 +1,4 @@
-//! Translates the model into Envoy resources.
+//! Translates the model (Portcullis's proxy-independent configuration) into Envoy resources.
 //!
 //! Pure: no I/O. Equal models give equal bytes, and only what a change touches is encoded again. `portcullis-ads` sends
 //! the resources.

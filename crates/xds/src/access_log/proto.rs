@@ -1,8 +1,8 @@
 //! File access logs with a deterministic encoding.
 //!
-//! These are the messages `FileAccessLog`, `SubstitutionFormatString`, `Struct` and `Value`, with the fields that we
-//! set and their numbers. Their map is sorted, so that equal formats have equal bytes. The generated type has a hash
-//! map.
+//! A resource's version is a digest of its bytes, so equal log formats must encode to equal bytes. The generated type of
+//! `Struct` has a hash map, which is encoded in random order. So this file declares its own `FileAccessLog`,
+//! `SubstitutionFormatString`, `Struct` and `Value`, with a sorted map, and with only the fields that we set.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;

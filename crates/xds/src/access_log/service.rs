@@ -1,4 +1,5 @@
-//! Services that access logs are sent to.
+//! Envoy's loggers for access logs that are sent to a service: Envoy's gRPC access log service, or an OpenTelemetry
+//! collector. `redacting_log` changes a format so that it logs no credentials.
 
 use std::collections::BTreeMap;
 use std::fmt::Display;

@@ -11,25 +11,29 @@ use regex_syntax::hir::literal::Extractor;
 
 use crate::routes::matching::{normalized_path, normalized_prefix};
 
-/// Encodes a path condition as the list `[kind, text, invert]`. Lua has no regular expressions, so for one of those the
-/// text is only the prefix that all its matches start with.
+/// Encodes a path condition as the list `[kind, text, invert]`.
+///
+/// Lua has no regular expressions. So the text of a `regex` condition is only the prefix that all its matches start
+/// with, and the script assumes that any path with that prefix may match.
 pub(super) fn encode(paths: Invertible<&PathMatch>) -> Kind {
     let (kind, text) = match paths.condition {
         PathMatch::Exact(path) => ("exact", normalized_path(path).into_owned()),
         PathMatch::Prefix(path) => ("prefix", normalized_prefix(path)),
         PathMatch::Regex(pattern) => ("regex", literal_prefix(pattern).unwrap_or_default()),
+        // The script cannot evaluate a match on a gRPC call, so any path may match.
         PathMatch::Call(_) => ("regex", String::new()),
     };
     condition(kind, text, paths.invert)
 }
 
-/// Encodes the conditions for the paths that authorization rules are stricter for, as a list. `None` if the rules treat
-/// all paths alike.
+/// Encodes, as a list, the conditions for the paths that authorization rules are stricter for: the paths that a Deny rule
+/// matches, or that an Allow rule does not match. `None` if the rules treat all paths alike.
 pub(super) fn restricted_paths(authorization: &AuthorizationRules) -> Option<Kind> {
     let paths = authorization.rules.iter().filter_map(AuthorizationRule::restricted_paths);
     let mut conditions: Vec<Kind> = paths.map(encode).collect();
 
-    // To the script, a CEL expression is like a regular expression that any path may match.
+    // The script cannot evaluate a CEL expression that reads the path. So the expression is encoded as a regular
+    // expression with an empty prefix, which any path may match.
     if authorization.has_path_expression() {
         conditions.push(condition("regex", String::new(), false));
     }
@@ -51,7 +55,8 @@ fn literal_prefix(pattern: &Pattern) -> Option<String> {
     let literals = Extractor::new().extract(&syntax);
     let prefix = literals.longest_common_prefix()?;
 
-    // An authorization rule's expression may go on into the query, which the script does not compare.
+    // An authorization rule's regular expression may also cover the query. The script compares only the path, so the
+    // prefix is cut at the `?`.
     let path = prefix.split(|byte| *byte == b'?').next()?;
     String::from_utf8(path.to_vec()).ok()
 }

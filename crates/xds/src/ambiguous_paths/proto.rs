@@ -1,4 +1,7 @@
-//! Envoy's messages with ordered maps, so that equal content has equal bytes.
+//! Our own declarations of some of Envoy's messages, with ordered maps.
+//!
+//! A resource's version is a digest of its bytes, so equal content must encode to equal bytes. The generated types have
+//! hash maps, which are encoded in random order.
 
 use std::collections::BTreeMap;
 

@@ -1,4 +1,5 @@
-//! The parts of a bootstrap that connect Envoy to its controller.
+//! Checks that a user's change to Envoy's bootstrap leaves the *protected* parts alone: the node's identity, the admin
+//! endpoint, and the settings that connect Envoy to its controller.
 
 use serde_json::{Map, Value};
 
@@ -40,7 +41,8 @@ fn controller_clusters(bootstrap: &Value) -> impl Iterator<Item = &str> {
     services.into_iter().flatten().filter_map(|service| service.pointer("/envoy_grpc/cluster_name")?.as_str())
 }
 
-/// The cluster with this name, if there is exactly one.
+/// The static cluster with this name. `None` unless there is exactly one, so that adding a second cluster of the same
+/// name counts as a change.
 fn cluster<'b>(bootstrap: &'b Value, name: &str) -> Option<&'b Value> {
     let clusters = bootstrap.pointer("/static_resources/clusters")?.as_array()?;
     let mut named =

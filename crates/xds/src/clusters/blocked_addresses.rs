@@ -1,7 +1,8 @@
 //! Denies HTTP requests to a backend whose DNS name has resolved to a blocked address, such as a loopback, link-local
 //! or cloud metadata address. This prevents server-side request forgery (SSRF).
 //!
-//! Envoy's upstream RBAC filter runs once a host is selected, before it connects. Its TCP and UDP proxies have none.
+//! The check is Envoy's upstream RBAC filter, which runs once a host is selected and before Envoy connects to it.
+//! Envoy's TCP and UDP proxies have no such filter.
 
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
 
@@ -36,7 +37,8 @@ const BLOCKED: [Network; 9] = [
     (IpAddr::V6(Ipv6Addr::new(0xfe80, 0, 0, 0, 0, 0, 0, 0)), 10), // link-local
     (IpAddr::V6(Ipv6Addr::new(0xff00, 0, 0, 0, 0, 0, 0, 0)), 8), // multicast
 ];
-/// IPv4-mapped addresses would bypass the IPv4 networks, and no AAAA record has a reason to hold one.
+/// IPv4-mapped IPv6 addresses, which are all blocked. Such an address could reach a blocked IPv4 address without matching
+/// the IPv4 networks above, and no AAAA record has a good reason to hold one.
 const IPV4_MAPPED: Network = (IpAddr::V6(Ipv4Addr::UNSPECIFIED.to_ipv6_mapped()), 96);
 
 /// The upstream RBAC filter that denies requests to blocked addresses. `None` if no address is blocked.
@@ -57,8 +59,9 @@ pub(super) fn filter(scope: &UpstreamScope) -> Option<HttpFilter> {
     Some(http_filter("envoy.filters.http.upstream_rbac", &RbacFilter { rules, ..RbacFilter::default() }))
 }
 
-/// Matches the blocked addresses, for a dynamic resolver to drop from DNS responses. Its hosts have several addresses,
-/// of which [`filter`] sees only the first. `None` if no address is blocked.
+/// Matches the blocked addresses, so that a dynamic resolver (a dynamic forward proxy cluster) drops them from DNS
+/// responses. [`filter`] is not enough there, because each host has several addresses and the filter sees only the
+/// first. `None` if no address is blocked.
 pub(super) fn matcher(scope: &UpstreamScope) -> Option<AddressMatcher> {
     let UpstreamScope::Network { allowed, .. } = scope else { return None };
 
@@ -80,8 +83,8 @@ fn to_ip_net((address, prefix_length): Network) -> Option<IpNet> {
     IpNet::new(address, prefix_length).ok()
 }
 
-/// The parts of `network` that lie outside the `allowed` networks. It is halved until each part is wholly inside or
-/// outside of them.
+/// The parts of `network` that lie outside the `allowed` networks. `network` is halved recursively, until each part is
+/// either wholly allowed or not allowed at all.
 fn without(network: IpNet, allowed: &[IpNet]) -> Vec<IpNet> {
     let is_wholly_allowed = allowed.iter().any(|exception| exception.contains(&network));
     if is_wholly_allowed {

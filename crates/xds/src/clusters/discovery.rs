@@ -27,7 +27,8 @@ pub(super) fn inline() -> ClusterDiscoveryType {
 
 /// The type of a cluster that lists DNS names.
 pub(super) fn dns(options: &DnsOptions) -> ClusterDiscoveryType {
-    // Each address is a host of its own. As one logical host they would get Happy Eyeballs, but no load balancing.
+    // Each address of a name becomes a host of its own, so that Envoy balances among them. The alternative, one logical
+    // host for all addresses, would give Happy Eyeballs but no load balancing.
     let config = DnsCluster {
         dns_lookup_family: lookup_family(options).for_cluster.into(),
         respect_dns_ttl: !options.ignore_ttl,
@@ -37,11 +38,13 @@ pub(super) fn dns(options: &DnsOptions) -> ClusterDiscoveryType {
     custom("envoy.clusters.dns", any(&config))
 }
 
-/// The type of a cluster that resolves the host of each request. It needs no filter in the connection manager.
+/// The type of a *dynamic resolver*: a cluster that connects to the host that each request names. The cluster resolves
+/// that host itself, so it needs no dynamic forward proxy filter in the connection manager.
 pub(super) fn dynamic_resolver(options: &DnsOptions, scope: &UpstreamScope) -> ClusterDiscoveryType {
     let cache = dns_cache(options, scope);
     let config = ClusterConfig {
-        // Envoy would insist on verifying the request's host, also if the TLS settings name another or there are none.
+        // Without this, Envoy insists on verifying the backend's certificate against the request's host, even if the
+        // backend's TLS settings name another host, or the backend has no TLS settings.
         allow_insecure_cluster_options: true,
         allow_coalesced_connections: false,
         cluster_implementation_specifier: Some(ClusterImplementationSpecifier::DnsCacheConfig(cache)),
@@ -55,12 +58,13 @@ pub(crate) fn dns_cache(options: &DnsOptions, scope: &UpstreamScope) -> DnsCache
     let restricted = UpstreamScope::Network { allowed: [].into(), unix: false };
     let scope = if matches!(scope, UpstreamScope::Anywhere) { &restricted } else { scope };
 
-    // A cache always uses the TTL, but not below a minimum, which must be a second or more. So raising that minimum to
-    // the refresh rate is the closest that it comes to ignoring the TTL.
+    // A DNS cache cannot be told to ignore the TTL. It only has a minimum refresh rate, which overrides shorter TTLs and
+    // must be a second or more. So the closest to ignoring the TTL is to raise that minimum to the refresh rate.
     let fixed_rate = if options.ignore_ttl { options.refresh_rate } else { None };
 
     DnsCacheConfig {
-        // Clusters and filters share the cache with this name, and Envoy rejects one whose settings differ.
+        // Clusters and filters that name the same cache share it, and Envoy rejects them if their settings differ. So
+        // the name includes a digest of the settings.
         name: format!("portcullis_{}", names::digest(&(options, format!("{scope:?}")))),
         dns_lookup_family: lookup_family(options).for_cache.into(),
         dns_refresh_rate: refresh_rate(options),
