@@ -1,4 +1,6 @@
-//! What a rule adds to a backend's cluster: credentials to inject, and other clusters to fall back to.
+//! What a routing rule adds to a backend's cluster: credentials to inject, and other clusters to fall back to.
+//!
+//! Envoy configures these on the cluster, not on the route. So a rule with such an addition gets a cluster of its own.
 
 use envoy_types::pb::envoy::config::cluster::v3::Cluster as EnvoyCluster;
 use envoy_types::pb::envoy::config::cluster::v3::cluster::{
@@ -14,8 +16,8 @@ use serde::Serialize;
 use crate::filters::credential;
 use crate::values::{any, http_filter};
 
-/// What a rule adds to a backend's cluster. The cluster's name includes a digest of this struct, which does not depend
-/// on a credential's value.
+/// What a rule adds to a backend's cluster. The cluster's name includes a digest of this struct. The digest does not
+/// depend on a credential's value, so rotating a credential does not rename the cluster.
 #[derive(Clone, Debug, Default, PartialEq, Serialize)]
 pub(crate) struct ClusterExtension {
     /// The credentials that upstream filters inject, in this order.
@@ -46,9 +48,9 @@ impl ClusterExtension {
 }
 
 impl ClusterMembers {
-    /// The aggregate or composite cluster over these members. It takes from the `first` member the settings that
-    /// Envoy's router reads, such as the retry policy and hash key. Connections, load balancing and health checks are
-    /// each member's own.
+    /// The aggregate or composite cluster over these members. Envoy's router reads some settings, such as the retry policy
+    /// and hash key, from this cluster, so they are copied from the `first` member. Connections, load balancing and
+    /// health checks remain each member's own.
     pub(super) fn cluster(&self, first: EnvoyCluster) -> EnvoyCluster {
         let (name, config) = match self {
             ClusterMembers::ByHealth(names) => {

@@ -20,7 +20,7 @@ const SEARCHED_BODY_BYTES: u64 = 64 * 1024;
 pub(super) fn health_check(check: &HealthCheck, cluster: &Cluster) -> EnvoyHealthCheck {
     let (checker, alpn) = checker_and_alpn(&check.probe, cluster);
 
-    // A check has a fixed protocol, so the endpoint must not select another.
+    // A check speaks one fixed HTTP version. So it offers only that version by ALPN, or the endpoint might select another.
     let tls_options = match alpn {
         Some(protocol) if cluster.tls.is_some() => {
             Some(TlsOptions { alpn_protocols: vec![protocol.to_owned()] })
@@ -39,7 +39,7 @@ pub(super) fn health_check(check: &HealthCheck, cluster: &Cluster) -> EnvoyHealt
     EnvoyHealthCheck {
         timeout: Some(positive_duration(check.timeout)),
         interval: Some(positive_duration(check.interval)),
-        // Envoy would check a cluster that has had no request only once a minute.
+        // By default, Envoy checks a cluster only once a minute until the cluster has had a request.
         no_traffic_interval: Some(positive_duration(check.interval)),
         initial_jitter: check.initial_jitter.map(duration),
         healthy_threshold: Some(number(check.healthy_threshold)),
@@ -86,7 +86,7 @@ fn status_ranges(statuses: &[u16]) -> Vec<Int64Range> {
 
 fn http_check(probe: &HttpProbe, is_http2: bool) -> HttpHealthCheck {
     HttpHealthCheck {
-        // An endpoint's own name takes precedence, if its assignment has one.
+        // If the load assignment gives an endpoint a hostname for health checks, Envoy uses that instead.
         host: probe.host.as_ref().unwrap_or(&probe.default_host).to_string(),
         method: RequestMethod::from_str_name(&probe.method).unwrap_or(RequestMethod::Get).into(),
         path: probe.path.to_string(),
@@ -100,13 +100,13 @@ fn http_check(probe: &HttpProbe, is_http2: bool) -> HttpHealthCheck {
     }
 }
 
-/// The checker for the gRPC health protocol. Envoy rejects its own gRPC checker on a cluster that is not HTTP/2, so
-/// there an HTTP/2 check makes the same call.
+/// The checker for the gRPC health protocol. Envoy allows its gRPC checker only on an HTTP/2 cluster. For any other
+/// cluster, this builds an HTTP checker that makes the same gRPC call over HTTP/2.
 fn grpc_checker(service: &str, authority: Option<&str>, cluster: &Cluster) -> HealthChecker {
     /// A `HealthCheckResponse` with the status SERVING.
     const SERVING: &[u8] = &[0x08, 0x01];
 
-    // Envoy's default is the cluster's name, which is not a valid authority.
+    // Envoy's default authority is the cluster's name, and our cluster names are not valid authorities.
     let backend = &cluster.key.endpoints.origin;
     let authority =
         authority.map_or_else(|| format!("{}.{}", backend.name, backend.namespace), str::to_owned);
@@ -142,8 +142,8 @@ fn grpc_frame(message: &[u8]) -> Vec<u8> {
     [&is_compressed[..], &length, message].concat()
 }
 
-/// The payload that a check sends or expects. `None` if there are no bytes. It is in hex, because Envoy's TCP check
-/// does not send a binary payload.
+/// The payload that a check sends or expects. `None` if there are no bytes. It uses the hex form of `Payload`, because
+/// Envoy's TCP check does not send the `binary` form.
 fn payload_of(bytes: &[u8]) -> Option<Payload> {
     if bytes.is_empty() {
         return None;

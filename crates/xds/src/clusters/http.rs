@@ -25,15 +25,16 @@ use crate::values::{duration, http_filter, number};
 /// The idle timeout of HTTP/1 connections. It is shorter than that of common backends, so that no request is sent
 /// on a connection that the backend is closing.
 const HTTP1_IDLE: Duration = Duration::from_secs(4);
-/// The idle timeout of HTTP/2 connections, as in the native proxy. It is shorter than [`PING_INTERVAL`], so idle
-/// connections are rarely pinged, which gRPC servers object to.
+/// The idle timeout of HTTP/2 connections, as in Portcullis's native proxy. gRPC servers object to pings on idle
+/// connections. This timeout is shorter than [`PING_INTERVAL`], so an idle connection is usually closed before a ping.
 const HTTP2_IDLE: Duration = Duration::from_secs(60);
 /// The interval of keepalive pings to HTTP/2 endpoints. gRPC servers treat less than five minutes as abuse.
 const PING_INTERVAL: Duration = Duration::from_secs(360);
-/// The window of an HTTP/2 stream, in bytes: how much of a response waits for a slow client. Backends are usually near.
+/// The flow control window of an HTTP/2 stream, in bytes. It bounds how much of a response Envoy buffers for a slow
+/// client. A small window costs little throughput, because backends are usually near.
 const STREAM_WINDOW_BYTES: u32 = 1 << 20;
-/// The concurrent streams of an HTTP/2 connection, as in the native proxy. Envoy opens this many before it has the
-/// endpoint's own limit, which RFC 9113 §6.5.2 recommends to be no lower.
+/// The most concurrent streams of an HTTP/2 connection, as in the native proxy. Envoy may open this many streams before
+/// it learns the endpoint's own limit. That is safe, because RFC 9113 §6.5.2 recommends a limit of at least 100.
 const MAX_STREAMS: u32 = 100;
 
 /// The HTTP options of a cluster with these TLS settings. `None` for a TCP, TLS or UDP backend. `address_filter`
@@ -64,7 +65,8 @@ fn protocol_selection(used: &UsedCluster, tls: Option<&UpstreamTls>) -> Upstream
     let http1 = used.http1.overridden_by(policy.http1.unwrap_or_default()).protocol_options();
     let http2 = connection_options::http2(default_http2(is_http2), &policy.http2);
 
-    // Envoy cannot omit ALPN. So for an empty ALPN list it gets a fixed protocol, and offers that one alone.
+    // An empty ALPN list asks for no negotiation. Envoy cannot omit ALPN, so it then gets a fixed protocol, and offers
+    // only that protocol. Requests to an OIDC token endpoint negotiate only if the backend's settings list protocols.
     let negotiates_alpn = tls.is_some_and(|tls| match &tls.alpn {
         Some(protocols) => !protocols.is_empty(),
         None => used.variant != ClusterVariant::TokenRequests,
@@ -92,8 +94,8 @@ fn protocol_selection(used: &UsedCluster, tls: Option<&UpstreamTls>) -> Upstream
     }
 }
 
-/// The HTTP/2 options before a policy overrides them. Keepalive pings detect dead endpoints of gRPC calls, which have
-/// no idle timeout.
+/// The HTTP/2 options before a policy overrides them. gRPC calls have no idle timeout, so they need keepalive pings to
+/// detect a dead endpoint.
 fn default_http2(has_keepalive: bool) -> Http2ProtocolOptions {
     let keepalive = KeepaliveSettings {
         interval: Some(duration(PING_INTERVAL)),
@@ -127,8 +129,8 @@ fn common_options(used: &UsedCluster) -> CommonOptions {
     }
 }
 
-/// The options that send a request's host as the SNI, and expect it in the certificate unless other names are expected.
-/// `None` if the server name does not come from the request.
+/// The options that send a request's host as the SNI. The backend's certificate must then be valid for that host, unless
+/// the settings list other names or turn verification off. `None` if the server name does not come from the request.
 fn names_from_request(tls: &UpstreamTls) -> Option<UpstreamHttpProtocolOptions> {
     if tls.server_name != UpstreamName::OfRequest {
         return None;
@@ -158,7 +160,8 @@ fn upstream_filters(used: &UsedCluster, address_filter: Option<HttpFilter>) -> V
         filters.push(external_auth::forward_auth_upstream_filter());
     }
 
-    // A list that is not empty has to end with the codec, which a mirror's filters include.
+    // If a cluster lists any upstream filters, Envoy requires the last to be the codec. The filters for mirrored requests
+    // already end with it.
     if used.variant == ClusterVariant::Mirror {
         filters.extend(mirror::upstream_filters());
     } else if !filters.is_empty() {
@@ -167,7 +170,8 @@ fn upstream_filters(used: &UsedCluster, address_filter: Option<HttpFilter>) -> V
     filters
 }
 
-/// The ALPN protocols to offer. Envoy sets its own when it selects the HTTP version per connection.
+/// The ALPN protocols to offer: `h2` if the cluster speaks only HTTP/2. Otherwise the list is empty, and Envoy offers
+/// what fits the HTTP version that it selects for each connection.
 pub(super) fn alpn_protocols(cluster: &Cluster) -> Vec<String> {
     let is_only_http2 =
         cluster.key.protocol == UpstreamProtocol::Http2 && !cluster.policy.use_client_protocol;

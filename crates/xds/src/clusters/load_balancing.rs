@@ -1,4 +1,4 @@
-//! A cluster's load balancer, and the hash keys of the proxies that use it.
+//! A cluster's load balancer, and the keys by which consistent hashing selects an endpoint.
 
 use envoy_types::pb::envoy::config::cluster::v3::cluster::LbPolicy;
 use envoy_types::pb::envoy::config::cluster::v3::{LoadBalancingPolicy, load_balancing_policy};
@@ -33,8 +33,8 @@ use prost::{Message, Name};
 use super::picked;
 use crate::values::{boolean, duration, extension, file};
 
-/// The default balancer of a cluster of DNS names, whose addresses no readiness probe checks. Envoy's TCP proxy may
-/// retry the address that has just failed, unless round robin moves it on.
+/// The default balancer of a cluster of DNS names. No readiness probe checks their addresses, so some may be dead. When a
+/// connection fails, Envoy's TCP proxy may retry the same address. Round robin makes the retry use the next address.
 pub(super) fn default_for_dns_names(cluster: &Cluster) -> LbPolicy {
     match cluster.key.protocol {
         UpstreamProtocol::Tcp | UpstreamProtocol::Tls => LbPolicy::RoundRobin,
@@ -43,7 +43,7 @@ pub(super) fn default_for_dns_names(cluster: &Cluster) -> LbPolicy {
 }
 
 /// The load balancer that replaces a cluster's default `lb_policy`. `None` if the policy says nothing about balancing.
-/// If `has_weighted_groups`, it first selects a locality by weight.
+/// If `has_weighted_groups`, the balancer first selects a locality by weight, and then an endpoint within it.
 pub(super) fn policy(policy: &TrafficPolicy, has_weighted_groups: bool) -> Option<LoadBalancingPolicy> {
     let TrafficPolicy { load_balancer, slow_start, zones, endpoint_override, is_picked, .. } = policy;
     let has_default_algorithm = *load_balancer == LoadBalancer::EngineDefault && slow_start.is_none();
@@ -53,7 +53,7 @@ pub(super) fn policy(policy: &TrafficPolicy, has_weighted_groups: bool) -> Optio
     }
 
     let algorithm = algorithm(policy, has_weighted_groups.then_some(LocalityWeightedLbConfig {}));
-    // An InferencePool's endpoint picker chooses first.
+    // The backend is an InferencePool. Its endpoint picker (an external service) lists the endpoints to try first.
     if *is_picked {
         return Some(picked::preferring_list(algorithm));
     }
@@ -200,7 +200,8 @@ fn hash_key(key: &HashKey) -> PolicySpecifier {
     }
 }
 
-/// Whether TCP and UDP listeners have to hash the client's address for this balancer. They have no other key.
+/// Whether TCP and UDP listeners have to hash the client's address for this balancer. Without HTTP, that address is the
+/// only hash key available.
 pub(crate) fn hashes_source_address(balancer: &LoadBalancer) -> bool {
     matches!(balancer, LoadBalancer::ConsistentHash(hash) if hash.keys.contains(&HashKey::SourceAddress))
 }

@@ -10,8 +10,8 @@ const EJECTION_FAILURES: u32 = 5;
 /// The maximum percentage of a cluster's endpoints that may be ejected.
 const MAX_EJECTED_PERCENT: u32 = 50;
 
-/// The outlier detection of a cluster without a policy. As in the native proxy, only connection failures count, and
-/// never response codes.
+/// The outlier detection of a cluster without a policy. As in Portcullis's native proxy, only connection failures count,
+/// and never response codes.
 pub(super) fn by_default() -> EnvoyOutlierDetection {
     // An `enforcing_` value is the percentage of detections that lead to an ejection.
     let not_enforced = || Some(number(0));

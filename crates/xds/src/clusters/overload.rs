@@ -18,8 +18,9 @@ use portcullis_model::{AdmissionControl, CircuitBreaker, RetryBudget, RetryLimit
 
 use crate::values::{duration, http_filter, number, percent};
 
-/// The circuit breaker limit for connections, requests and retries, equal to the native proxy's connection limit
-/// per port. Envoy's defaults of 1,024 and three retries would break a rule's retry policy under load.
+/// The default circuit breaker limit for connections, requests and retries. It equals the connection limit per port of
+/// Portcullis's native proxy. Envoy's defaults (1,024, and three concurrent retries) are so low that a rule's retry
+/// policy would stop working under load.
 const MAX_CONCURRENT: u32 = 50_000;
 
 const DEFAULT_BREAKER: CircuitBreaker = CircuitBreaker {
@@ -30,8 +31,8 @@ const DEFAULT_BREAKER: CircuitBreaker = CircuitBreaker {
     retries: RetryLimit::Fixed(MAX_CONCURRENT),
 };
 
-/// A cluster's circuit breakers. Envoy has one limit on retries, so the policy's retry budget replaces the circuit
-/// breaker's limit.
+/// A cluster's circuit breakers. A policy may limit retries twice: in its circuit breaker, and by a retry budget. Envoy
+/// has only one such limit, so the retry budget wins if both are set.
 pub(super) fn circuit_breakers(policy: &TrafficPolicy) -> CircuitBreakers {
     let breaker = policy.circuit_breaker.unwrap_or(DEFAULT_BREAKER);
     let (max_retries, breaker_budget) = match breaker.retries {
@@ -62,8 +63,8 @@ pub(super) fn circuit_breakers(policy: &TrafficPolicy) -> CircuitBreakers {
     }
 }
 
-/// Envoy's form of a retry budget. Envoy counts the requests of the interval, but only the active retries. So the
-/// minimum is a concurrency, not a rate.
+/// Envoy's form of a retry budget. Envoy counts the requests of the whole interval, but only the retries that are active
+/// now. So `min_count` becomes a number of concurrent retries, not of retries per interval.
 fn retry_budget(budget: RetryBudget) -> thresholds::RetryBudget {
     thresholds::RetryBudget {
         budget_percent: Some(percent(budget.percent)),
@@ -72,7 +73,8 @@ fn retry_budget(budget: RetryBudget) -> thresholds::RetryBudget {
     }
 }
 
-/// The upstream filter for admission control. `None` if every success rate is enough, which Envoy does not accept.
+/// The upstream filter for admission control. `None` if the required success rate is 0: the filter would then never
+/// reject a request, and Envoy does not accept that threshold.
 pub(super) fn admission_filter(control: &AdmissionControl) -> Option<HttpFilter> {
     if control.min_success_percent == 0 {
         return None;

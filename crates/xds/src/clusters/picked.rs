@@ -29,8 +29,8 @@ use crate::values::{duration, http_filter, number, percent, text};
 
 const LOST_BODY: &str = include_str!("picked/lost_body.lua");
 
-/// How many times retries can go through a list that they must not leave. The default retry policy has at most as many
-/// attempts.
+/// How often the picker's list is repeated when requests may go only to the listed endpoints. The default retry policy
+/// makes at most this many attempts, so even a list of one endpoint lasts for all of them.
 const LIST_ROUNDS: usize = 11;
 
 /// The interval of the health checks of a picker that may fail open.
@@ -39,12 +39,14 @@ const CHECK_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// A balancer that tries the picker's list first, and then the endpoints that `fallback` selects.
 pub(super) fn preferring_list(fallback: LoadBalancingPolicy) -> LoadBalancingPolicy {
-    override_host(1, fallback)
+    let rounds = 1;
+    override_host(rounds, fallback)
 }
 
 /// A balancer that tries only the picker's list. Envoy uses each entry once, so the list is repeated for retries.
 pub(super) fn only_list() -> LoadBalancingPolicy {
-    // Envoy requires a fallback. This one selects nothing, because no endpoint has that label.
+    // Envoy requires a fallback balancer for when the list is used up. This subset balancer never selects an endpoint,
+    // because no endpoint has the label `portcullis.none`.
     let selector =
         LbSubsetSelector { keys: vec!["portcullis.none".to_owned()], ..LbSubsetSelector::default() };
     let nothing = Subset {
@@ -78,8 +80,9 @@ pub(super) fn is_exclusive(used: &UsedCluster) -> bool {
     used.extension.as_ref().is_some_and(|extension| extension.is_exclusive)
 }
 
-/// The upstream filter that rejects requests that have lost their body. `None` unless the cluster is a pool that is
-/// also sent requests without a list.
+/// The upstream filter that rejects requests that have lost their body. Envoy streams the body to the picker, so part of
+/// the body may be gone if the picker fails and the request goes on without a list. `None` unless the cluster is a pool
+/// that is also sent requests without a list.
 pub(super) fn upstream_filter(used: &UsedCluster) -> Option<HttpFilter> {
     if !used.cluster.policy.is_picked || is_exclusive(used) {
         return None;
@@ -88,8 +91,10 @@ pub(super) fn upstream_filter(used: &UsedCluster) -> Option<HttpFilter> {
     Some(http_filter("envoy.filters.http.lua", &Lua { default_source_code: Some(source), ..Lua::default() }))
 }
 
-/// Gives a picker's cluster a health check, so that calls to an unreachable picker fail at once. Envoy fails open only
-/// until the request's body has arrived, and that is sooner than a connection fails.
+/// Gives a picker's cluster a health check, so that calls to an unreachable picker fail at once.
+///
+/// Envoy can fail open (go on without the picker) only until the request's body has arrived. Waiting for a connection
+/// attempt to fail takes longer than that. So Envoy must know beforehand that the picker is unreachable.
 pub(super) fn check_picker(cluster: &mut EnvoyCluster) {
     if cluster.health_checks.is_empty() {
         cluster.health_checks.push(HealthCheck {

@@ -1,7 +1,8 @@
 //! How an Envoy process's file descriptor limit and its admin ports restrict its clusters.
 //!
-//! Envoy has no limit on all upstream connections together. Once it is out of file descriptors, an authorization check
-//! that fails open lets every request pass. So no cluster may take them all.
+//! Envoy has no limit on all upstream connections together, so one busy cluster could use up the file descriptors. Envoy
+//! could then not reach an authorization service, and a check that fails open would let every request pass. So each
+//! cluster's connections are limited to a share of the descriptors.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -11,15 +12,15 @@ use portcullis_model::Endpoints;
 
 use crate::routes::{ClusterVariant, UsedCluster, UsedClusters};
 
-/// The descriptor limit to assume if it is unknown, as for a fleet's pods. It is the hard limit that systemd gives a
-/// service, and container runtimes allow at least as many.
+/// The descriptor limit to assume if it is unknown, as it is for Envoys in Kubernetes pods. It is the hard limit that
+/// systemd gives a service, and container runtimes allow at least as many.
 const USUAL_DESCRIPTORS: u64 = 524_288;
-/// One cluster may hold one in this many descriptors. Client connections may hold half of all.
+/// One cluster's connections may use a third of the descriptors. Client connections may use up to half.
 const DESCRIPTORS_PER_CONNECTION: u64 = 3;
-/// All mirrors together may hold one in this many descriptors. Mirrored requests outlive the original ones, so the
-/// limit on clients does not bound them.
+/// The clusters for mirrored requests may together use a sixteenth of the descriptors. They need a limit of their own:
+/// mirrored requests outlive the original requests, so the limit on client connections does not bound them.
 const DESCRIPTORS_PER_MIRROR: u64 = 16;
-/// The most mirrored requests of one cluster, each of which holds its body.
+/// The most concurrent mirrored requests of one cluster. Each of them keeps its body in memory.
 const MAX_MIRRORED: u64 = 1024;
 
 /// What is known of the Envoy process that gets the resources.
@@ -28,8 +29,8 @@ const MAX_MIRRORED: u64 = 1024;
 pub struct ProcessLimits {
     /// How many file descriptors the process may open. `None` assumes 524,288.
     pub descriptors: Option<u64>,
-    /// The ports of Envoy's admin address. An HTTP backend's DNS name with such a port may not resolve to a local
-    /// address.
+    /// The ports of Envoy's admin address. If an HTTP backend is a DNS name with such a port, the name is not allowed to
+    /// resolve to a local address, because requests would then reach the admin interface.
     pub admin_ports: Vec<u16>,
 }
 
@@ -38,8 +39,8 @@ pub struct ProcessLimits {
 pub(crate) struct ClusterLimits {
     /// The most connections that the cluster may have.
     connections: u32,
-    /// Whether the cluster receives mirrored requests, whose number is then limited to `connections` too. Other
-    /// clusters' requests wait for a connection.
+    /// Whether the cluster receives mirrored requests. If so, `connections` also limits its active and pending requests.
+    /// In other clusters, excess requests wait for a connection.
     is_mirror: bool,
     /// Whether an endpoint is a DNS name with one of Envoy's admin ports.
     pub(super) has_admin_port: bool,
@@ -88,7 +89,7 @@ impl<'p> DescriptorShares<'p> {
         let mirrors_in_namespace = self.mirrors_by_namespace.get(namespace).copied().unwrap_or(1);
         let namespaces = self.mirrors_by_namespace.len() as u64;
 
-        // Rounded, so that a further mirror seldom changes the other clusters.
+        // Rounded up to a power of two, so that adding a mirror seldom changes the limits of the other mirrors' clusters.
         let shares = (namespaces * mirrors_in_namespace).next_power_of_two();
         (descriptors / DESCRIPTORS_PER_MIRROR / shares).min(MAX_MIRRORED)
     }

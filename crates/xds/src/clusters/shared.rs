@@ -66,8 +66,8 @@ pub(crate) fn resource(
     Arc::new(encode(name, &cluster, origins))
 }
 
-/// The members of the locality that stands for one backend. A backend without endpoints gets a closed port, so that its
-/// share of the traffic is dropped.
+/// The members of the locality that stands for one backend. A backend without endpoints gets a closed port as its only
+/// member, so that its share of the traffic is dropped and does not go to the other backends.
 fn locality_members(
     backend_endpoints: Option<&Endpoints>,
     policy: &TrafficPolicy,
@@ -86,10 +86,11 @@ fn locality_members(
     members
 }
 
-/// The endpoints of one zone, each with a share of the zone's weight: Envoy's localities stand for backends here, so
-/// they cannot carry it. Standby zones, which have a lower priority, are left out.
+/// The endpoints of one zone, each with an equal share of the zone's weight. A zone's weight is normally that of an Envoy
+/// locality, but here localities stand for backends, so the endpoints must carry it. Standby zones, which have a lower
+/// priority, are left out.
 fn weighted_members(zone: LocalityLbEndpoints) -> Vec<LbEndpoint> {
-    /// Keeps the quotient of a small weight precise.
+    /// Weights are multiplied by this before the integer division, so that a small weight does not lose its precision.
     const SCALE: u32 = 100;
 
     if zone.priority > 0 {
