@@ -15,8 +15,9 @@ use crate::values::{boolean, duration, extension, number, percent, positive_dura
 /// The time allowed for the reply to a PING, unless a policy or the base settings have one.
 pub(crate) const PING_TIMEOUT: Duration = Duration::from_secs(20);
 
-/// The window of an HTTP/2 connection, in bytes: the largest there is. What a stalled stream has received counts
-/// against it, so a smaller one would let a few streams block all others. The streams' own windows bound the memory.
+/// The flow control window of an HTTP/2 connection, in bytes: the largest that HTTP/2 allows. Data that waits in a stalled
+/// stream counts against this window, so with a smaller window a few stalled streams could block all other streams.
+/// Memory is still bounded, by the windows of the streams.
 const CONNECTION_WINDOW_BYTES: u32 = (1 << 31) - 1;
 
 /// The HTTP/1 settings of a listener that apply towards its backends too.
@@ -88,7 +89,8 @@ fn http2_keepalive(base: KeepaliveSettings, keepalive: &Http2Keepalive) -> Keepa
     }
 }
 
-/// A duration for the limits that Envoy disables when they are unset, and rejects when they are zero. `None` for zero.
+/// Converts a limit for which zero means "no limit". Envoy rejects zero for these limits, and disables them when they are
+/// unset. So zero becomes `None`.
 pub(crate) fn unless_zero(limit: Duration) -> Option<envoy_types::pb::google::protobuf::Duration> {
     if limit.is_zero() { None } else { Some(positive_duration(limit)) }
 }
@@ -103,8 +105,8 @@ pub(crate) fn tcp_keepalive(keepalive: TcpKeepalive) -> v3::TcpKeepalive {
     }
 }
 
-/// The socket options that set the sizes of the send and receive buffers. Envoy takes only the numbers of options, so
-/// these are Linux's.
+/// The socket options that set the sizes of the send and receive buffers. Envoy identifies an option only by its number,
+/// which depends on the operating system. These are the numbers of Linux.
 pub(crate) fn socket_buffers(bytes: u32) -> Vec<SocketOption> {
     const SOL_SOCKET: i64 = 1;
     const SO_SNDBUF: i64 = 7;

@@ -21,13 +21,13 @@ use portcullis_model::{
 use crate::names;
 use crate::values::{self, encode, number};
 
-/// Whether any endpoint is a DNS name. EDS accepts only addresses.
+/// Whether any endpoint is a DNS name. EDS accepts only addresses, so such endpoints must be listed in the cluster.
 pub(crate) fn has_dns_names(endpoints: &Endpoints) -> bool {
     endpoints.endpoints.iter().any(|endpoint| endpoint.address.dns_name().is_some())
 }
 
-/// The parts of a traffic policy that Envoy reads from the endpoints instead of the cluster. Clusters with the default
-/// layout share their backend's EDS resource.
+/// The parts of a traffic policy that Envoy reads from the endpoints instead of the cluster. A backend may have several
+/// clusters. Those with the default layout share one EDS resource, and any other layout needs a resource of its own.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(crate) struct EndpointLayout<'p> {
     zones: Option<&'p ZoneAwareness>,
@@ -70,7 +70,8 @@ impl<'p> EndpointLayout<'p> {
             return if members.is_empty() { Vec::new() } else { vec![self.group(&members, transport)] };
         };
 
-        // Zone-aware routing replaces topology hints, and no hint applies to the empty locality.
+        // Zone-aware routing replaces topology hints. Selecting for the empty locality ignores the hints, because no hint
+        // names that locality.
         let members = selected(all, &Locality::default());
         let zones = zones::weighted(&members, awareness, locality.zone.as_deref());
         let groups = zones.iter().map(|zone| LocalityLbEndpoints {

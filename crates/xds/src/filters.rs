@@ -105,7 +105,8 @@ fn translator(filter: &Filter) -> Box<dyn Translate + '_> {
 
 /// How one filter is configured in Envoy. A filter implements the methods that it needs.
 trait Translate {
-    /// The Envoy HTTP filters that implement this filter. `index` counts the rule's earlier filters of the same kind.
+    /// The Envoy HTTP filters that implement this filter. `index` is the number of filters of the same kind that come
+    /// before this filter in the rule.
     fn http_filters(&self, _index: usize, _rule: &Rule, _context: &RuleContext<'_>) -> Vec<EnvoyFilter> {
         Vec::new()
     }
@@ -149,8 +150,10 @@ impl RouterSettings {
             RouterSettings { host_rewrite: forwarding::host_rewrite(rule), ..RouterSettings::default() };
         for filter in router_filters(rule, backend_filters) {
             translator(filter).configure_router(&mut router, path, context);
+            // The last rewrite of the Host wins. This filter's fixed Host goes into `HeaderSettings`, where an earlier
+            // dynamic rewrite would take precedence over it, so that rewrite is removed.
             if filter.host().is_some() {
-                router.host_rewrite = None; // the last rewrite wins
+                router.host_rewrite = None;
             }
         }
         router
@@ -179,6 +182,8 @@ impl HeaderSettings {
                 headers.host = Some(host.to_owned());
             }
         }
+
+        // A change to the `Host` header must go through `host` above, not through the list of header changes.
         headers.request.remove_host();
         headers
     }
@@ -192,7 +197,8 @@ pub(crate) fn expand_routes(rule: &Rule, mut routes: Vec<Route>) -> Vec<Route> {
     routes
 }
 
-/// Whether a backend with these filters needs a route of its own, because they change the route's action.
+/// Whether a backend with these filters needs a route of its own. A rule's backends are normally weighted clusters of one
+/// route, but then they share the route's action, which some filters change.
 pub(crate) fn needs_own_route(rule: &Rule, backend_filters: &[Filter]) -> bool {
     backend_filters.iter().any(|filter| match filter {
         Filter::Rewrite(rewrite) if rewrite.path.is_some() => true,

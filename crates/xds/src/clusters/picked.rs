@@ -80,8 +80,8 @@ pub(super) fn is_exclusive(used: &UsedCluster) -> bool {
     used.extension.as_ref().is_some_and(|extension| extension.is_exclusive)
 }
 
-/// The upstream filter that rejects requests that have lost their body. Envoy streams the body to the picker, so part of
-/// the body may be gone if the picker fails and the request goes on without a list. `None` unless the cluster is a pool
+/// The upstream filter that rejects requests that have lost their body. If the picker ends its call without a reply, Envoy
+/// goes on without a list, and without the body that it has sent to the picker. `None` unless the cluster is a pool
 /// that is also sent requests without a list.
 pub(super) fn upstream_filter(used: &UsedCluster) -> Option<HttpFilter> {
     if !used.cluster.policy.is_picked || is_exclusive(used) {

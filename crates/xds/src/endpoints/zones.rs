@@ -1,7 +1,8 @@
 //! Zone-aware routing as locality weights.
 //!
-//! Envoy's own zone-aware routing needs a cluster of the proxies themselves. The controller knows each proxy's zone
-//! instead, and assumes that the proxies are spread evenly over the zones that have endpoints.
+//! Envoy's own zone-aware routing needs a cluster that lists the proxies themselves, to learn how many are in each zone.
+//! We do not use it. The controller knows each proxy's zone, and sends the proxy locality weights that have the same
+//! effect. It assumes that the proxies are spread evenly over the zones that have endpoints.
 
 use std::collections::BTreeMap;
 
@@ -36,6 +37,7 @@ pub(super) fn weighted<'e>(
 
     let weights: Vec<u32> = match awareness {
         ZoneAwareness::Weighted(weights) => {
+            // A zone with weight 0 is left out, and a zone that the policy does not list has weight 1.
             zones.retain(|name, _| weights.get(*name) != Some(&0));
             zones.keys().map(|name| weights.get(*name).copied().unwrap_or(1)).collect()
         }
@@ -63,11 +65,12 @@ pub(super) fn weighted<'e>(
     weighted_zones
 }
 
-/// The weights of zones with these numbers of endpoints, if `fraction` of the requests prefer the zone at
-/// `local_index`. Without a local zone, each zone's weight follows its size.
+/// The weight of each zone, given the number of endpoints in each zone. Without a local zone, a zone's weight is
+/// proportional to its size.
 ///
-/// Of those requests, the local zone gets as many as keeps the load of all endpoints even, or all of them if it has at
-/// least `force_from` endpoints. The rest goes to the zones with spare capacity.
+/// With a local zone, only `fraction` of the requests prefer it, and the other requests are spread by size. The local
+/// zone gets as many of the preferring requests as it can take without loading its endpoints more than the average. If
+/// it has at least `force_from` endpoints, it gets all of them. The remainder goes to the zones with spare capacity.
 fn prefer_local(
     sizes: &[usize],
     local_index: Option<usize>,

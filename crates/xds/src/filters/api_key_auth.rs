@@ -1,4 +1,8 @@
 //! API key authentication, as Envoy's `api_key_auth` filter.
+//!
+//! A route cannot switch that filter off. If a request may move to another route after its filters were created, the
+//! filter must therefore run on the unprotected routes of the virtual host too. Their requests pass it by means of a
+//! placeholder key in a private header. `Authentication` adds the filters that set and remove that header.
 
 use envoy_types::pb::envoy::extensions::filters::http::api_key_auth::v3::{
     ApiKeyAuth, ApiKeyAuthPerRoute, Credential, Forwarding, KeySource,
@@ -50,8 +54,8 @@ impl Translate for &ApiKeyAuthentication {
     }
 }
 
-/// The filter's configuration for routes that do not use it. It accepts only the placeholder. If requests cannot change
-/// their route, the filter never runs for such routes, and accepts nothing.
+/// The filter's configuration for routes without API key authentication. It accepts only the placeholder. If requests
+/// cannot change their route, the filter never runs on such routes, so an empty configuration is enough.
 fn idle(context: &RuleContext<'_>) -> ApiKeyAuth {
     if is_route_final(context) {
         return ApiKeyAuth::default();
@@ -79,7 +83,8 @@ fn key_source(source: &ApiKeySource) -> KeySource {
     }
 }
 
-/// The script that removes the key's sources from a request, preceded by the sets of their names.
+/// The Lua script that removes the API key from a request. It is preceded by the names of the headers, query parameters
+/// and cookies that may hold the key.
 fn sanitizer(sources: &[ApiKeySource]) -> String {
     let entries: String = sources.iter().map(sanitizer_entry).collect();
     format!("local HEADERS, PARAMETERS, COOKIES = {{}}, {{}}, {{}}\n{entries}{SANITIZE}")

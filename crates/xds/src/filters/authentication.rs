@@ -1,8 +1,11 @@
-//! What authentication filters share: the header mutation filters around Envoy's own.
+//! The filters that surround Envoy's `basic_auth` and `api_key_auth` filters, to prepare and clean up request headers.
 //!
-//! `basic_auth` and `api_key_auth` cannot be switched off by a route. Where the route may change after the filters are
-//! created, they run for every request of the virtual host. Each request is then given a *placeholder* credential in a
-//! private header. The filter's own configuration accepts it, and the settings of a protected route do not.
+//! Envoy creates a request's filters for the route that matches first, but a filter may then move the request to another
+//! route of the virtual host. Where that can happen, the authentication filter must be created for every request. A route
+//! cannot switch these two filters off afterwards, so requests to unprotected routes need a way to pass.
+//!
+//! So each request is given a *placeholder* credential in a private header. The filter's own (*idle*) configuration
+//! accepts the placeholder. A protected route overrides that configuration with its *settings*, which do not accept it.
 
 use envoy_types::pb::envoy::config::common::mutation_rules::v3::HeaderMutation as Mutation;
 use envoy_types::pb::envoy::config::common::mutation_rules::v3::header_mutation::{Action, RemoveOnMatch};
@@ -35,18 +38,20 @@ pub(super) struct Authentication<'a> {
     pub(super) settings: Any,
     /// The value of [`CREDENTIAL_HEADER`] that `idle` accepts where the route may change.
     pub(super) placeholder: &'static str,
-    /// The header that replaces the placeholder on the rule's routes, if the settings cannot name a header to read.
+    /// The header that holds the real credential, if the settings cannot tell Envoy's filter which header to read. On the
+    /// rule's routes, its value is copied over the placeholder.
     pub(super) credential_source: Option<&'static str>,
     /// The scheme that the filter expects in `Authorization`.
     pub(super) scheme: Option<&'static str>,
     /// A script that removes the credential from a request that has passed.
     pub(super) sanitizer: Option<String>,
-    /// The header to which [`IDENTITY_HEADER`] is moved.
+    /// The header in which the backend is told the authenticated user or client. [`IDENTITY_HEADER`] is moved to it.
     pub(super) identity_header: Option<&'a HeaderName>,
 }
 
 impl Authentication<'_> {
-    /// Envoy's filter, and the filters before and after it. Their names sort in running order.
+    /// Envoy's filter, and the filters before and after it. They run in the order of their names, which start with a step
+    /// number, and not in the order of the returned list.
     pub(super) fn filters(self, context: &RuleContext<'_>) -> Vec<EnvoyFilter> {
         let step_filter = |step: &str, idle, settings| {
             EnvoyFilter::with_settings(&format!("{}/{step}", self.kind), &self.key, idle, settings, context)
@@ -76,8 +81,8 @@ impl Authentication<'_> {
             ));
         }
 
-        // If the route may change, every request gets the placeholder. The rule's routes replace it by the real
-        // credential.
+        // If the route may change, every request gets the placeholder. On the rule's routes it is removed again, or
+        // replaced by the real credential.
         if !is_route_final(context) {
             let add_placeholder = Action::Append(header_with_operators(CREDENTIAL_HEADER, self.placeholder));
             let mut replace_placeholder = vec![remove(CREDENTIAL_HEADER)];
@@ -97,8 +102,9 @@ impl Authentication<'_> {
     }
 }
 
-/// Removes a header that the backend trusts to come from the proxy, and those whose names differ from it in `_` and
-/// `-`. CGI and similar interfaces (RFC 3875 §4.1.18) map both to the same variable.
+/// Removes a header that the backend trusts to come from the proxy, so that a client cannot forge it. Also removes the
+/// headers whose names differ only by `_` in place of `-` or the reverse, because CGI and similar interfaces
+/// (RFC 3875 §4.1.18) map all these names to the same variable.
 pub(super) fn remove_trusted_header(name: &str) -> Action {
     let spellings = regex_escape(name).replace('_', "-").replace('-', "[-_]");
     Action::RemoveOnMatch(RemoveOnMatch {
@@ -106,9 +112,10 @@ pub(super) fn remove_trusted_header(name: &str) -> Action {
     })
 }
 
-/// Gives a scheme in `Authorization` the only letter case that Envoy's filters accept (RFC 9110 §11.1 allows any).
+/// Rewrites the scheme in `Authorization` to the letter case of `scheme`. RFC 9110 §11.1 allows any case, but Envoy's
+/// filters accept only one.
 pub(super) fn normalize_scheme(scheme: &str) -> Action {
-    // An empty value changes nothing, and nor does a failed expression.
+    // The header stays as it is if the expression gives an empty value, or fails because the scheme is another one.
     let header = "request.headers['authorization']";
     let normalized = format!(r"re.extract({header}, '^(?i:{scheme}) (.*)', '{scheme} \\1')");
     let value = format!("%CEL({header}.startsWith('{scheme} ') ? '' : {normalized})%");

@@ -1,12 +1,14 @@
-//! Lets some clients skip the authentication of a rule. Its Envoy filters then give way to the [`removals`].
+//! Lets some clients skip the authentication of a rule. For their requests, the authentication filters are replaced by
+//! the [`removals`]: filters that remove the headers that a backend trusts to come from authentication.
 //!
-//! Envoy cannot skip a filter of a route's chain by a condition. So if only some requests skip it, each route of the
-//! rule is preceded by a *skipping route*, which enables the removals in place of the authentication:
+//! Envoy can enable a filter for a route, but not for only some of the route's requests. So if only some requests skip
+//! authentication, each *ordinary* route of the rule is preceded by a *skipping route*, which enables the removals in
+//! place of the authentication:
 //!
 //! 1. Every request first matches the ordinary route, since the skipping route requires an entry in the dynamic
 //!    metadata.
 //! 2. An RBAC filter in shadow mode tests the client's address as authorization rules do, and writes that entry.
-//! 3. A script has the routes matched again.
+//! 3. A script makes Envoy match the routes again. A request with the entry now matches the skipping route.
 //!
 //! No header carries the decision, so no client can forge it. If a step fails, the request is authenticated.
 
@@ -46,8 +48,8 @@ pub(crate) struct SkipCondition {
 }
 
 impl SkippableFilters {
-    /// Whether the ordinary routes of a rule skip authentication. They do only if the rule has a skip, but no skipping
-    /// routes.
+    /// Whether the ordinary routes of a rule skip authentication. If a rule allows skipping and needs no skipping routes,
+    /// all its requests are treated alike, and so the ordinary routes do the skipping.
     pub(super) fn on_ordinary_routes(rule: &Rule, context: &RuleContext<'_>) -> SkippableFilters {
         let extras = context.extras.get(rule);
         if extras.authentication_skip.is_some() && SkipCondition::new(rule, &extras).is_none() {
@@ -59,8 +61,8 @@ impl SkippableFilters {
 }
 
 impl SkipCondition {
-    /// The condition for a rule's skipping routes. `None` if the rule needs none, because all of its requests are
-    /// treated alike.
+    /// The condition for a rule's skipping routes. `None` if the rule needs no such routes: no request skips
+    /// authentication, or every request does, or the rule fails all its requests anyway.
     pub(crate) fn new(rule: &Rule, extras: &RuleExtras) -> Option<SkipCondition> {
         let clients = extras.authentication_skip.as_ref()?.clients().clone();
         let paths = rule.unskippable_paths();
@@ -74,8 +76,8 @@ impl SkipCondition {
         Some(SkipCondition { clients, unskippable_paths })
     }
 
-    /// The filters that move a request to the skipping route. Their names sort in running order, after those of
-    /// [`recompute`].
+    /// The filters that move a request to the skipping route. Filters of one kind run in the order of their names. These
+    /// names put the test before the script, and both after the filters of [`recompute`].
     pub(super) fn routing_filters(&self, context: &RuleContext<'_>) -> [EnvoyFilter; 2] {
         [
             shadow::filter("routing/skip/0-test", CONDITION, self.predicate(context), &self.digest()),
@@ -91,7 +93,8 @@ impl SkipCondition {
         route
     }
 
-    /// Identifies the condition. A request that is moved to another rule must not skip by the first rule's result.
+    /// Identifies the condition in the metadata. A filter may move a request to another rule with a different condition.
+    /// The request must not skip that rule's authentication because it met the first rule's condition.
     fn digest(&self) -> String {
         names::digest(&(self.clients.to_string(), &self.unskippable_paths))
     }
@@ -111,7 +114,7 @@ impl SkipCondition {
     }
 }
 
-/// Whether a rule may match `path`. If that cannot be decided here, as for a regular expression, it may.
+/// Whether a rule may match `path`. A match that is not evaluated here, such as a regular expression, counts as `true`.
 fn may_match(rule: &Rule, path: &str) -> bool {
     rule.matches.iter().any(|matched| match &matched.path {
         PathMatch::Exact(_) | PathMatch::Prefix(_) => matched.path.matches(path),
@@ -119,8 +122,10 @@ fn may_match(rule: &Rule, path: &str) -> bool {
     })
 }
 
-/// The filters that take the place of a skipped filter. They remove what a backend trusts to come from that filter.
-/// Their names sort after those of a route's own filters of the same kind.
+/// The filters that take the place of a skipped authentication filter. They remove the headers and cookies that a backend
+/// trusts to come from that filter, so that a skipping client cannot forge them.
+///
+/// Filters of one kind run in the order of their names. The prefix `skipped/` puts these after a route's own filters.
 pub(super) fn removals(filter: &Filter, context: &RuleContext<'_>) -> Vec<EnvoyFilter> {
     let mut removals = Vec::new();
     let headers = filter.headers_removed_by_skip();

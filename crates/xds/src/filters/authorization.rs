@@ -31,12 +31,13 @@ use crate::routes::RuleContext;
 use crate::routes::matching::{header_name, normalized_path, normalized_prefix, path_regex, regex_escape};
 use crate::values::any;
 
-/// The filter's name. It sorts between those of the [`geo_ip`] filters.
+/// The filter's name. Filters of one kind run in the order of their names. The `2` puts this filter after the
+/// [`geo_ip`] lookup, whose headers it reads, and before the filter that removes those headers.
 const NAME: &str = "rule/authorization/2/rbac";
 const PATH: &str = ":path";
 
-/// Whether this is one of the filters that `filterOrder` moves as `geoip`: the lookup, and the removal of forged
-/// results.
+/// Whether this is one of the filters that an EnvoyProxy's `filterOrder` moves under the name `geoip`: the lookup of the
+/// client's location, and the filter before it that removes forged location headers.
 pub(super) fn is_geo_ip_lookup(filter: &EnvoyFilter) -> bool {
     filter.name.contains("/geoip")
 }
@@ -49,7 +50,8 @@ impl Translate for &AuthorizationRules {
     }
 }
 
-/// The address lists of an Ingress. A policy's authorization may run beside them.
+/// The lists of allowed and denied client addresses of an Ingress. A rule may also have a SecurityPolicy's
+/// authorization, so this filter has a name of its own.
 pub(super) struct AddressFilter<'f>(pub(super) &'f AuthorizationRules);
 
 impl Translate for AddressFilter<'_> {
@@ -58,8 +60,8 @@ impl Translate for AddressFilter<'_> {
     }
 }
 
-/// A protection that only the native proxy has. A rule that needs it is normally failed before translation. Should one
-/// get here, this denies all its requests.
+/// A protection that only Portcullis's native proxy has. A rule that needs it is normally marked as failed before it is
+/// translated for Envoy. If such a rule gets here all the same, an RBAC filter without rules denies all its requests.
 pub(super) struct NativeOnly;
 
 impl Translate for NativeOnly {
@@ -89,8 +91,8 @@ pub(super) fn is_known_client_in(networks: &ClientNetworks, context: &RuleContex
 
 /// A matcher in which the first matching rule decides, and otherwise the default action.
 ///
-/// `is_client_unknown` is true for a client whose address cannot be read, if there can be one. `action_config` builds
-/// the configuration of an action from the name of its rule.
+/// `is_client_unknown` is true for a client whose address cannot be read. It is `None` if the listener always knows the
+/// address. `action_config` builds the configuration of an action from the name of its rule.
 pub(crate) fn matcher(
     config: &AuthorizationRules,
     is_client_unknown: Option<&Predicate>,
@@ -109,8 +111,8 @@ pub(crate) fn matcher(
     }
 }
 
-/// The action of the rule with this name. Access logs show the name in `%RESPONSE_CODE_DETAILS%`. The prefix keeps it
-/// apart from the names that local reply mappers look for.
+/// The action of the rule with this name. Access logs show the name in `%RESPONSE_CODE_DETAILS%`. Our local reply mappers
+/// look for certain names there too, so a prefix keeps a user's rule name from being mistaken for one of those.
 fn rbac_action(name: &str, action: AuthorizationAction) -> Any {
     let action = match action {
         AuthorizationAction::Allow => rbac::Action::Allow,
@@ -129,7 +131,8 @@ fn rule_predicate(rule: &AuthorizationRule, is_client_unknown: Option<&Predicate
     }
     conditions
         .extend(any_of(rule.methods.iter().map(|method| header_equals_ignoring_case(":method", method))));
-    // A Deny rule restricts the paths that it matches, and an Allow rule those that it does not match.
+    // The *restricted* paths are those that a Deny rule matches, or that an Allow rule does not match. So an Allow rule
+    // applies to the paths that are not restricted.
     if let Some(paths) = rule.restricted_paths() {
         conditions.push(negated_if(rule.action == AuthorizationAction::Allow, is_restricted(paths)));
     }
@@ -180,7 +183,8 @@ fn has_header(principal: &HeaderPrincipal, action: AuthorizationAction) -> Optio
     Some(header_matches(name, format!(r"(?:\C*,)?\s*(?:{values})\s*(?:,\C*)?")))
 }
 
-/// True if `:path`, which includes the query, is among a rule's restricted paths.
+/// True if the request's path is among a rule's restricted paths. Envoy tests `:path`, which includes the query, so each
+/// case must allow for a query.
 fn is_restricted(paths: Invertible<&PathMatch>) -> Predicate {
     let alternatives: Vec<Predicate> = match paths.condition {
         PathMatch::Exact(path) => exact_path_alternatives(&normalized_path(path)),
@@ -188,16 +192,19 @@ fn is_restricted(paths: Invertible<&PathMatch>) -> Predicate {
         PathMatch::Regex(pattern) => {
             let on_target = header_matches(PATH, pattern.as_str().to_owned());
             let Some(path_only_regex) = path_regex(pattern.as_str()) else {
-                // The expression cannot be kept from matching into the query, so any query is restricted.
+                // The expression cannot be rewritten to match the path alone, so a client might influence the result by
+                // its query. To be safe, every request with a query is restricted.
                 let has_query = header_matches(PATH, r"\C*\?\C*".to_owned());
                 return predicate::either(has_query, negated_if(paths.invert, on_target));
             };
 
-            // A match that needs the query may restrict a request, but may not exempt it.
+            // An expression may match only thanks to the query. That is enough to restrict a request. With `invert`, a
+            // match exempts the request, and then only the path counts, so that no query can gain an exemption.
             let on_path = header_matches(PATH, format!(r"{path_only_regex}(?:\?\C*)?"));
             if paths.invert { vec![on_path] } else { vec![on_path, on_target] }
         }
-        PathMatch::Call(_) => return predicate::always(), // authorization rules have none
+        // Authorization rules never match on gRPC calls.
+        PathMatch::Call(_) => return predicate::always(),
     };
     negated_if(paths.invert, any_of(alternatives).unwrap_or_else(predicate::always))
 }

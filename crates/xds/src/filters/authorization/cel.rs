@@ -28,8 +28,9 @@ encoded_as!(AttributesInput, "xds.type.matcher.v3", "HttpAttributesCelMatchInput
 
 /// The predicate for the CEL expression of a rule with this action.
 ///
-/// To Envoy, an expression that fails to evaluate does not match. A Deny rule must match then, so it is written to
-/// match unless the negated expression is true.
+/// An expression may fail to evaluate, for example on a missing header, and Envoy treats that as no match. A Deny rule
+/// must fail closed, and so match in that case. So its predicate is `not(!expression)`: the inner negation is in CEL and
+/// fails too, and the outer negation is in Envoy's matcher and turns the failure into a match.
 pub(super) fn predicate(syntax: &SyntaxNode, action: AuthorizationAction) -> Predicate {
     let denies = action == AuthorizationAction::Deny;
     let mut last_id = 0;

@@ -1,9 +1,9 @@
 //! Conditions on the client's location. Envoy's `geoip` filter writes the fields of the client's database record to
 //! request headers, which the `rbac` filter then matches.
 //!
-//! For any field that the record lacks, the `geoip` filter keeps a header that the client sent. So the headers are
-//! removed before it runs, and again before the request is forwarded. The `geoip` filter has no per-route
-//! configuration, so it and both removals run for the whole virtual host.
+//! If the record lacks a field, the `geoip` filter leaves that header as the client sent it, which would let the client
+//! forge its location. So the headers are removed before that filter runs. They are removed again before the request is
+//! forwarded. The `geoip` filter has no per-route configuration, so it and both removals run for the whole virtual host.
 
 use envoy_types::pb::envoy::extensions::filters::http::geoip::v3::Geoip;
 use envoy_types::pb::envoy::extensions::filters::http::header_mutation::v3::{HeaderMutation, Mutations};
@@ -19,8 +19,9 @@ use crate::listeners::header_mutations;
 use crate::names;
 use crate::values::{any, extension};
 
-/// The filters that run before and after the `rbac` filter, whose name begins with `2/`. Empty if there are no
-/// databases.
+/// The filters that run before and after the `rbac` filter. Empty if there are no databases.
+///
+/// The filters run in the order of the step numbers in their names. Step 2 is the `rbac` filter itself.
 pub(super) fn filters(databases: &GeoIpDatabases) -> Vec<EnvoyFilter> {
     if databases.is_empty() {
         return Vec::new();

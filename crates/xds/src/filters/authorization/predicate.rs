@@ -30,7 +30,7 @@ pub(crate) fn all_networks() -> [IpNet; 2] {
     [Ipv4Net::default().into(), Ipv6Net::default().into()]
 }
 
-/// True for every client.
+/// True for every request. The matching API has no constant predicate, so this tests for any client address.
 pub(crate) fn always() -> Predicate {
     client_in(&all_networks())
 }
