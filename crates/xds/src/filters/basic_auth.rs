@@ -1,4 +1,8 @@
 //! Basic authentication, as Envoy's `basic_auth` filter.
+//!
+//! A route cannot switch that filter off. If a request may move to another route after its filters were created, the
+//! filter must therefore run on the unprotected routes of the virtual host too. Their requests pass it by means of a
+//! placeholder credential in a private header. `Authentication` adds the filters that set and remove that header.
 
 use envoy_types::pb::envoy::config::core::v3::DataSource;
 use envoy_types::pb::envoy::extensions::filters::http::basic_auth::v3::BasicAuth;
@@ -34,7 +38,7 @@ impl Translate for &BasicAuthentication {
     fn http_filters(&self, index: usize, rule: &Rule, context: &RuleContext<'_>) -> Vec<EnvoyFilter> {
         let realm = self.challenge_realm(&context.extras.get(rule)).to_string();
         let authentication = Authentication {
-            // A rule has two if both its Ingress and a policy ask for a password.
+            // A rule has two of these filters if both its Ingress and a policy ask for a password. They need distinct names.
             kind: if index == 0 { "basic_auth" } else { "basic_auth_2" },
             key: names::digest(&(&self.secret, &self.username_header, &realm)),
             idle: any(&idle(self, context)),
@@ -49,8 +53,8 @@ impl Translate for &BasicAuthentication {
     }
 }
 
-/// The filter's configuration for routes that do not use it. Only `users` and `realm` can be set per route, so this
-/// also names the headers for the routes that do.
+/// The filter's own configuration, which applies to routes without basic authentication. A route can override only
+/// `users` and `realm`. So the header names that are set here apply to the protected routes as well.
 fn idle(config: &BasicAuthentication, context: &RuleContext<'_>) -> BasicAuth {
     // If the route may change, the filter runs for every request, and must let the placeholder pass.
     if !is_route_final(context) {
@@ -70,7 +74,8 @@ fn idle(config: &BasicAuthentication, context: &RuleContext<'_>) -> BasicAuth {
     }
 }
 
-/// The users as an htpasswd file. Envoy supports only SHA-1 hashes, and resolution lets no other hash through for it.
+/// The users as an htpasswd file. Envoy supports only SHA-1 hashes. A configuration for Envoy has no other hashes by the
+/// time it is translated, so no user is left out here.
 fn htpasswd(config: &BasicAuthentication) -> String {
     let lines = config.users.iter().filter_map(|user| match &user.hash {
         PasswordHash::Sha1(hash) => Some(format!("{}:{{SHA}}{}\n", user.name.expose(), hash.expose())),

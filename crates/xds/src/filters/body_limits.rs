@@ -22,9 +22,9 @@ const STAT_PREFIX: &str = "http_bandwidth_limiter";
 const BODY_LIMIT_FILTER: &str = "rule/body_limit";
 
 impl Translate for &RequestBuffer {
-    /// The buffer filter alone misses a body that arrives at once, and stalls on a large one that was held back during
-    /// ExternalAuth. So `body_size_limit` precedes it. That has no per-route configuration, so both belong to the
-    /// route.
+    /// Envoy's `buffer` filter does not enforce its limit on a body that arrives in one piece. It also stalls on a large
+    /// body that was held back during ExternalAuth. So a `body_size_limit` filter runs before it, and rejects such bodies.
+    /// `body_size_limit` has no per-route configuration, so both filters go in the route's own chain.
     fn http_filters(&self, _index: usize, _rule: &Rule, _context: &RuleContext<'_>) -> Vec<EnvoyFilter> {
         let limit = self.limit.max(1); // Envoy rejects zero
         let size_limit = BodySizeLimit { max_request_bytes: Some(UInt64Value { value: limit.into() }) };
@@ -49,15 +49,18 @@ impl Translate for &BodyLimit {
 
 /// Copies of a rule's routes that match upgrade requests, and have no body limit. Empty if the rule has no body limit.
 ///
-/// Envoy would count a tunnel's data as the body. It holds that data back until the backend has switched protocols, so
-/// no upload gets past the limit this way.
+/// Without these routes, Envoy would count a tunnel's data as the request's body, and cut the tunnel off at the limit. A
+/// client cannot use a fake upgrade to upload more than the limit, because Envoy holds that data back until the backend
+/// has switched protocols.
 pub(crate) fn upgrade_routes(rule: &Rule, routes: &[Route]) -> Vec<Route> {
     if !rule.filter_kinds().contains(FilterKind::BodyLimit) {
         return Vec::new();
     }
 
-    // Every upgrade passes the connection manager as a WebSocket upgrade.
+    // Our listeners present every upgrade to the connection manager as a WebSocket upgrade, so this matches them all.
     let is_upgrade = header("upgrade", exact(WEBSOCKET));
+
+    // A request that declares a body keeps the limit.
     let has_length = header_regex("content-length", "0*[1-9][0-9]*".to_owned());
     let has_no_length =
         HeaderMatcher { invert_match: true, treat_missing_header_as_empty: true, ..has_length };

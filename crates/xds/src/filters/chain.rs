@@ -1,16 +1,22 @@
 //! The chain of Envoy HTTP filters of a virtual host and its routes.
 //!
-//! The connection manager has one `filter_chain` HTTP filter ([`placeholder`]), and the route table tells it in
-//! `typed_per_filter_config` which filters to run. Filters in the Envoy listener itself would not protect older
-//! connections: a connection keeps the filters of the listener version that accepted it, but uses every new route
-//! table. Changing a listener also drains its connections.
+//! The connection manager has one `filter_chain` HTTP filter ([`placeholder`]), and the route table tells that filter in
+//! `typed_per_filter_config` which filters to run. Putting the filters in the Envoy listener would be worse in two ways.
+//! A connection keeps the filters of the listener version that accepted it, but uses every new route table, so an old
+//! connection could reach a new route without that route's authentication. And changing a listener drains its
+//! connections.
 //!
-//! Below, a *listener filter* is an ExternalAuth filter of a Gateway listener, not an Envoy listener filter. It may
-//! change which rule matches, after Envoy has created the request's filters. So a virtual host has the filters of all
-//! its rules, disabled, and each route enables its own. Where there is no listener filter, filters that protect
-//! nothing are created only by their own routes ([`EnvoyFilter::with_settings`]). A rule that has routes recomputed
-//! ([`recompute`]), or has skipping routes ([`authentication_skip`]), has the same effect on its virtual host as a
-//! listener filter.
+//! Envoy creates a request's filters once, for the route that matches first. That route is *final* unless one of these
+//! can move the request to another route:
+//!
+//! - A *listener filter*. In this file that means an ExternalAuth filter of a Gateway listener, not an Envoy listener
+//!   filter. It may set headers that change which rule matches.
+//! - The *routing filters* of a rule. They make Envoy match routes again, after a filter has set headers
+//!   ([`recompute`]), or to move a client that may skip authentication to a *skipping route* ([`authentication_skip`]).
+//!
+//! If the route is not final, any rule's filters may turn out to be needed. So the virtual host's chain has the filters
+//! of all its rules, disabled, and each route enables its own. If the route is final, most filters are created only by
+//! their own routes ([`EnvoyFilter::with_settings`]).
 
 use std::collections::BTreeMap;
 
@@ -52,6 +58,7 @@ type OrderKey = (usize, String);
 
 /// Filters in the order in which they run. A filter that is added twice appears once.
 type OrderedFilters = BTreeMap<OrderKey, EnvoyFilter>;
+
 /// One Envoy HTTP filter.
 pub(super) struct EnvoyFilter {
     /// A name that is unique for the filter's configuration. The filters of one kind run in the order of their names.
@@ -73,8 +80,8 @@ pub(super) struct SwitchedConfig {
 /// For which requests Envoy creates a filter.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(super) enum Scope {
-    /// All requests of the virtual host. A protection needs this, because the route may change after the filters are
-    /// created.
+    /// All requests of the virtual host. A filter that protects a route needs this scope if the request may reach that
+    /// route only after its filters were created.
     VirtualHost,
     /// Requests that first match the rule. Other requests pay nothing for it.
     Route,
@@ -84,9 +91,10 @@ impl EnvoyFilter {
     /// A filter that does nothing with the configuration `idle`, and takes its `settings` from a per-route
     /// configuration.
     ///
-    /// The settings are on the virtual host, under `key`. All routes with that key share them, and with them any state,
-    /// such as token buckets. But where a listener filter may change the route, the virtual host has one filter of this
-    /// `kind`, and each route has the settings.
+    /// If the route is final, the filter is named after `kind` and `key`, and its settings are on the virtual host. All
+    /// routes with that key then share the settings, and with them any state, such as token buckets.
+    ///
+    /// If the route is not final, the virtual host has a single filter of this `kind`, and each route has its own settings.
     pub(super) fn with_settings(
         kind: &str,
         key: &str,
@@ -142,13 +150,19 @@ pub(crate) fn placeholder() -> HttpFilter {
     }
 }
 
-/// The chain of a virtual host: its listener's filters (enabled), routing filters (disabled), the path check, then its
-/// rules' filters (disabled).
+/// The configuration of a virtual host: its chain, and its filters' settings. The chain has, in this order:
+///
+/// 1. the filter that keeps credentials in the query out of logs;
+/// 2. the listener filters, enabled;
+/// 3. the routing filters of all rules, disabled;
+/// 4. the check for ambiguous paths, if the route is not final;
+/// 5. the other filters of all rules, disabled.
 pub(crate) fn for_virtual_host<'r>(
     rules: impl Iterator<Item = &'r Rule> + Clone,
     context: &RuleContext<'_>,
 ) -> PerFilterConfig {
-    // `Ask` holds the listener's ExternalAuth filters. Otherwise the listener fails every request.
+    // `Ask` holds the listener's ExternalAuth filters, if any. A listener that is not `Ask` fails every request. Those
+    // requests are still logged, so their queries must still be redacted.
     let ListenerFilters::Ask(auths) = &context.listener.filters else {
         return with_chain(PerFilterConfig::new(), vec![secret_parameters::filter_for_all()]);
     };
@@ -179,14 +193,15 @@ pub(crate) fn for_virtual_host<'r>(
         chain.extend(ambiguous_paths::in_chain(context.listener));
     }
 
-    // If the filter order moves the late header changes into the chain, the connection manager must not repeat them.
+    // The listener's late header changes are normally a filter of the connection manager. If the filter order moves them
+    // into this chain, the connection manager must not apply them a second time.
     if context.listener.moves(ImpliedFilter::HeaderMutation) {
         configs.extend([disable(LATE_HEADERS_FALLBACK)]);
     }
 
     for filter in filters_of_all_rules(rules, context).into_values() {
         if filter.name == route_guard::MARKER {
-            // The marker has to run before any filter that can change the route.
+            // The marker records which rule matched first, so it has to run before any filter that can change the route.
             chain.insert(0, filter.extension());
         } else if filter.scope == Scope::VirtualHost {
             chain.push(filter.extension());
@@ -198,7 +213,8 @@ pub(crate) fn for_virtual_host<'r>(
     with_chain(configs, chain)
 }
 
-/// The filters that any route of these rules uses, and those that their listener implies.
+/// The filters that any route of these rules uses, and the listener's *implied* filters: those that no rule lists, but
+/// that follow from the listener's options.
 fn filters_of_all_rules<'r>(
     rules: impl Iterator<Item = &'r Rule>,
     context: &RuleContext<'_>,
@@ -225,7 +241,7 @@ pub(crate) fn for_skipping_routes(rule: &Rule, context: &RuleContext<'_>) -> Per
     for_rule_with(rule, SkippableFilters::Skipped, context)
 }
 
-/// The configuration of a rule's routes on which its skippable filters are run or skipped.
+/// The configuration of a rule's routes. `skippable` says whether their requests run or skip the rule's authentication.
 fn for_rule_with(rule: &Rule, skippable: SkippableFilters, context: &RuleContext<'_>) -> PerFilterConfig {
     let routing_filters = routing_filters(rule, context).map(|(_, filter)| filter);
     let filters = routing_filters.chain(filters_in_order(rule, skippable, context).into_values());
@@ -237,7 +253,7 @@ fn for_rule_with(rule: &Rule, skippable: SkippableFilters, context: &RuleContext
 /// The configuration of the routes that respond to CORS preflights for a rule. They run only those of the rule's
 /// filters that precede CORS.
 pub(crate) fn for_preflights(rule: &Rule, context: &RuleContext<'_>) -> PerFilterConfig {
-    // A preflight has the query of the request that it announces, and so also its secret parameters.
+    // A preflight has the same query as the request that it announces, so its credentials must be kept out of logs too.
     let mut configs: PerFilterConfig = secret_parameters::route_config(rule).into_iter().collect();
 
     let order = FilterOrder::new(&context.listener.tuning.filter_order);
@@ -254,12 +270,16 @@ pub(crate) fn for_preflights(rule: &Rule, context: &RuleContext<'_>) -> PerFilte
 
 /// The configuration of a route that uses these filters: what enables each of them, and the route's own chain.
 fn for_route(mut filters: Vec<EnvoyFilter>, context: &RuleContext<'_>) -> PerFilterConfig {
-    // The sort is stable, and only moves the guards to the end.
+    // A guard denies a request that a Wasm or dynamic module has moved to another rule. A module can do that until the
+    // chain ends, so the guards go last. The sort is stable, so the other filters keep their order.
     filters.sort_by_key(route_guard::is_guard);
 
-    // A route's chain runs after the virtual host's, and a filter that is in both runs only in the route's. So to keep
-    // the order, the route's chain repeats the virtual host's filters that follow its first own one. It does not if a
-    // listener filter may still change the route, because that could reorder another rule's filters.
+    // A route's chain runs after the virtual host's chain. On its own, that would put every filter of `Scope::Route` after
+    // all filters of `Scope::VirtualHost`. But a filter that is in both chains runs only in the route's. So from its first
+    // filter of `Scope::Route` on, the route's chain repeats the virtual host's filters, which keeps the intended order.
+    //
+    // That is done only if the route is final. Otherwise the request may move to another rule, whose filters the
+    // repetition could put out of order.
     let repeats_host_filters = is_route_final(context);
     let chain = filters
         .iter()
@@ -306,12 +326,14 @@ fn filters_in_order(rule: &Rule, skippable: SkippableFilters, context: &RuleCont
     }
 
     let order = FilterOrder::new(moves);
+
+    // Position 0 puts this filter at the start of the chain.
     if let Some(filter) = forwarding::filter(rule, context) {
         insert_at(&mut ordered, 0, filter);
     }
     add_rule_filters(&mut ordered, rule, skippable, &order, context);
 
-    // These depend on the backends' filters, or on the rule's options.
+    // These filters are not in the rule's own list. They follow from the backends' filters, or from the rule's options.
     for (kind, filters) in [
         (FilterKind::ProxyHeaders, proxying::filters(rule, context)),
         (FilterKind::Session, session::for_backends(rule, context)),
@@ -355,6 +377,8 @@ fn add_rule_filters(
                 insert_at(ordered, position_of_part(&part, filter, order), part);
             }
 
+            // This filter has already run once as a routing filter. It may now set other headers than it did then, so a
+            // guard checks that the route stays the same.
             if filter.recomputes_route() {
                 insert_at(
                     ordered,

@@ -1,6 +1,7 @@
 //! Response compression, as one Envoy compressor filter per coding.
 //!
-//! Envoy prefers the first coding among those with the highest q-value. Between the others, the client's order decides.
+//! Envoy uses the coding with the highest q-value in the client's `Accept-Encoding`. If several codings share that
+//! q-value, the rule's first coding wins if it is among them. Otherwise the client's order decides.
 
 use envoy_types::pb::envoy::config::core::v3::TypedExtensionConfig;
 use envoy_types::pb::envoy::extensions::compression::brotli::compressor::v3::{Brotli, brotli};
@@ -26,8 +27,8 @@ impl Translate for &Compression {
     fn http_filters(&self, _index: usize, rule: &Rule, context: &RuleContext<'_>) -> Vec<EnvoyFilter> {
         // Each filter reads `Accept-Encoding`, so only the last may remove it.
         let keeps_header = rule.keeps_accept_encoding(&context.extras.get(rule));
-        let removing_rank = if keeps_header { None } else { self.compressors.len().checked_sub(1) };
-        let digest = names::digest(&(self, removing_rank));
+        let removing_index = if keeps_header { None } else { self.compressors.len().checked_sub(1) };
+        let digest = names::digest(&(self, removing_index));
 
         let per_route = |choice| any(&CompressorPerRoute { r#override: Some(choice) });
         let enabled = CompressorOverrides {
@@ -36,14 +37,14 @@ impl Translate for &Compression {
         };
 
         let mut filters = Vec::with_capacity(self.compressors.len());
-        for (rank, offer) in self.compressors.iter().enumerate() {
+        for (position, offer) in self.compressors.iter().enumerate() {
             filters.push(EnvoyFilter {
-                name: format!("rule/compressor/{digest}/{rank}"),
-                // Envoy negotiates among all compressors of a request, so a disabled one of another rule could be
-                // chosen.
+                name: format!("rule/compressor/{digest}/{position}"),
+                // Envoy chooses among all compressor filters that were created for a request, even disabled ones. With the
+                // scope of the virtual host, it could choose a compressor of another rule.
                 scope: Scope::Route,
                 config: SwitchedConfig {
-                    config: any(&compressor(self, *offer, rank, removing_rank)),
+                    config: any(&compressor(self, *offer, position, removing_index)),
                     per_route: Some(per_route(Override::Overrides(enabled.clone()))),
                     per_host: Some(per_route(Override::Disabled(true))),
                 },
@@ -53,13 +54,13 @@ impl Translate for &Compression {
     }
 }
 
-/// The filter at position `rank`, from 0, of a rule's compressors. The filter at `removing_rank` removes
+/// The filter for the rule's compressor at `position`, counted from 0. The filter at `removing_index` also removes
 /// `Accept-Encoding` from the request.
 fn compressor(
     compression: &Compression,
     offer: portcullis_model::Compressor,
-    rank: usize,
-    removing_rank: Option<usize>,
+    position: usize,
+    removing_index: Option<usize>,
 ) -> Compressor {
     let portcullis_model::Compressor { coding, min_length, options } = offer;
     let (name, library) = match coding {
@@ -87,13 +88,13 @@ fn compressor(
         }),
         response_direction_config: Some(ResponseDirectionConfig {
             common_config: Some(common),
-            remove_accept_encoding_header: removing_rank == Some(rank),
+            remove_accept_encoding_header: removing_index == Some(position),
             // The Content-Range of a 206 response counts uncompressed bytes.
             uncompressible_response_codes: vec![206],
             weaken_etag_on_compress: true,
             ..ResponseDirectionConfig::default()
         }),
-        choose_first: rank == 0,
+        choose_first: position == 0,
         ..Compressor::default()
     }
 }
@@ -122,7 +123,8 @@ fn brotli_library(options: EncoderOptions) -> Brotli {
         Some(EncoderStrategy::Font) => brotli::EncoderMode::Font,
         _ => brotli::EncoderMode::Default,
     };
-    // Envoy's default is a block of 16 MiB, for which Brotli allocates twice that from quality 4 on.
+    // Envoy's default input block is 16 MiB, and from quality 4 on Brotli allocates twice the block size. So if a quality
+    // is configured, the block size defaults to our much lower maximum.
     let default_block_bits = options.level.map(|_| EncoderOptions::MAX_INPUT_BLOCK_BITS);
     Brotli {
         quality: options.level.map(u32::from).map(number),

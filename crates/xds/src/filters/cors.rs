@@ -1,8 +1,8 @@
 //! CORS, implemented with routes. Envoy's CORS filter neither echoes requested methods and headers, nor routes a
 //! preflight by its `Access-Control-Request-Method`.
 //!
-//! Each match of a rule with CORS becomes preflight routes, which precede all others of the virtual host, and the
-//! rule's own routes. Both exist twice: for allowed origins, and for all others.
+//! Each match of a rule with CORS becomes two kinds of routes: *preflight routes*, which precede all other routes of the
+//! virtual host, and the rule's own routes. Each route exists twice: for allowed origins, and for all other origins.
 //!
 //! Preflight routes run only those of the rule's filters that precede CORS in the filter order.
 
@@ -30,7 +30,8 @@ const GATEWAY_HEADERS: [&str; 3] =
     ["access-control-allow-origin", "access-control-allow-credentials", "access-control-expose-headers"];
 
 impl Translate for &Cors {
-    /// Only a rule that may deny requests and forwards to no backend needs a filter, for the headers of its denials.
+    /// CORS needs a filter in only one case: the rule may deny requests, and forwards to no backend. Envoy does not apply
+    /// such a route's response headers to a denial, so the filter has to add the CORS headers.
     fn http_filters(&self, _index: usize, rule: &Rule, _context: &RuleContext<'_>) -> Vec<EnvoyFilter> {
         let forwards_to_backend = rule.backends().iter().any(|backend| backend.weight > 0);
         if !rule.has_access_control() || forwards_to_backend {
@@ -117,7 +118,8 @@ pub(crate) fn preflight_matches(conditions: &Match) -> Vec<RouteMatch> {
     vec![listing_headers, carrying_headers]
 }
 
-/// Matches a preflight that meets `conditions`. Their method is compared with the one that the preflight announces.
+/// Matches the preflight of a request that meets `conditions`. A preflight's own method is `OPTIONS`, so the method in
+/// `conditions` is compared with `Access-Control-Request-Method` instead.
 fn preflight_match(conditions: &Match) -> RouteMatch {
     let mut preflight = route_match(&Match { method: None, ..conditions.clone() });
     let requested = match &conditions.method {
@@ -142,12 +144,13 @@ fn is_present(name: &str) -> HeaderMatcher {
     }
 }
 
-/// The matchers that together accept an allowed Origin. Repeated Origin headers are joined with commas and never match.
+/// The matchers that together accept an allowed Origin. A request with several Origin headers must not match. Envoy joins
+/// repeated headers with commas, so no value with a comma is accepted.
 fn allowed_origin(cors: &Cors) -> Vec<HeaderMatcher> {
     let matching = |expression| header(ORIGIN, matcher(MatchPattern::SafeRegex(regex(expression))));
     let mut matchers = vec![matching(origins_expression(&cors.origins))];
     if !cors.origins.regexes().is_empty() {
-        // Only a user's expression can match a comma.
+        // The expressions that we generate never match a comma, but a user's expression might.
         matchers.push(matching("[^,]*".to_owned()));
     }
     matchers
@@ -165,7 +168,7 @@ fn origins_expression(origins: &Origins) -> String {
         Origins::Globs(globs) => alternation(globs.iter().map(glob_expression)),
         Origins::LabelGlobs(globs) => format!("(?i)(?:{})", alternation(globs.iter().map(label_expression))),
         Origins::GlobsAndRegexes { globs, regexes } => {
-            // A group ends the flags that an expression sets.
+            // Each user expression gets a group of its own, so that flags such as `(?i)` do not affect the next one.
             let groups = regexes.iter().map(|regex| format!("(?:{})", regex.as_str()));
             alternation(globs.iter().map(glob_expression).chain(groups))
         }
@@ -241,7 +244,8 @@ fn add_allow_headers(cors: &Cors, route: Route) -> Route {
         added.push(header_with_operators("access-control-expose-headers", &exposed));
     }
 
-    // A header that the route sets is not also removed.
+    // The backend's CORS headers were listed for removal. A header that the route now sets overwrites the backend's
+    // value, so it is taken off that list.
     route.response_headers_to_remove.retain(|name| {
         let mut added_headers = added.iter().filter_map(|option| option.header.as_ref());
         !added_headers.any(|header| header.key == *name)
@@ -272,7 +276,8 @@ fn add_preflight_headers(cors: &Cors, route: &mut Route) {
     }
 }
 
-/// A list as a header value. A token may contain `%`, which would start a command operator.
+/// A list as a comma-separated header value. An item may contain `%`, which is doubled so that Envoy does not take it for
+/// the start of a command operator such as `%REQ(name)%`.
 fn joined<T>(list: &[T], text: impl Fn(&T) -> &str) -> String {
     list.iter().map(text).collect::<Vec<_>>().join(", ").replace('%', "%%")
 }

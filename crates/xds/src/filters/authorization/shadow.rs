@@ -1,5 +1,6 @@
-//! Tests a condition with an RBAC filter in shadow mode, which denies nothing and leaves its result in the dynamic
-//! metadata.
+//! Tests a condition on a request, so that a later filter or a route match can depend on the result.
+//!
+//! The test is an RBAC filter in shadow mode, which denies nothing and leaves its result in the dynamic metadata.
 
 use envoy_types::pb::envoy::config::rbac::v3::{Action, rbac};
 use envoy_types::pb::envoy::extensions::filters::http::rbac::v3::{Rbac, RbacPerRoute};
@@ -17,21 +18,22 @@ use crate::values::{any, exact};
 /// The namespace of the results in the dynamic metadata.
 pub(in crate::filters) const NAMESPACE: &str = "envoy.filters.http.rbac";
 
-/// The shadow filter with this `name`. If `predicate` is true for a request, it sets the metadata entry with the
-/// [`key`] of `condition` to `result`.
+/// The shadow filter with this `name`. `condition` is a name for what `predicate` tests. If `predicate` is true for a
+/// request, the filter stores `result` in the metadata, under the [`key`] of `condition`.
 pub(in crate::filters) fn filter(
     name: &str,
     condition: &str,
     predicate: Predicate,
     result: &str,
 ) -> EnvoyFilter {
-    // Envoy records the name of the action that matched.
+    // Envoy stores the name of the action that matched, so the action is named after the result.
     let action = any(&Action { name: result.to_owned(), action: rbac::Action::Allow.into() });
     let matchers =
         vec![FieldMatcher { predicate: Some(predicate), on_match: Some(header_matcher::action(action)) }];
     let matcher =
         Matcher { matcher_type: Some(MatcherType::MatcherList(MatcherList { matchers })), on_no_match: None };
 
+    // Envoy starts the metadata key with this prefix, which keeps the results of different conditions apart.
     let idle = Rbac { shadow_rules_stat_prefix: format!("{condition}_"), ..Rbac::default() };
     let enabled = RbacPerRoute { rbac: Some(Rbac { shadow_matcher: Some(matcher), ..idle.clone() }) };
     let config = SwitchedConfig { config: any(&idle), per_route: Some(any(&enabled)), per_host: None };

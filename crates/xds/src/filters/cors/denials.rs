@@ -1,8 +1,8 @@
-//! Adds CORS headers to the denials of authentication and authorization filters, so that a web page can read why it was denied. This is needed only for
-//! rules that forward to no backend, such as redirects and direct responses.
+//! Adds CORS headers to the denials of authentication and authorization filters, so that a web page can read why it was
+//! denied. This is needed only for rules that forward to no backend, such as redirects and direct responses.
 //!
-//! Envoy applies a route's response header changes to a filter's local reply only if the route has a cluster. For
-//! other routes, a header mutation filter applies them, because every response passes it.
+//! Envoy applies a route's response header changes to a filter's local reply only if the route has a cluster. For a route
+//! without a cluster, the changes are moved to a header mutation filter, which every response passes through.
 
 use envoy_types::pb::envoy::config::common::mutation_rules::v3::{
     HeaderMutation as Mutation, header_mutation::Action,
