@@ -1,9 +1,14 @@
 //! Credential injection, as Envoy's `credential_injector` filter. The credential itself is an SDS Secret.
 //!
-//! That filter has no per-route configuration, so it must be created only for requests that may have the credential.
-//! A rule's credential is normally injected in the filter chain of its routes. In two cases it is instead an upstream
-//! filter, in a separate Envoy cluster for the backend: if the credential belongs to one backend, and if the Gateway
-//! listener has ExternalAuth, which may change the route after the chain is created.
+//! That filter has no per-route configuration, so no route can switch it off. It must therefore be created only for
+//! requests that are meant to get the credential.
+//!
+//! A rule's credential is normally injected by a filter in the chain of the rule's routes. In two cases the filter is
+//! instead an upstream filter, in a separate Envoy cluster for the backend:
+//!
+//! - The credential belongs to only one of the rule's backends.
+//! - A filter, such as the Gateway listener's ExternalAuth, may move the request to another route after its chain was
+//!   created.
 
 mod redaction;
 
@@ -23,8 +28,8 @@ use crate::{names, secrets};
 
 impl Translate for &CredentialInjection {
     fn http_filters(&self, index: usize, rule: &Rule, context: &RuleContext<'_>) -> Vec<EnvoyFilter> {
-        // If the route may change, the cluster injects the credential instead. Only a forwarded request needs it at
-        // all.
+        // If the route may change, the cluster injects the credential instead. A rule that forwards to no backend needs no
+        // credential at all.
         if !is_route_final(context) || !matches!(rule.action, Action::Forward(_)) {
             return Vec::new();
         }

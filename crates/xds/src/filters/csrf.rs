@@ -22,7 +22,7 @@ impl Translate for &CsrfProtection {
         let origins = self.additional_origins.iter().map(glob_expression);
         let settings = CsrfPolicy {
             filter_enabled: per_million(enforced_per_million),
-            // Requests that are not enforced are still counted.
+            // Envoy checks the remaining requests in shadow mode: it counts the result, but rejects nothing.
             shadow_enabled: per_million(MILLION),
             additional_origins: origins
                 .map(|origin| matcher(MatchPattern::SafeRegex(regex(origin))))

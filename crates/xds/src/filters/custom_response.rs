@@ -12,7 +12,8 @@ use crate::routes::header_with_operators;
 use crate::routes::proto::{Action, Route};
 use crate::values::{bytes, text};
 
-/// Makes a route respond directly. The response header changes that it already has apply after the response's own.
+/// Makes a route respond directly with `response`. The route may already have changes to response headers, from its
+/// rule's filters. Those changes apply on top of the headers of `response`.
 pub(crate) fn direct_response(response: &CustomResponse, mut route: Route) -> Route {
     let status = response.status.unwrap_or(200);
 
@@ -20,7 +21,7 @@ pub(crate) fn direct_response(response: &CustomResponse, mut route: Route) -> Ro
     response_headers.retain(|header| !is_replaced(header, &route));
     route.response_headers_to_add.splice(..0, response_headers);
 
-    // With these statuses Envoy would send the request's own URL as the Location.
+    // For these statuses Envoy adds a `Location` header with the request's own URL, which nobody asked for.
     if matches!(status, 201 | 300..=399) {
         route.response_headers_to_remove.push("location".to_owned());
     }
@@ -29,7 +30,8 @@ pub(crate) fn direct_response(response: &CustomResponse, mut route: Route) -> Ro
     Route { action: Some(Action::DirectResponse(action)), ..route }
 }
 
-/// Whether a route removes or overwrites a header. Envoy does both before it appends any value.
+/// Whether a route removes or overwrites a header. Envoy removes and overwrites before it appends any value, whatever the
+/// order in the list. So an appended header would survive such a change, and the caller has to leave it out.
 fn is_replaced(option: &HeaderValueOption, route: &Route) -> bool {
     let Some(name) = option.header.as_ref().map(|header| &header.key) else { return false };
     let overwrites = |other: &HeaderValueOption| {
@@ -50,10 +52,10 @@ pub(super) fn body(response: &CustomResponse) -> Option<SubstitutionFormatString
     Some(SubstitutionFormatString { format: Some(Format::TextFormatSource(source)), ..Default::default() })
 }
 
-/// The headers of a response. It starts without any, so the outcome of its mutations is known in advance, and those
-/// that would have no effect are left out.
+/// The headers of a response. A direct response starts without any headers, so the outcome of its header mutations is
+/// known in advance. A mutation that another one would undo or make redundant is left out.
 pub(super) fn headers(response: &CustomResponse) -> Vec<HeaderValueOption> {
-    // Only a listener has ordered mutations.
+    // `ordered` is always empty here: only a listener has ordered mutations.
     let HeaderMutations { ordered: _, add, set, add_if_absent, remove, remove_matching } = &response.headers;
     let is_removed = |name: &HeaderName| {
         remove.contains(name)

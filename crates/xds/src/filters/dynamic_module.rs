@@ -21,8 +21,8 @@ impl Translate for &DynamicModuleFilter {
             module: Some(source),
             do_not_close: self.do_not_close,
             load_globally: self.load_globally,
-            // Otherwise Envoy would serve without the filter if it cannot fetch or load the module. This way it rejects
-            // the rule, which is sent again until Envoy has the module.
+            // Without this, Envoy would serve the rule without the filter if it cannot fetch or load the module. With it,
+            // Envoy rejects the rule (NACK), and the controller sends the rule again until Envoy has the module.
             nack_on_cache_miss: matches!(self.library, SharedLibrary::Downloaded(_)),
             ..DynamicModuleConfig::default()
         };
@@ -34,7 +34,8 @@ impl Translate for &DynamicModuleFilter {
             terminal_filter: self.is_terminal,
         };
 
-        // Envoy cannot turn this filter off for a route, so guards keep it from serving another rule's requests.
+        // Envoy cannot turn this filter off for a route. So RBAC filters around it (guards) deny a request that has moved to
+        // a rule with other filters.
         let name = format!("dynamic_modules/{index:02}/{}", names::digest(self));
         route_guard::guarded(&name, any(&filter), rule, context)
     }

@@ -1,11 +1,13 @@
 //! The endpoint picker of an InferencePool, as Envoy's `ext_proc` filter.
 //!
-//! The *picker* is an external processor that lists the endpoints to try for each request. Its filter is not in the
-//! rule's chain, where it would be sent the responses to requests that an earlier filter has denied. Instead, the
-//! backend's route makes the composite filter of `listeners/upgrades.rs` create it, which happens only when a request
-//! gets that far.
+//! The *picker* is an external processor that lists the endpoints to try for each request.
 //!
-//! An upgrade passes without the picker: Envoy would send the tunnel as a body, for whose end a picker waits.
+//! Its filter is not in the rule's filter chain. Envoy creates that whole chain in advance, so the picker would be sent
+//! the response to a request that an earlier filter has denied. Instead, the composite filter of `listeners/upgrades.rs`
+//! creates the picker's filter, as the backend's route tells it to. That happens only when a request gets that far.
+//!
+//! An upgrade request passes without the picker. Envoy would send the tunnel's data as the request's body, and a picker
+//! waits for the end of the body before it replies.
 //!
 //! The picker's list ends up in a request header, from which the pool's load balancer reads it (`clusters/picked.rs`).
 
@@ -25,6 +27,7 @@ impl Translate for &EndpointPicker {}
 
 /// The picker of a backend. `None` if the backend has none, or is invalid.
 pub(crate) fn picker_of(backend: &WeightedBackend) -> Option<&EndpointPicker> {
+    // An invalid backend has no cluster.
     backend.cluster()?;
     backend.picker()
 }

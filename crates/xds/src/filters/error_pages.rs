@@ -1,4 +1,5 @@
-//! Error pages from a service, as a fixed Lua script. `custom_response` can only redirect to a route.
+//! Replaces error responses with pages from a service, by means of the Lua script `error_pages.lua`. Envoy's own
+//! `custom_response` filter does not fit, because it can get a page only by redirecting to a route.
 
 use portcullis_model::{ErrorPage, ErrorPages, FilterKind, ProxyHeaders, Rule};
 use serde_json::json;
@@ -7,15 +8,17 @@ use super::chain::EnvoyFilter;
 use super::{Translate, scripted};
 use crate::routes::RuleContext;
 
-/// The CORS headers that a page keeps. Envoy has added them before the script sees the response. The native proxy adds
-/// them afterwards.
+/// The CORS headers that a page takes over from the response that it replaces. Envoy has added them before the script sees
+/// that response, so they would otherwise be lost.
 const CORS_HEADERS: [&str; 3] =
     ["access-control-allow-credentials", "access-control-allow-origin", "access-control-expose-headers"];
 
 impl Translate for &ErrorPages {
-    /// A script can neither run nginx directives nor tell Envoy's responses from a backend's. So resolution asks only
-    /// for the pages of one service, or for empty pages. Any other pages get no filter.
+    /// The script supports only two cases: all pages come from one service, or all pages are empty. It cannot run nginx
+    /// directives, nor tell Envoy's own responses from a backend's. A configuration for Envoy is built with that in mind,
+    /// and any other pages get no filter.
     fn http_filters(&self, _: usize, rule: &Rule, context: &RuleContext<'_>) -> Vec<EnvoyFilter> {
+        // These pages are not meant to replace a backend's responses, and the script could not tell those from Envoy's own.
         if !self.intercepts {
             return Vec::new();
         }

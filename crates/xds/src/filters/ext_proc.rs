@@ -34,6 +34,9 @@ const CONTENT_LENGTH: &str = include_str!("ext_proc/content_length.lua");
 impl Translate for &ExternalProcessor {
     fn http_filters(&self, index: usize, _: &Rule, context: &RuleContext<'_>) -> Vec<EnvoyFilter> {
         let mut filters = vec![processor_filter(self, index, context)];
+
+        // A request passes the filters in the order of the step numbers, and a response in reverse. So the script before
+        // the processor records a request's length and corrects a response's, and the script after it does the opposite.
         if may_set_length(self) {
             filters.push(length_filter(index, "1-before", "record, correct", context));
             filters.push(length_filter(index, "3-after", "correct, record", context));
@@ -60,11 +63,13 @@ fn processor_filter(processor: &ExternalProcessor, index: usize, context: &RuleC
     EnvoyFilter { name, scope: Scope::VirtualHost, config }
 }
 
-/// One of the two scripts around a processor that keep Content-Length true. The script that a message passes first
-/// records the length, and the other corrects it. Envoy checks the length only in a reply that changes a buffered body,
-/// and yet frames the message by it.
+/// One of the two scripts around a processor that keep Content-Length true.
 ///
-/// `hooks` names the script's functions for the request and for the response.
+/// A processor may set a Content-Length that does not match the body. Envoy checks that only if the processor's reply
+/// changes a buffered body, but always frames the message by the header. So the script that a message passes first
+/// records the length, and the other script corrects it.
+///
+/// `hooks` names the script's function for the request and then its function for the response.
 fn length_filter(index: usize, step: &str, hooks: &str, context: &RuleContext<'_>) -> EnvoyFilter {
     const SCRIPT: &str = "script";
     let source = text(format!("{CONTENT_LENGTH}envoy_on_request, envoy_on_response = {hooks}\n"));
@@ -80,7 +85,8 @@ fn length_filter(index: usize, step: &str, hooks: &str, context: &RuleContext<'_
     EnvoyFilter::with_settings(&kind, "length", any(&idle), any(&enabled), context)
 }
 
-/// The filter of an endpoint picker. It follows authorization, so it may not change the path.
+/// The filter of an InferencePool's endpoint picker. It runs after authorization, so it may not change the path: the new
+/// path would not have been authorized.
 pub(super) fn picker_filter(picker: &EndpointPicker, cluster_name: String) -> ExtProcFilter {
     let immutable_headers = regex(format!("{INTERNAL_PREFIX}.*|{HOP_BY_HOP}|content-length|:path"));
     let rules = HeaderMutationRules {
@@ -110,7 +116,8 @@ fn filter(processor: &ExternalProcessor, cluster_name: String) -> ExtProcFilter 
         request_attributes: attributes(&processor.request),
         response_attributes: attributes(&processor.response),
         message_timeout: Some(duration(processor.message_timeout)),
-        // A processor in shadow mode only observes. Its failure must not fail the requests that it happens to overtake.
+        // A processor in shadow mode only observes, and requests do not wait for it. If it fails while a request is still
+        // in progress, that must not fail the request.
         failure_mode_allow: processor.fail_open || processor.shadow_mode,
         status_on_error: Some(HttpStatus { code: processor.status_on_error.into() }),
         observability_mode: processor.shadow_mode,
@@ -120,7 +127,8 @@ fn filter(processor: &ExternalProcessor, cluster_name: String) -> ExtProcFilter 
             allowed_headers: None,
             disallowed_headers: Some(ListStringMatcher { patterns: vec![internal] }),
         }),
-        // Matched again, the request could reach a rule whose protections have not run.
+        // If Envoy matched routes again after the processor's changes, the request could reach a rule whose
+        // authentication and authorization have not run.
         route_cache_action: RouteCacheAction::Retain.into(),
         ..ExtProcFilter::default()
     }
@@ -181,8 +189,10 @@ fn untyped_namespaces(names: &[impl ToString]) -> MetadataNamespaces {
     MetadataNamespaces { untyped: names.iter().map(ToString::to_string).collect(), typed: Vec::new() }
 }
 
-/// Whether a processor may set Content-Length. It may only if it can change a buffered body, where Envoy demands that
-/// it corrects the length. The result holds for requests and responses alike, since they have the same mutation rules.
+/// Whether a processor may set Content-Length. That is allowed only if the processor can change a buffered body, because
+/// Envoy then requires it to correct the length. With `allow_mode_override`, it can ask for a buffered body at any time.
+///
+/// Envoy has one set of mutation rules for requests and responses, so the result applies to both.
 fn may_set_length(processor: &ExternalProcessor) -> bool {
     let mut directions = [&processor.request, &processor.response].into_iter().flatten();
     processor.allow_mode_override || directions.any(|options| options.body == Some(BodySendMode::Buffered))

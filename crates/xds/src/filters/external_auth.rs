@@ -34,7 +34,8 @@ enum Owner {
     Rule,
 }
 
-/// The variants of a service's cluster that its checks use.
+/// The clusters that an authorization service's checks use. Each is a variant of the service's cluster: the same
+/// endpoints with other settings.
 #[derive(Clone, Copy)]
 struct CheckClusters {
     /// The variant that reuses connections.
@@ -46,7 +47,8 @@ struct CheckClusters {
 /// The clusters of an ordinary check.
 const PLAIN_CLUSTERS: CheckClusters =
     CheckClusters { pooled: ClusterVariant::Plain, single_use: ClusterVariant::SingleUse };
-/// The clusters of a check that is made as a forward-auth request. They have an upstream filter for that.
+/// The clusters of a check that is made as a forward-auth request. They have an upstream filter that adapts the check's
+/// method and the response's status.
 const FORWARD_AUTH_CLUSTERS: CheckClusters =
     CheckClusters { pooled: ClusterVariant::ForwardAuth, single_use: ClusterVariant::SingleUseForwardAuth };
 
@@ -67,7 +69,8 @@ pub(super) fn for_listener(auths: &[ExternalAuth], context: &RuleContext<'_>) ->
         .collect()
 }
 
-/// The filters for one ExternalAuth. Their names sort in running order, and are equal for rules with equal settings.
+/// The filters for one ExternalAuth. Filters run in the order of their names, so each name ends with the filter's index.
+/// The name also has a digest of the settings, so that rules with equal settings share the filters.
 fn filters(
     auth: &ExternalAuth,
     index: usize,
@@ -79,8 +82,9 @@ fn filters(
     let full_digest = Sha256::digest(any(&pooled).value);
     let digest = hex(full_digest.get(..NAME_BYTES).unwrap_or_default());
 
-    // NTLM and Negotiate credentials need a second `ext_authz` filter, whose connections are not reused, and a
-    // `detection` filter that selects one of the two.
+    // NTLM and Negotiate credentials authenticate the connection that carries them, so their checks must not share a
+    // connection with other clients' checks. They need a second `ext_authz` filter, whose connections are not reused, and
+    // a `detection` filter that selects one of the two.
     let mut parts = Vec::new();
     let checks = if single_use::is_needed(auth) {
         parts.push(single_use::detection());
@@ -91,6 +95,8 @@ fn filters(
         vec![pooled]
     };
 
+    // `claims` removes the client's values of the headers that only the service may set. `returned_headers` changes the
+    // request according to the headers that the service returned.
     parts.extend(claims::before_check(auth));
     parts.extend(returned_headers::before_check(auth));
     parts.extend(checks.iter().map(|check| switched_check(check, auth)));

@@ -1,9 +1,12 @@
 //! Keeps an injected `Authorization` header out of logs, spans and responses, and credentials in a query out of logs
 //! and spans.
 //!
-//! Envoy expands `%REQ()%` from the request as the backend got it. So routes that inject the header have a placeholder
-//! in their metadata, and formats that read the header prefer that. No listener then depends on which routes have
-//! credentials.
+//! Envoy expands `%REQ()%` from the request as the backend got it, so a format that reads `Authorization` would show the
+//! injected credential. Therefore a route that injects the header has a placeholder in its metadata. Each format that
+//! reads the header is rewritten to show the placeholder if there is one, and the header otherwise. In this way the log
+//! formats, which belong to listeners, do not depend on which routes have credentials.
+//!
+//! A path with a credential in its query is hidden likewise, by a substitute in the dynamic metadata.
 
 use envoy_types::pb::google::protobuf::value::Kind;
 use portcullis_model::{Field, FormatString, Operator, Part, Rule};
@@ -58,8 +61,9 @@ pub(crate) fn with_placeholder(metadata: Option<Metadata>, rule: &Rule) -> Optio
 /// Rewrites the format string of a header or a body for Envoy, so that it hides the injected header and has a bounded
 /// size.
 ///
-/// Envoy does not limit an expansion, and one header change may repeat the result of another. So the operators that
-/// read headers get equal parts of [`FormatString::MAX_EXPANSION_BYTES`] as their maximum length.
+/// Envoy does not limit the size of an expansion, and one header change may repeat the result of another, so values could
+/// grow very large. So [`FormatString::MAX_EXPANSION_BYTES`] is divided equally among the operators that read headers,
+/// and each gets its share as its maximum length.
 pub(crate) fn redacting(format: &FormatString) -> String {
     let operator_count = format.parts().iter().filter_map(HeaderOperator::from_part).count();
     let share = FormatString::MAX_EXPANSION_BYTES / operator_count.max(1);
@@ -98,8 +102,8 @@ fn header_names(field: &Field) -> impl Iterator<Item = &str> {
     [&*field.name].into_iter().chain(field.otherwise.as_deref())
 }
 
-/// The `%COALESCE%` operator that yields the first of a field's request headers that is present. Ahead of each hidden
-/// header it tries that header's substitutes.
+/// The `%COALESCE%` operator that yields the first of a field's request headers that is present. Before a hidden header,
+/// it tries the metadata that may hold a redacted substitute for that header.
 fn coalesce(field: &Field, max_length: Option<usize>, hidden: &[&str]) -> String {
     let mut operators = Vec::new();
     for name in header_names(field) {

@@ -1,8 +1,9 @@
-//! Responds 400 if a regular expression rewrites a path to one with a dot segment, as the native engine does.
+//! Responds 400 if a regular expression rewrites a path to one with a dot segment (`.` or `..`), as Portcullis's native
+//! proxy does. A backend would resolve such a segment, and so might serve a path outside the one that the rule intends.
 //!
-//! Envoy's router rewrites the path after all filters. So three filters rehearse it: one copies the path without its
-//! query to a header, one applies the expression to that and stores the result as dynamic metadata, and one examines
-//! the result.
+//! Envoy's router rewrites the path only after all filters, so no filter sees the result. Three filters therefore
+//! rehearse the rewrite. The first copies the path without its query to a header. The second applies the expression to
+//! that copy, and stores the result as dynamic metadata. The third examines the result.
 
 use envoy_types::pb::envoy::config::rbac::v3::{
     MetadataSource, Permission, Policy, Principal, Rbac, SourcedMetadata, permission, principal, rbac,
@@ -35,10 +36,11 @@ const FILTERS: [&str; 3] =
 const PATH_HEADER: &str = "x-portcullis-path";
 /// The namespace of the results in the dynamic metadata.
 const NAMESPACE: &str = "portcullis.rewrite";
-/// The metadata key of the rewritten path. Envoy stores no value that is empty or longer than 8 KiB.
+/// The metadata key of the rewritten path. Envoy stores no value that is empty or longer than 8 KiB. So if this key is
+/// absent, the path is either empty, which is harmless, or too long to examine, which must be denied.
 const RESULT: &str = "path";
-/// The metadata key of the path as it is rewritten with a longer replacement. That value is never empty, so it is
-/// absent only if it is too long.
+/// The metadata key that tells those two cases apart. It holds the path as rewritten with one more character in the
+/// replacement. That value is never empty, so it is absent only if it is too long.
 const PADDED_RESULT: &str = "padded";
 /// The name of the RBAC policy, which access logs show in `%RESPONSE_CODE_DETAILS%`. A local reply mapper gives
 /// policies that begin with `invalid-` the status 400.
@@ -69,7 +71,7 @@ pub(in crate::filters) fn filters(rule: &Rule, context: &RuleContext<'_>) -> Vec
 /// The per-route configurations of the three filters, for requests that go to this backend. Empty if their path is not
 /// rewritten by a regular expression.
 pub(crate) fn route_configs(rule: &Rule, backend: &WeightedBackend) -> Vec<(String, Any)> {
-    // An invalid backend has its own error response.
+    // An invalid backend has no cluster. Its requests get an error response, and are never rewritten.
     if backend.cluster().is_none() {
         return Vec::new();
     }
@@ -79,7 +81,8 @@ pub(crate) fn route_configs(rule: &Rule, backend: &WeightedBackend) -> Vec<(Stri
     FILTERS.into_iter().map(str::to_owned).zip(configs).collect()
 }
 
-/// The last rewrite of the path, if that is by a regular expression.
+/// The regular expression that rewrites the path. Only the last filter that rewrites the path takes effect, so this is
+/// `None` if that filter is a plain rewrite.
 fn path_substitution<'f>(rule: &'f Rule, backend_filters: &'f [Filter]) -> Option<&'f Substitution> {
     let mut last = None;
     for filter in router_filters(rule, backend_filters) {
@@ -126,7 +129,7 @@ fn store_rewritten_path(key: &str, substitution: &Substitution, padding: &str) -
 /// The third filter's configuration: denies a request if its rewritten path has a dot segment, or is too long to
 /// examine.
 fn deny() -> RbacPerRoute {
-    // CONNECT has no path to rewrite.
+    // The policy applies only to requests with a path. A CONNECT request has none to rewrite.
     let has_path = header(":path", matcher(MatchPattern::Prefix("/".to_owned())));
     let is_too_long = principal::Identifier::NotId(Box::new(result_matches(PADDED_RESULT, "(?s).+")));
     let policy = Policy {

@@ -1,4 +1,5 @@
-//! The check request, and which parts of the service's response are used.
+//! Configures Envoy's `ext_authz` filter: the *check request* that it sends to an authorization service, and which parts
+//! of the service's response it uses.
 
 use std::time::Duration;
 
@@ -26,7 +27,8 @@ const TIMEOUT: Duration = Duration::from_secs(10);
 /// The status of the response to the client when the service fails or times out.
 const STATUS_ON_ERROR: u16 = 503;
 
-/// Headers that are never copied to a check request: internal ones, and a client's own description of its request.
+/// Headers that are never copied from the client's request to a check request. The first two are internal to Portcullis.
+/// The last two describe the request to the service, so a client must not be able to forge them.
 const WITHHELD_HEADERS: [&str; 4] =
     [LISTENER_HEADER, ORIGINAL_UPGRADE_HEADER, X_FORWARDED_METHOD, X_FORWARDED_URI];
 
@@ -54,7 +56,8 @@ pub(super) fn config(auth: &ExternalAuth, cluster: String, owner: Owner) -> ExtA
     ExtAuthz {
         services: Some(service(auth, cluster)),
         transport_api_version: 2, // V3
-        // Rules are matched against the request as modified by a listener's services. For a policy's, see `recompute`.
+        // A listener's service runs before a rule is chosen, so routes are matched again with the headers that it set. A
+        // SecurityPolicy's service can ask for that too, but the module `recompute` implements it.
         clear_route_cache: owner == Owner::Listener,
         failure_mode_allow: options.is_some_and(|options| options.fail_open),
         status_on_error: Some(HttpStatus { code: status_on_error.into() }),
@@ -66,14 +69,16 @@ pub(super) fn config(auth: &ExternalAuth, cluster: String, owner: Owner) -> ExtA
         with_request_body: (auth.body_limit > 0).then_some(BufferSettings {
             max_request_bytes: auth.body_limit,
             allow_partial_message: false,
-            // Services that were written for Envoy Gateway read `body`, unless their policy says otherwise.
+            // A gRPC check has the body either as text in `body`, or as bytes in `raw_body`. Services that were written
+            // for Envoy Gateway read `body`, so a SecurityPolicy gets bytes only if it asks for them.
             pack_as_bytes: auth.protocol == AuthProtocol::Grpc
                 && options.is_none_or(|options| options.pack_as_bytes),
         }),
         allowed_headers: (allowed_headers.len() > 0)
             .then(|| ListStringMatcher { patterns: allowed_headers.collect() }),
         disallowed_headers: Some(ListStringMatcher { patterns: WITHHELD_HEADERS.map(exact).into() }),
-        // Otherwise client input that a service echoes could contain a line break, and inject a header or request.
+        // Without this, a service that echoes client input in a header could pass on a line break, with which the client
+        // could inject a header or a request.
         validate_mutations: true,
         decoder_header_mutation_rules: Some(mutation_rules()),
         ..ExtAuthz::default()
@@ -135,8 +140,9 @@ fn service(auth: &ExternalAuth, cluster: String) -> Services {
 
 /// The response headers that may be copied to the request.
 ///
-/// `:status` is always included, though never copied. Envoy matches the route again only if the response offers
-/// some header, and would otherwise keep the route that it chose from the client's values.
+/// `:status` is always included, although Envoy never copies it. Envoy matches routes again only if the response has at
+/// least one allowed header, and every response has `:status`. Without it, a response with none of the listed headers
+/// would leave the request on the route that Envoy chose from the client's own values of those headers.
 fn allowed_upstream_headers(listed: &[HeaderName]) -> ListStringMatcher {
     let names = listed.iter().map(HeaderName::as_str).chain([":status"]);
     ListStringMatcher { patterns: names.map(exact).collect() }

@@ -1,9 +1,9 @@
 //! Headers that only the authorization service may set. The client's values are removed, whether or not the service
 //! returns any.
 //!
-//! After the check, the client's values could not be distinguished from the service's, so they are removed before
-//! it. A header that the service must see, such as an `Authorization` that it exchanges for another, is saved under
-//! a temporary name for the check request.
+//! After the check, the client's values could not be distinguished from the service's, so they are removed before the
+//! check. But the service may need to see the client's value, such as an `Authorization` header that it exchanges for
+//! another. Such a value is saved in a temporary header, and added to the check request under its original name.
 
 use envoy_types::pb::envoy::config::common::mutation_rules::v3::header_mutation::Action;
 use envoy_types::pb::envoy::config::core::v3::HeaderValue;
@@ -14,7 +14,8 @@ use crate::filters::authentication::{remove_trusted_header, request_mutations};
 use crate::filters::chain::SwitchedConfig;
 use crate::routes::header_with_operators;
 
-/// The headers that describe the request to an HTTP service that lists them, each with its source.
+/// The headers that describe the original request to an HTTP service, each with the pseudo-header that supplies its value.
+/// A check request has one of them only if the ExternalAuth lists it.
 const DESCRIPTIONS: [(&str, &str); 3] =
     [("x-forwarded-host", ":authority"), (X_FORWARDED_METHOD, ":method"), (X_FORWARDED_URI, ":path")];
 
@@ -36,12 +37,13 @@ pub(super) fn check_request_headers(auth: &ExternalAuth) -> Vec<HeaderValue> {
     let mut headers: Vec<_> =
         shown_to_service(auth).map(|name| (name, value_of(&saved_name(name)))).collect();
 
-    // A later header replaces an earlier one.
+    // These are added after the saved values, so that they replace a client's header of the same name.
     let descriptions = DESCRIPTIONS.into_iter().filter(|(name, _)| is_allowed(auth, name));
     headers.extend(descriptions.map(|(name, source)| (name, value_of(source))));
 
-    // Services written for Traefik trust the first entry, which the client chooses, so they get only the client's real
-    // address. Other services may count entries from the end.
+    // A service that gets `X-Forwarded-Uri` is taken to be written for Traefik. Such services trust the first entry of
+    // `X-Forwarded-For`, which the client can choose, so they get only the client's real address. Other services get the
+    // whole header, because they may count entries from its end.
     if is_allowed(auth, "x-forwarded-for") && auth.gets_forwarded_uri() {
         headers.push(("x-forwarded-for", "%DOWNSTREAM_REMOTE_ADDRESS_WITHOUT_PORT%".to_owned()));
     }

@@ -1,6 +1,7 @@
 //! What a SecurityPolicy adds to a gRPC check request: context extensions and route metadata.
 //!
-//! The messages are Envoy's, with ordered maps, so that equal content has equal bytes.
+//! This file declares some of Envoy's messages again, with ordered maps. A resource's version is a digest of its bytes, so
+//! equal content must encode to equal bytes, and the generated types have hash maps.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -65,7 +66,8 @@ pub(super) fn with_extensions(options: &ExtAuthOptions) -> Option<Any> {
     Some(any(&PerRoute { check_settings: Some(CheckSettings { context_extensions }) }))
 }
 
-/// A route's metadata, with Envoy Gateway's description of its rule if a service is to get it.
+/// Adds a description of the rule to a route's metadata, in the form that Envoy Gateway uses, if one of the rule's
+/// authorization services is to be sent it.
 pub(crate) fn with_route_metadata(metadata: Option<Metadata>, rule: &Rule) -> Option<Metadata> {
     let Some(description) = rule.auths().find_map(|auth| auth.options.as_ref()?.route_metadata.as_ref())
     else {

@@ -1,12 +1,14 @@
-//! Two rules of an ExternalAuth filter that depend on which headers its HTTP service returns, and that `ext_authz`
-//! lacks:
+//! Two requirements of the Gateway API's ExternalAuth filter that Envoy's `ext_authz` does not implement. Both depend on
+//! the headers that an HTTP authorization service returns:
 //!
-//! - If the filter lists no response headers, a request header is removed if the service returns one of that name.
-//! - Otherwise, a listed header is not copied to the request if the response's `Connection` names it.
+//! - If the filter lists no response headers, none is copied to the request. If the service returns a header, the
+//!   client's header of that name is then removed, so that the backend does not take it for the service's.
+//! - If the filter lists response headers, a listed header is not copied if the response's `Connection` header names it,
+//!   which marks it as hop-by-hop.
 //!
 //! `ext_authz` records the returned headers in dynamic metadata, and a Lua script changes the request accordingly.
 //!
-//! Source: HTTPAuthConfig.allowedResponseHeaders. A SecurityPolicy has neither rule, as in Envoy Gateway.
+//! Source: HTTPAuthConfig.allowedResponseHeaders. A SecurityPolicy has neither requirement, as in Envoy Gateway.
 
 use envoy_types::pb::envoy::extensions::filters::http::lua::v3::lua_per_route::Override;
 use envoy_types::pb::envoy::extensions::filters::http::lua::v3::{Lua, LuaPerRoute};
@@ -22,8 +24,8 @@ use crate::values::{any, boolean, exact, json_struct, matcher, regex, text};
 
 const SOURCE: &str = include_str!("returned_headers.lua");
 
-/// Headers that say nothing about the client if a service returns them: those that describe its own response, and those
-/// that Envoy sets and a service may echo.
+/// Headers that stay in the request even if the service returns them, because they say nothing about the client. They
+/// describe the service's own response, or Envoy sets them and a service may echo them.
 const NOT_IDENTITY: [&str; 10] = [
     "content-encoding",
     "content-type",
@@ -37,13 +39,13 @@ const NOT_IDENTITY: [&str; 10] = [
     "x-request-id",
 ];
 
-/// Whether the two rules apply: the service speaks HTTP, and no SecurityPolicy configures it, which would give it
-/// options.
+/// Whether the two requirements apply: the service speaks HTTP, and is not configured by a SecurityPolicy. Only a
+/// SecurityPolicy sets `options`.
 fn applies_to(auth: &ExternalAuth) -> bool {
     auth.protocol != AuthProtocol::Grpc && auth.options.is_none()
 }
 
-/// The response headers that `ext_authz` must record for [`after_check`]. `None` if the rules do not apply.
+/// The response headers that `ext_authz` must record for [`after_check`]. `None` if the requirements do not apply.
 pub(super) fn recorded(auth: &ExternalAuth) -> Option<ListStringMatcher> {
     if !applies_to(auth) {
         return None;
@@ -56,18 +58,20 @@ pub(super) fn recorded(auth: &ExternalAuth) -> Option<ListStringMatcher> {
     Some(ListStringMatcher { patterns: vec![pattern] })
 }
 
-/// The filter that sets aside the metadata of earlier gRPC services, if returned headers are removed. That metadata is
-/// in the same namespace, and would pass for returned headers.
+/// The filter that sets aside the metadata that earlier gRPC services have written. That metadata is in the namespace in
+/// which `ext_authz` records returned headers, so the script would mistake it for headers to remove. `None` unless
+/// returned headers are removed.
 pub(super) fn before_check(auth: &ExternalAuth) -> Option<SwitchedConfig> {
     auth.removes_returned_headers().then(|| script("save_metadata", &[], RouteCache::Keep))
 }
 
-/// The filter that enforces one of the two rules after the check. `None` if they do not apply.
+/// The filter that enforces one of the two requirements after the check. `None` if they do not apply.
 pub(super) fn after_check(auth: &ExternalAuth, owner: Owner) -> Option<SwitchedConfig> {
     if !applies_to(auth) {
         return None;
     }
 
+    // A listener's service runs before a rule is chosen, so routes must be matched again with the changed headers.
     let route_cache = if owner == Owner::Listener { RouteCache::Clear } else { RouteCache::Keep };
     if auth.removes_returned_headers() {
         let kept = [IMMUTABLE_HEADERS.as_slice(), NOT_IDENTITY.as_slice()].concat();
@@ -88,7 +92,8 @@ enum RouteCache {
 /// A filter that calls one step of the script with these header names, on the routes that enable it.
 fn script(step: &str, names: &[&str], route_cache: RouteCache) -> SwitchedConfig {
     const SCRIPT: &str = "script";
-    // A script in the filter has one interpreter for all routes of a virtual host.
+    // The source is in the filter's own configuration, and routes only name it. So all routes of a virtual host share one
+    // Lua interpreter.
     let lua = Lua {
         source_codes: [(SCRIPT.to_owned(), text(SOURCE.to_owned()))].into(),
         clear_route_cache: Some(boolean(route_cache == RouteCache::Clear)),

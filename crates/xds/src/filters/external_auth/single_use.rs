@@ -1,9 +1,11 @@
 //! Gives an ExternalAuth check its own connection if the request has NTLM or Negotiate credentials. These schemes
 //! authenticate the connection (RFC 4559 §6), so on a pooled one, other clients' checks could pass as that user.
 //!
-//! Envoy's check requests ignore the filter state that keys the pools of backends. `Connection: close` would rely on
-//! the service, and is malformed where ALPN chooses HTTP/2. So there are two `ext_authz` filters, of which dynamic
-//! metadata enables exactly one: the second leads to a cluster that closes each connection after one request.
+//! For backends, Envoy keeps separate connection pools by a key in the filter state, but check requests ignore that key.
+//! Sending `Connection: close` would rely on the service to obey, and is malformed if ALPN chooses HTTP/2.
+//!
+//! So there are two `ext_authz` filters, and dynamic metadata enables exactly one of them for each request. The first
+//! uses pooled connections. The second uses a cluster that closes each connection after one request.
 
 use envoy_types::pb::envoy::extensions::filters::http::ext_authz::v3::ExtAuthz;
 use envoy_types::pb::envoy::extensions::filters::http::header_to_metadata::v3::Config;
@@ -26,10 +28,11 @@ pub(super) fn is_needed(auth: &ExternalAuth) -> bool {
     auth.protocol != AuthProtocol::Grpc && auth.cluster.protocol == UpstreamProtocol::Http1
 }
 
-/// The filter that records the scheme of NTLM or Negotiate credentials, but never the token. It must precede the
-/// filters that move headers.
+/// The filter that records in the metadata the scheme of NTLM or Negotiate credentials, but never the token. It reads the
+/// client's headers, so it must run before the filters that move or remove those headers.
 pub(super) fn detection() -> SwitchedConfig {
-    // Every value matches as a whole. Other schemes leave an empty string, for which Envoy sets no metadata.
+    // The expression matches the whole of any value, and replaces the value by the captured scheme. For other schemes the
+    // result is an empty string, for which Envoy sets no metadata.
     let scheme = RegexMatchAndSubstitute {
         pattern: Some(regex(format!(r"^(?:{AUTH_SCHEME_REGEX})?\C*"))),
         substitution: r"\1".to_owned(),
