@@ -30,8 +30,8 @@ impl Translate for &FaultInjection {
             ..FaultAbort::default()
         });
 
-        // The statistics by downstream cluster are off, because a client could create them without bound, by a header
-        // that names its cluster.
+        // Envoy would keep statistics for each downstream cluster. A client names that cluster in a header, and so could
+        // create statistics without bound.
         let settings =
             HttpFault { delay, abort, disable_downstream_cluster_stats: true, ..HttpFault::default() };
         let idle = any(&HttpFault::default());

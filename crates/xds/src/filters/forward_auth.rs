@@ -1,5 +1,8 @@
-//! Forward authentication, as a fixed Lua script. `ext_authz` accepts only 200, and can neither redirect nor expand
-//! variables.
+//! Forward authentication: a subrequest to an authentication service decides whether a request may pass, as with nginx's
+//! `auth_request`.
+//!
+//! The Lua script `forward_auth.lua` implements it. Envoy's `ext_authz` filter does not fit: it takes only 200 for
+//! consent, cannot redirect to a sign-in page, and cannot expand variables.
 
 use portcullis_model::{ForwardAuth, Rule};
 use serde_json::json;

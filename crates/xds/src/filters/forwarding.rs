@@ -1,7 +1,8 @@
 //! A rule's [`Forwarding`]: its own settings for the `X-Forwarded-*` headers and the request ID.
 //!
-//! The listener replaces those headers before routing, when the rule is not known yet. So it first copies what it
-//! received to private headers, from which the rule's filter restores what it needs.
+//! The Envoy listener replaces those headers before routing, when the rule is not known yet. But a rule may want to keep
+//! the values that were received. So the listener first copies them to private headers, from which the rule's filter
+//! restores the values that it needs.
 
 use envoy_types::pb::envoy::config::common::mutation_rules::v3::header_mutation::{Action, RemoveOnMatch};
 use envoy_types::pb::envoy::config::route::v3::route_action::HostRewriteSpecifier;
@@ -27,17 +28,20 @@ const RECEIVED_HOST: &str = "x-portcullis-received-host";
 const RECEIVED_PORT: &str = "x-portcullis-received-port";
 const RECEIVED_ID: &str = "x-portcullis-received-id";
 
-/// The private headers that hold the copies. The route table removes them.
+/// The private headers that hold the copies. The route table removes them before a request is forwarded.
 pub(crate) const COPIES: [&str; 4] = [RECEIVED_FOR, RECEIVED_HOST, RECEIVED_PORT, RECEIVED_ID];
 
-/// The listener's mutations that copy the received headers. They must precede its changes to those headers.
+/// The listener's mutations that copy the received headers. They must run before the listener changes those headers.
 ///
-/// Setting an empty value changes nothing, so a client's own copies are removed first.
+/// A client could send the private headers itself. Copying an absent header would leave the client's value in place, so
+/// the private headers are removed first.
 pub(crate) fn early_mutations(options: &ClientOptions) -> Vec<Action> {
     let mut actions = Vec::from(COPIES.map(remove));
     actions.push(copy("x-forwarded-for", RECEIVED_FOR));
     actions.push(copy(FORWARDED_HOST, RECEIVED_HOST));
     actions.push(copy(FORWARDED_PORT, RECEIVED_PORT));
+
+    // If the listener has its own setting for request IDs, that setting decides, and a rule must not restore the ID.
     if options.headers.request_id.is_none() {
         actions.push(copy(REQUEST_ID, RECEIVED_ID));
     }
@@ -65,8 +69,8 @@ pub(super) fn host_rewrite(rule: &Rule) -> Option<HostRewriteSpecifier> {
 
 /// The changes to a request's headers that implement `forwarding`, in order.
 fn actions(forwarding: Forwarding, is_tls: bool) -> Vec<Action> {
-    // Headers with underscores are removed. Even if they are kept, none may pass for an `X-Original-Forwarded-*`
-    // header.
+    // Headers with underscores in their names are removed, unless the rule keeps them. Even then, a client must not forge
+    // `X-Original-Forwarded-For` or `-Host` by spelling it with underscores, which some backends read as hyphens.
     let removed_names = if forwarding.keeps_underscores {
         matcher(MatchPattern::SafeRegex(regex("x[-_]original[-_]forwarded[-_](?:for|host)".to_owned())))
     } else {

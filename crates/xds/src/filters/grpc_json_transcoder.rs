@@ -31,7 +31,8 @@ impl Translate for &GrpcJsonTranscoder {
             }),
             ignore_unknown_query_parameters: self.ignores_unknown_parameters,
             convert_grpc_status: self.converts_status,
-            // Matching the method's path would take the request to another rule, past that rule's protections.
+            // The filter rewrites the path to that of the gRPC method. If routes were matched again with that path, the
+            // request could reach another rule without passing that rule's authentication.
             match_incoming_request_route: true,
             ..envoy::GrpcJsonTranscoder::default()
         };

@@ -1,7 +1,7 @@
 //! RequestHeaderModifier and ResponseHeaderModifier.
 //!
-//! Envoy has one list of names to remove and one of values to add, so a sequence of filters is first combined by
-//! header name.
+//! A rule may have several of these filters, which apply one after the other. An Envoy route has only one list of names to
+//! remove and one list of values to add. So the filters are first combined into a single change for each header name.
 
 use std::collections::BTreeMap;
 
@@ -96,7 +96,8 @@ impl HeaderChanges {
     }
 }
 
-/// A header that a modifier sets or adds. Its value is literal, unless operators are expanded and it has some.
+/// A header that a modifier sets or adds. Its value is literal, unless the rule `expands_operators` and the value has
+/// command operators such as `%REQ(name)%`.
 fn added_header(
     name: &HeaderName,
     value: &portcullis_model::HeaderValue,

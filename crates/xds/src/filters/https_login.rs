@@ -1,7 +1,9 @@
 //! Redirects a visitor to HTTPS in place of a login, if a trusted proxy says that the visitor came by `http://`.
+//! Otherwise the visitor would send credentials to that proxy in plaintext.
 //!
-//! Only the response of a filter shows whether it asks for a login. So a script before the filter replaces that
-//! response, unless a marker after the filter has recorded that the request passed it.
+//! Whether an authentication filter asks for a login shows only in its response. So it is surrounded by other filters. A
+//! *marker* filter after it records that the request has passed. A script before it sees the response on its way back,
+//! and may replace it by the redirect if the marker has not run.
 
 use envoy_types::pb::envoy::extensions::filters::http::header_to_metadata::v3::Config as HeaderToMetadata;
 use envoy_types::pb::envoy::extensions::filters::http::header_to_metadata::v3::config::{
@@ -30,7 +32,8 @@ const STEP: &str = "step";
 /// Surrounds `checks`, which implement one filter of this `kind`, with the filters that replace its login challenge by
 /// the redirect. Returns `checks` alone where no redirect can be needed.
 ///
-/// The names of the added filters begin with `owner`. By `-` and `~`, they sort before and after all others that do.
+/// Filters run in the order of their names, and the names of `checks` begin with `{owner}/`. The added filters continue
+/// that prefix with `-` or `~`, which sort before and after all letters and digits.
 pub(super) fn around(
     owner: &str,
     kind: FilterKind,
@@ -59,8 +62,8 @@ pub(super) fn around(
 
 /// True if a trusted proxy says that the visitor came by `http://`. `None` if the listener trusts no proxy.
 fn came_by_http(context: &RuleContext<'_>) -> Option<Predicate> {
-    // Browsers send this header only to secure origins (Fetch Metadata §3). The proxy is then wrong, and a redirect
-    // would loop.
+    // Browsers send `Sec-Fetch-Site` only to secure origins (Fetch Metadata §3). So a visitor who sends it is using HTTPS,
+    // whatever the proxy says, and a redirect to HTTPS would loop.
     let is_secure_origin = header_matches("sec-fetch-site", r"\C*".to_owned());
     let says_http = both(header_equals_ignoring_case("x-forwarded-proto", "http"), negated(is_secure_origin));
 
@@ -72,8 +75,9 @@ fn came_by_http(context: &RuleContext<'_>) -> Option<Predicate> {
         ClientIpSource::Peer | ClientIpSource::TrustedHops(0) | ClientIpSource::TrustedHeader { .. } => None,
         ClientIpSource::TrustedCidrs(networks) if networks.is_empty() => None,
         ClientIpSource::TrustedHops(_) | ClientIpSource::Header { .. } => Some(says_http),
-        // Envoy keeps the header whoever the peer is, so the peer must be tested too. If a trusted peer has named a
-        // client, the address has port 0. Otherwise the address is the peer's own.
+        // Envoy keeps `X-Forwarded-Proto` even from an untrusted peer, so the peer must be tested too. If a trusted peer has
+        // named a client, Envoy reports that client's address, with port 0. Otherwise it reports the peer's own address,
+        // which must then be in the trusted networks.
         ClientIpSource::TrustedCidrs(networks) => {
             Some(both(says_http, either(client_port_is(0), client_in(networks))))
         }

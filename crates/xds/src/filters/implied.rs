@@ -1,7 +1,8 @@
 //! *Implied* filters: Envoy filters that no rule lists, but that follow from a listener's options or a rule's backends.
 //!
-//! This module creates those that `filterOrder` names, which then run in the chain of each virtual host. The connection
-//! manager keeps a copy of those that requests without a virtual host need: see `listeners/client_filters.rs`.
+//! The `filterOrder` of an EnvoyProxy may move such a filter among a rule's filters. It must then run in the chain of each
+//! virtual host, and this module creates it there. Requests that match no virtual host may need the filter too, so the
+//! connection manager keeps a copy for them: see `listeners/client_filters.rs`.
 
 use envoy_types::pb::envoy::extensions::filters::http::dynamic_forward_proxy::v3::FilterConfig;
 use envoy_types::pb::envoy::extensions::filters::http::dynamic_forward_proxy::v3::filter_config::ImplementationSpecifier;
@@ -22,10 +23,11 @@ pub(super) fn for_listener(listener: &Listener) -> impl Iterator<Item = (Implied
     })
 }
 
-/// The filter that resolves the host for a rule's dynamic resolver. The cluster then finds it in their common cache.
+/// The filter that resolves a request's host for a *dynamic resolver*, a backend that connects to that host. The filter
+/// and the backend's cluster share a DNS cache, in which the cluster then finds the result.
 ///
-/// `None` unless `filterOrder` names the filter and the rule has such a backend. Also `None` for a rule that may
-/// rewrite the host, because the filter would resolve the client's.
+/// `None` unless `filterOrder` names the filter and the rule has such a backend. Also `None` for a rule that may rewrite
+/// the host, because the filter runs before the rewrite and would resolve the wrong host.
 pub(super) fn dynamic_forward_proxy(rule: &Rule, context: &RuleContext<'_>) -> Option<EnvoyFilter> {
     let filter = ImpliedFilter::DynamicForwardProxy;
     if !filter.is_named_in(&context.listener.tuning.filter_order) || may_rewrite_host(rule) {

@@ -1,7 +1,10 @@
-//! JWT authentication, as Envoy's `jwt_authn` filter, after one that removes the client's claim headers and normalizes
-//! the Bearer scheme.
+//! JWT authentication, as Envoy's `jwt_authn` filter.
 //!
-//! Each instance of `jwt_authn` fetches its own keys, so it is in the virtual host's chain, where rules share it.
+//! That filter can copy a token's claims to request headers (*claim headers*). A filter before it removes any such headers
+//! that the client sent, and normalizes the letter case of the Bearer scheme.
+//!
+//! Each instance of `jwt_authn` fetches its own keys. So the filter is in the virtual host's chain, where rules with equal
+//! settings share one instance.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -50,8 +53,10 @@ impl Translate for &JwtAuthentication {
     }
 }
 
-/// The filters that verify a token only so that its claim headers can choose the route. They store no claims, because
-/// the new rule's authorization would take them for those of its own provider of the same name.
+/// The filters that verify a token only so that its claim headers can choose the route (`recomputeRoute`).
+///
+/// They store no claims in the metadata. The request may move to another rule, which may have a different provider of the
+/// same name. That rule's authorization would then trust claims that its own provider never verified.
 pub(super) fn routing_filters(jwt: &JwtAuthentication, context: &RuleContext<'_>) -> Vec<EnvoyFilter> {
     let mut config = config(jwt, context);
     for provider in config.providers.values_mut() {
@@ -82,7 +87,8 @@ fn filters(jwt: &JwtAuthentication, config: &JwtAuthn) -> Vec<EnvoyFilter> {
 
 /// The filter that removes the client's claim headers and normalizes the Bearer scheme. `None` if neither is needed.
 ///
-/// `jwt_authn` itself removes only the headers of the providers that it tries, and only in one spelling.
+/// `jwt_authn` removes claim headers too, but not reliably enough: only those of the providers that it tries, and not
+/// their spellings with underscores, which some backends take for the same header.
 fn header_preparation(jwt: &JwtAuthentication) -> Option<SwitchedConfig> {
     let claim_headers: BTreeSet<_> = jwt.claim_headers().map(HeaderName::as_str).collect();
     let mut actions: Vec<_> = claim_headers.into_iter().map(remove_trusted_header).collect();
@@ -107,7 +113,8 @@ fn is_bearer_header(location: &TokenLocation) -> bool {
 fn config(jwt: &JwtAuthentication, context: &RuleContext<'_>) -> JwtAuthn {
     let mut providers: Vec<_> =
         jwt.providers.iter().map(|source| (source.name.to_string(), provider(source, context))).collect();
-    // The copies come last, so that a token which any provider verifies causes no fetch.
+    // Each provider may get a copy that fetches its keys again, in case they were rotated. The copies are tried last, so
+    // that a token which any original provider verifies causes no fetch.
     for source in &jwt.providers {
         if let Some(copy) = provider_for_new_keys(source, context) {
             providers.push((format!("{} (new keys)", source.name), copy));
@@ -171,10 +178,11 @@ fn provider(source: &JwtProvider, context: &RuleContext<'_>) -> envoy::JwtProvid
     provider
 }
 
-/// A copy of a provider that picks up rotated keys, because Envoy does not fetch again for an unknown key ID.
+/// A copy of a provider that picks up rotated keys. It is needed because Envoy does not fetch the keys again when a token
+/// has an unknown key ID.
 ///
-/// The copy gets the tokens that the original rejects, and fetches on demand if its own keys are not recent. `None` if
-/// the original has local keys, or refreshes them at least as often.
+/// The copy gets the tokens that the original provider rejects. It fetches the keys on demand, unless it has fetched them
+/// within `UNKNOWN_KEY_INTERVAL`. `None` if the original has local keys, or refreshes its keys at least that often anyway.
 fn provider_for_new_keys(source: &JwtProvider, context: &RuleContext<'_>) -> Option<envoy::JwtProvider> {
     let JwksSource::Remote(remote) = &source.jwks else { return None };
     if remote.cache_duration <= RemoteJwks::UNKNOWN_KEY_INTERVAL {
@@ -215,7 +223,8 @@ fn claim_to_header(source: &ClaimHeader) -> envoy::JwtClaimToHeader {
     let mut copied =
         envoy::JwtClaimToHeader { header_name: header.as_str().to_owned(), ..Default::default() };
 
-    // Envoy splits a name at every dot. Only recent releases take a path, so that is for the names that need it.
+    // Envoy splits `claim_name` at every dot, so a key that contains a dot needs `claim_path`. Only recent releases of Envoy
+    // have `claim_path`, so it is used only where `claim_name` would be split wrongly.
     if source.keys().eq(claim.split('.')) {
         copied.claim_name = claim.to_string();
     } else {

@@ -11,7 +11,8 @@ use crate::values::{any, boolean, json_struct, text};
 
 impl Translate for &LuaScript {
     fn http_filters(&self, index: usize, _: &Rule, context: &RuleContext<'_>) -> Vec<EnvoyFilter> {
-        // By default a changed header selects another route, whose earlier filters the request has not passed.
+        // By default, Envoy matches routes again when a script changes a header. The request could then reach another route
+        // without having passed that route's earlier filters, such as authentication.
         let idle = Lua { clear_route_cache: Some(boolean(false)), ..Lua::default() };
         let filter_context = self.context.as_deref().and_then(|json| serde_json::from_str(json).ok());
         let settings = LuaPerRoute {

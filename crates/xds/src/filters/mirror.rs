@@ -1,7 +1,8 @@
-//! RequestMirror.
+//! The RequestMirror filter, as a mirror policy of an Envoy route.
 //!
-//! Envoy changes `X-Forwarded-For` on the copy. The route's mirror policy saves the header under another name, and an
-//! upstream filter of the mirror's cluster restores it.
+//! A mirror should get the same headers as the backend, but Envoy appends its own address to `X-Forwarded-For` on the
+//! mirrored request. So the mirror policy saves that header under another name, and an upstream filter of the mirror's
+//! cluster restores it.
 
 use envoy_types::pb::envoy::config::common::mutation_rules::v3::{
     HeaderMutation as Mutation, header_mutation::Action,
@@ -37,7 +38,8 @@ fn policy(mirror: &Mirror, context: &RuleContext<'_>) -> RequestMirrorPolicy {
     let numerator = u32::try_from(millionths.min(MILLION)).unwrap_or_default();
 
     let mut mutations = Vec::from(copy(FORWARDED_FOR, SAVED_FORWARDED_FOR));
-    // NTLM and Negotiate credentials would authenticate a pooled HTTP/1 connection to the mirror.
+    // NTLM and Negotiate credentials authenticate the HTTP/1 connection that carries them. Connections to the mirror are
+    // pooled, so other clients' requests would pass as that user. These credentials are therefore redacted.
     if mirror.cluster.protocol == UpstreamProtocol::Http1 {
         mutations.extend(connection_auth::redactions());
     }

@@ -1,4 +1,5 @@
-//! Where Envoy gets the code of a module: from the ADS server, by its digest, or from its own file system.
+//! Where Envoy gets the code of a Wasm or dynamic module: from the controller's ADS server, by the code's digest, or from
+//! Envoy's own file system.
 
 use std::path::Path;
 use std::time::Duration;
@@ -16,9 +17,9 @@ use crate::values::{duration, file, number};
 
 /// The bootstrap's cluster for the ADS server.
 const DISCOVERY_CLUSTER: &str = "portcullis_discovery";
-/// The time for one fetch, which may wait behind those of other routes.
+/// The timeout of one fetch. It is long, because the server limits concurrent downloads and a fetch may have to queue.
 const TIMEOUT: Duration = Duration::from_secs(120);
-/// How often a fetch is retried. It fails if it reaches a controller replica that has not downloaded the module yet.
+/// How often a fetch is retried. A fetch fails if it reaches a controller replica that has not downloaded the module yet.
 const RETRIES: u32 = 20;
 const FIRST_RETRY_DELAY: Duration = Duration::from_millis(250);
 const MAX_RETRY_DELAY: Duration = Duration::from_secs(5);
@@ -28,7 +29,7 @@ pub(super) fn from_file(path: &str) -> AsyncDataSource {
     AsyncDataSource { specifier: Some(Specifier::Local(file(Path::new(path)))) }
 }
 
-/// The source of a downloaded module. Records that the server must have it.
+/// The source of a module that the controller has downloaded. Also records the module, so that the ADS server serves it.
 pub(super) fn from_controller(code: &ModuleCode, context: &RuleContext<'_>) -> AsyncDataSource {
     context.upstreams.use_module(code);
 

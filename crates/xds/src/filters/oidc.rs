@@ -48,8 +48,9 @@ impl Translate for &OidcAuthentication {
             filters.push(step_filter("oauth2/0-prepare", any(&HeaderMutation::default()), any(&preparation)));
         }
 
-        // The `oauth2` filter rewrites the Cookie header, so scripts save it before and restore the other cookies
-        // after.
+        // The `oauth2` filter rewrites the Cookie header, which also affects the application's cookies. So one script saves
+        // the header before that filter, and another restores the application's cookies after it. The filters run in the
+        // order of their names.
         let settings = chunking::per_route(&config(self, needs_id_token, context));
         filters.push(cookie_filter("oauth2/0-save", "save"));
         filters.push(step_filter("oauth2/1-check", any(&OAuth2::default()), settings));
@@ -61,7 +62,8 @@ impl Translate for &OidcAuthentication {
 /// The header changes that must precede the `oauth2` filter. `None` if there are none.
 fn header_preparation(oidc: &OidcAuthentication) -> Option<HeaderMutationPerRoute> {
     let mut actions = Vec::new();
-    // The `oauth2` filter replaces the ID token's header, but not its spellings with underscores.
+    // The `oauth2` filter overwrites the header for the ID token, so a client cannot forge that. But it leaves alone the
+    // same name with `_` in place of `-` or the reverse, which some backends take for the same header.
     if let Some(name) = &oidc.id_token_header
         && name.as_str().contains(['-', '_'])
     {
@@ -83,7 +85,8 @@ pub(super) fn cookie_removal(oidc: &OidcAuthentication, context: &RuleContext<'_
     EnvoyFilter::script("skipped/oauth2_cookies", &key, cookie_script(oidc, &key, "remove"), context)
 }
 
-/// The script that runs one function of [`COOKIES`]. `key` is the digest of the filter.
+/// The script that runs one function of [`COOKIES`] on each request. `key` is the digest of the filter's settings, which
+/// keeps the saved cookies of different policies apart.
 fn cookie_script(oidc: &OidcAuthentication, key: &str, function: &str) -> String {
     let names = lua_set(&oidc.cookies.names.all());
     let tokens = lua_set(&oidc.cookies.names.tokens());
@@ -105,8 +108,10 @@ pub(crate) fn upstream_filter() -> HttpFilter {
     http_filter("envoy.filters.http.lua", &lua)
 }
 
-/// The token endpoint's URL. Its fragment passes this policy's settings to [`TOKEN_REQUESTS`], the script that all
-/// requests of the endpoint's cluster share.
+/// The token endpoint's URL, with this policy's settings in its fragment.
+///
+/// The script [`TOKEN_REQUESTS`] needs these settings. It is an upstream filter of the endpoint's cluster, which several
+/// policies may share, so the settings have to travel with each request.
 fn token_uri(oidc: &OidcAuthentication, needs_id_token: bool) -> String {
     let scope: String = form_urlencoded::byte_serialize(oidc.scopes.join(" ").as_bytes()).collect();
     format!("{}#{}&{needs_id_token}&{scope}", oidc.provider.token_endpoint, oidc.policy)
@@ -115,8 +120,8 @@ fn token_uri(oidc: &OidcAuthentication, needs_id_token: bool) -> String {
 /// The settings of the `oauth2` filter for a policy.
 fn config(oidc: &OidcAuthentication, needs_id_token: bool, context: &RuleContext<'_>) -> OAuth2Config {
     let provider = &oidc.provider;
-    // Over HTTP/2, Envoy's token requests have `:scheme: http`, even with TLS. Keycloak takes its issuer from that, and
-    // then refuses its own refresh tokens.
+    // Token requests get a cluster of their own, which avoids HTTP/2. Over HTTP/2, Envoy's token requests have
+    // `:scheme: http`, even with TLS. Keycloak derives its issuer from the scheme, and then refuses its own refresh tokens.
     let cluster = context.token_cluster(&provider.cluster);
     let token_endpoint = HttpUri {
         uri: token_uri(oidc, needs_id_token),
@@ -159,8 +164,8 @@ fn config(oidc: &OidcAuthentication, needs_id_token: bool, context: &RuleContext
     }
 }
 
-/// The provider's logout URL as Envoy gets it. Envoy always appends `?id_token_hint=`, which would become part of the
-/// last parameter of a query, so a query is ended with `&`.
+/// The provider's logout URL as Envoy gets it. Envoy always appends `?id_token_hint=`, even if the URL already has a query.
+/// That text would corrupt the value of the query's last parameter, so a `&` is added to end that parameter.
 fn end_session_endpoint(url: &str) -> String {
     if url.contains('?') { format!("{url}&") } else { url.to_owned() }
 }
@@ -197,7 +202,8 @@ fn credentials(oidc: &OidcAuthentication, context: &RuleContext<'_>) -> OAuth2Cr
     }
 }
 
-/// The attributes of each cookie. Those that only a login in progress needs are limited to the callback's path.
+/// The attributes of each cookie. The nonce and the code verifier are needed only to complete a login, so their cookies
+/// are limited to the callback's path.
 fn cookie_configs(oidc: &OidcAuthentication) -> CookieConfigs {
     let same_site = match oidc.cookies.same_site {
         None => cookie_config::SameSite::Disabled,
@@ -222,8 +228,9 @@ fn cookie_configs(oidc: &OidcAuthentication) -> CookieConfigs {
 
 /// The hosts that a login may return to. `None` if any host is possible, or the hosts cannot be known.
 ///
-/// Envoy does not sign the URL in `state`, and checks it against this list instead. It checks the host of the redirect
-/// URL too.
+/// After a login, Envoy redirects to the original URL, which travels in the `state` parameter. Envoy does not sign that URL,
+/// so it checks the URL's host against this list to prevent open redirects. It checks the policy's redirect URL against
+/// the list too, so that URL's host must be included.
 fn redirect_domains(oidc: &OidcAuthentication, hostname: &HostPattern) -> Option<Vec<String>> {
     if *hostname == HostPattern::Any {
         return None;
@@ -254,10 +261,10 @@ fn exact_path(path: &str) -> PathMatcher {
     PathMatcher { rule: Some(path_matcher::Rule::Path(exact(path))) }
 }
 
-/// The headers with which a request passes without a login.
+/// The matchers for the request headers with which a request passes without a login.
 fn pass_through(oidc: &OidcAuthentication) -> Vec<HeaderMatcher> {
     let matchers = oidc.pass_through.iter().map(|(name, condition)| match condition {
-        // By now the scheme has been normalized to this spelling.
+        // The filter from `header_preparation` has already normalized the scheme to this spelling.
         StringMatch::Prefix(prefix) if name.is_bearer_scheme(prefix) => {
             header(name.as_str(), string_match(&StringMatch::Prefix("Bearer ".into())))
         }

@@ -1,4 +1,6 @@
-//! Has the `oauth2` filter split large tokens over several cookies. `envoy-types` lacks this setting of Envoy 1.40.
+//! Makes Envoy's `oauth2` filter split large tokens over several cookies.
+//!
+//! That setting is new in Envoy 1.40, and the generated types of `envoy-types` lack it. So it is encoded here by hand.
 
 use envoy_types::pb::envoy::extensions::filters::http::oauth2::v3::OAuth2Config;
 use envoy_types::pb::google::protobuf::Any;
@@ -26,7 +28,7 @@ struct Chunking {
 
 /// A route's settings for the filter: `config`, with chunking enabled.
 pub(super) fn per_route(config: &OAuth2Config) -> Any {
-    // Protobuf merges concatenated messages.
+    // Protobuf merges concatenated messages, so appending the encoded field adds it to `config`.
     let mut encoded = config.encode_to_vec();
     encoded.extend(Chunking { token_cookie_chunking: Some(()) }.encode_to_vec());
     any(&OAuth2PerRoute { config: encoded })
