@@ -33,7 +33,8 @@ pub(super) fn filters(rule: &Rule, context: &RuleContext<'_>) -> Vec<EnvoyFilter
     filters
 }
 
-/// The filter that replaces a response that has `X-Accel-Redirect` with a 502.
+/// The filter that replaces a response that has `X-Accel-Redirect` with a 502. That header tells nginx to serve another
+/// location in place of the response, which Envoy cannot do.
 fn accel_redirect(context: &RuleContext<'_>) -> EnvoyFilter {
     let header = HttpResponseHeaderMatchInput { header_name: IngressProxying::ACCEL_REDIRECT.to_owned() };
     let bad_gateway =
@@ -47,14 +48,16 @@ fn accel_redirect(context: &RuleContext<'_>) -> EnvoyFilter {
     let list = MatcherType::MatcherList(MatcherList { matchers: vec![has_header] });
     let matcher = Matcher { matcher_type: Some(list), on_no_match: None };
     let settings = any(&CustomResponse { custom_response_matcher: Some(matcher) });
+
+    // The settings are the same for every rule, so a constant serves as the key under which routes share them.
     EnvoyFilter::with_settings("accel_redirect", "502", any(&CustomResponse::default()), settings, context)
 }
 
 /// The filter that buffers a body, which gives it a Content-Length. It is disabled except on the routes of
 /// [`with_buffering`].
 ///
-/// The filter cannot go on to stream a body that exceeds its limit, so resolution asks for it only where the rule's
-/// body limit is no higher.
+/// The filter rejects a body that exceeds its limit, and cannot stream it instead. So `buffers_bodies` is set only for a
+/// rule whose own body limit is no higher, and which would reject such a body anyway.
 fn disabled_buffer() -> EnvoyFilter {
     let buffer = Buffer { max_request_bytes: Some(number(IngressProxying::MAX_BUFFER_BYTES)) };
     let disabled = BufferPerRoute { r#override: Some(Override::Disabled(true)) };
@@ -62,8 +65,8 @@ fn disabled_buffer() -> EnvoyFilter {
     EnvoyFilter { name: BUFFER_FILTER.to_owned(), scope: Scope::Route, config }
 }
 
-/// If a rule buffers bodies of unknown length, adds copies of its routes that match such requests and buffer them. The
-/// copies come first. They are needed because the filter chain of a route cannot have a condition.
+/// If a rule buffers bodies of unknown length, adds copies of its routes that match only such requests and buffer them.
+/// The copies come first. Separate routes are needed because a route cannot enable a filter for only some requests.
 pub(crate) fn with_buffering(rule: &Rule, routes: Vec<Route>) -> Vec<Route> {
     if !rule.proxying().is_some_and(|proxying| proxying.buffers_bodies) {
         return routes;
@@ -71,7 +74,7 @@ pub(crate) fn with_buffering(rule: &Rule, routes: Vec<Route>) -> Vec<Route> {
 
     // A request is streamed if any of these matches, and buffered if none does.
     let has_length = header_regex("content-length", ".+".to_owned());
-    // Every upgrade passes the connection manager as a WebSocket upgrade.
+    // Our listeners present every upgrade to the connection manager as a WebSocket upgrade, so this matches them all.
     let is_upgrade = header("upgrade", exact(WEBSOCKET));
     let conditions = [has_length, is_upgrade, is_grpc_call()].map(|streamed| HeaderMatcher {
         invert_match: true,

@@ -1,11 +1,14 @@
 //! `recomputeRoute`: routes are matched again after a filter has set headers.
 //!
-//! Envoy runs a chain once. If such a filter itself cleared the route cache, the new route's earlier filters would
-//! never run, its protections among them. So a virtual host's chain has two parts:
+//! Envoy runs a request's filter chain only once. Suppose that such a filter simply cleared the route cache. The new
+//! route's filters that come earlier in the chain would then never run, and they may include its authentication. So a
+//! virtual host's chain has two parts:
 //!
-//! 1. The *routing filters* of the rule that matches first, after which routes are matched again.
-//! 2. All filters of the rule that matches then, except its [`routing_oidc`]. Those that recompute routes run a second
-//!    time, and may set other headers than the routing filters did. So each is followed by a [`guard`].
+//! 1. The *routing filters* of the rule that matches first: copies of its filters that recompute routes. After them,
+//!    routes are matched again.
+//! 2. All filters of the rule that matches then, except its [`routing_oidc`]. A filter that recomputes routes thus runs a
+//!    second time, and may set other headers than it did the first time. So each such filter is followed by a
+//!    [`guard`], which checks that the route stays the same.
 
 use envoy_types::pb::envoy::extensions::filters::http::lua::v3::lua_per_route::Override;
 use envoy_types::pb::envoy::extensions::filters::http::lua::v3::{Lua, LuaPerRoute};
@@ -20,13 +23,15 @@ use crate::values::{any, json_struct, text};
 const MATCH_AGAIN: &str = include_str!("recompute/match_again.lua");
 const GUARD: &str = include_str!("recompute/guard.lua");
 
-/// Whether any of a rule's filters recomputes routes. A rule that fails runs none.
+/// Whether any of a rule's filters recomputes routes. Always `false` for a rule that fails all its requests, because such
+/// a rule runs no filters.
 pub(crate) fn is_requested(rule: &Rule) -> bool {
     rule.filters.iter().any(Filter::recomputes_route) && !matches!(rule.action, Action::Fail(_))
 }
 
-/// A rule's OIDC filter, if it is a routing filter. That is so if it precedes a JWT filter that recomputes routes,
-/// because it decrypts the cookies that the JWT filter may read. For the same reason it cannot run a second time.
+/// A rule's OIDC filter, if it has to be a routing filter. That is the case if it precedes a JWT filter that recomputes
+/// routes, because the JWT filter may read cookies that the OIDC filter decrypts. The OIDC filter then cannot run a
+/// second time, because the cookies are already decrypted.
 pub(super) fn routing_oidc<'r>(rule: &'r Rule, order: &FilterOrder) -> Option<&'r Filter> {
     let find = |kind| rule.filters.iter().find(|filter| filter.kind() == kind);
     let oidc = find(FilterKind::Oidc)?;
@@ -54,7 +59,10 @@ pub(super) fn routing_filters(rule: &Rule, context: &RuleContext<'_>) -> Vec<(us
         let position = order.position(filter.kind());
         let originals = match filter {
             Filter::Jwt(authentication) => jwt::routing_filters(authentication, context),
-            _ => translator(filter).http_filters(0, rule, context),
+            _ => {
+                let index_within_kind = 0;
+                translator(filter).http_filters(index_within_kind, rule, context)
+            }
         };
         // The copies need other names than the same filters in the second part of the chain.
         for original in https_login::around("rule", filter.kind(), originals, context) {
@@ -68,12 +76,16 @@ pub(super) fn routing_filters(rule: &Rule, context: &RuleContext<'_>) -> Vec<(us
 }
 
 /// The filter that responds 500 if the request would now match another rule, or has not passed the rule's
-/// [`routing_oidc`]. Its name sorts after those of the filters of this kind.
+/// [`routing_oidc`].
+///
+/// The guard must run after the filters of this `kind`. Filters of one kind run in the order of their names, and
+/// `rule/verify_route` sorts after their names.
 pub(super) fn guard(kind: FilterKind, oidc: Option<&Filter>) -> EnvoyFilter {
     script(format!("rule/verify_route/{kind}"), GUARD, oidc)
 }
 
-/// A filter that runs a script on the routes that enable it. The script's context has the digest of `oidc`, or "".
+/// A filter that runs a script on the routes that enable it. The script's context has the digest of `oidc`, or an empty
+/// string without one. With it, a guard can tell whether the request has passed this very OIDC filter.
 pub(super) fn script(name: String, source: &str, oidc: Option<&Filter>) -> EnvoyFilter {
     const SCRIPT: &str = "script";
     let lua = Lua { source_codes: [(SCRIPT.to_owned(), text(source.to_owned()))].into(), ..Lua::default() };

@@ -15,8 +15,10 @@ use crate::routes::proto::{Action, Route};
 use crate::routes::{RuleContext, header_with_operators};
 use crate::values::{matcher, regex};
 
-/// The redirect routes for a match, in order. They are built from `base`, which has the match but no action yet. `None`
-/// if the port offset, by which the bound port differs from the listener's, overflows the port range.
+/// The redirect routes for a match, in order. They are built from `base`, which has the match but no action yet.
+///
+/// The proxy may bind a listener's port plus a *port offset*, which then applies to the Location's port too. `None` if
+/// that sum is not a valid port.
 pub(crate) fn routes(
     redirect: &Redirect,
     rule: &Rule,
@@ -28,8 +30,8 @@ pub(crate) fn routes(
 
     let mut routes = Vec::new();
     if redirect.path == Some(PathRewrite::WithoutFinalSlash) {
-        // A path that a query follows keeps its slash. Envoy's rewrite does not see the query, so that takes separate
-        // routes.
+        // This rewrite removes the final slash only if the request has no query. Envoy's path rewrite does not see the
+        // query, so requests with a query get separate routes, which leave the path unchanged.
         let has_query = header(":path", matcher(MatchPattern::Contains("?".to_owned())));
         let unchanged = Redirect { path: None, ..redirect.clone() };
         routes =
@@ -69,7 +71,9 @@ fn routes_for_host(
     Some(match host {
         Host::Literal(host) => vec![redirecting(base, RedirectAction { host_redirect: host, ..action })],
         Host::FromRequest => vec![redirecting(base, action)],
-        // Envoy would keep the request's port. So the scheme's default port is set, and then removed from the response.
+        // The Location should have no port, but Envoy keeps the request's port unless another port is set. So a first
+        // route, for requests with a port, sets the scheme's default port, and then removes that from the response's
+        // Location. The second route serves requests without a port.
         Host::FromRequestWithPort => {
             let mut with_port = with_header_match(base.clone(), &authority_has_port());
             with_port.response_headers_to_add.push(location_without_default_port());
@@ -100,6 +104,7 @@ fn location_host(hostname: Option<&Hostname>, virtual_host: &HostPattern, port: 
         return Host::FromRequest;
     }
     match virtual_host {
+        // The request's host can only be this name. Spelling it out drops any port that the request has.
         HostPattern::Exact(name) => Host::Literal(name.as_str().to_owned()),
         _ => Host::FromRequestWithPort,
     }

@@ -1,5 +1,6 @@
-//! The nginx directives that only change a response's headers, as a fixed Lua script. Envoy cannot run the other
-//! directives, which need regular expressions.
+//! The nginx directives of an Ingress that only change a response's headers, as the Lua script `response_edits.lua`.
+//!
+//! Envoy cannot run the other directives, which need regular expressions that Lua lacks.
 
 use portcullis_model::{Directive, Directives, ResponseEdit, Rule, ValuePattern};
 use serde_json::{Value, json};
@@ -9,7 +10,7 @@ use super::chain::EnvoyFilter;
 use super::{Translate, scripted};
 use crate::routes::RuleContext;
 
-/// The filter that edits the attributes of the session cookie.
+/// The name of the filter that edits the attributes of the session cookie.
 const SESSION_COOKIE_FILTER: &str = "cookie_attributes";
 
 impl Translate for &Directives {
@@ -19,8 +20,8 @@ impl Translate for &Directives {
     }
 }
 
-/// One filter for the edits of the session cookie, and one for all other edits, as far as there are any. `None` if a
-/// directive is beyond the script.
+/// Up to two filters: one for the edits of the session cookie, and one for all other edits. They are separate because
+/// they need different positions in the chain. `None` if the script cannot run one of the directives.
 fn script_filters(directives: &Directives, context: &RuleContext<'_>) -> Option<Vec<EnvoyFilter>> {
     let Directives { server, location, body } = directives;
     if body.is_some() {
@@ -52,8 +53,8 @@ fn script_filters(directives: &Directives, context: &RuleContext<'_>) -> Option<
     Some(filters)
 }
 
-/// Whether a filter edits the session cookie. It must then precede the session's filter, so that responses pass it
-/// after Envoy has set the cookie.
+/// Whether a filter edits the session cookie. Such a filter must see the response after Envoy's session filter has set
+/// the cookie. Responses pass the chain in reverse, so it has to be placed before the session filter.
 pub(super) fn edits_session_cookie(filter: &EnvoyFilter) -> bool {
     filter.name.contains(SESSION_COOKIE_FILTER)
 }

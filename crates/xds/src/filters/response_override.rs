@@ -46,7 +46,8 @@ use crate::values::{any, extension, number, text};
 use crate::{header_matcher, names};
 
 const FINISH_REDIRECT: &str = include_str!("response_override/finish_redirect.lua");
-/// The header that marks the second request of a redirect. Listeners remove it from a client's request.
+/// The header that marks the second request of a redirect. Listeners remove it from a client's request, so that a client
+/// cannot forge the mark.
 pub(crate) const REDIRECT_HEADER: &str = "x-portcullis-page";
 
 impl Translate for &ResponseOverride {
@@ -66,6 +67,8 @@ impl Translate for &ResponseOverride {
 
         let idle = any(&OverrideFilter::default());
         let key = names::digest(&(self, &credentials));
+
+        // Responses pass the chain in reverse. So the script at step 1 saves a response's headers before step 0 replaces it.
         vec![
             EnvoyFilter::with_settings("custom_response/0-replace", &key, idle, settings, context),
             EnvoyFilter::script("custom_response/1-save", &key, kept_headers::script(self), context),
@@ -73,8 +76,10 @@ impl Translate for &ResponseOverride {
     }
 }
 
-/// The filters that all routes of a table need if a rule of these listeners has a redirect, and otherwise none. Envoy
-/// sets the status and the headers only if the redirect's target has a `custom_response` filter too.
+/// The filters that all routes of a table need if any rule of these listeners has a redirect. Otherwise empty.
+///
+/// A redirect's second request may reach any route. Envoy applies the redirect's status and headers only if that route
+/// has a `custom_response` filter too.
 pub(crate) fn for_redirect_targets(listeners: &[Arc<Listener>]) -> Vec<core::TypedExtensionConfig> {
     let routes = listeners.iter().flat_map(|listener| listener.routes.iter());
     let mut filters = routes.flat_map(|route| &route.rules).flat_map(|rule| &rule.filters);
@@ -192,12 +197,14 @@ fn redirect_policy(
 ) -> RedirectPolicy {
     let (mut request_headers_to_add, response_headers_to_add) = kept_headers::for_redirect();
 
-    // The rule's credentials and the request's conditions were meant for the original backend.
+    // The rule's credentials, and the request's conditional headers such as `If-None-Match`, were meant for the original
+    // backend. The redirect's target must not get them.
     request_headers_to_add
         .extend(credentials.iter().copied().chain(OverrideAction::CONDITIONAL_HEADERS).map(emptied));
     request_headers_to_add.push(header_with_operators(REDIRECT_HEADER, "true"));
     if context.tls {
-        // The router has removed this header, and without it the second request would be misdirected.
+        // This private header names the TLS listener that the connection belongs to. The router has removed it from the
+        // first request, and without it the second request would get 421 (Misdirected Request).
         request_headers_to_add
             .push(header_with_operators(LISTENER_HEADER, &names::tls_listener(context.listener)));
     }
@@ -222,7 +229,8 @@ fn emptied(name: &str) -> HeaderValueOption {
     }
 }
 
-/// The URL that Envoy routes in place of the request's. It never leaves the proxy, so no port offset applies.
+/// The URL that Envoy routes in place of the request's. The URL never reaches a client, so its port is not adjusted for
+/// the offset at which the proxy binds its ports.
 fn target(redirect: &Redirect) -> RedirectAction {
     let scheme =
         redirect.scheme.as_ref().map(|scheme| SchemeRewriteSpecifier::SchemeRedirect(scheme.to_string()));

@@ -1,7 +1,8 @@
 //! nginx's rate limit for each client address, as Envoy's `local_ratelimit` filter.
 //!
-//! The limit belongs to an Ingress, or to a *zone*: a set of counters that several Ingresses share. Either has one set
-//! of buckets in each virtual host, so a limit whose key includes the host needs no descriptor for that.
+//! The limit belongs to an Ingress, or to a *zone*: a set of counters that several Ingresses share. The limit's key says
+//! what is counted separately: the client's address, the host, or both. Envoy keeps separate token buckets for each
+//! virtual host anyway, so only the client's address needs a rate limit descriptor.
 
 use envoy_types::pb::envoy::config::route::v3::RateLimit;
 use envoy_types::pb::envoy::extensions::common::ratelimit::v3::LocalRateLimitDescriptor;
@@ -22,12 +23,14 @@ impl Translate for &ClientRateLimit {
     fn http_filters(&self, index: usize, rule: &Rule, context: &RuleContext<'_>) -> Vec<EnvoyFilter> {
         let ClientRateLimit { owner, requests, unit, burst, exempt, status } = self;
         let bucket = TokenBucket {
+            // nginx's burst is the number of requests allowed in addition to the current one.
             max_tokens: burst.saturating_add(1),
             tokens_per_fill: Some(number(*requests)),
             fill_interval: Some(duration(unit.duration())),
         };
 
-        // Resolution gives Envoy no key that reads more than the client and the host.
+        // A configuration for Envoy has no key that reads more than the client and the host. Without a key, the limit is
+        // for each client.
         let counts_each_client = context.extras.get(rule).limit_key(self).is_none_or(LimitKey::has_client);
         let descriptor = if counts_each_client {
             selector::each_client_except(exempt)
@@ -52,8 +55,9 @@ impl Translate for &ClientRateLimit {
             ..local::idle()
         };
 
-        // Routes with one key share their settings. Each Ingress may use a zone with its own burst and status, so a
-        // zone's key includes those.
+        // Routes with the same `settings_key` share their settings, and so their buckets. An owner other than the rule's
+        // own Ingress is a zone. Each Ingress may use a zone with its own burst and status, and Envoy cannot share buckets
+        // between different settings, so a zone's key includes both values.
         let settings_key =
             if *owner == rule.id.route { owner.to_string() } else { format!("{owner}/{burst}/{status}") };
         let kind = format!("client_ratelimit/{index}");

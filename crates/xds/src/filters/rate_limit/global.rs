@@ -1,4 +1,6 @@
-//! Global rate limits, as Envoy's `ratelimit` filter. Shadow mode is a setting of the service.
+//! Global rate limits, as Envoy's `ratelimit` filter, which asks a rate limit service about each request.
+//!
+//! Shadow mode does not appear here, because it is configured in that service.
 
 use envoy_types::pb::envoy::config::core::v3::GrpcService;
 use envoy_types::pb::envoy::config::core::v3::grpc_service::{EnvoyGrpc, TargetSpecifier};
@@ -26,6 +28,7 @@ use crate::values::{any, positive_duration};
 
 impl Translate for &GlobalRateLimit {
     fn http_filters(&self, index: usize, rule: &Rule, context: &RuleContext<'_>) -> Vec<EnvoyFilter> {
+        // Rate limits apply only to requests that are forwarded to a backend.
         if !matches!(rule.action, Action::Forward(_)) {
             return Vec::new();
         }
@@ -59,8 +62,8 @@ fn filter(config: &GlobalRateLimit, cluster_name: String, listener: &Listener) -
     }
 }
 
-/// The descriptors for one rule of a rate limit: one that charges the request's cost and, if the response has a cost,
-/// one that charges that at the end of the stream.
+/// The descriptors for one `rule` of a rate limit, on the routing rule `route_rule`. The first descriptor charges the
+/// request's cost. If the response has a cost too, a second descriptor charges that cost when the stream ends.
 fn rate_limits(rule: &GlobalRateLimitRule, route_rule: &Rule, listener: &Listener) -> Vec<RateLimit> {
     let name = rule.counter_name(&listener.id, Some(&route_rule.id));
     let sends_headers =

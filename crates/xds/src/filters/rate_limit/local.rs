@@ -1,7 +1,7 @@
 //! Local rate limits, as Envoy's `local_ratelimit` filter.
 //!
-//! A rule has one set of buckets in each virtual host. They are part of the route table, so Envoy refills them whenever
-//! it receives a new version of that table.
+//! A routing rule has one set of token buckets in each virtual host. The buckets are part of the route table, so Envoy
+//! refills them whenever it receives a new version of that table.
 
 use std::time::Duration;
 
@@ -27,9 +27,11 @@ use crate::values::{any, boolean, duration, number};
 const STAT_PREFIX: &str = "http_local_rate_limiter";
 
 impl Translate for &LocalRateLimit {
-    /// Envoy stops at the first empty bucket, so a rule in shadow mode could hide an enforced one. Each mode has its
-    /// own filter, in which the rules of the other mode are unlimited.
+    /// A limit has rules, each of which is either enforced or in shadow mode (counted, but never denying). Envoy stops at
+    /// the first empty bucket, so within one filter, an empty shadow bucket would keep an enforced bucket from being
+    /// checked. So each mode has its own filter, in which the rules of the other mode have unlimited buckets.
     fn http_filters(&self, _index: usize, rule: &Rule, context: &RuleContext<'_>) -> Vec<EnvoyFilter> {
+        // Rate limits apply only to requests that are forwarded to a backend.
         if !matches!(rule.action, Action::Forward(_)) {
             return Vec::new();
         }
@@ -43,7 +45,7 @@ impl Translate for &LocalRateLimit {
             listener_sends_headers: !context.listener.client.headers.omit_rate_limit_headers,
             sends_retry_after: !context.listener.client.headers.omit_retry_after,
         };
-        // Two filters would send each header twice.
+        // If both filters sent the `X-RateLimit-*` headers, responses would have each header twice.
         let shadow = Buckets { shadow_mode: true, may_send_headers: !has_enforced_rules, ..enforced };
 
         let filter = |kind, buckets: &Buckets<'_>| {
@@ -106,12 +108,13 @@ impl Buckets<'_> {
         }
     }
 
-    /// How a request's descriptor for a rule is generated, and the bucket that it selects.
+    /// For one rule of the limit: the actions that generate a request's descriptor, and the bucket that this descriptor
+    /// selects. The rule's `index` becomes part of the descriptor, which keeps it apart from those of other rules.
     fn descriptor(&self, index: usize, rule: &RateLimitRule) -> (RateLimit, LocalRateLimitDescriptor) {
         let name = index.to_string();
         let descriptor = rule.selector.descriptor(&name);
         let actions = descriptor.iter().map(selector::action).collect();
-        // An empty value stands for any, with a bucket for each.
+        // To Envoy, an empty value is a wildcard: each distinct value gets a bucket of its own.
         let entries = descriptor
             .into_iter()
             .map(|entry| Entry { value: entry.value().unwrap_or_default().to_owned(), key: entry.key })

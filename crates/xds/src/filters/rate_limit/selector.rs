@@ -1,7 +1,9 @@
-//! Client selectors as Envoy's rate limit actions, which local and global rate limits have in common.
+//! Translates the selectors of rate limits, which say which requests count together, into Envoy's rate limit actions.
+//! Local and global rate limits both use them.
 //!
-//! Envoy runs a list of actions on a request. Each yields one entry of the descriptor; if one yields none, the request
-//! has no descriptor, and so is not counted.
+//! Envoy runs a list of *actions* on a request. Each action yields one key-value *entry*, and together the entries form
+//! the request's *descriptor*, which identifies its counter. If any action yields no entry, the request has no
+//! descriptor, and so is not counted.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -76,7 +78,7 @@ pub(super) fn each_client_except(exempt: &ClientNetworks) -> Vec<(Action, Entry)
         ));
     }
 
-    // An empty value stands for any, with a bucket for each.
+    // To Envoy, an empty value is a wildcard: each distinct address gets a bucket of its own.
     let any_address = Entry { key: "remote_address".to_owned(), value: String::new() };
     parts.push((
         Action { action_specifier: Some(ActionSpecifier::RemoteAddress(RemoteAddress {})) },
@@ -103,6 +105,7 @@ impl ConditionalEntry {
     fn to_entry(&self) -> Entry {
         Entry { key: self.key.clone(), value: self.value.clone() }
     }
+
     fn always(self) -> ActionSpecifier {
         ActionSpecifier::GenericKey(GenericKey {
             descriptor_key: self.key,
@@ -122,7 +125,8 @@ impl ConditionalEntry {
         })
     }
 
-    /// Yields the entry if a query parameter has the expected value. Some conditions are tested on `:path` instead.
+    /// Yields the entry if a query parameter has the expected value. Where `query_on_path` has a matcher on `:path` for the
+    /// condition, that is used instead of Envoy's query matcher, as it is in route matches.
     fn if_query(self, name: &Arc<str>, expected: &Invertible<ValueMatch>) -> ActionSpecifier {
         let condition = QueryMatch { name: Arc::clone(name), value: expected.condition.clone() };
         if let Some(on_path) = query_on_path(&condition) {
@@ -152,7 +156,7 @@ impl ConditionalEntry {
                 let alternatives: Vec<String> = included.into_iter().map(regex_escape).collect();
                 self.if_header(header_regex(":method", alternatives.join("|")), invert)
             }
-            // "Not this method" covers all the included ones.
+            // One method is excluded, and the others are included. "Not A or B" is the same as "not A".
             Some(only) if excluded.len() == 1 && !included.contains(only) => {
                 self.if_header(header(":method", exact(only)), invert)
             }
@@ -165,7 +169,8 @@ impl ConditionalEntry {
     fn if_path(self, path: &Invertible<PathMatch>) -> ActionSpecifier {
         let expression = match (path_match_regex(&path.condition), &path.condition) {
             (Some(expression), _) => expression,
-            // This pattern has assertions that cannot be rewritten for `:path`, so it may also match into the query.
+            // `:path` includes the query. This pattern has assertions, such as `$`, that cannot be rewritten to stop at the
+            // query. So it is used as it is, and may also match a part of the query.
             (None, PathMatch::Regex(pattern)) => format!(r"(?:{})(?:\?.*)?", pattern.as_str()),
             (None, PathMatch::Exact(_) | PathMatch::Prefix(_) | PathMatch::Call(_)) => ".*".to_owned(),
         };

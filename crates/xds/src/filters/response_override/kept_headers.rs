@@ -1,7 +1,10 @@
-//! The headers of an overridden response that its replacement keeps.
+//! The headers that survive when a response override replaces a response.
 //!
-//! Envoy drops them all, and no filter sees the replacement. So a script saves some by name in filter state, from which
-//! the override's policy adds them again. Dynamic metadata would reach access log services.
+//! The replacement is either a fixed response, or the response to an internal *redirect* (a second request). Envoy drops
+//! all headers of the original response, and no filter gets to see the replacement. So a script saves selected headers in
+//! the filter state, and the override's policy adds them to the replacement from there.
+//!
+//! The dynamic metadata would be no safe place for these headers, because it is sent to access log services.
 
 use envoy_types::pb::envoy::config::core::v3::HeaderValueOption;
 use envoy_types::pb::envoy::config::core::v3::header_value_option::HeaderAppendAction;
@@ -17,7 +20,7 @@ const MAX_COOKIES: usize = 8;
 
 /// The headers that both a fixed response and a redirect keep, besides cookies.
 const ALWAYS: [&str; 2] = ["retry-after", "www-authenticate"];
-/// The headers that only a fixed response keeps. A redirect would need a request header for each.
+/// The headers that only a fixed response keeps. A redirect would need a private request header to carry each of them.
 const WITHOUT_REDIRECT: [&str; 12] = [
     "access-control-allow-credentials",
     "access-control-allow-origin",
@@ -67,8 +70,9 @@ fn sets_header(mutations: &HeaderMutations, name: &str) -> bool {
     mutations.set.iter().any(|(set_name, _)| set_name.as_str() == name)
 }
 
-/// The request headers and the response headers that a redirect adds. Its second request does not have the filter
-/// state, so each saved value travels in a private request header, from which the response gets it.
+/// The request headers and the response headers that a redirect adds. The redirect's second request does not have the
+/// first request's filter state. So each saved value travels in a private header of the second request, and is copied
+/// from there to the response.
 pub(super) fn for_redirect() -> (Vec<HeaderValueOption>, Vec<HeaderValueOption>) {
     let mut request_headers = Vec::new();
     let mut response_headers = Vec::new();
