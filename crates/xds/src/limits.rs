@@ -1,7 +1,10 @@
 //! Limits on the size of route tables.
 //!
-//! A request that no route of its own hostname matches falls through to the routes of broader hostnames. Envoy does not
-//! do that, so a virtual host *inherits* copies of their matches.
+//! In the Gateway API, a request that no route of its own hostname matches falls through to the routes of broader
+//! hostnames, such as a wildcard. Envoy looks in only one virtual host, so each virtual host *inherits* copies of the
+//! broader hostnames' matches. Those copies can make a table very large.
+//!
+//! A virtual host's routes are either a list, which Envoy searches linearly, or a *match tree*, which looks up the path.
 
 /// Up to this many routes in a virtual host, Envoy's linear search is as fast as a match tree.
 pub(crate) const MAX_LIST_ROUTES: usize = 32;
@@ -9,7 +12,8 @@ pub(crate) const MAX_LIST_ROUTES: usize = 32;
 /// How many inherited matches a virtual host may copy beyond the number of its own.
 pub(crate) const INHERITED_PER_HOST: usize = 8;
 
-/// How many inherited matches a listener may copy before its hostnames start to share virtual hosts.
+/// How many inherited matches a listener may copy in all. Beyond that, its hostnames start to share virtual hosts, which
+/// saves the copies.
 pub(crate) const INHERITED_PER_LISTENER: usize = 256;
 
 /// How many matches one listener may copy into virtual hosts that cannot be match trees: about 20 MB of configuration.
@@ -23,8 +27,8 @@ pub(crate) const CATCH_ALL_COPIES: usize = 4096;
 /// total configuration larger.
 pub(crate) const TLS_TABLES: u8 = 16;
 
-/// The most buckets of one local rate limit with a `Distinct` selector, as in Envoy Gateway. Beyond that, the least
-/// recently used is dropped.
+/// The most buckets of one local rate limit that has a bucket for each value (a `Distinct` selector), as in Envoy Gateway.
+/// Beyond that, the least recently used bucket is dropped.
 pub(crate) const DISTINCT_BUCKETS: u32 = 10_000;
 
 /// The most attempts of a request whose retries alternate between primary and fallback backends. Its cluster lists a

@@ -1,4 +1,7 @@
-//! Envoy Listeners, with a filter chain for each server name.
+//! Translates the ports of the model into Envoy Listeners.
+//!
+//! One Envoy listener serves a `Port`: all Gateway listeners (`Listener` here) on one address and port. It has a filter
+//! chain for each server name that they handle differently.
 
 mod alt_svc;
 mod authority;
@@ -43,7 +46,8 @@ pub(crate) use l4::served_tcp_route;
 
 pub(crate) use source::ListenerSource;
 
-/// The Listener for an address. `None` if the port offset overflows the port range.
+/// The Envoy Listener for an address. Envoy binds the address's port plus `settings.port_offset`. `None` if that sum is not
+/// a valid port.
 pub(crate) fn resource(
     address: &BindAddress,
     port: &Port,
@@ -52,7 +56,8 @@ pub(crate) fn resource(
 ) -> Option<Arc<Resource>> {
     for listener in &port.listeners {
         for sink in &listener.tuning.metric_sinks {
-            // The sink's cluster is in the bootstrap, but its endpoints come from EDS.
+            // A metric sink's cluster is in the bootstrap, but its endpoints come from EDS. Recording the cluster as used
+            // gets those endpoints sent.
             upstreams.use_cluster(&sink.cluster, listener);
         }
     }

@@ -11,7 +11,7 @@ use crate::values::regex;
 
 impl Translate for &RewriteUrl {
     fn configure_router(&self, router: &mut RouterSettings, path: &PathMatch, _context: &RuleContext<'_>) {
-        // The last rewrite wins: each starts from the path that the rule matched.
+        // Rewrites do not stack: each would start from the request's original path, so the last one wins.
         if let Some(change) = &self.path {
             router.path_rewrite = rewrite(change, path);
         }

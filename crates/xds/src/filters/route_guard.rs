@@ -1,15 +1,23 @@
 //! Keeps a request that passes a Wasm or dynamic module on the rule for which its filters were created.
 //!
-//! These filters have no per-route configuration, so Envoy creates them for the route that a request matches first. If
-//! the route then changes to a rule with other filters, RBAC denies the request:
+//! A module's filter has no per-route configuration, so Envoy creates it for the route that a request matches first, and
+//! cannot switch it on or off later. If the request then moves to a rule with other filters, it must be denied. A
+//! [`guard`] does that: it is an RBAC filter that denies every request, except on routes that have the same filters.
 //!
-//! - A module may change headers, after which Envoy matches again. It could thus send requests to any backend of the
-//!   listener, past that rule's authentication. So the chain ends with a [`guard`]. Right after the module would not
-//!   do: it can still change headers while a later filter holds the request.
-//! - Where the route is not final, an earlier filter could move a request to a rule whose modules were never created.
-//!   There the chain starts with a [`marker`] of the first rule, for a later [`marker_check`].
-//! - Such a filter could also move a request away from a rule, whose modules would still run but whose authentication
-//!   would not. A module may respond itself, so where the route is not final it is also preceded by a [`guard`].
+//! A request can move in three ways:
+//!
+//! - The module changes headers, after which Envoy matches routes again. The module could thus send requests to any
+//!   backend of the listener, past the authentication of that backend's rule. So the chain ends with a guard. A guard
+//!   right after the module would not be enough, because the module can still change headers while a later filter holds
+//!   the request.
+//! - An earlier filter moves the request *to* a rule with modules, which were then never created. So the chain starts
+//!   with a [`marker`], which records the rule that matched first, and a later [`marker_check`] denies the request if
+//!   that rule had other filters.
+//! - An earlier filter moves the request *away from* a rule with modules. The modules would still run, but that rule's
+//!   authentication would not, and a module may respond by itself. So each module is also preceded by a guard.
+//!
+//! The last two cases arise only if the listener or virtual host has a filter that can change the route, that is, if
+//! the first route is not *final*.
 
 use envoy_types::pb::envoy::config::rbac::v3::{
     Permission, Policy, Principal, Rbac as RbacRules, SourcedMetadata, permission, principal,
@@ -32,15 +40,15 @@ use crate::values::{any, exact};
 
 /// The prefix of the name of the guard that ends a chain.
 const GUARD_PREFIX: &str = "rule/route_guard/";
-/// The name of the marker filter, which must be the first of its chain, and of its namespace in the dynamic metadata.
+/// The name of the marker filter, and of its namespace in the dynamic metadata. The marker must be first in its chain.
 pub(super) const MARKER: &str = "portcullis.first_rule";
 /// The key under which the marker stores the digest of the first rule's filters.
 const MARKER_KEY: &str = "filters";
 
 /// A module's filter with this configuration, and the filters that guard it.
 pub(super) fn guarded(name: &str, config: Any, rule: &Rule, context: &RuleContext<'_>) -> Vec<EnvoyFilter> {
-    // The digest covers only the filters that run in the chain. The router applies the others, for whichever rule
-    // matches last.
+    // The digest identifies the rules that a request may move between: those with the same filters in the chain. Other
+    // filters, such as header modifiers, do not matter, because the router applies them for whichever rule matches last.
     let in_chain: Vec<&Filter> =
         rule.filters.iter().filter(|filter| filter.kind().envoy_name().is_some()).collect();
     let digest = names::digest(&(&context.listener.id, in_chain));

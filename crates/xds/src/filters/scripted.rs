@@ -1,4 +1,7 @@
-//! Filters that are fixed Lua scripts. Their settings are the script's data, never a part of its source.
+//! Builds filters that run one of our own Lua scripts with a rule's settings.
+//!
+//! The settings come from users. They are passed to the script as data and never become part of its source, so they
+//! cannot inject code.
 
 use envoy_types::pb::envoy::extensions::filters::http::lua::v3::lua_per_route::Override;
 use envoy_types::pb::envoy::extensions::filters::http::lua::v3::{Lua, LuaPerRoute};
@@ -13,7 +16,7 @@ use crate::values::{any, boolean, json_struct, text};
 /// The Lua functions that precede each script.
 const LIBRARY: &str = include_str!("scripted/library.lua");
 
-/// A filter that runs `script`, which finds `settings` under that name in its filter context.
+/// A filter that runs `script`. The script finds the settings in its filter context, under the key `settings`.
 pub(super) fn filter(kind: &str, script: &str, settings: &Value, context: &RuleContext<'_>) -> EnvoyFilter {
     let data = json!({"settings": settings, "max_bytes": FormatString::MAX_EXPANSION_BYTES});
     let idle = Lua { clear_route_cache: Some(boolean(false)), ..Lua::default() };

@@ -1,8 +1,9 @@
 //! Keeps credentials in a query out of access logs and spans.
 //!
-//! Log formats belong to listeners, which must not depend on routes. So a filter stores the start of a path that has a
-//! credential in dynamic metadata, and formats that read the path prefer that
-//! ([`redacting_log`](super::credential::redacting_log)).
+//! Only a rule knows which query parameters are *secret*, such as those that hold an API key. But log formats belong to
+//! Envoy listeners, which must not depend on routes. So if a request has a secret parameter, a filter stores the path up
+//! to that parameter's value in the dynamic metadata. Formats that read the path are rewritten to show that shortened
+//! path if there is one ([`redacting_log`](super::credential::redacting_log)).
 
 use envoy_types::pb::envoy::config::core::v3::TypedExtensionConfig;
 use envoy_types::pb::envoy::extensions::filters::http::header_to_metadata::v3::Config;
@@ -25,8 +26,8 @@ pub(super) const NAME: &str = "portcullis.secret_parameters";
 /// The metadata key of the path to log.
 pub(super) const PATH_KEY: &str = "path";
 
-/// The filter for a virtual host's chain. It must precede all filters that may deny a request. `None` if none of these
-/// rules needs it.
+/// The filter for a virtual host's chain. It must precede all filters that may deny a request, because denied requests are
+/// logged too. `None` if none of these rules needs it.
 pub(super) fn filter<'r>(mut rules: impl Iterator<Item = &'r Rule>) -> Option<TypedExtensionConfig> {
     let is_needed = rules.any(|rule| secrets(rule).is_some());
     is_needed.then(|| extension(NAME, &Config::default()))
@@ -41,8 +42,9 @@ pub(super) fn filter_for_all() -> TypedExtensionConfig {
 pub(super) fn route_config(rule: &Rule) -> Option<(String, Any)> {
     let mut request_rules = vec![path_rule(&secrets(rule)?)];
 
-    // An OIDC token in `Authorization` stays in a request that moves to another route. That route's metadata may lack
-    // the placeholder that logs show for the header, so the placeholder is stored in the dynamic metadata too.
+    // OIDC may put a token in `Authorization`. Logs hide it by showing a placeholder from the route's metadata. But if
+    // routes are recomputed, the request may move with its token to a route that has no such placeholder. So the
+    // placeholder is stored in the dynamic metadata too, which stays with the request.
     let forwards_token = |filter: &Filter| matches!(filter, Filter::Oidc(oidc) if oidc.sets_authorization());
     if recompute::is_requested(rule) && rule.filters.iter().any(forwards_token) {
         let placeholder = KeyValuePair { value: PLACEHOLDER.to_owned(), ..KeyValuePair::default() };
@@ -63,8 +65,8 @@ pub(crate) fn url_tag() -> CustomTag {
     CustomTag { tag: "http.url".to_owned(), r#type: Some(custom_tag::Type::Metadata(source)) }
 }
 
-/// The query parameters to hide for a rule, if any. If it recomputes routes, these are all of them: the filter runs
-/// before that, when the parameters of the final rule are not known.
+/// The query parameters to hide for a rule, if any. A rule that recomputes routes hides all parameters. Its request may
+/// move to another rule, and the filter runs before it is known which parameters that rule keeps secret.
 fn secrets(rule: &Rule) -> Option<SecretParameters> {
     if recompute::is_requested(rule) { Some(SecretParameters::All) } else { SecretParameters::of(rule) }
 }
@@ -76,13 +78,14 @@ fn path_rule(secrets: &SecretParameters) -> HeaderRule {
         SecretParameters::Named(names) => {
             let names: Vec<String> = names.iter().map(|name| regex_escape(name)).collect();
 
-            // A percent-encoded name may be a secret one in disguise.
+            // A parameter with `%` in its name is hidden too, because it may be a secret name that is percent-encoded.
             format!("[?&](?:{}|[^?&=]*%[^?&=]*)=", names.join("|"))
         }
         SecretParameters::All => r"\?".to_owned(),
     };
 
-    // Every path matches as a whole. One without a credential leaves an empty string, for which Envoy sets no metadata.
+    // The expression matches the whole of any path, and replaces the path by the captured start. For a path without a
+    // secret parameter the result is an empty string, for which Envoy sets no metadata.
     let start = RegexMatchAndSubstitute {
         pattern: Some(regex(format!(r"^(\C*?{last_logged})?\C*"))),
         substitution: r"\1".to_owned(),

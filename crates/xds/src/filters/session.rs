@@ -1,4 +1,5 @@
-//! Session persistence, as Envoy's `stateful_session` filter. The session is the endpoint's address in base64.
+//! Session persistence, as Envoy's `stateful_session` filter. A cookie or header carries the session, which is the
+//! endpoint's address in base64.
 
 use std::time::Duration;
 
@@ -21,7 +22,8 @@ use crate::names;
 use crate::routes::RuleContext;
 use crate::values::{any, duration, text};
 
-/// The names of the filters. Responses pass the script after Envoy has set the cookie.
+/// The names of the two filters, which run in the order of their names. Responses pass them in reverse, so the script sees
+/// the cookie that Envoy's session filter has set.
 const SCRIPT_FILTER: &str = "session/0-cookie";
 const SESSION_FILTER: &str = "session/1-state";
 
@@ -83,7 +85,8 @@ fn session_filter(key: &str, settings: Override, context: &RuleContext<'_>) -> E
     EnvoyFilter::with_settings(SESSION_FILTER, key, any(&StatefulSession::default()), settings, context)
 }
 
-/// The extra attributes of the session cookie. That of an Ingress is `Secure` over TLS, as in ingress-nginx.
+/// The extra attributes of the session cookie. For an Ingress's rule, the only kind that has `proxying`, the cookie is
+/// `Secure` over TLS, as in ingress-nginx.
 fn cookie_attributes(rule: &Rule, context: &RuleContext<'_>) -> Vec<CookieAttribute> {
     if context.tls && rule.proxying().is_some() {
         vec![CookieAttribute { name: "Secure".to_owned(), value: String::new() }]
@@ -113,9 +116,10 @@ fn enabled(session: &SessionPersistence, attributes: Vec<CookieAttribute>) -> Ov
     Override::StatefulSession(StatefulSession { session_state: Some(state), ..StatefulSession::default() })
 }
 
-/// The Lua filter that removes `Max-Age` from non-permanent cookies with a timeout. `None` if there are no such
-/// cookies. Envoy puts the timeout in the cookie's value, but also in `Max-Age`, with which the cookie would outlive
-/// the browser session.
+/// The Lua filter that removes `Max-Age` from non-permanent cookies with a timeout. `None` if there are no such cookies.
+///
+/// A non-permanent cookie should end with the browser session. Envoy puts the timeout in the cookie's value, where it is
+/// enforced, but also in `Max-Age`, which would make the browser keep the cookie beyond its session.
 fn max_age_removal<'s>(
     sessions: impl Iterator<Item = &'s SessionPersistence>,
     context: &RuleContext<'_>,

@@ -1,8 +1,9 @@
 //! Wasm modules, as Envoy's `wasm` filter.
 //!
-//! Envoy keeps its previous route table until it has fetched the modules of a new one. It acknowledges the table first,
-//! so a module that then fails to load causes no NACK: its routes respond 503, unless it fails open. But from then on
-//! the module is in Envoy's cache, and Envoy rejects every table that has it ([`is_rejected`]).
+//! A module that fails to load shows in two stages. When a route table first uses the module, Envoy acknowledges the
+//! table at once, and keeps serving the previous table until it has fetched the module. So a failure to load causes no
+//! NACK: the module's routes respond 503, unless the module fails open. From then on the module is in Envoy's cache, so
+//! Envoy loads it before acknowledging, and rejects every later table that uses it ([`is_rejected`]).
 
 mod capabilities;
 mod proto;
@@ -39,8 +40,8 @@ impl Translate for &WasmModule {
             capability_restriction_config: self.is_isolated.then(capabilities::isolated),
         };
 
-        // `FailReload` fails closed, and also replaces a VM that has crashed, so that one request cannot disable it for
-        // good.
+        // `FailReload` fails closed, and also replaces a VM that has crashed, so that one request cannot disable the module
+        // for good. Failing open is set by `fail_open` below instead.
         let failure_policy =
             if self.fail_open { FailurePolicy::Unspecified } else { FailurePolicy::FailReload };
         let plugin = PluginConfig {
@@ -57,8 +58,10 @@ impl Translate for &WasmModule {
     }
 }
 
-/// The ID of a module's VM. Routes with the same ID share a VM on each worker, with its memory and its shared data. The
-/// ID covers the code, because Envoy looks for a VM before it has fetched the code.
+/// The ID of a module's VM. Routes with the same ID share a VM on each worker, with its memory and its shared data.
+///
+/// The ID includes the code's digest. Envoy looks for an existing VM before it has fetched the code, so it could not
+/// otherwise tell that the code has changed.
 fn vm_id(module: &WasmModule) -> String {
     if !module.shares_vm {
         return names::digest(module);
@@ -70,8 +73,9 @@ fn vm_id(module: &WasmModule) -> String {
 
 /// Whether a NACK says that Envoy cannot load this module.
 ///
-/// The message names the module's file or its plugin. A plugin's name begins with the module's digest, so that the part
-/// which a policy chooses can neither imitate another module nor push the digest out of a truncated message.
+/// The message names the module's file or its plugin. A plugin's name is the module's digest, followed by a name that a
+/// policy chooses. The digest comes first so that a policy can neither imitate another module's name, nor push the digest
+/// out of a message that Envoy truncates.
 pub(crate) fn is_rejected(module: &WasmModule, nack_message: &str) -> bool {
     if let Some(path) = FILE_ERRORS.iter().find_map(|start| nack_message.strip_prefix(start)) {
         return module.file.as_deref() == Some(path);

@@ -1,8 +1,9 @@
 //! Which listeners advertise HTTP/3, and with what `Alt-Svc` value (RFC 7838 §3).
 //!
-//! A browser sends a host's requests over any QUIC connection whose certificate is valid for that host. If that is
-//! another listener's, Envoy responds with 421, and Chromium does the same again for every request. So of listeners
-//! whose certificates cover each other's hosts, only the first advertises HTTP/3.
+//! A browser sends a host's requests over any open QUIC connection whose certificate is valid for that host. If that
+//! connection belongs to another listener, Envoy responds with 421 (Misdirected Request). Chromium does not learn from
+//! that, and tries the wrong connection again for every request. So if one listener's certificate covers another
+//! listener's hosts, only the first of the two advertises HTTP/3.
 
 use std::collections::{BTreeSet, HashSet};
 
@@ -22,11 +23,12 @@ pub(super) struct AltSvc<'p> {
 
 impl<'p> AltSvc<'p> {
     pub(super) fn new(port: &'p Port, settings: &Settings) -> AltSvc<'p> {
-        // Both sets describe the listeners so far that advertise HTTP/3: the names in their certificates, and the names
-        // that would make a certificate valid for their hosts.
+        // Both sets describe the listeners so far that advertise HTTP/3. `earlier_certified` has the names in their
+        // certificates. `earlier_served` has the names that would make another certificate valid for their hosts.
         //
-        // Each name is paired with its namespace. Any tenant can have a self-signed certificate for a neighbour's host,
-        // and must not switch off the neighbour's HTTP/3 that way.
+        // Each name is paired with its listener's namespace, so only listeners of one namespace affect each other. Any
+        // tenant can make a self-signed certificate for a neighbour's host, and must not be able to switch off the
+        // neighbour's HTTP/3 that way.
         let mut earlier_certified = HashSet::new();
         let mut earlier_served = HashSet::new();
 
@@ -67,11 +69,12 @@ fn certified_names(server: &TlsServer) -> impl Iterator<Item = &HostPattern> {
     server.certificates.iter().flat_map(|certificate| certificate.names())
 }
 
-/// The names that make a certificate valid for hosts of a listener.
+/// The names that a certificate could list to be valid for hosts of this listener.
 fn names_that_reach(listener: &Listener, server: &TlsServer) -> Vec<HostPattern> {
     match &listener.hostname {
         // The name itself, and the wildcard for its first label.
         HostPattern::Exact(_) => listener.hostname.covering().take(2).collect(),
+        // A listener without a hostname serves, in practice, the hosts of its own certificates.
         HostPattern::Any => certified_names(server).cloned().collect(),
         wildcard => vec![wildcard.clone()],
     }

@@ -1,8 +1,8 @@
-//! Rejects a request whose `Host` or `:authority` is not `uri-host [ ":" port ]` (RFC 9110 §7.2), as the native engine
-//! does.
+//! Rejects a request whose `Host` or `:authority` is not `uri-host [ ":" port ]` (RFC 9110 §7.2), as Portcullis's native
+//! proxy does.
 //!
-//! Envoy ignores all that follows the last colon when it routes, and repeats it in redirects: `a.example:1@evil.test`
-//! would be served as `a.example` and lead to `evil.test`.
+//! When Envoy routes, it ignores all that follows the last colon, but it repeats that part in redirects. So the authority
+//! `a.example:1@evil.test` would be served as `a.example`, and a redirect would lead the client to `evil.test`.
 
 use envoy_types::pb::envoy::config::rbac::v3::{
     Permission, Policy, Principal, Rbac, permission, principal, rbac,
@@ -29,16 +29,19 @@ const HOST_AND_PORT: &str = concat!(
     r"(?::0*(?:[0-5]?\d{0,4}|6(?:[0-4]\d{3}|5(?:[0-4]\d\d|5(?:[0-2]\d|3[0-5])))))?"
 );
 
-// The grammar of IPv6 addresses (RFC 3986 §3.2.2) in pieces, each within Envoy's default limit for regular expressions.
-// They rely on `HOST_AND_PORT` for the alphabet.
-//
-// In order: an address with all its groups; one with `::`; one with so many groups that `::` would stand for none; one
-// with a group of more than four digits; and one whose IPv4 part, if it has one, has only octets up to 255.
+// The grammar of IPv6 addresses (RFC 3986 §3.2.2) in pieces. A single expression would exceed Envoy's default limit on the
+// size of regular expressions. The pieces rely on `HOST_AND_PORT` to have checked which characters occur.
+
+/// An address with all its groups, and so without `::`.
 const UNCOMPRESSED: &str = r"(?i)\[(?:[0-9a-f]+:){6}(?:[0-9a-f]+:[0-9a-f]+|(?:\d+\.){3}\d+)\][0-:]*";
+/// An address with `::`.
 const COMPRESSED: &str =
     r"(?i)\[(?:(?:[0-9a-f]+:)+|:):(?:(?:[0-9a-f]+:)*(?:[0-9a-f]+|(?:\d+\.){3}\d+))?\][0-:]*";
+/// An address with so many groups that a `::` in it would stand for no group, which is invalid.
 const TOO_MANY_GROUPS: &str = r"(?i)\[:*(?:[0-9a-f]+:+){6}[0-9a-f]+(?::+[0-9a-f]|\.)[!-~]*";
+/// An address with a group of more than four digits, which is invalid.
 const LONG_GROUP: &str = r"(?i)\[[0-:a-f]*[0-9a-f]{5}[!-~]*";
+/// An address whose IPv4 part, if it has one, has only octets up to 255.
 const VALID_OCTETS: &str = r"(?i)\[[0-:a-f]*(?:\]|:(?:(?:25[0-5]|(?:2[0-4]|1\d|[1-9])?\d)[.\]])+)(?::\d*)?";
 
 /// The filter that rejects requests with an invalid authority.
@@ -55,7 +58,8 @@ pub(super) fn check() -> HttpFilter {
     }
 }
 
-/// Matches an authority that is no host and port, or that has something other than an IPv6 address in brackets.
+/// Matches an authority that is not a host with an optional port, or that has something other than an IPv6 address in
+/// brackets.
 fn is_invalid() -> Permission {
     let is_compressed = all([matches(COMPRESSED), not(matches(TOO_MANY_GROUPS))]);
     let has_valid_groups = one_of([matches(UNCOMPRESSED), is_compressed]);

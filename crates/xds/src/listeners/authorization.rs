@@ -1,7 +1,8 @@
 //! The authorization rules of a TCP or TLS route, as filter chains that match the client's address.
 //!
-//! Envoy's network `rbac` filter decides only when the client first sends data. By then `tcp_proxy` has connected, and
-//! a denied client has received the greeting of a server that speaks first, such as SSH or MySQL.
+//! Envoy's network `rbac` filter does not fit, because it decides only when the client first sends data. By then
+//! `tcp_proxy` has connected, and a denied client has received the greeting of a server that speaks first, such as SSH or
+//! MySQL.
 
 use std::collections::BTreeSet;
 
@@ -38,10 +39,12 @@ pub(super) fn split_by_client(chain: FilterChain, route: Option<&L4Route>) -> Ve
     chains
 }
 
-/// The action for the clients whose longest matching network is `network`. Envoy selects a chain by that match.
+/// The action for the clients whose longest matching network is `network`.
 ///
-/// Any other listed network that has such a client contains all of `network`. So a rule matches either all of these
-/// clients or none, and the first rule that contains the network decides.
+/// Envoy selects a chain by the longest matching network, whereas authorization uses the first matching rule. The two can
+/// be reconciled because any other listed network that has one of these clients is wider, and so contains all of
+/// `network`. A rule therefore matches either all of these clients or none, and the first rule that contains `network`
+/// decides for them all.
 fn action(config: &AuthorizationRules, network: IpNet) -> AuthorizationAction {
     let matches = |rule: &&AuthorizationRule| {
         rule.client_networks.as_ref().is_none_or(|clients| clients.contains_network(network))

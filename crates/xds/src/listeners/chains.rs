@@ -69,7 +69,8 @@ struct PortContext<'m> {
 }
 
 impl PortContext<'_> {
-    /// The chain for plaintext HTTP. It needs no match if the port has no TLS listeners.
+    /// The chain for plaintext HTTP. If the port has no TLS listeners, the chain takes every connection, and so does not
+    /// match on the transport protocol.
     fn plaintext(&self, listeners: &[&Arc<Listener>]) -> FilterChain {
         let table = names::plaintext_routes(self.address);
         let transport_protocol = if self.server_names.is_empty() { "" } else { PLAINTEXT }.to_owned();
@@ -87,7 +88,7 @@ impl PortContext<'_> {
         }
     }
 
-    /// The chains of one listener. Plaintext HTTP listeners have none of their own, because they share one.
+    /// The chains of one listener. Plaintext HTTP listeners have no chain of their own, because they all share one.
     fn chains(&self, listener: &Arc<Listener>) -> Vec<FilterChain> {
         match &listener.protocol {
             ListenerProtocol::Http | ListenerProtocol::Udp(_) => Vec::new(),
@@ -131,8 +132,8 @@ impl PortContext<'_> {
         chains
     }
 
-    /// The chain for HTTPS to a host. Without a certificate it closes connections, so that no broader listener gets
-    /// them.
+    /// The chain for HTTPS to a host. A listener without a certificate (`server` is `None`) still gets a chain, which closes
+    /// connections. Otherwise a listener with a broader hostname would get them.
     fn https(&self, listener: &Arc<Listener>, host: &HostPattern, server: Option<&TlsServer>) -> FilterChain {
         let mut chain = sni_chain(names::listener_id(&listener.id), &listener.hostname);
         let Some(server) = server else { return chain };
@@ -145,14 +146,16 @@ impl PortContext<'_> {
         chain.filters =
             http::network_filters(&table, &downstream, &[listener], self.upstreams, self.settings);
 
-        // A host may validate client certificates itself, unless the listener does so for all hosts.
+        // A host of an Ingress may have its own validation of client certificates. It applies only if the listener does not
+        // validate clients for all hosts.
         if server.clients.is_none()
             && let Some(host_settings) = server.by_host.get(host)
             && let Some(clients) = &host_settings.clients
         {
             chain.filters.insert(0, record_authorities(clients));
             let validating_server = TlsServer { clients: Some(clients.clone()), ..server.clone() };
-            // Envoy does not report the certificate of a resumed session as validated.
+            // A filter checks for each request that Envoy has validated the certificate. Envoy does not report that for a
+            // resumed session, so resumption is turned off.
             let no_resumption = Some(SessionResumption { stateful: false, stateless: false });
             return with_tls_and_resumption(
                 chain,
@@ -165,7 +168,8 @@ impl PortContext<'_> {
         with_tls(chain, listener, server, self.upstreams)
     }
 
-    /// The chain for a pending TLS-ALPN-01 challenge (RFC 8737). Adding and removing it drains no other chain.
+    /// The chain for a pending TLS-ALPN-01 challenge (RFC 8737). The challenge has a chain of its own, so that adding and
+    /// removing it drains no other chain's connections.
     fn acme_challenge(&self, listener: &Arc<Listener>) -> Option<FilterChain> {
         let certificates = vec![Arc::clone(listener.acme_challenge.as_ref()?)];
         let server = TlsServer {
@@ -175,12 +179,14 @@ impl PortContext<'_> {
             clients: None,
         };
         let alpn = vec![ACME_TLS_ALPN.to_owned()];
-        let context = tls::downstream(&server, None, alpn.clone(), self.upstreams);
+        let resumption = None;
+        let context = tls::downstream(&server, resumption, alpn.clone(), self.upstreams);
 
         let mut chain = sni_chain(format!("{}/acme", names::listener_id(&listener.id)), &listener.hostname);
         chain.filter_chain_match.as_mut()?.application_protocols = alpn;
         Some(FilterChain {
-            // Without a filter, Envoy would close the connection before the handshake.
+            // The challenge needs only the handshake. But Envoy closes the connections of a chain without filters before
+            // the handshake, so the chain gets a filter that responds 421 to any request.
             filters: vec![http::misdirected(listener, CodecType::Http1, self.settings, self.upstreams)],
             transport_socket: Some(transport_socket(TLS_SOCKET, &context)),
             transport_socket_connect_timeout: listener.client.timeouts.tls_handshake.and_then(unless_zero),
@@ -215,9 +221,11 @@ impl PortContext<'_> {
     }
 }
 
-/// A copy of a listener's chain for each host that has a certificate or TLS settings of its own. In one chain, Envoy
-/// would present a certificate for all of its names. `listener_chain` builds the listener's chain with a host's
-/// settings.
+/// A copy of a listener's chain for each host that has a certificate or TLS settings of its own. `listener_chain` builds
+/// the listener's chain with a host's settings.
+///
+/// A host's certificate cannot simply be added to the listener's chain: Envoy would then present it for every name that it
+/// lists, and not only for that host.
 pub(super) fn host_chains(
     listener: &Listener,
     server_names: &Hostnames<'_>,

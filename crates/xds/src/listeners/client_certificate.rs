@@ -1,5 +1,10 @@
-//! `x-forwarded-client-cert`: backends get a verified client certificate, and never an unverified one. A client's own
-//! header is forwarded only if the listener says so.
+//! The header `x-forwarded-client-cert` (XFCC), which tells backends about the client's certificate.
+//!
+//! Backends must get only a verified certificate. A listener may also accept clients with an invalid certificate, and
+//! Envoy would forward that one too. Such a listener first writes a *verdict*, whether the certificate is valid, to a
+//! request header. The connection manager then has a matcher that reads the verdict, and forwards only valid certificates.
+//!
+//! An XFCC header that the client itself sent is forwarded only if the listener says so.
 
 use envoy_types::pb::envoy::config::common::mutation_rules::v3::header_mutation::Action;
 use envoy_types::pb::envoy::extensions::filters::network::http_connection_manager::v3::HttpConnectionManager;
@@ -14,7 +19,7 @@ use crate::tls::accepts_untrusted;
 use crate::values::{any, boolean};
 
 const HEADER: &str = "x-forwarded-client-cert";
-/// The private header that holds the result of the verification where the client's own [`HEADER`] has to be kept.
+/// The private header that holds the verdict in the modes that keep the client's own [`HEADER`].
 const VERIFIED_HEADER: &str = "x-portcullis-verified";
 const DEFAULT_DETAILS: [CertificateDetail; 3] =
     [CertificateDetail::Subject, CertificateDetail::Dns, CertificateDetail::Uri];
@@ -46,7 +51,7 @@ impl<'o> CertificateForwarding<'o> {
         }
         match self.mode {
             XfccMode::Sanitize | XfccMode::AlwaysForwardOnly => None,
-            // The header itself can carry the verdict, because Envoy then replaces or removes it.
+            // This mode discards the client's XFCC header, so that header can carry the verdict until Envoy replaces it.
             XfccMode::SanitizeSet => Some(HEADER),
             XfccMode::ForwardOnly | XfccMode::AppendForward => Some(VERIFIED_HEADER),
         }
@@ -58,7 +63,8 @@ impl<'o> CertificateForwarding<'o> {
         vec![remove(header), set(header, "%CEL(connection.peer_certificate_valid)%")]
     }
 
-    /// The header of [`Self::early_mutations`] that a filter has to remove.
+    /// The verdict header, if a filter has to remove it before the request is forwarded. Envoy itself replaces or removes
+    /// the XFCC header.
     pub(super) fn leftover_header(&self) -> Option<&'static str> {
         self.verdict_header().filter(|header| *header != HEADER)
     }

@@ -1,8 +1,8 @@
-//! What a Wasm module may do where it belongs to a tenant.
+//! Restricts the host functions of a Wasm module that must be isolated, because it belongs to one tenant of a shared proxy.
 //!
-//! Envoy lets a module call any cluster by name. That includes other tenants' backends, with their client certificates,
-//! and the ADS server, which has the fleet's private keys. Envoy can only allow functions, so all the others are listed
-//! here. One that is not listed returns an error to the module.
+//! By default, Envoy lets a module call any cluster by name. That includes other tenants' backends, with their client
+//! certificates, and the ADS server, which has the proxies' private keys. Envoy has only an allow list of functions, no
+//! deny list. So this file lists all the harmless functions. A function that is not listed returns an error to the module.
 //!
 //! Source: the Proxy-Wasm ABI, versions 0.1.0 to 0.2.1, and Envoy's `CapabilityRestrictionConfig`.
 

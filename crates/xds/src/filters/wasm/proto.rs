@@ -1,6 +1,8 @@
 //! The Wasm filter's configuration with a deterministic encoding.
 //!
-//! These are Envoy's messages with the fields that we set. The generated types keep the capabilities in a hash map.
+//! A resource's version is a digest of its bytes, so equal content must encode to equal bytes. The generated types keep
+//! the capabilities in a hash map, which is encoded in random order. So Envoy's messages are declared again here, with a
+//! sorted map, and with only the fields that we set.
 
 use std::collections::BTreeMap;
 
@@ -28,7 +30,8 @@ pub(super) struct PluginConfig {
     pub(super) vm_config: Option<VmConfig>,
     #[prost(message, optional, tag = "4")]
     pub(super) configuration: Option<Any>,
-    /// Deprecated, but with the failure policy `FAIL_OPEN`, Envoy 1.40 still fails the request that crashes the module.
+    /// Deprecated in favour of the failure policy `FAIL_OPEN`. We still use it, because with that policy Envoy 1.40 fails
+    /// the request that crashes the module.
     #[prost(bool, tag = "5")]
     pub(super) fail_open: bool,
     #[prost(int32, tag = "7")]
