@@ -19,8 +19,11 @@ pub(crate) const INHERITED_PER_LISTENER: usize = 256;
 /// How many matches one listener may copy into virtual hosts that cannot be match trees: about 20 MB of configuration.
 pub const LIST_COPIES: usize = 100_000;
 
-/// The most pairs of a catch-all match and a later match of the same namespace, on a hostname that another namespace
-/// uses too. Each pair may need a route. The namespace's further matches respond 500.
+/// The most copies of one namespace's catch-all matches (those that may match any path) on one hostname.
+///
+/// If several namespaces share a hostname, a catch-all is moved behind the other namespaces' matches. To keep its
+/// precedence within its own namespace, it is copied before each later match of that namespace. Beyond this limit, those
+/// later matches respond 500.
 pub(crate) const CATCH_ALL_COPIES: usize = 4096;
 
 /// The number of route tables that the TLS listeners of a port share. More tables make each update smaller but the

@@ -1,8 +1,9 @@
-//! The HTTP filters for a listener's client options, and for its gRPC statistics.
+//! The HTTP filters that follow from a listener's own options: late response headers, the health check path, gRPC-Web and
+//! gRPC statistics. No rule lists them, so they are called *implied* filters.
 //!
-//! They are in the connection manager, before or after the chain that the route table defines. One that `filterOrder`
-//! names is in that chain instead (`filters/implied.rs`). The connection manager then has it only for requests that
-//! match no virtual host.
+//! They are normally in the connection manager, before or after *the chain*: the rules' filters, which the route table
+//! defines. The `filterOrder` of an EnvoyProxy may *move* one of them into that chain (`filters/implied.rs`). A request
+//! that matches no virtual host has no such chain, so the connection manager then keeps a copy for those requests.
 
 use envoy_types::pb::envoy::extensions::filters::http::grpc_stats::v3::FilterConfig as GrpcStats;
 use envoy_types::pb::envoy::extensions::filters::http::grpc_stats::v3::filter_config::PerMethodStatSpecifier;
@@ -23,8 +24,8 @@ use crate::values::{any, boolean, exact, http_filter};
 /// without a virtual host: a virtual host has those headers in its chain, and disables this filter.
 pub(crate) const LATE_HEADERS_FALLBACK: &str = "envoy.filters.http.header_mutation/unrouted";
 
-/// The filters that precede all others. The first is the last to see a response, so it applies the late response
-/// headers. It also removes `internal_header` from requests.
+/// The filters that precede all others. Responses pass filters in reverse, so the first filter is the last to see a
+/// response, and applies the late response headers. It also removes `internal_header` from requests.
 pub(super) fn before_chain(listener: &Listener, internal_header: Option<&str>) -> Vec<HttpFilter> {
     let options = &listener.client;
     let moves_late_headers = listener.moves(ImpliedFilter::HeaderMutation);
@@ -45,8 +46,8 @@ pub(super) fn before_chain(listener: &Listener, internal_header: Option<&str>) -
     filters
 }
 
-/// The filters that follow the chain. If the chain has a health check or gRPC-Web filter too, the one here has nothing
-/// left to do, and serves only requests without a virtual host.
+/// The filters that follow the chain. If `filterOrder` has moved the health check or gRPC-Web filter into the chain, the
+/// copy here finds nothing left to do, except for requests without a virtual host.
 pub(super) fn after_chain(listener: &Listener) -> Vec<HttpFilter> {
     let mut filters = Vec::new();
     if listener.moves(ImpliedFilter::HealthCheck) {
@@ -86,7 +87,7 @@ pub(crate) fn config(filter: ImpliedFilter, options: &ClientOptions) -> Option<A
     })
 }
 
-/// The listener's changes to response headers, which apply after those of routes.
+/// The *late* response headers: the listener's changes to response headers, which apply after those of routes.
 fn late_headers(options: &ClientOptions) -> Mutations {
     Mutations { response_mutations: list(actions(&options.headers.late_response)), ..Mutations::default() }
 }
@@ -108,7 +109,7 @@ fn health_check(path: &str) -> HealthCheck {
 fn grpc_stats() -> GrpcStats {
     GrpcStats {
         emit_filter_state: true,
-        // Dots separate the parts of a statistic's name.
+        // A service's name has dots, and Envoy would take them for separators between the parts of a statistic's name.
         replace_dots_in_grpc_service_name: true,
         per_method_stat_specifier: Some(PerMethodStatSpecifier::StatsForAllMethods(boolean(true))),
         ..GrpcStats::default()

@@ -1,4 +1,7 @@
 //! Client IP detection, and the forwarding headers that a client or a trusted proxy may set.
+//!
+//! Envoy detects the client's address either by the connection manager's own settings, or by a *detection extension*.
+//! Before that, *early mutations* change the request's headers, so that Envoy behaves like Portcullis's native proxy.
 
 use envoy_types::pb::envoy::config::common::mutation_rules::v3::header_mutation::Action;
 use envoy_types::pb::envoy::config::core::v3::header_value_option::HeaderAppendAction;
@@ -24,7 +27,7 @@ const MAX_ENTRIES_WITH_PORTS: u32 = 4;
 /// before the entry, its IPv4 address, its IPv6 address, and what is after it. In RE2, only `\C` matches any byte.
 const ENTRY_WITH_PORT: &str = r"^(\C*,)?\s*(?:([0-9.]+)|\[([0-9a-fA-F:.]+)\]):[0-9]+\s*(,\C*)?$";
 
-/// Headers that Envoy removes from a client's request only if it uses no detection extension.
+/// Headers that a client must not set. Envoy removes them itself, except when it uses a detection extension.
 const EDGE_HEADERS: [&str; 6] = [
     "x-envoy-decorator-operation",
     "x-envoy-downstream-service-cluster",
@@ -36,16 +39,17 @@ const EDGE_HEADERS: [&str; 6] = [
 
 /// Sets where the connection manager reads the client's address. It sees the headers after [`early_mutations`].
 ///
-/// Internal addresses may set timeouts and retries with `x-envoy-*` headers, so none is internal.
+/// Envoy lets clients with an *internal* address set timeouts and retries by `x-envoy-*` headers. To prevent that, no
+/// address is configured as internal.
 pub(super) fn configure(manager: &mut HttpConnectionManager, detection: &ClientIpDetection) {
-    // Envoy would append its own address for peers on the same host, so an early mutation appends the peer's where it
-    // can.
+    // Envoy's own appending to X-Forwarded-For is off: for a peer on the same host, it would append Envoy's address and not
+    // the peer's. An early mutation appends the peer's address instead.
     manager.skip_xff_append = true;
 
     match detection_extension(detection) {
         Some(detector) => {
             manager.use_remote_address = Some(boolean(false));
-            // A detected address can be any address, so it must not be compared with a list.
+            // A client may be able to choose the detected address, and so match any list of internal addresses.
             manager.internal_address_config = None;
             manager.original_ip_detection_extensions.push(detector);
         }
@@ -62,7 +66,8 @@ pub(super) fn configure(manager: &mut HttpConnectionManager, detection: &ClientI
     }
 }
 
-/// Lists an address that no peer has. An empty list would mean all private addresses.
+/// A list of internal addresses that contains no peer. It has one unused address, because Envoy would take an empty list
+/// to mean all private addresses.
 fn no_internal_peer() -> InternalAddressConfig {
     let unused = CidrRange { address_prefix: "0.0.0.0".to_owned(), prefix_len: Some(number(32)) };
     InternalAddressConfig { cidr_ranges: vec![unused], unix_sockets: false }
@@ -71,13 +76,14 @@ fn no_internal_peer() -> InternalAddressConfig {
 /// The extension that detects the client's address. `None` if the connection manager's own settings are enough.
 fn detection_extension(detection: &ClientIpDetection) -> Option<TypedExtensionConfig> {
     match &detection.source {
-        // Resolution gives Envoy no trusted header.
+        // `TrustedHeader` exists only for the native proxy, and never occurs in a configuration for Envoy.
         ClientIpSource::Peer | ClientIpSource::TrustedHops(_) | ClientIpSource::TrustedHeader { .. } => None,
         ClientIpSource::TrustedCidrs(networks) if networks.is_empty() => None,
         ClientIpSource::TrustedCidrs(networks) => {
             let config = XffConfig {
                 xff_trusted_cidrs: Some(XffTrustedCidrs { cidrs: networks.iter().map(cidr_range).collect() }),
-                // The extension appends an untrusted peer regardless, so it has to append the others too.
+                // The extension appends an untrusted peer to X-Forwarded-For whatever this says. An early mutation would then
+                // append that peer a second time, so the extension appends trusted peers too.
                 skip_xff_append: Some(boolean(detection.skip_xff_append)),
                 ..XffConfig::default()
             };
@@ -115,7 +121,7 @@ pub(super) fn early_mutations(options: &ClientOptions) -> Vec<Action> {
     // With a detection extension, Envoy skips its own cleaning of a client's request.
     if detection_extension(&options.client_ip).is_some() {
         actions.extend(EDGE_HEADERS.map(remove));
-        // It also generates a request ID only if there is none.
+        // Envoy then also keeps a client's request ID. If the ID is to be generated, the client's must be removed.
         if matches!(options.headers.request_id, None | Some(RequestIdMode::Generate)) {
             actions.push(remove("x-request-id"));
         }
@@ -128,7 +134,7 @@ fn forwarded_for_mutation(detection: &ClientIpDetection) -> Option<Action> {
     let may_append = match &detection.source {
         // The detection extension appends the peer.
         ClientIpSource::TrustedCidrs(networks) => networks.is_empty(),
-        // A custom header must hold one address.
+        // If the client's address is read from X-Forwarded-For as a custom header, it must hold only that address.
         ClientIpSource::Header { name, .. } => name.as_str() != FORWARDED_FOR,
         ClientIpSource::Peer | ClientIpSource::TrustedHops(_) | ClientIpSource::TrustedHeader { .. } => true,
     };
@@ -143,8 +149,8 @@ fn forwarded_for_mutation(detection: &ClientIpDetection) -> Option<Action> {
     }
 }
 
-/// The setting that derives the scheme from the PROXY header's destination port, where Envoy sets `X-Forwarded-Proto`
-/// itself. `None` if the port says nothing about the scheme.
+/// The setting that derives the scheme from the PROXY header's destination port. It takes effect when Envoy sets
+/// `X-Forwarded-Proto` itself. `None` if the listener does not derive the scheme from the port.
 pub(super) fn scheme_by_port(options: &ClientOptions) -> Option<ForwardProtoConfig> {
     let to_u32 = |ports: &[u16]| ports.iter().copied().map(u32::from).collect();
     let (https, http): (&[u16], &[u16]) = match &options.scheme_ports {
@@ -155,8 +161,8 @@ pub(super) fn scheme_by_port(options: &ClientOptions) -> Option<ForwardProtoConf
     Some(ForwardProtoConfig { https_destination_ports: to_u32(https), http_destination_ports: to_u32(http) })
 }
 
-/// The mutation that derives the scheme from the PROXY header's destination port, where Envoy keeps the received
-/// `X-Forwarded-Proto`. It does that for any peer if it has a detection extension.
+/// The mutation that derives the scheme from the PROXY header's destination port. It covers the case that `scheme_by_port`
+/// does not: Envoy keeps the received `X-Forwarded-Proto`, which it does for any peer if it has a detection extension.
 pub(super) fn scheme_mutation(detection: SchemeDetection) -> Option<Action> {
     if !detection.uses_proxy_port {
         return None;
@@ -165,18 +171,22 @@ pub(super) fn scheme_mutation(detection: SchemeDetection) -> Option<Action> {
     Some(set("x-forwarded-proto", &scheme))
 }
 
-/// The mutations that make Envoy read the client's address as the native proxy does. Envoy cannot read an address with
-/// a port, which some load balancers write. And of a repeated custom header it would take the first, which may be the
-/// client's own.
+/// The mutations that make Envoy read the client's address as the native proxy does. They mend two differences:
 ///
-/// An expression that is empty or fails leaves the header as it is.
+/// - Envoy cannot read an address with a port, which some load balancers write. So ports are removed.
+/// - If a custom header is repeated, Envoy would take the first value, which may be the client's own. So the values are
+///   joined into one header.
+///
+/// Each mutation leaves the header as it is if its CEL expression gives an empty string or fails.
 fn normalize_addresses(source: &ClientIpSource) -> Vec<Action> {
     let Some(name) = source.header_name() else { return Vec::new() };
+
+    // Envoy does not allow header mutations to change `Host`.
     if !trusts_a_proxy(source) || name == "host" {
         return Vec::new();
     }
 
-    // A header's name may have these characters, which would end the string or the operator.
+    // A header's name may contain `'`, which would end the CEL string, and `%`, which would end the command operator.
     let value = format!("request.headers['{}']", name.replace('\'', r"\x27").replace('%', r"\x25"));
     let without_last_port = format!(
         r"%CEL({value}.matches(r'{ENTRY_WITH_PORT}') ? re.extract({value}, r'{ENTRY_WITH_PORT}', r'\1\2\3\4') : '')%"
@@ -197,7 +207,8 @@ fn normalize_addresses(source: &ClientIpSource) -> Vec<Action> {
     }
 }
 
-/// Removes the forwarding headers that we do not set, unless the listener's policy does.
+/// Removes the forwarding headers that we do not set ourselves, so that a client cannot forge them. A header stays if the
+/// listener's policy has set it.
 pub(super) fn untrusted_removals(options: &ClientOptions) -> impl Iterator<Item = Action> {
     ["forwarded", "x-forwarded-port"].into_iter().filter(|name| !is_set_by_policy(name, options)).map(remove)
 }

@@ -1,9 +1,14 @@
-//! Requests with NTLM or Negotiate credentials, which authenticate a backend connection (RFC 4559 §6), get a connection
-//! pool for their client connection alone.
+//! Gives requests with NTLM or Negotiate credentials a backend connection pool for their client connection alone.
 //!
-//! Envoy keys its pools by the hashable filter state that is shared with the upstream connection. Only these requests
-//! get such state, so all others share one pool, and no cluster is duplicated. Mirrored requests ignore that state, so
-//! their credentials are redacted. Check requests ignore it too: see `filters::external_auth::single_use`.
+//! These schemes authenticate the connection, not the request (RFC 4559 §6). On a shared backend connection, other
+//! clients' requests would pass as that user.
+//!
+//! Envoy keeps a separate pool for each value of the hashable filter state that is shared with the upstream connection.
+//! Only requests with these credentials get such state, so all other requests share one pool, and no cluster has to be
+//! duplicated.
+//!
+//! Two kinds of requests ignore that state. Mirrored requests therefore have these credentials redacted. For the check
+//! requests of external authorization, see `filters::external_auth::single_use`.
 
 use envoy_types::pb::envoy::config::common::mutation_rules::v3::{HeaderMutation, header_mutation};
 use envoy_types::pb::envoy::config::core::v3::header_value_option::HeaderAppendAction;
@@ -44,7 +49,7 @@ const REDACTED: &str = "portcullis.redacted_credentials";
 pub(crate) const CREDENTIAL_HEADERS: [&str; 2] = ["authorization", "proxy-authorization"];
 
 /// A regular expression that matches the value of such a header up to the scheme, and captures the scheme. Envoy joins
-/// repeated headers with commas. `\C` is any byte, so a value need not be UTF-8.
+/// repeated headers with commas, so the scheme may follow a comma. `\C` is any byte, so a value need not be UTF-8.
 pub(crate) const AUTH_SCHEME_REGEX: &str = r"(?:\C*,)?[ \t]*((?i:ntlm|negotiate))";
 
 /// The filter that sets the filter state, only on requests with such credentials. It has to follow all filters that may

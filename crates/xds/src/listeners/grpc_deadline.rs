@@ -1,10 +1,12 @@
-//! Recognizes that a backend has reset a gRPC call at its deadline, as grpc-go does.
+//! Recognizes that a backend has reset a gRPC call because the call's deadline has passed, as grpc-go does. The client
+//! should then get `DEADLINE_EXCEEDED`, and not the status for a failed backend.
 //!
-//! Envoy can compare a call's duration with a constant, but not with its `grpc-timeout`. So deadlines are grouped by
-//! their power of ten, and a reset counts if the call has lasted as long as the shortest deadline of its group.
+//! Envoy can compare a call's duration with a constant, but not with the call's `grpc-timeout` header. So deadlines are
+//! grouped by their power of ten. A reset counts if the call has lasted as long as the shortest deadline of its group.
 //!
-//! Envoy could enforce the deadline itself (`grpc_timeout_header_max`). But once a response has begun it does so with a
-//! reset, which often overtakes the client's own timer and turns its `DEADLINE_EXCEEDED` into `INTERNAL`.
+//! Envoy could instead enforce the deadline itself (`grpc_timeout_header_max`). But once a response has begun, Envoy
+//! enforces it by resetting the stream. That reset often arrives before the client's own timer fires, and the client
+//! then reports `INTERNAL` in place of `DEADLINE_EXCEEDED`.
 
 use envoy_types::pb::envoy::config::accesslog::v3::DurationFilter;
 use envoy_types::pb::envoy::config::accesslog::v3::access_log_filter::FilterSpecifier;
@@ -19,9 +21,10 @@ use crate::values::{matcher, regex};
 /// A CEL condition: the backend reset the stream, other than by refusing it.
 const RESET_BY_BACKEND: &str = "response.code_details.endsWith('{remote_reset}')";
 
-/// A pattern for `grpc-timeout`, and the milliseconds that such a call must have lasted.
+/// The groups of deadlines. Each has a pattern for `grpc-timeout`, and the milliseconds that such a call must have lasted.
 ///
-/// Source: "gRPC over HTTP2": the value is up to eight digits and a unit.
+/// Source: "gRPC over HTTP2": the value is up to eight digits and a unit. The units are `n`, `u` and `m` for nano-, micro-
+/// and milliseconds, and `S`, `M` and `H` for seconds, minutes and hours.
 const DEADLINE_GROUPS: [(&str, u32); 5] = [
     // Deadlines below 10 ms, 100 ms, 1 s and 10 s, and then all others. Each pattern also matches shorter deadlines.
     (r"\d{1,7}n|\d{1,4}u|\dm", 0),

@@ -1,4 +1,7 @@
-//! A listener's early request and late response header mutations.
+//! Translates a listener's changes to headers into Envoy's header mutations. *Early* changes apply to a request before
+//! routing, and *late* changes apply to a response after the route's own changes.
+//!
+//! Other modules use the constructors at the end of this file too.
 
 use envoy_types::pb::envoy::config::common::mutation_rules::v3::HeaderMutation as Mutation;
 use envoy_types::pb::envoy::config::common::mutation_rules::v3::header_mutation::{Action, RemoveOnMatch};
@@ -12,7 +15,8 @@ use crate::filters::credential::redacting;
 use crate::routes::header_with_operators;
 use crate::values::string_match;
 
-/// Envoy keeps these among the headers, and cannot process a message without them.
+/// Envoy stores these among a message's other headers, so a removal by pattern could hit them. Envoy cannot process a
+/// message without them.
 const PSEUDO_HEADERS: [&str; 6] = [":authority", ":method", ":path", ":protocol", ":scheme", ":status"];
 
 /// The mutations in order, without those that would change `Host` or a pseudo-header.
@@ -68,12 +72,13 @@ fn ordered_write(write: &HeaderWrite) -> Action {
     })
 }
 
+/// Whether a mutation may change this header. Envoy does not allow header mutations to change `Host`.
 fn is_mutable(name: &HeaderName) -> bool {
     name.as_str() != "host"
 }
 
-/// The action that adds or sets a header. A value whose operators expand to nothing adds no header, but a value that is
-/// written empty does.
+/// The action that adds or sets a header. If the value has command operators that expand to nothing, no header is added. If
+/// the configured value itself is empty, the header is added with that empty value.
 fn addition(name: &HeaderName, value: &FormatString, how: HeaderAppendAction) -> Action {
     Action::Append(HeaderValueOption {
         append_action: how.into(),

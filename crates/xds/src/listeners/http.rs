@@ -1,4 +1,7 @@
-//! The HTTP connection manager.
+//! Builds the HTTP connection manager of a filter chain.
+//!
+//! One connection manager may serve several Gateway listeners (`Listener` here). It gets its routes by RDS, and changes
+//! some request headers before routing (*early mutations*).
 
 use std::sync::Arc;
 
@@ -69,7 +72,8 @@ impl<'s> Downstream<'s> {
     }
 }
 
-/// The network filters that serve these listeners from a route table, with the client options of the first.
+/// The network filters that serve these listeners from a route table. A connection manager has only one set of client
+/// options, so those of the first listener apply.
 pub(super) fn network_filters(
     table: &str,
     downstream: &Downstream<'_>,
@@ -84,7 +88,8 @@ pub(super) fn network_filters(
     };
 
     let mut access_log = access_log::for_listeners(listeners, LogPoint::Requests, upstreams);
-    // The loggers for traffic statistics come last, so that patches find the configured logs at their indexes.
+    // An EnvoyPatchPolicy may address the user's own logs by their index. So the loggers for traffic statistics come last,
+    // where they shift no index.
     access_log.extend(traffic_stats::loggers(listeners, super::local_replies::not_found_for_address()));
 
     let manager = HttpConnectionManager {
@@ -187,8 +192,8 @@ fn with_client_identity(
     manager
 }
 
-/// The changes to a request before routing. The policy's come first, so that they can no more forge our own headers
-/// than a client can.
+/// The changes to a request before routing. The changes of the listener's policy come first. Our own changes follow, and
+/// overwrite or remove our internal headers, so that a policy cannot forge those any more than a client can.
 fn early_mutations(
     options: &ClientOptions,
     header_copies: Vec<Action>,
@@ -208,6 +213,8 @@ fn early_mutations(
     }
 
     actions.extend(client_ip::untrusted_removals(options));
+
+    // This header marks the internal redirects of response overrides, so a client must not send it.
     actions.push(header_mutations::remove(REDIRECT_HEADER));
     actions.extend(upgrades::early_mutations());
     actions.extend(certificate.early_mutations());

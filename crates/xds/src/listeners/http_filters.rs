@@ -1,4 +1,7 @@
-//! The HTTP filters of a connection manager, in order. Those that `filterOrder` moves are in `filters/chain.rs`.
+//! The HTTP filters of a connection manager, in the order in which they run.
+//!
+//! The filters of rules are not listed here. `chain::placeholder` runs them as the route table tells it to
+//! (`filters/chain.rs`), along with any filter that `filterOrder` has moved among them.
 
 use std::sync::Arc;
 

@@ -31,8 +31,8 @@ pub(super) fn table(routes: &L4Routes) -> L4Table<()> {
     L4Table::build(routes, None, |_| ())
 }
 
-/// The route for the server names that match `pattern` and no narrower one. A wildcard is looked up as its literal
-/// text, such as `*.a.test`.
+/// The route for the server names that match `pattern` and no narrower pattern. A wildcard is looked up as its literal
+/// text, such as `*.a.test`: that text matches the wildcard and broader patterns, but no narrower one.
 pub(super) fn select_route<'t>(table: &'t L4Table<()>, pattern: &HostPattern) -> Option<&'t Arc<L4Route>> {
     let server_name = if *pattern == HostPattern::Any { None } else { Some(pattern.to_string()) };
     Some(&table.lookup(server_name.as_deref())?.route)
@@ -43,7 +43,7 @@ pub(crate) fn served_tcp_route(routes: &L4Routes) -> Option<&Arc<L4Route>> {
     let table = table(routes);
     let selected = select_route(&table, &HostPattern::Any)?;
 
-    // The table holds a clone, so the result is found again in `routes`, which outlive it.
+    // `selected` borrows from the local table, and cannot be returned. So the same route is looked up in `routes`.
     routes.iter().find(|route| Arc::ptr_eq(route, selected))
 }
 
@@ -90,7 +90,8 @@ pub(super) fn network_filters(
         config_type: Some(filter::ConfigType::TypedConfig(any(&config))),
     };
 
-    // A backend that is a dynamic resolver needs the server name resolved before the proxy connects.
+    // A *dynamic resolver* is a backend that connects to the host that the client names. For that, a filter must resolve
+    // the server name before the TCP proxy connects.
     let Some(dns) = upstreams.dynamic_resolution(&route.backends) else {
         return connection_limit::before(proxy, listener);
     };
@@ -99,11 +100,12 @@ pub(super) fn network_filters(
     filters
 }
 
-/// The filter that resolves the server name into a dynamic resolver's DNS cache, where its cluster finds the host.
+/// The filter that resolves the server name (SNI). It stores the result in the DNS cache that it shares with the dynamic
+/// resolver's cluster.
 fn sni_resolver(dns: &DnsOptions, settings: &Settings) -> Filter {
     let config = FilterConfig {
         dns_cache_config: Some(dns_cache(dns, &settings.upstreams)),
-        // A server name has no port.
+        // A server name has no port, so the connection goes to the default port of HTTPS.
         port_specifier: Some(PortSpecifier::PortValue(Scheme::Https.default_port().into())),
         save_upstream_address: false,
     };

@@ -1,4 +1,6 @@
-//! Gives Envoy's local replies the statuses and the pages of the native proxy.
+//! Changes Envoy's *local replies*, the responses that Envoy generates itself, to match those of Portcullis's native proxy.
+//!
+//! Some get another status. Browsers also get an HTML error page, on the routes that have such *pages* in their metadata.
 
 use envoy_types::pb::envoy::config::accesslog::v3::access_log_filter::FilterSpecifier;
 use envoy_types::pb::envoy::config::accesslog::v3::comparison_filter::Op;
@@ -22,15 +24,17 @@ use crate::routes::matching::header;
 use crate::routes::{header_with_operators, is_grpc_call};
 use crate::values::{exact, matcher, number, regex, text};
 
-/// A CEL condition: all addresses of a dynamic resolver's host are blocked.
+/// A CEL condition: the backend connects to the host that the request names, and all addresses of that host are blocked.
 const ADDRESS_DENIED: &str = "response.code_details.endsWith('{address_denied}')";
 
 /// A CEL condition: an RBAC filter of ours found the host or the rewritten path invalid.
 const INVALID_REQUEST: &str = "response.code_details.contains('_policy[invalid-')";
 
-/// A CEL condition: the reply is Envoy's own error, and not what a service, a script or a response override has
-/// written. A response override's reply has no details. The only direct responses on routes with pages are those of
-/// rules that fail.
+/// A CEL condition: the reply is Envoy's own error, and so may be replaced by a page.
+///
+/// What an authorization service, a script or a response override has written must stay as it is. A response override's
+/// reply is recognized by its empty details. A direct response counts as an error, because on routes with pages, only
+/// rules that fail have direct responses.
 const OWN_ERROR: &str = "!(response.code_details in ['', 'ext_authz_denied']) && (response.flags != 0 \
                          || response.code_details.matches('^direct_response|^ext_proc_error|rate_limited$'))";
 
@@ -42,15 +46,16 @@ pub(super) fn config() -> LocalReplyConfig {
         // gRPC calls must fail with UNAVAILABLE, which Envoy derives from 503 but not from 421 or 500.
         mapper([either([status(Op::Eq, 421), status(Op::Eq, 500)]), request(is_grpc_call())], 503),
         deadline_exceeded(),
-        // A backend's reset is a 502, which browsers get with a page.
+        // A backend's reset is a 502, where Envoy has 503. The first mapper is for browsers, and adds the page.
         ResponseMapper { status_code: Some(number(502)), ..browser_page(both(backend_reset()), &has_pages) },
         mapper(backend_reset(), 502),
-        // An ExternalAuth denial (the flag UAEX) must not look like success.
+        // An authorization service may deny a request (the flag UAEX) with a 2xx status, which must not look like success.
         mapper([status(Op::Le, 299), any_flag(&["UAEX"])], 403),
         // CONNECT matches no route, and is reported as not implemented.
         mapper([status(Op::Eq, 404), request(header(":method", exact("CONNECT")))], 501),
         ResponseMapper { body: Some(text("bad request".to_owned())), ..by_details(INVALID_REQUEST, 400) },
-        // Every listener has this mapper, so that no listener changes when a dynamic resolver is added.
+        // Only a dynamic resolver's routes need this mapper. Every listener has it, so that adding such a backend changes no
+        // listener.
         by_details(ADDRESS_DENIED, 403),
         browser_page(page_statuses, &format!("{has_pages} && {OWN_ERROR}")),
     ];
@@ -62,11 +67,11 @@ fn backend_reset() -> [FilterSpecifier; 2] {
     [status(Op::Eq, 503), any_flag(&["UC", "UR"])]
 }
 
-/// Gives a browser the route's page for replies that meet both conditions, of which the second is in CEL.
+/// A mapper that gives a browser the route's page, for replies that meet both `condition` and `cel_condition`.
 fn browser_page(condition: FilterSpecifier, cel_condition: &str) -> ResponseMapper {
     let html = matcher(MatchPattern::Contains(BrowserPage::MEDIA_TYPE.to_owned()));
     let accepts_html = header("accept", StringMatcher { ignore_case: true, ..html });
-    // A gRPC call would get the page in a header.
+    // Envoy sends the body of a local reply to a gRPC call in the `grpc-message` header, where a page does not belong.
     let is_not_grpc =
         HeaderMatcher { invert_match: true, treat_missing_header_as_empty: true, ..is_grpc_call() };
     let is_browser = both([request(accepts_html), request(is_not_grpc)]);

@@ -1,4 +1,4 @@
-//! HTTP/3: a QUIC listener next to the TCP one, with a filter chain for each server name.
+//! HTTP/3: a QUIC listener next to the TCP listener of the same port, with a filter chain for each server name.
 
 use std::net::SocketAddr;
 use std::sync::Arc;
@@ -26,7 +26,8 @@ const ALPN: &str = "h3";
 /// The interval of keepalive pings while a request is open. It is below the 30 s idle timeout of common clients. After
 /// six pings without other traffic, Envoy doubles it each time.
 const PING_INTERVAL: Duration = Duration::from_secs(20);
-/// What a disabled timeout becomes. It is the longest idle timeout that Envoy negotiates.
+/// The value that stands in for a disabled timeout, which QUIC does not support. It is the longest idle timeout that Envoy
+/// negotiates.
 const MAX_TIMEOUT: Duration = Duration::from_secs(600);
 
 /// The QUIC listener of a port. `None` if no HTTP/3 listener of the port has a certificate.
@@ -47,8 +48,9 @@ pub(super) fn listener(
         let chain = if let Some(server) = server {
             http3_chain(address, listener, server, &alt_svc, settings, upstreams)
         } else {
-            // A QUIC chain cannot close connections, and without a chain a broader listener would get them. So a
-            // listener without an HTTP/3 certificate presents another listener's, and responds 421.
+            // This listener does not serve HTTP/3. Without a chain, a listener with a broader hostname would get its
+            // connections, and a QUIC chain cannot simply close them. So it gets a chain that presents another listener's
+            // certificate, and responds 421 (Misdirected Request).
             let misdirected = http::misdirected(listener, CodecType::Http3, settings, upstreams);
             quic_chain(listener, vec![misdirected], fallback_server, upstreams)
         };
@@ -74,7 +76,8 @@ pub(super) fn listener(
                 quic_protocol_options: Some(protocol_options(settings)),
                 idle_timeout: Some(duration(idle_timeout)),
                 crypto_handshake_timeout: Some(duration(handshake_timeout)),
-                // Envoy keeps a connection's first address, so an allow list would not apply to the new one.
+                // If a connection migrated to a new client address, Envoy would go on checking the first address against
+                // allow lists. So clients are told not to migrate.
                 send_disable_active_migration: Some(boolean(true)),
                 ..QuicProtocolOptions::default()
             }),
@@ -88,8 +91,8 @@ pub(super) fn listener(
     })
 }
 
-/// The longest of the listeners' timeouts, because QUIC has one for all listeners of a port. `None` stands for
-/// `default`, and zero for a disabled timeout, which QUIC does not support.
+/// The longest of the listeners' timeouts, because QUIC has one timeout for all listeners of a port. A timeout of `None`
+/// means `default`. A timeout of zero means disabled, and becomes `MAX_TIMEOUT`.
 fn longest(timeouts: impl Iterator<Item = Option<Duration>>, default: Duration) -> Duration {
     let effective = |timeout: Option<Duration>| match timeout {
         Some(Duration::ZERO) => MAX_TIMEOUT,
@@ -98,8 +101,8 @@ fn longest(timeouts: impl Iterator<Item = Option<Duration>>, default: Duration) 
     timeouts.map(effective).max().unwrap_or(default)
 }
 
-/// A listener that owns hostnames on the QUIC port. An HTTPS listener counts too, so that its hostnames do not fall to
-/// a broader listener.
+/// A listener that owns hostnames on the QUIC port. An HTTPS listener without HTTP/3 counts too, so that QUIC connections
+/// for its hostnames do not go to a listener with a broader hostname.
 struct QuicListener<'p> {
     listener: &'p Arc<Listener>,
     /// The TLS settings. `None` if the listener does not serve HTTP/3, or has no certificate.
@@ -156,7 +159,7 @@ fn quic_chain(
     let resumption = listener.client.tls.resumption;
     let transport = QuicDownstreamTransport {
         downstream_tls_context: Some(tls::downstream(server, resumption, vec![ALPN.to_owned()], upstreams)),
-        // Early data can be replayed.
+        // An attacker could replay 0-RTT early data, so it is not accepted.
         enable_early_data: Some(boolean(false)),
         ..QuicDownstreamTransport::default()
     };

@@ -22,16 +22,18 @@ use crate::connection_options::{self, Http1Format, unless_zero};
 use crate::settings::{MAX_HEADER_FIELDS, Settings};
 use crate::values::{boolean, duration, number, percent, string_match};
 
-/// The default host of HTTP/1.0 requests. It is an IP address, so only listeners without a hostname match it.
+/// The host of an HTTP/1.0 request that has no `Host`. It is an IP address, so only listeners without a hostname match it.
 const NO_HOST: &str = "0.0.0.0";
-/// How long a draining connection stays open after its client is notified. For HTTP/2 and 3 one round trip is
-/// enough to receive the requests in flight. For HTTP/1 the close follows a `connection: close` response only after
-/// this time, which delays clients that read until EOF.
+/// How long a draining connection stays open after its client is notified.
+///
+/// For HTTP/2 and 3, it need only cover one round trip, in which the requests that are already on their way arrive. For
+/// HTTP/1 it should be short: even after a `connection: close` response, Envoy closes the connection only when this time
+/// is over, which delays clients that read until EOF.
 const DRAIN_TIMEOUT: Duration = Duration::from_secs(1);
-/// The interval of keepalive pings to HTTP/2 clients, as in the native proxy.
+/// The interval of keepalive pings to HTTP/2 clients, as in Portcullis's native proxy.
 const PING_INTERVAL: Duration = Duration::from_secs(60);
-/// The window of a client's HTTP/2 stream, in bytes: about 300 Mbit/s at a round trip of 100 ms. Envoy also buffers
-/// this much of a response that the client does not read.
+/// The flow control window of a client's HTTP/2 stream, in bytes. It allows about 300 Mbit/s at a round trip of 100 ms. A
+/// larger window would cost memory, because Envoy also buffers this much of a response that the client does not read.
 const STREAM_WINDOW_BYTES: u32 = 4 << 20;
 /// The largest limit on a request's head that Envoy accepts, in KiB.
 const MAX_HEAD_KIBIBYTES: u32 = 8192;
@@ -54,7 +56,8 @@ pub(super) fn manager(options: &ClientOptions, settings: &Settings) -> HttpConne
         request_timeout: timeouts.request_received.map(duration),
         stream_idle_timeout: Some(duration(timeouts.stream_idle.unwrap_or(settings.stream_idle_timeout))),
         stream_flush_timeout: Some(duration(settings.send_timeout)),
-        // A backend can then reject an upload before it is sent. This also forwards 103.
+        // The backend answers `Expect: 100-continue`, and so can reject an upload before it is sent. This setting also
+        // forwards 103 Early Hints.
         proxy_100_continue: true,
         delayed_close_timeout: Some(duration(Duration::from_secs(1))),
         drain_timeout: Some(duration(DRAIN_TIMEOUT)),
@@ -78,8 +81,10 @@ fn escaped_slashes(action: EscapedSlashes) -> PathWithEscapedSlashesAction {
     }
 }
 
-/// The local reply mappers, with one more if escaped slashes are unescaped by a redirect. Unless slashes are merged,
-/// Envoy would then redirect `/%2Fevil.test` to `//evil.test`, which is another host. Such a request gets 400.
+/// The local reply mappers, with one more to prevent an open redirect.
+///
+/// A listener may unescape `%2F` by redirecting to the unescaped path. Unless slashes are also merged, Envoy would then
+/// redirect `/%2Fevil.test` to `//evil.test`, which a browser reads as another host. Such a request gets 400 instead.
 fn local_reply_config(path: PathOptions) -> LocalReplyConfig {
     const LEAVES_HOST: &str =
         "response.code_details == 'path_normalization_failed' && request.path.startsWith('//')";
@@ -128,8 +133,8 @@ fn http1(options: &Http1Options) -> Http1ProtocolOptions {
 
 /// The HTTP/2 options before a listener's own override them.
 fn default_http2(settings: &Settings) -> Http2ProtocolOptions {
-    // Detects dead clients, whose streams may have no idle timeout. A PING can queue behind a response, so its reply
-    // gets as much time as a slow reader.
+    // Pings detect dead clients, whose streams may have no idle timeout. A PING may be queued behind a response that the
+    // client reads slowly. So the client gets as much time to reply as it gets to read, which is `send_timeout`.
     let keepalive = KeepaliveSettings {
         interval: Some(duration(PING_INTERVAL.min(settings.send_timeout))),
         timeout: Some(duration(settings.send_timeout)),
