@@ -49,8 +49,8 @@ pub struct RuleExtras {
     pub client_header: Option<ClientHeader>,
     /// The clients that may skip authentication. This is encoded separately from the other fields, because its list of
     /// networks can be long, and many rules can then share one copy.
-    #[serde(skip)]
     #[doc(hidden)]
+    #[serde(skip)]
     pub authentication_skip: Option<AuthenticationSkip>,
 }
 

@@ -70,10 +70,16 @@ fn each_field_that_the_model_does_not_serialize_is_compared_otherwise() {
     let mut skipped: Vec<&str> =
         lines.windows(2).filter(|pair| is_skip(pair[0])).map(|pair| pair[1]).collect();
     skipped.sort_unstable();
-    // The code of a module by its hash, the copies by the rules that read them, and patches in `settings::listener`.
+    // The code of a module by its hash, the copies by the rules that read them, patches in `settings::listener`,
+    // and the skip of authentication in `settings::rule`.
     assert_eq!(
         skipped,
-        ["bytes: Arc<[u8]>,", "pub copies_forwarding_headers: bool,", "pub patches: Vec<Arc<XdsPatchSet>>,"]
+        [
+            "bytes: Arc<[u8]>,",
+            "pub authentication_skip: Option<AuthenticationSkip>,",
+            "pub copies_forwarding_headers: bool,",
+            "pub patches: Vec<Arc<XdsPatchSet>>,"
+        ]
     );
 }
 
