@@ -1,7 +1,8 @@
 //! The status and diagnostics of each kind of object.
 //!
-//! A status describes what is finally served, so it may depend on every layer. A kind whose status needs nothing from a
-//! higher layer than its own has its `outcome` function in its own module instead of here.
+//! A status describes what is finally served, so it may depend on any part of this crate. That is why this module is in
+//! the top layer. Some kinds have a status that needs nothing from a higher layer than the kind's own module. Their
+//! `outcome` function is in that module instead of here.
 
 mod backend;
 mod backend_tls_policy;

@@ -1,8 +1,9 @@
-//! Counts the names of a port's TLS listeners to find those that overlap. Where names overlap, a client may reuse a
-//! connection for the wrong listener.
+//! Finds the TLS listeners of a port whose names overlap, as `a.example.com` and `*.example.com` do. Such listeners get a
+//! warning, because a client may reuse a connection to one of them for requests that belong to the other.
 //!
-//! Comparing all pairs of listeners would be too slow. Instead, each listener is counted under its names and under every
-//! wildcard that matches them, which [`HostPattern::covering`] yields.
+//! Comparing all pairs of listeners would be too slow. Instead, we keep counts by name. Each listener is counted under
+//! its own names, and under every wildcard that covers one of them ([`HostPattern::covering`]). Listeners overlap at a
+//! name if one of them has exactly that name, and at least one more is counted under it.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -17,8 +18,8 @@ pub(crate) enum Overlap {
     Certificates,
 }
 
-/// The names of one listener that match a name of another. A listener overlaps another if one of its names equals
-/// one of these, or is matched by a wildcard among them.
+/// The set of names at which listeners overlap. A listener overlaps another if one of its own names is in this set, or
+/// is covered by a wildcard in this set.
 #[derive(Clone, Default, PartialEq, Eq)]
 pub(super) struct OverlappingNames(SharedMap<HostPattern, ()>);
 
@@ -30,14 +31,16 @@ impl OverlappingNames {
     }
 }
 
-/// Reference counts of listeners' names. Updating one listener costs its number of names times their labels.
+/// The number of listeners under each name. Adding or removing a listener takes one step for each label of each of its
+/// names, however many other listeners there are.
 #[derive(Clone, Default)]
 pub(super) struct NameCounts {
     listeners: SharedMap<HostPattern, ListenerCounts>,
     pub(super) overlapping: OverlappingNames,
 }
 
-/// The numbers of listeners that are counted under one name, or a change of these numbers.
+/// The numbers of listeners that are counted under one name. The same type holds a change to these numbers, so they
+/// are signed.
 #[derive(Clone, Copy, Default, PartialEq, Eq)]
 struct ListenerCounts {
     /// The listeners that have exactly this name.
@@ -47,7 +50,8 @@ struct ListenerCounts {
 }
 
 impl ListenerCounts {
-    /// Whether one listener has exactly this name, and another has it too or has a name that it matches.
+    /// Whether listeners overlap at this name. A listener with exactly this name is in `covered` too, so a second one
+    /// is needed there.
     fn overlaps(self) -> bool {
         self.exact > 0 && self.covered > 1
     }
@@ -60,7 +64,8 @@ impl NameCounts {
 
     /// Updates the counts. Each item has the names of one listener, with 1 if it is added or -1 if it is removed.
     pub(super) fn count<'n>(&mut self, listeners: impl IntoIterator<Item = (&'n [HostPattern], isize)>) {
-        // The changes are summed first, so that the names which a listener keeps leave the shared maps untouched.
+        // Sum the changes first. An edited listener is removed and added again, and for the names that it keeps, the two
+        // cancel out. Those entries of the shared maps then need not be copied.
         let mut changes: BTreeMap<HostPattern, ListenerCounts> = BTreeMap::new();
         for (names, delta) in listeners {
             let exact_names: BTreeSet<&HostPattern> = names.iter().collect();

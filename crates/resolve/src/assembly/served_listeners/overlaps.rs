@@ -1,6 +1,7 @@
-//! Which listeners of a group of Gateways overlap others in TLS names.
+//! Finds the listeners whose hostnames or certificate names overlap those of another listener on the same port. They get
+//! the `OverlappingTLSConfig` condition.
 //!
-//! This decides the `OverlappingTLSConfig` condition. A group is the Gateways that share addresses or are merged.
+//! Listeners are compared within a *group*: the Gateways that share addresses or are merged, and their ListenerSets.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::slice;
@@ -20,7 +21,10 @@ use crate::base::view::View;
 
 /// How a listener overlaps others of its port. `None` if it does not, or does not terminate TLS.
 pub(crate) fn overlap(view: &View<'_>, owner: &ObjectKey, listener: &DeclaredListener) -> Option<Overlap> {
+    // Only listeners that terminate TLS can overlap.
     listener.tls.as_ref()?;
+
+    // A listener that is not served has no entry here, and so overlaps nothing.
     let all_names = view.get(&TlsNamesOf { owner: owner.clone() });
     let names = all_names.iter().find(|names| *names.listener == *listener.name.as_str())?;
     let group_key = view.get(&GroupOf { gateway: parent_of(view, owner)? }).key().cloned()?;
@@ -55,7 +59,8 @@ impl Query for TlsNamesOf {
 
     fn compute(&self, view: &View<'_>) -> Vec<TlsNames> {
         let owner = &self.owner;
-        // Only a served Gateway or an attached ListenerSet has a rank.
+        // A *rank* is an object's precedence among those that share a port. Only a served Gateway or an attached
+        // ListenerSet has one, so an object without a rank has no listeners in use.
         if view.get(&RankOf { owner: owner.clone() }).is_none() {
             return Vec::new();
         }
@@ -134,7 +139,7 @@ impl Aggregate for AllNames {
             hostnames.count(on_port.clone().map(|(names, delta)| (slice::from_ref(&names.hostname), delta)));
             certificates.count(on_port.map(|(names, delta)| (names.certificates.as_slice(), delta)));
 
-            // Every listener has a hostname, so the port has no TLS listener left.
+            // Every listener is counted under its hostname. So if no hostname is left, the port has no TLS listener left.
             if hostnames.is_empty() {
                 combined.remove(&port);
             }
@@ -142,8 +147,8 @@ impl Aggregate for AllNames {
     }
 }
 
-/// Query: the names at which a port's listeners overlap. Adding a listener under a wildcard that already overlaps
-/// invalidates nothing else.
+/// Query: the names at which a port's listeners overlap. It leaves out the counts, so that its result changes rarely.
+/// For example, a further listener under a wildcard that already overlaps does not rerun other listeners' statuses.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub(super) struct Overlaps {
     pub(super) group_key: ObjectKey,
@@ -159,7 +164,8 @@ impl Query for Overlaps {
 
     fn compute(&self, view: &View<'_>) -> ByNameKind<OverlappingNames> {
         let group = view.get(&GroupOf { gateway: self.group_key.clone() });
-        // Barrier queries are refreshed even after their group has merged into another, which changes its key.
+        // A query with a barrier is refreshed eagerly, even if nobody needs it any more. So it may run after its group
+        // has merged into another, and `group_key` is no longer the key of any group.
         if group.key() != Some(&self.group_key) {
             return ByNameKind::default();
         }

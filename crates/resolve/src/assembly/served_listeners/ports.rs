@@ -22,7 +22,8 @@ pub(super) struct ServedListenersOf {
     owner: ObjectKey,
 }
 
-/// What orders the listeners of a port: the precedence of a listener's object, then the listener's index in that object.
+/// The sort key of a listener on its port: first the rank (precedence) of its Gateway or ListenerSet, and then its index
+/// in that object.
 type Position = (Arc<Rank>, usize);
 
 type PositionedListeners = Vec<(Position, Arc<Listener>)>;
@@ -32,6 +33,8 @@ impl Query for ServedListenersOf {
 
     fn compute(&self, view: &View<'_>) -> PositionedListeners {
         let rank = view.get(&RankOf { owner: self.owner.clone() });
+
+        // Only a served Gateway or an attached ListenerSet has a rank.
         let Some(rank) = rank.as_ref() else { return PositionedListeners::new() };
         let declared = view.get(&DeclaredListeners { owner: self.owner.clone() });
 
@@ -55,7 +58,8 @@ impl Query for ServedListenersOf {
 #[derive(Clone, Default)]
 pub(super) struct MergedPort {
     pub(super) port: Arc<Port>,
-    /// The positions, sorted and in the order of `port.listeners`. So a search here gives the index there.
+    /// The position of each listener in `port.listeners`, at the same index. The list is sorted, so searching it for a
+    /// position gives the index of that listener.
     positions: SharedList<Position>,
 }
 
@@ -63,6 +67,8 @@ impl MergedPort {
     /// Inserts or replaces the listener at a position, or removes it if `None`.
     fn set(&mut self, position: &Position, listener: Option<&Arc<Listener>>) {
         let slot = self.positions.search(|other| other.cmp(position));
+
+        // Replacing a listener keeps its position, so `positions` needs no change then.
         let is_insertion_or_removal = slot.is_ok() != listener.is_some();
         if is_insertion_or_removal {
             let entry = listener.is_some().then(|| Arc::new(position.clone()));
@@ -72,7 +78,8 @@ impl MergedPort {
     }
 }
 
-/// The ports that these Gateways serve. Addresses covered by the same Gateways share the result.
+/// The ports that these Gateways serve. This is keyed by the Gateways and not by an address, so all addresses that
+/// have the same Gateways share one result.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub(super) struct PortsOf {
     pub(super) gateways: Arc<[ObjectKey]>,

@@ -26,8 +26,8 @@ pub(crate) struct ListenerStates {
 #[derive(Clone, Debug, PartialEq)]
 pub(crate) struct ListenerState {
     pub(crate) decision: Decision,
-    /// The Gateway on the same address that won this listener's port. Not disclosed to ListenerSets
-    /// (docs/reference/semantics.md §5).
+    /// The older Gateway on the same address that has taken this listener's port. Always `None` for a ListenerSet,
+    /// whose owner must not learn of other Gateways (docs/reference/semantics.md §5).
     pub(crate) port_holder: Option<ObjectKey>,
     pub(crate) tls: Arc<TlsOutcome>,
     pub(crate) filters: Arc<FilterOutcome>,
@@ -93,7 +93,7 @@ fn bind_state(view: &View<'_>, gateway: &ObjectKey, listener: &DeclaredListener)
             BindState::Bound => {}
             BindState::Rejected(why) => return Programmed::Rejected(why.clone()),
             BindState::Unavailable(why) => return Programmed::PortUnavailable(why.clone()),
-            // Another transport may still have a worse state.
+            // Do not return yet. Another transport may have a worse state, which should be reported instead.
             BindState::AwaitingConfirmation => programmed = Programmed::AwaitingConfirmation,
             BindState::AwaitingProxy(pending_message) => {
                 return Programmed::AwaitingProxy(Arc::clone(pending_message));
@@ -104,7 +104,8 @@ fn bind_state(view: &View<'_>, gateway: &ObjectKey, listener: &DeclaredListener)
     programmed
 }
 
-/// Whether no proxy of the fleet has the listener yet. Its port may be bound all the same, for other listeners.
+/// Whether none of the Gateway's proxy pods has confirmed this listener yet. The state of its port does not tell, because
+/// the port may already be bound for other listeners.
 fn is_unacknowledged(view: &View<'_>, owner: &ObjectKey, listener: &DeclaredListener) -> bool {
     view.fleet_pending_reason(&listener_key(owner, listener.name.as_str())).is_some()
 }
@@ -136,7 +137,7 @@ fn port_holder(view: &View<'_>, owner: &ObjectKey, decision: Decision) -> Option
     group.members.get(member_index).map(|member| member.gateway.clone())
 }
 
-/// What decides whether a listener that is accepted, on a Gateway that is accepted, serves traffic.
+/// The inputs for the `Programmed` condition of a listener, once both the listener and its Gateway are accepted.
 struct AcceptedListener<'a> {
     gateway: &'a ObjectKey,
     owner: &'a ObjectKey,

@@ -67,6 +67,9 @@ impl Query for ListenerTls {
         let mut certificates = self.referenced_certificates(view, listener, &options, &mut outcome);
 
         let acme = acme::outcome(view, &self.owner, (self.index, listener));
+
+        // An automatic certificate is skipped when the configuration is only inspected. The listener then counts as
+        // having a certificate, as it would when it is served.
         let has_certificate = !certificates.is_empty() || acme.certificate.is_some() || acme.is_skipped();
         if let Some(certificate) = acme.certificate {
             outcome.warnings.extend(excluded_key(
@@ -89,7 +92,7 @@ impl Query for ListenerTls {
                 for finding in required.unresolved {
                     outcome.unresolved.push(redact_for(&self.owner, listener, finding));
                 }
-                // No client could be verified, so the listener gets no server, and every handshake fails.
+                // Clients must be validated, but no CA is usable. So the listener gets no server, and every handshake fails.
                 let Some(validation) = required.validation else { return outcome };
                 Some(validation)
             }
@@ -157,8 +160,8 @@ fn excluded_key(certificate: &Certificate, options: &TlsOptions, path: FieldPath
 
 /// A warning for the first Ed25519 certificate that Envoy cannot use properly.
 ///
-/// Envoy's QUIC stack does not support Ed25519. Over TCP, Envoy treats such a certificate as an RSA one, and may
-/// pick either regardless of what the client can verify.
+/// Envoy's QUIC stack does not support Ed25519. Over TCP, Envoy treats an Ed25519 certificate as if it were RSA. If an
+/// RSA certificate has the same name, Envoy may then present either one, even to a client that supports only RSA.
 fn unusable_ed25519(
     certificates: &[Arc<Certificate>],
     protocol: Option<Protocol>,
@@ -189,7 +192,8 @@ fn shares_name_with_rsa(certificate: &Certificate, others: &[Arc<Certificate>]) 
     rsa_certificates.flat_map(|rsa| rsa.names()).any(|name| certificate.names().contains(name))
 }
 
-/// Removes the names of the Gateway's objects from a finding that is reported on a ListenerSet.
+/// Adapts a finding about the Gateway's client validation for a listener of `owner`. For a ListenerSet, the message is
+/// replaced by a generic one, because the ListenerSet's owner must not learn the names of the Gateway's objects.
 fn redact_for(owner: &ObjectKey, listener: &DeclaredListener, finding: Finding) -> Finding {
     match owner.kind {
         Kind::ListenerSet => Finding::from_cause(finding.cause, listener.path.clone()),

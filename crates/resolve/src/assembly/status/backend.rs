@@ -18,8 +18,8 @@ use crate::references::backends::{
     describe_address, has_only_blocked_addresses, is_address_allowed, service_error,
 };
 
-/// The diagnostics of a Backend. It has a status only while a managed Gateway uses it, because the status does not say
-/// which controller wrote it.
+/// The status and diagnostics of a Backend. We write a status only while one of our Gateways uses the Backend. Its
+/// status has no separate entry for each controller, so we would otherwise overwrite that of another controller.
 pub(crate) fn outcome(view: &View<'_>, key: &ObjectKey) -> Outcome {
     let Some(backend) = view.backend(key) else { return Outcome::default() };
     let spec = FieldPath::of("spec");
@@ -36,6 +36,8 @@ pub(crate) fn outcome(view: &View<'_>, key: &ObjectKey) -> Outcome {
     let protocols = &backend.spec.app_protocols;
     let has_wss_among_others = protocols.contains(&AppProtocol::Wss)
         && protocols.iter().any(|protocol| *protocol != AppProtocol::Wss);
+
+    // `wss` in a list with other protocols does not turn on TLS by itself.
     if has_wss_among_others && view.get(&BackendTls { backend: key.clone(), port: None }).is_none() {
         findings.push(Finding::from_cause(&BACKEND_WSS_NO_EFFECT, spec.field("appProtocols")));
     }

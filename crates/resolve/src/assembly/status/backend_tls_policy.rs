@@ -20,7 +20,8 @@ pub(crate) fn outcome(view: &View<'_>, key: &ObjectKey) -> Outcome {
     let references = &policy.spec.target_refs;
     let mut findings = target_errors(view, key, references);
 
-    // The policy is accepted if it applies to at least one target and can be enforced.
+    // The policy is accepted if it applies to at least one target and can be enforced. So far, `findings` has one error
+    // for each target that the policy does not apply to.
     let applies_to_no_target = findings.len() == references.len();
     let errors = if applies_to_no_target { &findings } else { &settings.errors };
     let conditions = conditions(policy.metadata.generation.unwrap_or(1), errors, &settings);
@@ -29,7 +30,8 @@ pub(crate) fn outcome(view: &View<'_>, key: &ObjectKey) -> Outcome {
     Outcome::new(key, Some(Status::Policy(enforced_status(view, key, &conditions))), &findings)
 }
 
-/// The conditions `Accepted` and `ResolvedRefs`. Among the `errors`, a conflict decides the reason before any other.
+/// The conditions `Accepted` and `ResolvedRefs`. If one of the `errors` is a conflict with another policy, that is the
+/// reason given for `Accepted`. Otherwise the first error is.
 fn conditions(generation: i64, errors: &[Finding], settings: &PolicyTls) -> Vec<Condition> {
     let mut conditions = Conditions::for_generation(generation);
     let conflict = errors.iter().find(|finding| finding.cause == &POLICY_CONFLICTED);

@@ -46,7 +46,8 @@ fn findings(view: &View<'_>, key: &ObjectKey, policy_use: &PolicyUse<'_>) -> Vec
     findings
 }
 
-/// The fields that need a known set of endpoints.
+/// The fields that need a known set of endpoints. They have no effect on a dynamic resolver, which connects to whatever
+/// host a request names.
 const ENDPOINT_FIELDS: &[&str] = &["healthCheck.active", "loadBalancer"];
 
 /// The fields that have no effect for a Service parent.
@@ -71,6 +72,7 @@ fn unused_fields(view: &View<'_>, policy: &ObjectKey, target: &Target) -> Vec<Fi
         );
     }
 
+    // Some fields have no effect on L4 traffic. A backend has no protocol of its own, so its policy gets no such warning.
     let protocol = match route_protocol {
         Some(protocol) => Some(protocol),
         None if target.is_backend() => None,

@@ -1,4 +1,4 @@
-//! Reports where a BackendTrafficPolicy on a backend is not in effect.
+//! Warns when a BackendTrafficPolicy that targets a backend, rather than a route or Gateway, has no effect.
 
 use portcullis_api::{FieldPath, ObjectKey};
 
@@ -8,16 +8,20 @@ use crate::base::finding::Finding;
 use crate::base::origin::origin;
 use crate::base::view::View;
 
-/// A warning for the policy on this backend if no rule forwards to the backend, or if some rule overrides the policy.
+/// A warning for the policy on this backend, in two cases: no rule forwards to the backend, or some rule has cluster
+/// settings of its own that take precedence over the policy's.
 pub(super) fn findings(view: &View<'_>, backend: &ObjectKey) -> Option<Finding> {
     let backend_origin = origin(backend);
     let mut is_used = false;
-    // Of the overriding routes, the message names the first by key, so that it is stable.
+    // Several routes may override the policy. The message names the one that sorts first, so that it does not depend on
+    // the order in which we visit them.
     let mut first_overriding = None;
 
     let kinds = &view.engine().capabilities.route_kinds;
     for route in kinds.iter().flat_map(|kind| view.referring(*kind, backend)) {
         let attached = view.get(&AttachedRouteOf { route: route.clone() });
+
+        // A route without variants has no policies, not even on its backends.
         let Some(variants) = &attached.variants else { continue };
         for policy_use in
             variants.backend_policies.iter().filter(|policy_use| policy_use.backend == backend_origin)

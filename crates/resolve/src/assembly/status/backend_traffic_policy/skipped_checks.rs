@@ -1,4 +1,8 @@
-//! Reports the active health checks that Envoy does not get, because they could reach blocked addresses.
+//! Warns about active health checks that are left out of Envoy's configuration.
+//!
+//! In a Kubernetes cluster, backends may not have certain addresses, such as loopback or the cloud's metadata service. A
+//! DNS name can resolve to such an address, and Envoy's health check could then reach it. So for some backends with DNS
+//! names the check is *skipped*. This module finds a route for which that happens, to name it in the policy's warning.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -51,7 +55,8 @@ fn first_route_without_check(view: &View<'_>, policy: &ObjectKey, target: &Targe
         return routes.find(|route| is_check_skipped(view, policy, route));
     }
 
-    // The target is a Gateway or ListenerSet. The routes of a default Gateway may also be indexed under a shared key.
+    // The target is a Gateway or ListenerSet, so we search its routes. Routes that ask for a default Gateway instead of
+    // naming one are indexed under a special key, which must be searched too if the target is a default Gateway.
     let default_gateway_key = is_default_gateway(view, &target.object).then(any_default_gateway);
     listener_owners(view, target).chain(default_gateway_key).find_map(|parent| {
         let routes_by_policy = view.get(&AggregateOf(AllSkippedChecks { parent }));
