@@ -30,7 +30,8 @@ pub(crate) fn outcome(view: &View<'_>, key: &ObjectKey) -> Outcome {
     })
 }
 
-/// The findings about a policy on those listeners of its target that it applies to.
+/// The findings about a policy on each listener of its target. Listeners on which another policy takes precedence are
+/// left out.
 fn listener_findings(view: &View<'_>, policy: &ObjectKey, target: &Target) -> Vec<Finding> {
     let mut findings = Vec::new();
     let mut classes = BTreeSet::new();
@@ -46,7 +47,8 @@ fn listener_findings(view: &View<'_>, policy: &ObjectKey, target: &Target) -> Ve
             classes.extend(ListenerClass::for_listener(listener));
             let Some(applied) = client_policy(view, &owner, index) else { continue };
 
-            // A ListenerSet that does not fit its Gateway's policy is blocked alone, and reports that error itself.
+            // A policy on a Gateway also covers the listeners of its ListenerSets. If it does not fit one of those, only
+            // that listener is blocked, and the ListenerSet reports the error. The policy must not report it as its own.
             let reports_errors = owner == target.object;
             findings.extend(
                 applied.findings.iter().filter(|finding| reports_errors || !finding.is_error()).cloned(),
@@ -70,7 +72,8 @@ fn listener_findings(view: &View<'_>, policy: &ObjectKey, target: &Target) -> Ve
 
 /// The warning that `useDefaultHost` finds no host for a listener.
 ///
-/// Envoy Gateway makes such a policy invalid. Here it is a warning, since adding a route must not block a listener.
+/// Envoy Gateway makes such a policy invalid. We only warn. An invalid policy blocks its listener, and so anyone could
+/// take the listener down by adding a route with a second hostname.
 fn no_default_host(listener: &DeclaredListener) -> Finding {
     let path = FieldPath::of("spec").fields("http1.http10.useDefaultHost");
     let name = &listener.name;

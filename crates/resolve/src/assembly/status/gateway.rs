@@ -1,7 +1,10 @@
 //! The status and diagnostics of a Gateway.
 //!
-//! A [`Cause`] is one kind of problem: `reason` is its condition reason, and `rule` is its diagnostic
-//! (code, summary and hint). A fleet is the set of proxy pods that serves a Gateway.
+//! A *finding* is one problem with the object, and becomes a diagnostic. Its [`Cause`] is the kind of problem: the
+//! cause's `reason` goes into a condition, and its `rule` has the diagnostic's code, summary and hint.
+//!
+//! A *fleet* is the set of proxy pods that serves a Gateway. The *plan* of a Gateway says which of its addresses are
+//! requested, bound and reachable.
 
 use std::net::IpAddr;
 use std::sync::Arc;
@@ -50,7 +53,8 @@ pub(crate) enum ProgrammedState {
 }
 
 impl ProgrammedState {
-    /// The state of an object that has these listeners. `None` if none of them is served or waits for the engine.
+    /// The state of an object that has these listeners. `None` if none of them is served or is waiting to be. The caller
+    /// then has to find the reason.
     pub(super) fn from_listeners(states: &[ListenerState]) -> Option<ProgrammedState> {
         for state in states {
             if let Programmed::AwaitingProxy(message) = &state.programmed {
@@ -103,8 +107,8 @@ fn programmed_state(view: &View<'_>, gateway: &ObjectKey) -> ProgrammedState {
     ProgrammedState::from_listeners(&states).unwrap_or_else(invalid)
 }
 
-/// The state of a Gateway that has no reachable address. `None` if it has one, or if the cause is an address that it
-/// requests and cannot use, which is reported separately.
+/// The state of a Gateway that has no reachable address. `None` if it has one. Also `None` if the reason is that it
+/// requests an address that it cannot use, because other checks report that with a more precise message.
 fn without_address(view: &View<'_>, gateway: &ObjectKey) -> Option<ProgrammedState> {
     let plan = view.get(&Addresses { gateway: gateway.clone() });
     let has_unusable_request =
@@ -117,7 +121,7 @@ fn without_address(view: &View<'_>, gateway: &ObjectKey) -> Option<ProgrammedSta
         if let Some(message) = view.load_balancer_error(fleet) {
             return Some(ProgrammedState::No(&ADDRESS_NOT_ASSIGNED, Arc::clone(message)));
         }
-        // Whatever blocks the creation of the fleet also blocks its address.
+        // If the fleet cannot be created, the Gateway gets no address either, so that is the reason to report.
         if let Some(message) = view.fleet_pending_reason(fleet) {
             return Some(ProgrammedState::AwaitingProxy(Arc::clone(message)));
         }
@@ -134,7 +138,7 @@ fn without_address(view: &View<'_>, gateway: &ObjectKey) -> Option<ProgrammedSta
     Some(ProgrammedState::No(&ADDRESS_NOT_ASSIGNED, message))
 }
 
-/// Describes the addresses in `AddressPlan::of_unbound_family`.
+/// The message for the addresses in `AddressPlan::of_unbound_family`, such as an IPv6 address when only IPv4 is bound.
 const UNBOUND_FAMILY_MESSAGE: &str = "addresses of an IP family that the listeners do not serve";
 
 fn describe_addresses(description: &str, addresses: &[IpAddr]) -> String {
@@ -172,7 +176,9 @@ fn is_not_local(view: &View<'_>, gateway: &ObjectKey, ip: IpAddr) -> bool {
     let listeners = view.get(&DeclaredListeners { owner: gateway.clone() });
     for listener in listeners.iter() {
         for &transport in listener.transports() {
-            let outcome = view.bind_outcome(None, BindAddress { ip, port: listener.port, transport });
+            // Ports on this machine belong to no fleet.
+            let fleet = None;
+            let outcome = view.bind_outcome(fleet, BindAddress { ip, port: listener.port, transport });
             if matches!(outcome, Some(BindOutcome::Failed { failure: BindFailure::NotLocal, .. })) {
                 return true;
             }
@@ -227,7 +233,8 @@ pub(super) fn addresses(view: &View<'_>, gateway: &ObjectKey) -> Vec<GatewayStat
     }
     let plan = view.get(&Addresses { gateway: gateway.clone() });
 
-    // A published address leads to the bound addresses of its family, of which one must be usable.
+    // A published address, such as that of a load balancer, is not one that we bind. It forwards to our bound addresses
+    // of the same IP family, so it is listed only if one of those is usable.
     let serves_family_of = |ip: IpAddr| {
         plan.bind.iter().any(|bound| bound.is_ipv4() == ip.is_ipv4() && !is_not_local(view, gateway, *bound))
     };
@@ -282,7 +289,7 @@ impl StatusBuilder<'_> {
             return;
         }
 
-        // Both problems are reported as findings, although the condition can name only one.
+        // Invalid parameters and unsupported addresses are both reported as findings. The condition can only name the first.
         self.findings.extend(plan.unsupported.iter().cloned());
         if let Some(problem) = &info.parameters {
             self.findings.push(problem.clone());
@@ -396,7 +403,8 @@ impl StatusBuilder<'_> {
         names
     }
 
-    /// Sets AddressesAssigned, but only if an address requests a routability and all addresses are known.
+    /// Sets AddressesAssigned. The condition is written only if the Gateway requests a routability for an address, and
+    /// only once all addresses are known.
     ///
     /// Source: GEP-5093.
     fn set_addresses_assigned(&mut self) {
@@ -435,8 +443,8 @@ impl StatusBuilder<'_> {
         }
     }
 
-    /// Sets the condition that says that a policy has no room in its status for this Gateway. It is written only while
-    /// True.
+    /// Sets the condition that says that a policy is not applied to this Gateway. That happens when the list of Gateways
+    /// in the policy's `status.ancestors` has reached its size limit. The condition is written only while True.
     ///
     /// Source: `PolicyStatus.ancestors` field documentation.
     fn set_policy_not_applied(&mut self) {
@@ -460,8 +468,8 @@ impl StatusBuilder<'_> {
         self.findings.extend(engine_errors);
     }
 
-    /// Sets a condition for each error of the Gateway's fleet, while the error lasts. A fleet or a load balancer that
-    /// cannot be changed keeps serving as it was, so these errors do not affect Programmed.
+    /// Sets a condition for each current error of the Gateway's fleet. These errors do not affect Programmed, because a
+    /// fleet or load balancer that cannot be updated keeps serving as it was.
     fn set_fleet_errors(&mut self) {
         let fleet = self.view.get(&FleetOf { gateway: self.key.clone() });
         let Some(fleet) = fleet.as_ref() else { return };

@@ -31,5 +31,7 @@ pub(crate) fn outcome(view: &View<'_>, key: &ObjectKey) -> Outcome {
     );
 
     findings.extend_from_slice(&view.get(&BlockedMembers { pool: key.clone() }));
+
+    // A pool's status has the same shape as a route's: a list of parents with conditions.
     Outcome::new(key, Some(Status::Route(pool_status(view, key, &conditions.finish()))), &findings)
 }

@@ -26,7 +26,8 @@ pub(super) fn outcome(view: &View<'_>, key: &ObjectKey, losses: Option<&Losses>)
     let Some(ingress) = view.ingress(key) else { return Outcome::default() };
     let from_files = view.engine().source == Source::Files;
     let Some(class) = ingress_class(view, &ingress) else {
-        // In a cluster, such an Ingress may belong to another controller.
+        // No Gateway of ours serves the class. With files, that is a mistake. In a cluster, the Ingress probably belongs
+        // to another controller, so we say nothing.
         return if from_files { unserved(key, &ingress.class) } else { Outcome::default() };
     };
 
@@ -42,7 +43,8 @@ pub(super) fn outcome(view: &View<'_>, key: &ObjectKey, losses: Option<&Losses>)
     findings.extend(LostTraffic::new(view, key, losses).findings(Some(&ingress)));
 
     let addresses = view.get(&AddressesOf { gateway: class.gateway.clone() });
-    // An empty list would have external-dns delete records while a restarted controller waits for the addresses.
+    // In a cluster, we never write an empty list of addresses. A controller that has just restarted does not know the
+    // addresses yet, and external-dns would react to an empty list by deleting the Ingress's DNS records.
     let may_write_status = from_files || (class.publishes_status && !addresses.is_empty());
     let mut status = None;
     if may_write_status && attached.served().is_some() {
@@ -65,8 +67,8 @@ fn unserved(key: &ObjectKey, class: &str) -> Outcome {
     }
 }
 
-/// The diagnostics of an IngressClass, which has no status. A class that is meant for us, but that no Gateway serves,
-/// gets the reason.
+/// The diagnostics of an IngressClass, which has no status. If the class is meant for us but no Gateway serves it, a
+/// diagnostic says why.
 pub(super) fn class_outcome(view: &View<'_>, key: &ObjectKey) -> Outcome {
     if let Some(served_class) = view.get(&ClassOf { key: key.clone() }).as_ref() {
         return Outcome { status: None, diagnostics: served_class.diagnostics().collect() };
@@ -81,7 +83,8 @@ pub(super) fn class_outcome(view: &View<'_>, key: &ObjectKey) -> Outcome {
         return Outcome::new(key, None, &[finding]);
     }
     let controller = class_controller(&class);
-    // A class of ingress-nginx is only ours once it names a Gateway.
+    // A class that names our controller must name a Gateway too. A class that names ingress-nginx's controller need not:
+    // without a Gateway, it simply belongs to ingress-nginx.
     let needs_gateway = controller != NGINX_CONTROLLER && view.engine().owns_ingress_classes(controller);
     let message = match gateway {
         Some(gateway) => format!("{gateway} does not exist or belongs to another controller"),

@@ -1,7 +1,7 @@
 //! The status and diagnostics of listeners.
 //!
-//! A [`Cause`] is one kind of problem: `reason` is its condition reason, and `rule` is its diagnostic (code,
-//! summary and hint), not a route rule.
+//! A *finding* is one problem with a listener, and becomes a diagnostic. Its [`Cause`] is the kind of problem: the cause's
+//! `reason` goes into a condition, and its `rule` (not a route rule) has the diagnostic's code, summary and hint.
 
 use std::sync::Arc;
 
@@ -171,7 +171,8 @@ fn loss_cause(loss: Loss) -> &'static Cause {
     }
 }
 
-/// The message for such a loss, which names the Gateway that holds the port if that may be disclosed.
+/// The message for a listener that has lost its hostname or port to another. It names the Gateway that holds the port,
+/// if the listener's owner may know that.
 fn loss_message(loss: Loss, state: &ListenerState) -> String {
     let summary = loss_cause(loss).rule.summary;
     match &state.port_holder {
@@ -191,7 +192,8 @@ fn is_conflict(cause: &Cause) -> bool {
     cause == &LISTENER_HOSTNAME_CONFLICT || cause == &LISTENER_PROTOCOL_CONFLICT
 }
 
-/// Whether Programmed repeats this cause's reason, as it does for a port in use.
+/// Whether a listener that is rejected for this cause gets the same reason in its Programmed condition. For other
+/// causes, Programmed has the general reason `Invalid`.
 fn shows_on_programmed(cause: &Cause) -> bool {
     is_conflict(cause) || cause == &PORT_TAKEN_BY_OLDER_GATEWAY
 }

@@ -1,7 +1,7 @@
 //! The status and diagnostics of a ListenerSet.
 //!
-//! A [`Cause`] is one kind of problem: `reason` is its condition reason, and `rule` is its diagnostic (code,
-//! summary and hint).
+//! A *finding* is one problem with the object, and becomes a diagnostic. Its [`Cause`] is the kind of problem: the
+//! cause's `reason` goes into a condition, and its `rule` has the diagnostic's code, summary and hint.
 
 use portcullis_api::listener_set::ListenerSetStatus;
 use portcullis_api::status::Condition;
@@ -158,12 +158,13 @@ fn attached_conditions(
 /// Source: GEP-1713, "ListenerSet Conditions": Programmed "only reflects the listeners in that ListenerSet".
 fn programmed_state(view: &View<'_>, gateway: &ObjectKey, states: &[ListenerState]) -> ProgrammedState {
     let cause = &LISTENER_SET_PARENT_NOT_PROGRAMMED;
-    // The Gateway's own message may describe other namespaces, so the ListenerSet gets a general one.
+    // The Gateway's own message may reveal objects of other namespaces, so the ListenerSet gets a generic message.
     let parent_not_programmed = || ProgrammedState::No(cause, cause.rule.summary.into());
 
     match &*view.get(&AddressProblem { gateway: gateway.clone() }) {
         Some(ProgrammedState::No(..)) => parent_not_programmed(),
         Some(pending) => pending.clone(),
+        // If no listener is served or waiting, the reason is that the Gateway's addresses cannot be bound.
         None if states.iter().any(|state| state.programmed == Programmed::NoAddress) => {
             ProgrammedState::from_listeners(states).unwrap_or_else(parent_not_programmed)
         }

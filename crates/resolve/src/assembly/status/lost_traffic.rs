@@ -1,8 +1,9 @@
-//! The condition and the diagnostics of a route or an Ingress that loses traffic to another: both match some requests,
-//! and the other, the *taker*, has precedence.
+//! Tells a route or an Ingress that it loses traffic to another. That happens when both match some requests, and the
+//! other route, the *taker*, has precedence. Each such case is a *loss*, and is reported in a condition and diagnostics.
 //!
-//! A tenant reads statuses and Events, so their messages may name another namespace but none of its objects. Only hints
-//! name those, and only `check` and the dashboard show hints.
+//! The taker may belong to another tenant. Tenants can read their statuses and Events, so those messages may name the
+//! taker's namespace, but none of its objects. Only the *hint* of a diagnostic names the object, and hints are shown
+//! only by the `check` command and the dashboard.
 
 use std::collections::BTreeSet;
 
@@ -32,7 +33,8 @@ pub(super) struct LostTraffic<'l> {
 
 /// An overlap in which the route loses, on one listener.
 struct Loss<'l> {
-    /// The listener as an object declares it, and not its copy for a listed host.
+    /// The listener as its Gateway or ListenerSet declares it. The model may serve a reserved hostname by a copy of
+    /// that listener, but the copy's name would mean nothing to users.
     listener: ListenerId,
     overlap: &'l Overlap,
     cause: &'static Cause,
@@ -79,7 +81,7 @@ impl<'l> LostTraffic<'l> {
                 continue;
             }
             if messages.len() == MAX_IN_CONDITION {
-                // The rest are not counted, so that a change among them does not rewrite the status.
+                // We do not say how many more. That number would change often, and each change would rewrite the status.
                 messages.push("and more".to_owned());
                 break;
             }
@@ -101,9 +103,10 @@ impl<'l> LostTraffic<'l> {
                 break;
             }
 
-            // Within its namespace, a route may repeat a match on only some of its listeners and hosts, as behind a
-            // redirect to HTTPS. Its condition says so, and lint warns if the match gets no request at all. An Ingress
-            // has no such condition.
+            // A loss to a route of the same namespace gets no finding, because it is often deliberate. For example, a
+            // redirect to HTTPS takes a route's requests on the HTTP listener only. The route's condition still shows the
+            // loss, and `lint` warns if a match gets no requests at all. An Ingress has no conditions, so it does get a
+            // finding.
             let is_foreign = is_foreign(self.route, overlap);
             if !is_foreign && ingress.is_none() {
                 continue;
@@ -146,15 +149,16 @@ fn is_foreign(route: &ObjectKey, overlap: &Overlap) -> bool {
     overlap.taker.namespace != route.namespace
 }
 
-/// The cause under which a loss is reported. `None` if host ownership keeps the overlap from happening, or is all that
-/// makes it one.
+/// The cause under which a loss is reported. `None` if the loss is not real, because of host ownership: the Gateway
+/// reserves some hostnames (*listed* hosts) for certain namespaces.
 fn cause(
     view: &View<'_>,
     route: &ObjectKey,
     listener: &ListenerId,
     overlap: &Overlap,
 ) -> Option<&'static Cause> {
-    // On the copy of a listener for one listed name, that name only seems to compete with a wildcard.
+    // A listed host is served by its own copy of the listener, which also gets its owners' wildcard routes. An overlap
+    // there between the name and a wildcard is only an artefact of that copy.
     if overlap.kind == OverlapKind::Hostname && listener.listed_host().is_some() {
         return None;
     }
@@ -163,11 +167,14 @@ fn cause(
         ObjectKey::new(Kind::Gateway, listener.gateway.namespace.clone(), listener.gateway.name.clone());
     let loser_access = host_access(view, &gateway, &route.namespace, &overlap.host).owner;
     let taker_access = host_access(view, &gateway, &overlap.taker.namespace, &overlap.host).owner;
+
+    // If one of the two routes may not serve this host at all, they never compete.
     if loser_access == Owner::Others || taker_access == Owner::Others {
         return None;
     }
 
-    // The Gateway's owner has chosen to share the host if it is listed for these namespaces, or takes the traffic itself.
+    // The overlap counts as intended by the Gateway's owner in two cases: the owner has listed the host for these
+    // namespaces, or the taker is in the Gateway's own namespace.
     let is_listed = loser_access == Owner::Namespace || taker_access == Owner::Namespace;
     let is_intended = is_listed || overlap.taker.namespace == gateway.namespace;
     Some(match overlap.kind {
@@ -194,10 +201,11 @@ fn losing_field(overlap: &Overlap, ingress: Option<&Ingress>) -> FieldPath {
 }
 
 /// Finds the field of an Ingress that a rule of the model came from. `path` is the text in the rule's
-/// [`PathSource`](portcullis_model::PathSource). The most specific Ingress rule that covers `host` and has this path wins.
+/// [`PathSource`](portcullis_model::PathSource). If several of the Ingress's rules cover `host` and have this path, the
+/// one with the most specific host is chosen.
 #[must_use]
 pub fn ingress_path_field(ingress: &Ingress, host: &HostPattern, path: &str) -> Option<FieldPath> {
-    // The source of a prefix has a final slash, which the Ingress may lack.
+    // For a prefix, `path` always ends in a slash, even if the Ingress's path does not. So final slashes are ignored.
     let wanted = path.trim_end_matches('/');
     for pattern in host.covering() {
         let written_host = if pattern == HostPattern::Any { String::new() } else { pattern.to_string() };

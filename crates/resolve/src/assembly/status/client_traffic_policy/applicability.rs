@@ -1,8 +1,10 @@
 //! Reports the fields of a ClientTrafficPolicy that its listeners cannot use, because of their protocols.
 //!
-//! A field that none of a target's listeners can use gets a warning: see `REQUIREMENTS`. A field that only some can use
-//! is normally not reported, since a policy on a whole Gateway is expected to cover several protocols. The exceptions are
-//! in `LIMITATIONS`: fields that look as if they applied to more than they do.
+//! A field that none of the target's listeners can use gets a warning. `REQUIREMENTS` lists these cases.
+//!
+//! A field that only some of the listeners can use is normally not reported, because a policy on a whole Gateway is
+//! expected to cover several protocols. `LIMITATIONS` lists the exceptions: cases in which a user would expect the field
+//! to apply to a listener, but it does not, or only in part.
 
 use std::collections::BTreeSet;
 
@@ -214,6 +216,7 @@ pub(super) fn findings(
     policy: &ObjectKey,
     classes: &BTreeSet<ListenerClass>,
 ) -> Vec<Finding> {
+    // A policy that applies to no listener has nothing to be checked against.
     if classes.is_empty() {
         return Vec::new();
     }
@@ -254,7 +257,8 @@ pub(super) fn findings(
     validator.finish()
 }
 
-/// The paths of those `fields` with which the policy's author has asked for something.
+/// The paths of those `fields` that the policy really uses. Fields that are set to `false`, or that only hold a default,
+/// ask for nothing, and so deserve no warning.
 fn written_fields(settings: &Value, fields: &[&str]) -> Vec<FieldPath> {
     let root = FieldPath::of("spec");
     let max_accepts = root.fields("connection.maxAcceptPerSocketEvent");
@@ -262,7 +266,7 @@ fn written_fields(settings: &Value, fields: &[&str]) -> Vec<FieldPath> {
     let mut paths = Vec::new();
     for (path, value) in fields.iter().flat_map(|field| matching_values(settings, &root, field)) {
         let is_turned_off = *value == false;
-        // Admission fills in this default, so the author may never have written it.
+        // The CRD's schema fills in 1 as this field's default, so the author may never have written it.
         let is_filled_in = *value == 1 && path == max_accepts;
         if !is_turned_off && !is_filled_in {
             paths.push(path);
