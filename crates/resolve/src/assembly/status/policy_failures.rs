@@ -1,8 +1,9 @@
-//! Why policies make the traffic of a route fail.
+//! Tells a route's owner when its traffic fails because of a policy that cannot be enforced.
 //!
-//! Such a route is `ResolvedRefs=False`. That condition is used because health checks, such as Argo CD's, read only it
-//! and `Accepted`, and the conformance suite requires `Accepted=True` of a route whose policy is invalid. The route gets
-//! no diagnostic for it, since the policy has one.
+//! Such a route gets `ResolvedRefs=False`, although none of its own references is at fault. Health checks such as Argo
+//! CD's read only `Accepted` and `ResolvedRefs`, so one of the two must show the failure. It cannot be `Accepted`, because
+//! the conformance suite requires `Accepted=True` of a route whose policy is invalid. The route gets no diagnostic for
+//! this, because the policy already has one.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -21,7 +22,8 @@ use crate::base::memo::{Barrier, Query};
 use crate::base::origin::origin;
 use crate::base::view::View;
 
-/// The reason of `ResolvedRefs=False`, unless a reference of the route itself does not resolve.
+/// The reason of `ResolvedRefs=False` when only policies are at fault. If a reference of the route itself does not
+/// resolve, the reason for that is used instead.
 pub(super) const REASON: &str = "PolicyNotEnforced";
 
 /// A message for each policy that fails some of a route's traffic through one parent.
@@ -61,8 +63,8 @@ pub(super) fn messages(
     messages
 }
 
-/// The messages that hold for every parent: those of the policies that block the route itself, and those of its backends
-/// whose TLS settings cannot be used.
+/// The messages that apply under every parent of the route. They are about policies that block the route itself, and
+/// about backends whose TLS settings cannot be used.
 fn on_every_parent(route: &ResolvedRoute) -> impl Iterator<Item = &str> {
     let blocks = route.blocked.as_ref().map(|blocked| &*blocked.policies).unwrap_or_default();
     let backends = route.findings.iter().filter(|finding| finding.cause == &BACKEND_TLS_UNUSABLE);

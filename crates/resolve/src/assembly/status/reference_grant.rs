@@ -7,8 +7,8 @@ use crate::base::finding::Finding;
 use crate::base::outcome::Outcome;
 use crate::base::view::View;
 
-/// Warns about policies that may select objects of the grant's namespace from one that is not watched. The grant is the
-/// only sign of them that the controller can see.
+/// Warns if the grant lets policies from a namespace that we do not watch select objects in the grant's namespace. We
+/// cannot see such policies, and so do not enforce them. The grant is the only sign that they may exist.
 pub(super) fn outcome(view: &View<'_>, key: &ObjectKey) -> Outcome {
     let Some(grant) = view.reference_grant(key) else { return Outcome::default() };
     let mut findings = Vec::new();

@@ -1,8 +1,8 @@
-//! The status of objects that admission rejected. Nothing is served from them, and the traffic that they cover is
-//! blocked.
+//! The status of objects that failed admission, which is our validation of an object before it enters the store. Nothing
+//! is served from such an object, and the traffic that it covers is blocked.
 //!
-//! Such an object exists only as the JSON that was written, so each function here reads just enough of it to tell
-//! whether we manage the object. If not, or if that cannot be read, the object gets no status.
+//! A rejected object has no typed form. We only have the JSON that was written. Each function here reads just enough of
+//! it to tell whether the object is ours. If it is not, or if we cannot tell, the object gets no status.
 
 use portcullis_api::gateway::GatewayStatus;
 use portcullis_api::gateway_class::GatewayClassStatus;
@@ -28,7 +28,7 @@ use crate::references::envoy_proxy::Class;
 pub(crate) fn rejected_outcome(view: &View<'_>, key: &ObjectKey) -> Outcome {
     let Some(error) = view.admission_error(key) else { return Outcome::default() };
 
-    // The file source reports these errors itself, with line numbers.
+    // When objects are read from files, the reader has already reported these errors, with line numbers.
     let from_files = view.engine().source == Source::Files;
     let diagnostics = if from_files { &[][..] } else { &error.diagnostics };
     if key.kind.is_envoy_gateway_policy() {
@@ -114,8 +114,11 @@ fn parent_controller(view: &View<'_>, route: &ObjectKey, reference: &ParentRef) 
         Some(parent) => {
             Option::as_ref(&view.get(&AttachPoints { parent })).map(|points| points.controller.clone())
         }
-        // The parent may be a Service. The index of the reference does not matter here.
-        None => service_attachment(view, 0, reference, route).map(|attachment| attachment.controller),
+        None => {
+            // The parent may be a Service. We need only its controller, so any index will do for the reference.
+            let any_index = 0;
+            service_attachment(view, any_index, reference, route).map(|attachment| attachment.controller)
+        }
     }
 }
 

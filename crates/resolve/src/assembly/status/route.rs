@@ -1,7 +1,9 @@
 //! The status and diagnostics of a route.
 //!
-//! A [`Cause`] is one kind of problem: `reason` is its condition reason, and `rule` is its diagnostic
-//! (code, summary and hint), not a route rule.
+//! A route has one *attachment* for each parent that we manage, which lists the listeners that accept it there.
+//!
+//! A *finding* is one problem with the route, and becomes a diagnostic. Its [`Cause`] is the kind of problem: the cause's
+//! `reason` goes into a condition, and its `rule` (not a route rule) has the diagnostic's code, summary and hint.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -90,12 +92,14 @@ pub(crate) fn outcome(view: &View<'_>, key: &ObjectKey, losses: Option<&Losses>)
     let termination = attachments.iter().find_map(|parent| termination_error(view, parent, resolved_route));
     findings.extend(termination.cloned());
     findings.extend(attached_route.restriction_findings(view, key));
-    findings.extend(lost.findings(None));
+    let ingress = None;
+    findings.extend(lost.findings(ingress));
 
     Outcome::new(key, Some(Status::Route(RouteStatus { parents })), &findings)
 }
 
-/// The field that gives a route its parent with this index. The default Gateways follow the written parentRefs.
+/// The field that gives a route its parent with this index. A route's parents are its `parentRefs`, followed by the
+/// default Gateways if it has `useDefaultGateways`.
 fn parent_path(route: &CommonRouteSpec<'_>, index: usize) -> FieldPath {
     let spec = FieldPath::of("spec");
     if index < route.parent_refs.len() {
@@ -105,7 +109,8 @@ fn parent_path(route: &CommonRouteSpec<'_>, index: usize) -> FieldPath {
     }
 }
 
-/// Why a parent keeps a route from some of its hosts, or else why it does not accept the route.
+/// The finding about one attachment, if there is any. It is that some of the route's hosts are reserved for other
+/// namespaces, or else why the parent does not accept the route.
 fn attachment_finding(attachment: &Attachment, path: &FieldPath) -> Option<Finding> {
     if let Some(finding) = attachment.ownership_finding(path.clone()) {
         return Some(finding);
@@ -122,7 +127,7 @@ struct ParentState<'a> {
     unserved: Option<UnservedRoute>,
     /// What the mesh cannot serve. Empty unless the parent is a Service.
     mesh_errors: Vec<Finding>,
-    /// Why restrictions block the route's rules.
+    /// Why rules of the route are blocked by a restriction, such as a protection that the parent requires.
     violations: Vec<&'a Finding>,
     /// Why policies make the route's traffic fail.
     policy_failures: BTreeSet<String>,
@@ -159,7 +164,8 @@ fn unknown_parent(view: &View<'_>, route: &ObjectKey, reference: &ParentRef, pat
     Finding { hint: hint.map(Into::into), ..Finding::new(&ROUTE_PARENT_UNKNOWN, path, message) }
 }
 
-/// The route's error for terminated TLS, if this parent attaches it to a listener that terminates TLS.
+/// A TLSRoute may have an error that matters only where TLS is terminated, and not with passthrough. This returns that
+/// error if the attachment includes a listener that terminates TLS.
 fn termination_error<'r>(
     view: &View<'_>,
     attachment: &Attachment,
@@ -184,7 +190,8 @@ fn conditions(
     set_accepted(&mut conditions, parent, route);
     set_resolved_refs(view, &mut conditions, parent, route);
 
-    // These are never set for a parent that does not accept the route (`RouteConditionPartiallyInvalid`).
+    // The Gateway API says not to set `PartiallyInvalid` for a parent that does not accept the route
+    // (`RouteConditionPartiallyInvalid`). The same goes for our condition about excluded hosts.
     let attachment = parent.attachment;
     if attachment.listeners.is_ok() {
         if let Some(dropped) = &route.dropped {
@@ -226,8 +233,8 @@ fn set_accepted(conditions: &mut Conditions, parent: &ParentState<'_>, route: &R
     }
 }
 
-/// Sets ResolvedRefs, which also reports the policies that cannot be enforced. The route's own references come first, and
-/// the first of them gives the reason.
+/// Sets ResolvedRefs. It is also False if a policy cannot be enforced. The message lists the route's own problems first,
+/// and the first of those gives the reason. If there are none, the reason is `PolicyNotEnforced`.
 fn set_resolved_refs(
     view: &View<'_>,
     conditions: &mut Conditions,

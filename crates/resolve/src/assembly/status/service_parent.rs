@@ -37,7 +37,8 @@ impl ServiceParent<'_> {
             .collect()
     }
 
-    /// A finding if other routes win some of these listeners. It is an error if they win all.
+    /// A finding if the route is not served on some of these listeners, because other routes take precedence on the
+    /// Service's port. It is an error if the route is served on none of them.
     fn conflict(&self, listeners: &[Arc<str>]) -> Option<Finding> {
         let losses: Vec<String> =
             listeners.iter().filter_map(|listener| self.describe_loss(listener)).collect();
@@ -71,7 +72,8 @@ impl ServiceParent<'_> {
 
     /// A finding if no pod would use the route, because no namespace that it serves is enrolled in the mesh.
     fn no_client(&self) -> Option<Finding> {
-        // A route outside the Service's namespace serves only its own namespace. Any other serves all.
+        // A route in the Service's own namespace serves clients in all namespaces. A route in another namespace, a
+        // consumer route, serves only the clients in that namespace.
         let is_consumer = self.route.namespace != self.attachment.parent.key().namespace;
         let namespace = is_consumer.then(|| Arc::clone(&self.route.namespace));
         if *self.view.get(&HasClients { namespace: namespace.clone() }) {
@@ -85,7 +87,8 @@ impl ServiceParent<'_> {
         Some(Finding::new(&MESH_NO_CLIENT, self.path.clone(), message))
     }
 
-    /// A finding if an HTTP or gRPC route names no port, and so also takes one that does not seem to carry HTTP.
+    /// A finding if an HTTP or gRPC route names no port of the Service. It then applies to all ports, which is probably a
+    /// mistake if one of them does not seem to carry HTTP.
     fn port_that_is_not_http(&self) -> Option<Finding> {
         let names_port = self.reference.port.is_some() || self.reference.section_name.is_some();
         if names_port || !matches!(self.route.kind, Kind::HttpRoute | Kind::GrpcRoute) {
@@ -113,8 +116,8 @@ fn is_declared_http(port: &ServicePort) -> bool {
     }
 }
 
-/// A warning if the route has hostnames and only Service parents, which ignore them. A TLSRoute gets none, because it
-/// cannot leave out its hostnames.
+/// A warning if the route has hostnames, but all its parents are Services, which ignore hostnames. A TLSRoute gets no
+/// warning, because its `hostnames` field is required.
 pub(super) fn ignored_hostnames(
     key: &ObjectKey,
     route: &CommonRouteSpec<'_>,

@@ -1,4 +1,4 @@
-//! Listeners that routes attach to but that serve no traffic.
+//! Finds the listeners that serve no traffic, so that the routes attached to them can say so in their status.
 
 use std::sync::Arc;
 
@@ -9,8 +9,8 @@ use crate::attachment::listeners::DeclaredListeners;
 use crate::base::memo::{Barrier, Query};
 use crate::base::view::View;
 
-/// Query: the listeners of a Gateway or ListenerSet that are not served. Those that are only waiting for the engine
-/// are left out, so that startup does not rewrite the status of every route.
+/// Query: the listeners of a Gateway or ListenerSet that are not served. Listeners that are merely waiting, for the
+/// engine or for a certificate, are left out. Otherwise the status of every route would be rewritten at each startup.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub(crate) struct UnservedListeners {
     pub(crate) owner: ObjectKey,

@@ -18,7 +18,8 @@ const MAX_NAMED_LISTENERS: usize = 3;
 pub(super) struct UnservedRoute {
     cause: &'static Cause,
     message: String,
-    /// Whether the engine has logged every cause. A log line per route would only repeat it.
+    /// Whether the engine has already logged why each of these listeners is not served. The route then gets no
+    /// diagnostic, which would only repeat that in the log once for every route.
     is_reported: bool,
 }
 

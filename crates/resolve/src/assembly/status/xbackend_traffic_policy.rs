@@ -31,6 +31,7 @@ pub(crate) fn outcome(view: &View<'_>, key: &ObjectKey) -> Outcome {
     if let Some(error) = &settings.error {
         conditions.set_false(condition::ACCEPTED, "Invalid", Arc::clone(&error.message));
     } else {
+        // So far, `findings` has one error for each target that the policy does not apply to.
         let applies_to_no_target = findings.len() == references.len();
         let errors: &[Finding] = if applies_to_no_target { &findings } else { &[] };
         conditions.set_true_unless(condition::ACCEPTED, "Accepted", "the policy is accepted", errors);

@@ -11,7 +11,7 @@ use crate::references::telemetry_policy::resolve;
 /// The status and diagnostics of a policy.
 pub(crate) fn outcome(view: &View<'_>, key: &ObjectKey) -> Outcome {
     policy_outcome(view, key, &|policy_use: &PolicyUse<'_>| {
-        // The settings are resolved only for the findings that this reports.
+        // The resolved settings are discarded. We only need the findings that resolving them adds to the validator.
         let mut validator = Validator::new(view);
         resolve(&mut validator, key, policy_use.ancestor);
         validator.finish()

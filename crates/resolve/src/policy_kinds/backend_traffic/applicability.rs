@@ -28,7 +28,7 @@ const HTTP_FIELDS: &[&str] = &[
     "useClientProtocol",
 ];
 
-/// The further fields that only apply to connections.
+/// The fields that need a connection, and so apply to TCP but not to UDP.
 const TCP_FIELDS: &[&str] =
     &["circuitBreaker", "connection", "healthCheck", "proxyProtocol", "tcpKeepalive", "timeout.tcp"];
 
@@ -63,7 +63,7 @@ pub(super) fn remove_unused_fields(settings: &mut Value, kind: Kind) {
     }
 }
 
-/// Removes a field by its path, `name` or `block.name`. A block that this leaves empty is removed too.
+/// Removes a field by its path, `name` or `block.name`. If that was the block's last field, the block is removed too.
 fn remove_field(block: &mut Value, path: &str) {
     let Some(fields) = block.as_object_mut() else { return };
     let Some((name, rest)) = path.split_once('.') else {
@@ -72,7 +72,7 @@ fn remove_field(block: &mut Value, path: &str) {
     };
 
     let Some(inner) = fields.get_mut(name) else { return };
-    // A block that was empty before stays.
+    // If there is nothing to remove, stop here, so that a block that the user wrote as `{}` is not removed below.
     if inner.get(rest).is_none() {
         return;
     }

@@ -1,8 +1,8 @@
 //! Applies the BackendTrafficPolicies that target a Service or a Backend.
 //!
-//! Such a policy is merged over that of the whole Gateway, and configures one cluster for all rules that forward to the
-//! backend. A rule keeps its own cluster if a policy on the rule, its route, its listener or its ListenerSet has cluster
-//! settings.
+//! Such a *backend policy* is merged over the policy of the whole Gateway. It configures one cluster, which all rules that
+//! forward to the backend share. A more specific policy takes precedence: if a policy on a rule, its route, its listener
+//! or its ListenerSet has cluster settings, that rule gets a cluster of its own, and the backend policy does not apply.
 //!
 //! Source: Envoy Gateway's `mergeBackends`, which is always on here.
 
@@ -25,8 +25,8 @@ use crate::references::policy_targets::{self, winner};
 
 const KIND: Kind = Kind::BackendTrafficPolicy;
 
-/// Applies the policies of a rule's backends on one listener. It runs before the rule's own policy, which then leaves
-/// those backends alone.
+/// Applies the policies of a rule's backends on one listener. This must run before the rule's own policy is applied.
+/// That policy then skips the backends that have been given a cluster here.
 pub(crate) struct BackendPolicyApplier<'a> {
     place: &'a RoutePlace<'a>,
     /// The policy of each backend that has one, with the backend's index in the rule.
@@ -52,8 +52,8 @@ impl<'a> BackendPolicyApplier<'a> {
         Some(BackendPolicyApplier { place, policies, applied: Vec::new() })
     }
 
-    /// Applies the policies to a rule's backends, if the rule still forwards. `rule_policy` is the BackendTrafficPolicy of
-    /// the rule itself.
+    /// Applies the policies to a rule's backends. Does nothing if the rule does not forward, for example because another
+    /// policy has made it fail. `rule_policy` is the BackendTrafficPolicy of the rule itself.
     pub(crate) fn apply_to_rule(
         &mut self,
         rule: &mut Rule,
@@ -91,7 +91,8 @@ impl<'a> BackendPolicyApplier<'a> {
 
         for (index, policy) in &self.policies {
             let Some(backend) = backends.get_mut(*index) else { continue };
-            // A backend that already has a variant of its cluster, such as one from an Ingress's annotations, keeps it.
+            // A *variant* of a cluster is a copy with other settings. A backend that already uses one, such as from an
+            // Ingress's annotations, keeps it.
             let is_overridden = rule_overrides || backend.cluster().is_some_and(|key| key.variant.is_some());
             effects
                 .backend_policies
@@ -138,12 +139,12 @@ impl<'a> BackendPolicyApplier<'a> {
     }
 }
 
-/// The policy that applies to a backend. A policy that admission has rejected is ignored: it cannot hold a protection, so
-/// nothing has to fail closed.
+/// The policy that applies to a backend. A policy that admission has rejected is ignored. Elsewhere such a policy blocks
+/// its target, in case it was meant to protect it. But a policy on a backend cannot configure any protection.
 fn backend_policy(view: &View<'_>, backend: &Origin) -> Option<ObjectKey> {
     let kind = [Kind::Service, Kind::Backend].into_iter().find(|kind| kind.as_str() == &*backend.kind)?;
     let object = ObjectKey::new(kind, &backend.namespace, Arc::clone(&backend.name));
-    // Most backends have no policy, and need no query.
+    // Most backends have no policy. This check is cheaper than `winner`, whose result is cached for each backend.
     if view.attached(KIND, &object).is_empty() {
         return None;
     }

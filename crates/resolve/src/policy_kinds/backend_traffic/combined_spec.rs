@@ -1,5 +1,7 @@
-//! The spec that results from the BackendTrafficPolicies of a [`PolicyStack`]: the most specific policy, the parent that
-//! it is merged into, and for an L4 route the wider policies that it falls back on.
+//! Combines the BackendTrafficPolicies that apply to a rule into one spec.
+//!
+//! These policies are a [`PolicyStack`]. It has the most specific policy, and the parent policy that it is merged into, if
+//! any. For an L4 route it also has *fallbacks*: policies of wider scope, which supply the settings that are still missing.
 
 use std::sync::Arc;
 
@@ -29,7 +31,7 @@ pub(super) struct WrittenPolicy<'s> {
 }
 
 impl<'s> WrittenPolicy<'s> {
-    /// Reads a policy. It is an error if the store lacks it, as after admission has rejected it.
+    /// Reads a policy. It is an error if the store does not have it, which happens when the policy was rejected as invalid.
     fn read(view: &View<'_>, key: &'s ObjectKey) -> Result<WrittenPolicy<'s>, Finding> {
         match view.backend_traffic_policy(key) {
             Some(object) => Ok(WrittenPolicy { key, object }),
@@ -69,8 +71,8 @@ impl<'s> CombinedSpec<'s> {
     }
 }
 
-/// Takes each block of settings that `own` lacks from a wider policy. Only L4 routes fall back like this, so the blocks
-/// for HTTP are left out.
+/// Takes each block of settings that `own` lacks from a wider policy. Only L4 routes inherit settings in this way, so
+/// the blocks that only concern HTTP are not copied.
 fn fill_missing_blocks(own: &mut ClusterSettings, wider: ClusterSettings) {
     own.circuit_breaker = own.circuit_breaker.take().or(wider.circuit_breaker);
     own.connection = own.connection.take().or(wider.connection);

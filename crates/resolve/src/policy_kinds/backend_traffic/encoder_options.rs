@@ -1,6 +1,7 @@
 //! Converts the settings of a compressor's encoder.
 //!
-//! The proxy is shared, so a setting is lowered if it would cost each response tens of MiB, or keep a thread busy for long.
+//! Many tenants share one proxy. So a setting is lowered, with a warning, if it would make each response take tens of MiB,
+//! or keep a thread busy for long.
 
 use portcullis_api::FieldPath;
 use portcullis_api::compressor::{
@@ -32,7 +33,7 @@ pub(super) fn encoder_options(
     }
 }
 
-/// Converts gzip's settings. None is lowered, because gzip needs little memory at any setting.
+/// Converts gzip's settings. No setting is lowered, because gzip needs little memory at any setting.
 fn gzip(validator: &mut Validator<'_>, path: &FieldPath, source: &GzipSettings) -> EncoderOptions {
     let to_u8 = |value: Option<u32>| u8::try_from(value?).ok();
     EncoderOptions {

@@ -38,7 +38,8 @@ fn fault_delay(
     if duration.is_zero() { None } else { Some(FaultDelay { duration, share }) }
 }
 
-/// The abort of a fault injection, in which a gRPC status takes precedence. `None` if it has none, or an invalid one.
+/// The abort of a fault injection. If it has both a gRPC and an HTTP status, the gRPC status is used. `None` if there is
+/// no abort, or an invalid one.
 fn fault_abort(
     validator: &mut Validator<'_>,
     path: &FieldPath,
@@ -175,7 +176,8 @@ pub(super) fn compression(
         };
 
         if !has_block && !uses_deprecated_field {
-            // With `JSONMerge`, such an entry is the way to turn off an inherited coding, and so is no mistake.
+            // An entry without its block is probably a mistake. The exception is when the parent policy enables this
+            // coding: with `JSONMerge`, such an entry is the way to turn the inherited coding off.
             if !parent_has_compressor(combined, &entry.compression_type) {
                 validator.ignored(path, format_args!("the entry is off unless it has `{block}: {{}}`"));
             }
