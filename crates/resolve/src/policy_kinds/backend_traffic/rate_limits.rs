@@ -23,8 +23,8 @@ use crate::references::backends::rate_limit_cluster;
 /// The highest cost that Envoy accepts.
 const MAX_COST: u64 = 1_000_000_000;
 
-/// A rate limit rule of the merged spec, traced back to the policy that declares it and its index there. The rule's
-/// counters are keyed by those two.
+/// A rate limit rule, together with the policy that it is written in and its index there. Those two name the rule's
+/// counters, so they must be known even after the policy has been merged with a parent policy.
 struct WrittenRule<'s> {
     source: &'s api::RateLimitRule,
     policy: &'s ObjectKey,
@@ -65,8 +65,8 @@ struct Block {
 }
 
 impl Block {
-    /// Whether the block is in effect, given the `selected` type. Reports a block that is selected but missing, or is set
-    /// but not selected.
+    /// Whether the block is in effect. `selected` is the deprecated field `type`, if it is set. This also reports a block
+    /// that is selected but missing, or is set but not selected.
     fn applies(
         &self,
         validator: &mut Validator<'_>,
@@ -106,15 +106,15 @@ fn global_rules(spec: &BackendTrafficPolicySpec) -> &[api::RateLimitRule] {
 /// Selects the local or the global rules of a spec.
 type RuleList = fn(&BackendTrafficPolicySpec) -> &[api::RateLimitRule];
 
-/// Traces each rule of the merged spec back to its policy. A merged list has some or all of the parent's rules in their
-/// order, and then all of the policy's own.
+/// Traces each rule of the merged spec back to the policy that it is written in. This relies on how lists are merged:
+/// the result has some or all of the parent's rules, in their order, followed by all of the policy's own rules.
 fn written_rules<'s>(combined: &'s CombinedSpec<'_>, list: RuleList) -> Vec<WrittenRule<'s>> {
     let merged = list(&combined.spec);
     let inherited_count = merged.len().saturating_sub(list(combined.own.spec()).len());
     let mut rules = Vec::with_capacity(merged.len());
 
     if let Some(parent) = &combined.parent {
-        // Each search goes on from the previous match, so that equal rules get different indexes.
+        // `find` resumes after the previous match. So if the parent has two equal rules, each gets its own index.
         let mut parent_rules = rules_as_written(parent, list);
         for inherited in merged.iter().take(inherited_count) {
             rules.extend(parent_rules.find(|written| written.source == inherited));
@@ -144,6 +144,7 @@ fn local_filter(
 ) -> Option<Filter> {
     let rules = validator.each(path, written, local_rule);
 
+    // The rule without a selector is the default, which counts the requests that no other rule selects.
     let mut defaults = rules.iter().filter(|rule| rule.selector.is_empty());
     let default_rule = defaults.next();
     if defaults.next().is_some() {
@@ -174,8 +175,8 @@ fn local_rule(
     rule(validator, path, written)
 }
 
-/// The filters for the global rules: one for each policy, the inherited first. As in Envoy Gateway, the `x-ratelimit-*`
-/// headers then describe the rules of one policy.
+/// The filters for the global rules. If a policy is merged into a parent, each of the two gets its own filter, the
+/// parent's first. As in Envoy Gateway, the `x-ratelimit-*` headers then describe the rules of only one policy.
 fn global_filters(
     validator: &mut Validator<'_>,
     path: &FieldPath,
@@ -233,7 +234,7 @@ fn global_rule(
 /// Converts what local and global rules have in common.
 fn rule(validator: &mut Validator<'_>, path: &FieldPath, written: &WrittenRule<'_>) -> Option<RateLimitRule> {
     let WrittenRule { source, policy, index } = *written;
-    // `global_rule` reads the skipped fields.
+    // `cost` and `shared` apply only to global rules, and are read by `global_rule`.
     let api::RateLimitRule { client_selectors, limit, cost: _, shared: _, shadow_mode, rate_limit_headers } =
         source;
     Some(RateLimitRule {

@@ -21,7 +21,8 @@ pub(super) fn filter(
     path: &FieldPath,
     combined: &CombinedSpec<'_>,
 ) -> Option<Filter> {
-    // An inherited list refers to ConfigMaps in the namespace of the policy that it is written in.
+    // The list comes either from the policy itself or, if it has none, from its parent. Its ConfigMaps must be looked up
+    // in the namespace of whichever policy it comes from.
     let is_inherited = combined.own.spec().response_override.is_empty();
     let author = match &combined.parent {
         Some(parent) if is_inherited => parent.key,
@@ -73,8 +74,8 @@ fn header_condition(
     Some((name, validator.string_match(&path.field("value"), &source.value)?))
 }
 
-/// Removes the overrides that test a header into which the rule puts a credential or a token. Whether they match would
-/// reveal the secret, byte by byte.
+/// Removes the overrides that test a request header into which the rule puts a credential or a token. The policy's author
+/// could otherwise find out the secret byte by byte, by trying prefixes and seeing whether the override applies.
 pub(super) fn hide_secret_headers(rule: &mut Rule) {
     let secret_headers: Vec<String> = rule.secret_headers().map(str::to_owned).collect();
     for filter in &mut rule.filters {

@@ -1,8 +1,9 @@
-//! Applies BackendTrafficPolicies to a route: adds their filters, timeouts and retries to its rules, and points its
-//! backends at cluster variants, which are clusters with the policy's connection and load balancing settings.
+//! Applies BackendTrafficPolicies to a route. Their filters, timeouts and retries are added to its rules. Their
+//! connection and load balancing settings go into a *variant* of each backend's cluster: a copy with those settings.
 //!
-//! A *wider* policy is one with a less specific target. *Provenance* is the record of which policy set each field, for
-//! `explain` and `status`.
+//! A *stack* is the policy that applies, together with the parent policy that it is merged into. A *wider* policy is one
+//! with a less specific target, such as the Gateway. *Provenance* is the record of which policy set each field, which the
+//! `explain` and `status` commands show.
 
 use std::sync::Arc;
 
@@ -59,7 +60,8 @@ impl TrafficApplier<'_> {
             }
         };
 
-        // A rule may have only one compression filter. The policy's replaces the one that an Ingress has from its class.
+        // The rule of an Ingress may already have a compression filter from its IngressClass. A rule may have only one,
+        // so the policy's replaces it.
         if settings.filters.iter().any(is_compression) {
             rule.filters.retain(|filter| !is_compression(filter));
         }
@@ -74,7 +76,8 @@ impl TrafficApplier<'_> {
         rule
     }
 
-    /// The options that the policy gives a rule, with the provenance of all of the rule's policies.
+    /// The options that the policy gives a rule. They include this policy's provenance, and keep that of the
+    /// SecurityPolicy and EnvoyExtensionPolicy, which were applied before.
     fn options(&self, rule: &Rule, stack: &PolicyStack, applied: AppliedPolicy) -> RuleOptions {
         let mut options = match &self.place.view.get(&SettingsOf { stack: stack.clone() }).settings {
             Ok(settings) => RuleOptions::clone(&settings.options),
@@ -90,7 +93,8 @@ impl TrafficApplier<'_> {
 
     /// Gives a rule the policy's timeouts and retries, unless it has its own `timeouts` or `retry`.
     fn set_timeouts_and_retry(&self, rule: &mut Rule, settings: &Settings) {
-        // The route is read again, because a timeout of zero counts as set, and the model has none for it.
+        // We must look at the HTTPRoute as it was written. A route that sets a timeout to zero has turned it off, and
+        // the policy must not override that. But in the model, such a timeout looks the same as one that is not set.
         let route = self.place.view.http_route(self.place.route);
         let written =
             route.as_ref().and_then(|route| route.spec.rules.get(rule.id.index)?.timeouts.as_deref());
@@ -117,6 +121,7 @@ impl TrafficApplier<'_> {
     /// those are valid. If the policy itself is invalid, all backends fail.
     pub(crate) fn apply_to_l4(&mut self, route: &mut L4Route, applied: AppliedPolicy) {
         let mut stack = PolicyStack::from_applied(&applied);
+        // Only valid wider policies can serve as fallbacks.
         let (fallbacks, invalid) = applied
             .overridden
             .into_iter()
@@ -126,9 +131,10 @@ impl TrafficApplier<'_> {
         let provenance = L4Provenance { kind: self.place.route.kind, stack: stack.clone(), invalid };
         route.effective_policy = Some(self.place.view.get(&provenance));
 
+        // Only the first rule of an L4 route is served.
+        let rule_index = 0;
         match self.settings(&stack) {
-            // Only the first rule of an L4 route is served.
-            Ok(settings) => self.use_variants(&mut route.backends, 0, &stack, &settings),
+            Ok(settings) => self.use_variants(&mut route.backends, rule_index, &stack, &settings),
             Err(failure) => {
                 self.effects.failed_policies.insert(stack.policy);
                 for backend in &mut route.backends {
@@ -162,11 +168,12 @@ impl TrafficApplier<'_> {
         variant: &Variant,
         settings: &Settings,
     ) -> Option<Arc<Cluster>> {
-        // A backend that already has a variant keeps it. That of an Ingress may have TLS, and that of a backend's own policy
-        // takes precedence.
+        // A backend that already uses a variant keeps it. The variant may come from an Ingress's annotations, and have TLS
+        // settings that must not be lost. Or it comes from the backend's own policy, which takes precedence.
         let plain = backend.cluster().filter(|key| key.variant.is_none())?;
         let cluster = variant.cluster(self.place.view, settings, plain)?;
 
+        // The variant omits a health check that could reach a blocked address. Record that, so that the policy is warned.
         if settings.traffic.health_check.is_some()
             && may_reach_blocked_addresses(self.place.view, &cluster.key.endpoints)
         {
@@ -178,7 +185,8 @@ impl TrafficApplier<'_> {
         Some(cluster)
     }
 
-    /// Reports the settings that promise a certain endpoint, which a pool's picker does not keep.
+    /// Warns about load balancer settings that have no effect on an InferencePool. These settings are meant to send a
+    /// request to one particular endpoint, but the pool's endpoint picker makes that choice instead.
     fn report_picker_precedence(
         &mut self,
         pool: &Origin,
@@ -207,8 +215,9 @@ impl TrafficApplier<'_> {
 fn is_compression(filter: &Filter) -> bool {
     matches!(filter, Filter::Compression(_))
 }
-/// Whether a policy's filter runs on a rule with this action. As in Envoy Gateway, only forwarded requests are rate
-/// limited. An error response can only be overridden.
+
+/// Whether a policy's filter is added to a rule with this action. As in Envoy Gateway, rate limits apply only to rules
+/// that forward. A rule that always fails gets only `responseOverride`, which can replace its error response.
 fn applies_to(filter: &Filter, action: &Action) -> bool {
     match action {
         Action::Forward(_) => true,
@@ -257,7 +266,8 @@ impl Query for L4Provenance {
         let wider = [stack.fallbacks.as_slice(), invalid].concat();
         let mut effective_policy = provenance(view, &effective, &merged, &wider);
 
-        // A wider policy that supplies a field is in effect after all, and so moves from `overridden` to `policies`.
+        // `provenance` has listed all wider policies as overridden. But one that supplies a field is in effect after
+        // all, so it is moved from `overridden` to `policies`.
         let EffectivePolicy { policies, fields, overridden } = &mut effective_policy;
         let suppliers =
             overridden.extract_if(.., |policy| fields.iter().any(|field| field.origin == *policy));

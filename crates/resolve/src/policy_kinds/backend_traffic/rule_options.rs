@@ -13,7 +13,7 @@ use super::filters;
 use crate::base::validator::Validator;
 use crate::references::envoy_proxy::{custom_tag, sampling_fraction_of};
 
-/// The options that a policy gives its rules. `stat_name` is still a pattern, which differs from rule to rule once expanded.
+/// The options that a policy gives its rules. `stat_name` is still a pattern here. It is expanded later, for each rule.
 pub(super) fn rule_options(
     validator: &mut Validator<'_>,
     path: &FieldPath,
@@ -53,7 +53,8 @@ pub(super) fn rule_options(
     }
 }
 
-/// The name of a rule's statistics: the policy's pattern, with its operators replaced. A rule without a name is `-`.
+/// Expands the policy's pattern for the name of a rule's statistics, by replacing its placeholders with the route's kind,
+/// namespace and name, and the rule's name. A rule without a name is written as `-`.
 pub(super) fn stat_name(pattern: &str, RuleId { route, name, .. }: &RuleId) -> Arc<str> {
     // In the order of `ROUTE_STAT_OPERATORS`.
     let values: [&str; 4] = [&route.kind, &route.namespace, &route.name, name.as_deref().unwrap_or("-")];
@@ -120,6 +121,7 @@ fn tracing(validator: &mut Validator<'_>, path: &FieldPath, source: &BackendTrac
         }
     }
 
+    // `client` names the span of the client's request, and `server` the span of each attempt to reach the backend.
     if let Some(names) = &source.span_name
         && let Some(request) = validator.format_string(&path.fields("spanName.client"), &names.client)
         && let Some(attempt) = validator.format_string(&path.fields("spanName.server"), &names.server)

@@ -1,4 +1,5 @@
-//! Converts the spec of a stack of BackendTrafficPolicies (a [`PolicyStack`]) to the model's terms, independently of routes.
+//! Converts BackendTrafficPolicies to the model's types. The input is a *stack* ([`PolicyStack`]): a policy together with
+//! the parent policy that it is merged into. The result does not depend on any route, so all routes under a stack share it.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -39,7 +40,8 @@ pub(crate) struct ResolvedSettings {
 #[derive(Debug, PartialEq, Eq)]
 pub(crate) struct Settings {
     pub(super) filters: Vec<Filter>,
-    /// The options for rules, without provenance, and with the operators of `stat_name` not yet expanded.
+    /// The options for rules. Two things are still filled in for each rule: the record of which policy set which field,
+    /// and the placeholders in `stat_name`.
     pub(super) options: Arc<RuleOptions>,
     pub(super) request_timeout: Option<Duration>,
     pub(super) retry: Option<PolicyRetry>,
@@ -73,7 +75,8 @@ impl Query for SettingsOf {
 fn convert(validator: &mut Validator<'_>, combined: &CombinedSpec<'_>) -> Settings {
     let path = FieldPath::of("spec");
     let spec = &combined.spec;
-    // `rule_options` reads upgrades and telemetry, and `all_filters` the other skipped settings.
+    // Every field is named, so that a new one cannot be forgotten. Of the settings that are skipped here, `rule_options`
+    // reads upgrades and telemetry, and `all_filters` reads the rest.
     let BackendTrafficPolicySpec {
         merge_type,
         admission_control: admission,
@@ -115,7 +118,7 @@ fn convert(validator: &mut Validator<'_>, combined: &CombinedSpec<'_>) -> Settin
     }
 }
 
-/// The filters that a spec calls for. Reports those that the engine lacks.
+/// The filters that a spec calls for. Reports an error for any filter that the engine does not support.
 fn all_filters(validator: &mut Validator<'_>, path: &FieldPath, combined: &CombinedSpec<'_>) -> Vec<Filter> {
     let spec = &combined.spec;
     let mut all = Vec::new();
@@ -138,8 +141,8 @@ fn all_filters(validator: &mut Validator<'_>, path: &FieldPath, combined: &Combi
     all
 }
 
-/// Shares the allocation of recent cluster settings that are equal. Many policies differ only in their filters, or only in
-/// their targets.
+/// Saves memory by sharing the allocation of equal cluster settings that were computed recently. Many policies differ
+/// only in their filters, or only in their targets.
 pub(super) fn intern_traffic(traffic: TrafficPolicy) -> Arc<TrafficPolicy> {
     thread_local! {
         static RECENT: Recent<TrafficPolicy> = const { Recent::new() };
@@ -147,7 +150,7 @@ pub(super) fn intern_traffic(traffic: TrafficPolicy) -> Arc<TrafficPolicy> {
     RECENT.with(|recent| recent.intern(Arc::new(traffic)))
 }
 
-/// Shares the allocation of recent options that are equal, because most policies set none of a rule's options.
+/// Saves memory by sharing the allocation of equal options that were computed recently. Most policies set no options.
 fn intern_options(options: RuleOptions) -> Arc<RuleOptions> {
     thread_local! {
         static RECENT: Recent<RuleOptions> = const { Recent::new() };

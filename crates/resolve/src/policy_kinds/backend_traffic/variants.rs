@@ -1,8 +1,10 @@
-//! Cluster variants: a backend's cluster with the traffic policy of a [`PolicyStack`]. The cluster without those
-//! settings is called the plain one.
+//! Cluster variants. Two routes can reach the same backend under different BackendTrafficPolicies, and then need
+//! different clusters. A *variant* is a copy of a backend's cluster with the settings of a [`PolicyStack`], which is a
+//! policy and its parent. The backend's cluster without such settings is the *plain* cluster.
 //!
-//! A variant's name spells out everything that its settings depend on, so equal keys mean equal clusters, and editing
-//! a policy keeps its keys. Rules share a variant unless a setting counts per rule or depends on the route.
+//! A variant's name lists everything that its settings depend on, so clusters with equal keys are equal. The name has the
+//! policies' names and not their contents, so editing a policy does not change it. Rules share a variant, unless a limit
+//! must be counted for each rule, or a setting depends on the route.
 
 use std::fmt;
 use std::sync::Arc;
@@ -63,13 +65,15 @@ impl Variant {
         }
     }
 
-    /// The variant for a backend's own policy. All rules share it, and so its limits.
+    /// The variant for a backend's own policy. All rules that use the backend share it, and so count against the same
+    /// limits.
     pub(super) fn for_backend(
         stack: &PolicyStack,
         traffic: &TrafficPolicy,
         place: &RoutePlace<'_>,
     ) -> Variant {
-        Variant { rule: None, ..Variant::new(stack, traffic, place, 0) }
+        let unused_rule_index = 0;
+        Variant { rule: None, ..Variant::new(stack, traffic, place, unused_rule_index) }
     }
 
     /// The policies whose settings the variant has.
@@ -95,7 +99,8 @@ impl Variant {
             return Some(Arc::clone(&view.get(&VariantCluster { base: key, variant: self.clone() })));
         }
 
-        // A change of the routing alone needs no variant, only the plain cluster of other endpoints.
+        // The policy may still have changed the routing, between the Service's cluster IP and its endpoints. That needs
+        // no variant. It only selects the plain cluster that has the other endpoints.
         if key == *plain {
             return None;
         }
@@ -149,10 +154,12 @@ impl Query for VariantCluster {
             // An override would let a client choose the endpoint in place of the picker.
             policy.endpoint_override.clear();
         }
+
+        // Envoy's health check could reach an address that backends may not have, such as loopback.
         if policy.health_check.is_some() && may_reach_blocked_addresses(view, &base.endpoints) {
             policy.health_check = None;
         }
-        // The retry budget belongs to the backend, and not to these policies.
+        // The retry budget comes from the backend's own XBackendTrafficPolicy, so it is carried over from the plain cluster.
         policy.retry_budget = plain.policy.retry_budget;
 
         let default_host = variant.host.as_ref().unwrap_or(&base.endpoints.origin.name);
@@ -162,6 +169,8 @@ impl Query for VariantCluster {
         }
 
         let key = ClusterKey { variant: Some(variant.to_string().into()), ..base.clone() };
+
+        // If nothing was adjusted above, share the policy's own allocation.
         let policy =
             if policy == *settings.traffic { Arc::clone(&settings.traffic) } else { intern_traffic(policy) };
         Arc::new(Cluster { key, tls: tls_for(&plain, &policy), policy, ..Cluster::clone(&plain) })
@@ -193,8 +202,8 @@ fn module_path(view: &View<'_>, gateway: &ObjectKey, name: &str) -> Option<Arc<s
     module.source.local.as_ref().map(|local| Arc::clone(&local.path))
 }
 
-/// An error if the load balancer is a module that the Gateway's EnvoyProxy does not list, because Envoy may load only
-/// those. The native proxy loads no module, and so has no such error.
+/// An error if the load balancer is a dynamic module that the Gateway's EnvoyProxy does not list. Envoy may load only
+/// listed modules. The native proxy loads no modules at all, so this error does not apply to it.
 pub(crate) fn module_error(view: &View<'_>, traffic: &TrafficPolicy, gateway: &ObjectKey) -> Option<Finding> {
     let LoadBalancer::DynamicModule(module) = &traffic.load_balancer else { return None };
     if !view.engine().has(Capability::LoadBalancerModules)

@@ -17,13 +17,14 @@ pub(super) fn selector(
     path: &FieldPath,
     sources: &[api::ClientSelector],
 ) -> Option<ClientSelector> {
-    // The selectors are visited from the last, which has precedence.
+    // Go from the last selector to the first. The first `path` or `sourceCIDR` that we meet is then the one that counts.
     let mut combined = ClientSelector::default();
     for (index, source) in sources.iter().enumerate().rev() {
         prepend_selector(validator, &path.index(index), source, &mut combined);
     }
 
-    // Without a condition, the rule would select every request.
+    // The user wrote selectors, but none has a usable condition. An empty result would make the rule apply to every
+    // request, which is not what was meant.
     if combined.is_empty() && !sources.is_empty() {
         return validator.invalid(path, "no selector has a valid condition");
     }
