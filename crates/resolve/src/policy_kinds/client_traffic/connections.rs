@@ -31,7 +31,8 @@ pub(super) fn socket(
     let socket_buffer_bytes =
         validator.bytes(&path.field("socketBufferLimit"), socket_buffer_limit, 0..=u32::MAX);
 
-    // Admission fills in 1. That must not make every `connection` block a setting of the whole port.
+    // The CRD's schema fills in 1 as the default, so we treat 1 as unset. Otherwise every policy with a `connection`
+    // block would have a socket setting, and could conflict with the other listeners of its port.
     let max_accepts =
         connection.and_then(|connection| connection.max_accept_per_socket_event).filter(|count| *count != 1);
     let tcp_timeouts = spec.timeout.as_ref().and_then(|timeouts| timeouts.tcp.as_ref());
@@ -75,7 +76,7 @@ fn proxy_protocol(
 /// The destination ports in a PROXY header that stand for a scheme.
 pub(super) fn scheme_ports(spec: &ClientTrafficPolicySpec) -> Option<SchemePorts> {
     let source = spec.proxy_protocol.as_ref()?.forward_proto_config.as_ref()?;
-    // Admission has checked their range.
+    // Schema validation has already checked that the numbers are valid ports, so none is dropped here.
     let ports = |numbers: &[i32]| numbers.iter().filter_map(|number| u16::try_from(*number).ok()).collect();
     Some(SchemePorts {
         https: ports(&source.https_destination_ports),
@@ -129,7 +130,7 @@ pub(super) fn client_ip(
     path: &FieldPath,
     source: &api::ClientIpDetection,
 ) -> ClientIpDetection {
-    // The direct source address is the default.
+    // `directSourceIP` needs no handling, because using the peer's address is what we do by default.
     let api::ClientIpDetection { x_forwarded_for, custom_header, direct_source_ip: _ } = source;
     let forwarded = x_forwarded_for.as_ref();
     let detected = match (custom_header, forwarded) {

@@ -61,7 +61,8 @@ fn write(validator: &mut Validator<'_>, path: &FieldPath, source: &api::HeaderWr
         api::HeaderWriteAction::Other(other) => return validator.unknown(&path.field("action"), other),
     };
 
-    // By default, a value that is written as empty is kept, and one that only expands to nothing is not.
+    // Without `keepEmptyValue`, a header is sent empty only if the author wrote an empty value. A value with operators
+    // that happen to expand to nothing is not sent.
     let keeps_empty = source.keep_empty_value.unwrap_or(value.as_str().is_empty());
     Some(HeaderWrite { name, value, action, keeps_empty })
 }
@@ -110,8 +111,8 @@ fn changeable_name<'n>(validator: &mut Validator<'_>, path: &FieldPath, name: &'
     Some(name)
 }
 
-/// The condition with its text in lower case, as header names are when they are compared. A regular expression stays as
-/// it is written.
+/// The condition with its text in lower case, because it will be compared with lower-case header names. A regular
+/// expression stays as it is written.
 fn lower_case(matcher: StringMatch) -> StringMatch {
     let lower = |text: Arc<str>| text.to_ascii_lowercase().into();
     match matcher {

@@ -1,4 +1,8 @@
 //! A ClientTrafficPolicy as it applies to one listener.
+//!
+//! A policy can be valid in itself and still not fit a listener, as when it requires client certificates on a passthrough
+//! listener. If the policy is invalid or does not fit, the listener is *blocked*: its requests get 500, rather than being
+//! served without the policy's settings.
 
 use std::sync::Arc;
 
@@ -22,7 +26,8 @@ use crate::base::view::View;
 #[derive(Debug, PartialEq)]
 pub(crate) struct ListenerClientPolicy {
     pub(crate) policy: ObjectKey,
-    /// The listener's options. Those of a blocked listener are its Gateway's, because they may govern a shared port.
+    /// The listener's options. A blocked listener gets the options of its Gateway's policy instead. It still needs
+    /// sensible ones, because the options of a port's first listener apply to the other listeners of that port too.
     pub(crate) options: Arc<ClientOptions>,
     /// The TLS options that replace the listener's own, if any.
     pub(crate) tls_options: Option<TlsOptions>,
@@ -32,7 +37,7 @@ pub(crate) struct ListenerClientPolicy {
     pub(crate) block: Option<PolicyBlock>,
     /// Whether HTTP/1.0 requests without a host get a default host. That host depends on routes, so `options` lacks it.
     pub(crate) uses_default_host: bool,
-    /// Whether the policy has a `path` block, which replaces the defaults of the listener's class.
+    /// Whether the policy has a `path` block. If so, the path defaults of the Gateway's class do not apply.
     pub(crate) sets_path: bool,
     /// The findings that depend on this listener.
     pub(crate) findings: Vec<Finding>,
@@ -46,7 +51,7 @@ pub(crate) fn client_policy(
     owner: &ObjectKey,
     index: usize,
 ) -> Option<Arc<ListenerClientPolicy>> {
-    // While there is no such policy at all, listeners need no query of their own.
+    // If no such policy exists at all, avoid caching a query result for every listener.
     if !any_exists(view, Kind::ClientTrafficPolicy) {
         return None;
     }
@@ -63,7 +68,8 @@ pub(super) fn valid_options(view: &View<'_>, attached: Option<&AttachedPolicy>) 
     }
 }
 
-/// Among a listener's policies, which are ordered from the most specific, the one that targets its whole Gateway.
+/// The policy that targets the listener's whole Gateway, if there is one. `policies` are those that cover the listener,
+/// from the most specific to the widest.
 pub(super) fn gateway_policy(policies: &[AttachedPolicy]) -> Option<&AttachedPolicy> {
     let widest = policies.last()?;
     let targets_whole_gateway = widest.target.object.kind == Kind::Gateway && widest.target.section.is_none();
@@ -107,9 +113,10 @@ impl Query for ClientPolicyOf {
 
         let policies =
             listener_policies(view, Kind::ClientTrafficPolicy, &self.owner, &listener.name.shared());
-        let winner = AppliedPolicy::choose(view, &[], &policies)?;
+        let rule_policies = &[];
+        let winner = AppliedPolicy::choose(view, rule_policies, &policies)?;
         let resolved = view.get(&ClientSettingsOf { policy: winner.policy.clone() });
-        // `None` if admission has rejected the policy.
+        // `None` if the policy was rejected as invalid, so that the store does not have it.
         let settings = Option::as_ref(&resolved);
 
         let mut applied = ListenerClientPolicy {
@@ -130,9 +137,12 @@ impl Query for ClientPolicyOf {
         let is_valid_in_itself = settings.is_some_and(ClientSettings::is_valid);
         let has_errors_here = applied.findings.iter().chain(&applied.port_finding).any(Finding::is_error);
         if !is_valid_in_itself || has_errors_here {
-            // The settings of a rejected policy are unknown, so it may have TLS settings.
+            // If the policy has TLS settings, handshakes must fail too, or they would succeed without those settings. We
+            // cannot read the settings of a rejected policy, so we assume that it has some.
             let may_set_tls = settings.is_none_or(|settings| settings.tls.is_some());
             let fails_handshakes = listener.tls.is_some() && may_set_tls;
+
+            // The policy is inherited if the listener is a ListenerSet's, and the policy targets its Gateway.
             let is_inherited =
                 self.owner.kind == Kind::ListenerSet && policies.first()?.target.object != self.owner;
             applied.block = Some(PolicyBlock::for_invalid(&applied.policy, is_inherited, fails_handshakes));
@@ -215,7 +225,8 @@ fn merged_tls_options(
     tls: &TlsSettings,
 ) -> Option<TlsOptions> {
     let root = FieldPath::of("spec").field("tls");
-    // The policy's field for one of the options of `tls.options`.
+    // The policy's settings are parsed as if they were a listener's `tls.options`. To report an error, this maps the key
+    // of such an option back to the policy's field.
     let field_path =
         |option: &str| of_backend::field_of(option).map_or_else(|| root.clone(), |field| root.field(field));
 
@@ -230,7 +241,7 @@ fn merged_tls_options(
         }
     };
 
-    // The listener reports its own unsupported values.
+    // Only the policy's unsupported values are reported here. Those of the listener appear in the listener's status.
     for dropped in parsed.dropped.iter().filter(|dropped| tls.raw_options.contains_key(&dropped.key)) {
         validator.ignored(
             &field_path(&dropped.key),
@@ -255,8 +266,8 @@ fn merged_tls_options(
     Some(options)
 }
 
-/// The HTTP protocols in a policy's `alpnProtocols`. Reports the other names, except on a TLS listener, which offers any
-/// valid name.
+/// The HTTP protocols in a policy's `alpnProtocols`. An HTTPS listener can offer no others, so other names get a warning.
+/// A listener with the protocol TLS can offer any name, so there only malformed names get one.
 fn http_protocols(
     validator: &mut Validator<'_>,
     listener: &DeclaredListener,

@@ -43,7 +43,8 @@ impl Query for ClientSettingsOf {
     fn compute(&self, view: &View<'_>) -> Option<ClientSettings> {
         let Some(Object::ClientTrafficPolicy(policy)) = view.object(&self.policy) else { return None };
         let spec = &policy.spec;
-        // `connections` reads the skipped settings.
+        // Every field is named, so that a new one cannot be forgotten. The module `connections` reads those that are
+        // skipped here.
         let ClientTrafficPolicySpec {
             client_ip_detection,
             connection: _,

@@ -1,15 +1,20 @@
-//! Settings that the listeners of one port must agree on, because they apply before the listener is known.
+//! Settings that the listeners of one port must agree on.
 //!
-//! There are two *scopes*. Socket settings, such as the PROXY protocol, govern the whole port. All other settings of a
-//! plaintext HTTP listener govern the port's plaintext connections. Engines take both from the port's first listener, in
-//! order of precedence.
+//! Each listener can have its own ClientTrafficPolicy, but some settings apply to a connection before we know which
+//! listener it is for. Engines take those from the port's first listener, in order of precedence. There are two *scopes*:
 //!
-//! Disagreements are settled in two steps, so that whatever came last is rejected, be it a policy or a ListenerSet:
+//! - Socket settings, such as the PROXY protocol, apply to all connections of the port.
+//! - A plaintext connection can carry requests for any HTTP listener of the port. So all other settings of these
+//!   listeners are shared among them.
 //!
-//! 1. The *oldest* listeners must agree with each other. They are the first listener and the others of its owner. If
-//!    that owner is a ListenerSet, they include the ListenerSets that existed when the first listener got its settings.
-//!    If they disagree, the policies that cause it are invalid, and their listeners fall back to the Gateway's settings.
-//! 2. That fixes the port's settings. Each listener that differs from them is judged alone ([`Scope::judge`]).
+//! Listeners of one port may belong to different tenants, through ListenerSets. When they disagree, we want to reject
+//! whatever came last, be it a policy or a ListenerSet, so that it cannot change what already works. That takes two steps:
+//!
+//! 1. The *oldest* listeners must agree with each other. They are the port's first listener, and the other listeners of
+//!    its owner (its Gateway or ListenerSet). If the owner is a ListenerSet, they also include the listeners of the
+//!    ListenerSets that already existed when the first listener got its settings. If the oldest listeners disagree, the
+//!    policies that cause it are invalid, and their listeners fall back to the settings of the Gateway's policy.
+//! 2. The port's settings are now known. Each listener that differs from them is judged by itself ([`Scope::judge`]).
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -34,7 +39,8 @@ use crate::references::policy_targets::creation_order;
 enum Disagreement {
     /// The listener's policy is invalid for it, because of its settings in this scope.
     InvalidPolicy(Scope),
-    /// The listener is not served, since an older ListenerSet's policy would change its settings.
+    /// The listener is not served. An older ListenerSet's policy governs the port, and would impose settings on this
+    /// listener that it has not asked for.
     Displaced,
     /// The listener is served, with the port's socket settings in place of those of its Gateway's policy.
     SocketIgnored,
@@ -78,13 +84,13 @@ pub(crate) fn is_displaced(view: &View<'_>, owner: &ObjectKey, index: usize) -> 
         && disagreement(view, owner, index) == Some(Disagreement::Displaced)
 }
 
-/// What follows for the listener with this index. `None` if it agrees with its port.
+/// The consequence for the listener with this index, if its settings differ from those of its port. `None` if they agree.
 fn disagreement(view: &View<'_>, owner: &ObjectKey, index: usize) -> Option<Disagreement> {
     let gateway = parent_of(view, owner)?;
     let group = view.get(&GroupOf { gateway: gateway.clone() });
     let own_index = group.members.iter().position(|member| member.gateway == gateway)?;
 
-    // Gateways that are not merged never share a port.
+    // The group has all Gateways on the same addresses. But only merged Gateways can share a port, so only those matter.
     let gateways = group
         .members
         .iter()
@@ -118,7 +124,8 @@ impl Query for SharedSettingsOf {
     fn compute(&self, view: &View<'_>) -> SharedSettings {
         let mut options = valid_options(view, self.policy.as_ref());
 
-        // These settings apply only with TLS, where the handshake has already selected the listener.
+        // These settings apply only to TLS connections. There the handshake selects the listener, so each listener can
+        // have its own, and they need not agree.
         options.tls = ClientTlsOptions::default();
         options.timeouts.tls_handshake = None;
         options.http3_advertised_port = None;
@@ -157,13 +164,15 @@ impl PortMember {
         self.policy_target == Some(Kind::ListenerSet)
     }
 
-    /// Whether this listener already shared the port when the port's `first` listener got its settings.
+    /// Whether this listener is among the port's oldest: it already shared the port when the `first` listener got its
+    /// settings.
     fn is_as_old_as(&self, first: &PortMember) -> bool {
         if self.owner == first.owner {
             return true;
         }
 
-        // A greater `Age` is a later creation.
+        // The first listener got its settings when its ListenerSet or its policy was created, whichever was later. An `Age`
+        // is a creation time, so the greater one is the later.
         let configured_at = match first.policy_age {
             Some(policy_age) if first.has_set_policy() => policy_age.max(first.age),
             _ => first.age,
@@ -185,6 +194,8 @@ impl Query for PortMembersOf {
     fn compute(&self, view: &View<'_>) -> Vec<PortMember> {
         let owner = &self.owner;
         let rank = view.get(&RankOf { owner: owner.clone() });
+
+        // An owner without a rank (its precedence on shared ports) is not served.
         let Some(rank) = rank.as_ref() else { return Vec::new() };
         let listeners = view.get(&DeclaredListeners { owner: owner.clone() });
         let decisions = view.get(&Decisions { owner: owner.clone() });
@@ -215,8 +226,8 @@ impl Query for PortMembersOf {
     }
 }
 
-/// Query: the listeners that disagree with their port, among Gateways that share their ports. Only those listeners are
-/// listed, so that most changes leave the result as it is, and invalidate nothing else.
+/// Query: the listeners that disagree with their port, among Gateways that share their ports. Listeners that agree are
+/// not listed. So most changes leave the result equal, and do not rerun the queries that read it.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 struct Disagreements {
     gateways: Arc<[ObjectKey]>,
@@ -233,7 +244,7 @@ impl Query for Disagreements {
     }
 
     fn compute(&self, view: &View<'_>) -> ByListener {
-        // An owner without a rank is not served.
+        // Sort the Gateways and ListenerSets by rank, which is their precedence. An owner without a rank is not served.
         let sets = self.gateways.iter().flat_map(|gateway| view.attached(Kind::ListenerSet, gateway));
         let mut owners_by_rank = BTreeMap::new();
         for owner in self.gateways.iter().cloned().chain(sets) {
@@ -253,7 +264,8 @@ impl Query for Disagreements {
         for members in by_port.values() {
             let plaintext: Vec<&PortMember> =
                 members.iter().copied().filter(|member| member.is_plaintext).collect();
-            // A policy that is invalid in one scope falls back in both, so step 1 is complete before step 2.
+            // A policy that is invalid in one scope loses its settings in both. So step 1 must be done for both scopes
+            // before step 2 can tell what the port's settings are.
             Scope::Socket.settle_oldest(members, &mut disagreements);
             Scope::Plaintext.settle_oldest(&plaintext, &mut disagreements);
             Scope::Socket.settle_others(members, &mut disagreements);
@@ -294,13 +306,14 @@ impl Scope {
         member.policy_target.is_some() && !self.is_unset(&member.settings)
     }
 
-    /// Whether a listener's ListenerSet has a policy that would impose other settings than the Gateway's on its port.
+    /// Whether the listener's ListenerSet has a policy that would change the port's settings, away from those of the
+    /// Gateway's policy.
     fn imposes_settings(self, member: &PortMember) -> bool {
         if !member.has_set_policy() || self.agree(&member.settings, &member.fallback) {
             return false;
         }
         match self {
-            // A policy without socket settings takes those that the port has.
+            // A policy without any socket settings does not ask for the defaults. It accepts whatever the port has.
             Scope::Socket => !self.is_unset(&member.settings),
             Scope::Plaintext => true,
         }
@@ -319,7 +332,8 @@ impl Scope {
             let is_invalid = if member.owner.kind == Kind::ListenerSet {
                 self.imposes_settings(member)
             } else {
-                // Among a Gateway's own listeners, differing socket settings are only ignored, in step 2.
+                // These are a Gateway's own listeners. If only their socket settings differ, no policy becomes invalid.
+                // Step 2 just warns that those settings are ignored.
                 self == Scope::Plaintext && self.has_settings(member)
             };
             if is_invalid {
@@ -338,7 +352,7 @@ impl Scope {
         let is_imposed = !first_falls_back && self.imposes_settings(first);
 
         for member in others.iter().filter(|member| !self.agree(&member.settings, port_settings)) {
-            // The first reason that blocks a listener stands.
+            // A listener that is already blocked, by step 1 or in the other scope, keeps that first reason.
             let is_blocked =
                 !matches!(disagreements.get(&member.key()), None | Some(Disagreement::SocketIgnored));
             if !is_blocked && let Some(disagreement) = self.judge(member, is_imposed) {
@@ -347,15 +361,19 @@ impl Scope {
         }
     }
 
-    /// What follows for a listener that differs from its port. `None` if it silently takes the port's settings.
+    /// The consequence for a listener whose settings differ from its port's. `None` if it silently takes the port's.
     ///
-    /// `is_imposed` says that the port's settings are those of an older ListenerSet's policy. Otherwise they are the
-    /// Gateway's, which ListenerSets must accept.
+    /// `is_imposed` says that the port's settings come from the policy of an older ListenerSet, and so from another
+    /// tenant. Otherwise they are the Gateway's, which every ListenerSet must accept.
     fn judge(self, member: &PortMember, is_imposed: bool) -> Option<Disagreement> {
         let has_settings = self.has_settings(member);
+
+        // A ListenerSet's own policy asks for other settings than the port has, and cannot get them.
         if member.has_set_policy() && (has_settings || self == Scope::Plaintext) {
             return Some(Disagreement::InvalidPolicy(self));
         }
+
+        // The listener has not asked for anything, but must not be served under another tenant's settings.
         if is_imposed {
             return Some(Disagreement::Displaced);
         }

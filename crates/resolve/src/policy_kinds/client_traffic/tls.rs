@@ -37,7 +37,7 @@ pub(super) struct TlsSettings {
 
 /// The TLS options that belong to a listener's client options: session resumption and fingerprints.
 pub(super) fn options(_: &mut Validator<'_>, _: &FieldPath, source: &ClientTls) -> ClientTlsOptions {
-    // The CRD's default is no resumption, and it applies once `tls` is present.
+    // The CRD documents that resumption is off by default. We apply that default as soon as a policy has `tls`.
     let resumption = source.session.as_ref().and_then(|session| session.resumption.as_ref());
 
     ClientTlsOptions {
@@ -57,7 +57,8 @@ pub(super) fn settings(
     policy: &ObjectKey,
     source: &ClientTls,
 ) -> TlsSettings {
-    // `options` and `from_client_policy` read the skipped fields.
+    // Every field is named, so that a new one cannot be forgotten. `options` and `from_client_policy` read those that are
+    // skipped here.
     let ClientTls {
         min_version: _,
         max_version: _,
@@ -142,7 +143,8 @@ fn client_validation(
 
 /// The object that a reference to a CA or a revocation list names. Returns `None` after reporting an error.
 ///
-/// The ReferenceGrant is checked first, so that a reference without one reveals nothing about its target.
+/// The ReferenceGrant is checked before anything else. Otherwise the error would tell a user without a grant whether an
+/// object exists in another namespace.
 fn referent(
     validator: &mut Validator<'_>,
     path: &FieldPath,
@@ -155,6 +157,7 @@ fn referent(
     let namespace = namespace_or(reference.namespace.as_ref(), &policy.namespace);
     let supported_kind = ca_bundles::kind_of(validator.view, group, kind);
 
+    // Only a supported kind without a namespace, such as a ClusterTrustBundle, needs no grant.
     let needs_grant = supported_kind.is_none_or(Kind::is_namespaced);
     if needs_grant && !permits(validator.view, &Referrer::from_key(policy), group, kind, &namespace, name) {
         return validator.not_permitted(path, format_args!("{kind} {namespace}/{name}"), &namespace);
@@ -241,6 +244,7 @@ fn sha256_hashes(
 fn from_base64(text: &str) -> Option<Vec<u8>> {
     BASE64.decode(text).ok()
 }
+
 /// Decodes hexadecimal digits, with or without the colons that `openssl x509 -fingerprint` prints.
 fn from_hex(text: &str) -> Option<Vec<u8>> {
     let digits: Vec<u32> =
