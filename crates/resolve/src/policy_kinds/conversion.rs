@@ -1,8 +1,11 @@
 //! The context in which the settings of a SecurityPolicy or an EnvoyExtensionPolicy are converted to filters.
 //!
-//! The settings may be merged from two policies, a more specific one and the one that it inherits from. The context
-//! tells which of them wrote a field (the field's *author*), and which Gateway and listener serve the filters. It also
-//! counts errors, to decide whether the policy fails closed.
+//! The settings may be merged from two policies: a more specific one, and the parent that it inherits from. The context
+//! tells which of the two wrote a field (the field's *author*). That matters because a reference in the field is relative
+//! to the author's namespace. The context also knows which Gateway and listener serve the filters.
+//!
+//! Finally, it counts errors. A policy with an error normally *fails closed*: its rules respond with 500. But an error in
+//! a part that has `failOpen` only drops that part.
 //!
 //! The context's further methods are in [`data_references`] (Secrets and ConfigMaps) and [`services`] (clusters).
 
@@ -45,7 +48,7 @@ pub(crate) struct PolicyContext<'a> {
     merged: Value,
     /// The clusters of the services that have `backendSettings`.
     clusters: Vec<Arc<Cluster>>,
-    /// The number of errors in parts that fail open.
+    /// The number of errors in parts that have `failOpen`. These do not make the policy fail closed.
     tolerated_errors: usize,
 }
 
@@ -57,6 +60,8 @@ impl<'a> PolicyContext<'a> {
     /// The policy that wrote the field at `path`. References are relative to its namespace.
     pub(crate) fn author(&self, path: &FieldPath) -> ObjectKey {
         let stack = &self.scope.stack;
+
+        // The first step of the path is `spec`, which the JSON of the settings does not include.
         let below_spec = path.steps().get(1..).unwrap_or_default();
         if let Some(parent) = &stack.merged_into
             && !has_written(&settings(self.view, &stack.policy), &self.merged, below_spec)
@@ -93,8 +98,8 @@ impl<'a> PolicyContext<'a> {
         }
     }
 
-    /// The options that the listener has from its ClientTrafficPolicy. `None` unless the settings match clients by
-    /// location, since other filters are the same on all listeners of a Gateway.
+    /// The options that the listener has from its ClientTrafficPolicy. `None` if the scope has no listener. It has one only
+    /// if the policy matches clients by location, because all other filters are the same on every listener of a Gateway.
     pub(crate) fn client_options(&self) -> Option<Arc<ClientOptions>> {
         let (owner, name) = self.scope.listener.as_ref()?;
         let listeners = self.view.get(&DeclaredListeners { owner: owner.clone() });
@@ -110,8 +115,8 @@ impl<'a> PolicyContext<'a> {
     /// Converts a part of the policy that has a `failOpen` field, whose value is `is_open`. Returns `None` if `convert`
     /// reports any error.
     ///
-    /// Such an error always makes the policy invalid. With `is_open`, the policy's rules are still served, but without
-    /// this part.
+    /// An error in the part is always reported, and marks the policy as invalid. If `is_open` is true, the policy's rules
+    /// are nevertheless served, just without this part.
     pub(crate) fn fail_open<T>(
         &mut self,
         is_open: bool,
@@ -123,6 +128,7 @@ impl<'a> PolicyContext<'a> {
         let new_errors = self.error_count() - errors_before;
 
         if is_open {
+            // This assigns rather than adds, so that errors in a nested part that fails open are not counted twice.
             self.tolerated_errors = tolerated_before + new_errors;
         }
 
@@ -163,7 +169,9 @@ impl<'a> PolicyContext<'a> {
     }
 }
 
-/// Whether the value at `path` of the `merged` settings comes from `written`, the settings of the more specific policy.
+/// Whether the more specific policy wrote the value at `path` of the `merged` settings. `written` is that policy's own
+/// settings. This walks down both along `path`. The policy wrote the value if it has that whole path, or if the two
+/// become equal on the way.
 fn has_written(written: &Value, merged: &Value, path: &[Step]) -> bool {
     let Some((step, rest)) = path.split_first() else { return true };
     if written == merged {

@@ -12,8 +12,8 @@ use portcullis_model::Filter;
 
 use crate::policy_kinds::conversion::PolicyContext;
 
-/// The filters for HTTP and gRPC rules. Filters of one kind run in the order of their list, and the model orders the
-/// kinds.
+/// The filters for HTTP and gRPC rules. Filters of one kind run in the order of their list. The order among the kinds is
+/// not decided here, but by the model's filter order.
 pub(crate) fn filters(
     cx: &mut PolicyContext<'_>,
     path: &FieldPath,
@@ -21,8 +21,9 @@ pub(crate) fn filters(
 ) -> Vec<Filter> {
     let EnvoyExtensionPolicySpec { merge_type: _, backends, dynamic_module, ext_proc, lua, wasm, targets: _ } =
         spec;
-    // Envoy cannot restrict an extension to some clusters. Ignoring the field would be unsafe, because an extension
-    // whose call fails might let the request pass.
+    // `backends` lists the clusters that an extension may call. We cannot support it, because Envoy cannot restrict an
+    // extension to some clusters. We cannot just ignore it either: the extension's calls would then fail, and it might
+    // let the request pass unchecked. So it is an error.
     if !backends.is_empty() {
         cx.invalid::<()>(
             &path.field("backends"),

@@ -1,7 +1,7 @@
 //! Reads the Secrets and ConfigMaps that a SecurityPolicy or EnvoyExtensionPolicy refers to.
 //!
-//! The ReferenceGrant is checked first, so that an unpermitted reference reveals nothing about its target. A method
-//! that returns `None` has reported why.
+//! The ReferenceGrant is checked before the object is read. Otherwise the error would tell a user without a grant whether
+//! an object exists in another namespace. A method that returns `None` has reported why.
 
 use portcullis_api::kind::canonical_group;
 use portcullis_api::names::{Namespace, ObjectName};
@@ -79,8 +79,9 @@ impl PolicyContext<'_> {
         let reference = SecretObjectRef { group, kind, name, namespace: None };
         let object = self.permitted_object(path, &reference, SECRET_OR_CONFIG_MAP)?;
 
-        // A policy can inherit the reference and choose a service of its own, which would then receive the value. So
-        // the policy that chooses the service must be permitted to read the Secret too.
+        // A policy can inherit this reference from its parent, and replace the service with one of its own. Its service
+        // would then be sent the parent's Secret. So the policy that chooses the service must be allowed to read the
+        // Secret too.
         if object.kind == Kind::Secret {
             let service_author = self.author(&FieldPath::of("spec").field("extAuth"));
             self.require_grant(path, &service_author, &object)?;

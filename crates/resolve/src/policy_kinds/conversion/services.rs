@@ -13,7 +13,8 @@ use crate::references::backends::{self, ClusterOf, ServiceCluster};
 use crate::references::cluster_settings::service_settings;
 use crate::references::endpoints::may_reach_blocked_addresses;
 
-/// The settings that only routes have. The filter reports on `retry` and `timeout.http.requestTimeout` itself.
+/// The `backendSettings` that apply only to routes, and are reported as having no effect on a service. `retry` and
+/// `timeout.http.requestTimeout` are not listed, because some filters do use them. Each filter reports those itself.
 const ROUTE_FIELDS: &[&str] =
     &["timeout.http.streamIdleTimeout", "timeout.http.maxStreamDuration", "loadBalancer.dynamicModule"];
 
@@ -28,7 +29,8 @@ impl PolicyContext<'_> {
     /// The service in the `backendRefs` of the block at `path`. Returns `None` after reporting an error.
     ///
     /// All references must resolve. Their endpoints form one cluster and share the calls equally. A backend is left out
-    /// if its weight is 0, if it is a fallback for other backends, or if it is connected to differently than the first.
+    /// of that cluster in three cases: its weight is 0, it is a fallback for other backends, or its protocol or TLS
+    /// settings differ from those of the first backend.
     pub(crate) fn service(
         &mut self,
         path: &FieldPath,
@@ -94,6 +96,7 @@ impl PolicyContext<'_> {
 
     /// The CAs with which a service's certificate is verified. `None` without TLS.
     pub(crate) fn service_trust(&self, service: &ServiceCluster) -> Option<Trust> {
+        // `backendSettings` do not change which CAs are trusted, so the backend's plain cluster tells.
         let key = ClusterKey { variant: None, ..service.cluster.clone() };
         Some(self.view.get(&ClusterOf { key }).tls.as_ref()?.trust.clone())
     }
@@ -124,8 +127,9 @@ impl PolicyContext<'_> {
             .collect()
     }
 
-    /// The service with the cluster variant that its `backendSettings` call for. The variant's cluster is added to the
-    /// context. Without `backendSettings`, the service is returned unchanged.
+    /// Applies the service's `backendSettings`. They need a *variant* of its cluster, a copy with those settings. This adds
+    /// the variant to the context, and returns the service pointing to it. Without `backendSettings`, the service is
+    /// returned unchanged.
     fn with_settings(
         &mut self,
         path: &FieldPath,
@@ -139,6 +143,7 @@ impl PolicyContext<'_> {
         let path = path.field("backendSettings");
         service_settings::validate(self, &path, &settings, ROUTE_FIELDS);
 
+        // A DNS name may resolve to an address that backends must not have, and Envoy's health check would reach it.
         if let Some(check) = &mut settings.health_check
             && check.active.is_some()
             && may_reach_blocked_addresses(self.view, &service.cluster.endpoints)

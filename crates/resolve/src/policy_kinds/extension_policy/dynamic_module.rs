@@ -1,7 +1,7 @@
 //! `spec.dynamicModule` of an EnvoyExtensionPolicy.
 //!
-//! A dynamic module is native code with all of Envoy's access, so a policy can only name one that the Gateway's EnvoyProxy
-//! registers.
+//! A dynamic module is native code that can do anything that Envoy can. So a policy cannot supply one itself. It can only
+//! name a module that the Gateway's owner has registered in the EnvoyProxy.
 
 use std::sync::Arc;
 
@@ -54,7 +54,8 @@ pub(super) fn filter(
 
 /// The shared library of a registered module: a file on the proxy, or a download.
 ///
-/// `namespace` is that of the Gateway. A download counts against it, since the Gateway's EnvoyProxy chooses it.
+/// `namespace` is that of the Gateway. A download counts against that namespace's limits, and not the policy's, because
+/// it is the Gateway's EnvoyProxy that asks for it.
 fn library(
     cx: &mut PolicyContext<'_>,
     path: &FieldPath,

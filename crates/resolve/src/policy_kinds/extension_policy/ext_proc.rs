@@ -98,7 +98,8 @@ fn processing_options(
 
 /// Checks the name of an attribute that is sent to the processor, such as `request.path`.
 fn attribute(cx: &mut PolicyContext<'_>, path: &FieldPath, name: &str) -> Option<Arc<str>> {
-    // The CRD's pattern admits names that are no CEL expressions. Envoy would reject the whole route table for one.
+    // Envoy parses each name as a CEL expression, and rejects the whole route table if one does not parse. The CRD's
+    // pattern lets such names through, as in `request.1` or `request.in`, so we check for them here.
     let (_, field) = name.split_once('.').unwrap_or_default();
     let starts_like_identifier = field.starts_with(|first: char| !first.is_ascii_digit());
     let is_cel_keyword = matches!(field, "in" | "true" | "false" | "null");
@@ -106,6 +107,7 @@ fn attribute(cx: &mut PolicyContext<'_>, path: &FieldPath, name: &str) -> Option
         return cx.invalid(path, format_args!("{name:?} is not the name of an attribute"));
     }
 
+    // The native proxy cannot send an attribute that it does not know, nor these five.
     let is_envoy_only = matches!(
         Attribute::named(name),
         None | Some(

@@ -22,7 +22,7 @@ const CONFIG_MAP_KEY: &str = "lua";
 
 /// Converts one entry of `lua`. Returns `None` after reporting an error.
 pub(super) fn filter(cx: &mut PolicyContext<'_>, path: &FieldPath, lua: &Lua) -> Option<Filter> {
-    // Admission has checked that the type agrees with the field that is set.
+    // Schema validation has already checked that `type` agrees with whichever of `inline` and `valueRef` is set.
     let Lua { source_type: _, inline, value_ref, filter_context } = lua;
     super::check_code_is_allowed(cx, path)?;
 
@@ -50,14 +50,15 @@ pub(super) fn filter(cx: &mut PolicyContext<'_>, path: &FieldPath, lua: &Lua) ->
     let script = LuaScript { name, source, context, access };
 
     let check = match validation {
-        // Without a Gateway, nothing says what the script may do.
+        // No Gateway serves the policy, so no EnvoyProxy says what the script may access. We can only check its syntax.
         _ if cx.gateway().is_none() => ScriptCheck::Syntax,
         LuaValidation::Disabled => return Some(Filter::Lua(Arc::new(script))),
         LuaValidation::InsecureSyntax => ScriptCheck::Syntax,
         LuaValidation::Strict | LuaValidation::Other(_) => ScriptCheck::Run,
     };
 
-    // Without its name, a script is validated once, however many policies have it.
+    // The script is the key of the cached query. Leaving out its name lets equal scripts share one validation, however
+    // many policies have them.
     let unnamed = LuaScript { name: Arc::default(), ..script.clone() };
     match &*cx.view.get(&ScriptValidation { script: unnamed, check }) {
         Ok(Coverage::Complete) => {}
@@ -87,10 +88,11 @@ struct ScriptValidation {
 enum ScriptCheck {
     /// The script is only parsed.
     Syntax,
-    /// The script is run on trial.
+    /// The script is given a trial run.
     Run,
 }
 
+// `LuaScript` does not implement `Hash`. Hashing only some fields is enough, because equality compares them all.
 impl Hash for ScriptValidation {
     fn hash<H: Hasher>(&self, state: &mut H) {
         (&self.script.source, &self.script.context).hash(state);
@@ -112,7 +114,7 @@ impl Query for ScriptValidation {
     }
 }
 
-/// How the EnvoyProxy has scripts validated, and what it lets them access on Envoy.
+/// How scripts are to be validated according to the EnvoyProxy, and what they may access when they run on Envoy.
 fn validation_and_access(envoy_proxy: Option<&EnvoyProxySpec>) -> (LuaValidation, ScriptAccess) {
     let lua = envoy_proxy.and_then(|spec| spec.lua.as_ref());
 

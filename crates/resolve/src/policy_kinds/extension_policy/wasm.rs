@@ -35,6 +35,7 @@ fn module(cx: &mut PolicyContext<'_>, path: &FieldPath, source: &api::Wasm) -> O
     let api::Wasm { name, vm_sharing_scope, root_id, code, config, fail_open, env } = source;
     super::check_code_is_allowed(cx, path)?;
 
+    // In a cluster, a module may come from any tenant, and is kept away from the others. With files, there is one operator.
     let is_isolated = cx.view.engine().source != Source::Files;
     let mut host_env_keys =
         env.as_ref().map(|api::WasmEnv { host_keys }| host_keys.clone()).unwrap_or_default();
@@ -48,7 +49,7 @@ fn module(cx: &mut PolicyContext<'_>, path: &FieldPath, source: &api::Wasm) -> O
         Some(api::VmSharingScope::Other(other)) => return cx.unknown(&path.field("vmSharingScope"), other),
     };
     if shares_vm {
-        // Only modules with equal lists can share a VM.
+        // Modules share a VM only if their lists of variables are equal. Sorting keeps the order from mattering.
         host_env_keys.sort();
         host_env_keys.dedup();
     }
@@ -107,7 +108,8 @@ fn registered_file(cx: &mut PolicyContext<'_>, path: &FieldPath, name: Option<&s
 
 /// Reports an error and returns `None` unless the policy may read the environment variables of the Gateway's proxies.
 ///
-/// A proxy's environment can hold the Secrets of its pod's namespace, so only a policy of that namespace may read it.
+/// A proxy's environment can hold Secrets of the namespace that its pod runs in, which is the Gateway's. So only a policy
+/// in that namespace may read it. Merged Gateways share their proxies, so there no policy may.
 fn check_environment_access(cx: &mut PolicyContext<'_>, path: &FieldPath) -> Option<()> {
     let Some(gateway) = cx.gateway().cloned() else { return Some(()) };
 

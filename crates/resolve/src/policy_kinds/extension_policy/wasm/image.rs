@@ -12,7 +12,8 @@ const DOCKER_HUB: &str = "registry-1.docker.io";
 
 /// Parses a reference, or returns `None` if it is malformed.
 ///
-/// The parts of the result have no character that would change the meaning of a URL.
+/// The parts of the result contain no character that would change the meaning of a URL, so they can be put into one
+/// without escaping.
 pub(super) fn parse(text: &str) -> Option<ImageReference> {
     let text = text.strip_prefix("oci://").unwrap_or(text);
     let (name, digest) = match text.split_once('@') {

@@ -54,8 +54,8 @@ fn find(config: &Value, image: &ImageReference) -> Option<RegistryLogin> {
     Some(RegistryLogin::Basic(basic.into()))
 }
 
-/// The length of the prefix of the image's repository that a key of `auths` names. `None` if the key is not for this
-/// image.
+/// How specific a key of `auths` is for this image. A key such as `registry.example.com/team` names a registry and a
+/// prefix of repositories. The result is the length of that prefix. `None` if the key does not match the image.
 fn matched_length(key: &str, image: &ImageReference) -> Option<usize> {
     // A key may be the URL of the registry's API, such as `https://index.docker.io/v1/`.
     let key = key.split_once("://").map_or(key, |(_, rest)| rest).trim_end_matches('/');

@@ -49,7 +49,8 @@ pub(super) fn request(
         }
     };
 
-    // A new revision makes the module be downloaded again. That is pointless if a checksum pins its content.
+    // A download is repeated whenever its `revision` changes. With the pull policy `Always`, that should happen at each
+    // edit of the policy. But it would be pointless if a checksum pins the module's content.
     let may_change = pulls_always && request.sha256.is_none();
     let revision = may_change.then(|| revision(cx, path, wasm));
     Some(DownloadRequest { revision, ..request })
@@ -75,6 +76,8 @@ fn from_registry(
     let Some(image) = image::parse(url) else {
         return cx.invalid(&url_path, "must be an image reference, such as registry.example.com/filter:v1");
     };
+
+    // This only checks that we may download from the registry's host.
     checked_url(cx, &url_path, &format!("https://{}", image.registry))?;
 
     let login = match pull_secret_ref {
@@ -132,9 +135,10 @@ fn given_authorities(cx: &mut PolicyContext<'_>, path: &FieldPath, tls: &WasmCod
     }
 }
 
-/// A value that changes when the policy is edited, but not when its status is written.
+/// A value that changes when the policy is edited, but not when only its status is written.
 ///
-/// The generation of an object from a file does not count edits, so the module's settings are hashed too.
+/// For a policy in a cluster, its generation and annotations show that. A policy from a file keeps its generation when it
+/// is edited, so the module's settings are hashed too.
 fn revision(cx: &PolicyContext<'_>, path: &FieldPath, wasm: &Wasm) -> Arc<str> {
     let policy = cx.author(path);
     let metadata = cx.view.object(&policy).map(Object::metadata);
