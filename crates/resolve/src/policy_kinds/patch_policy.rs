@@ -1,7 +1,8 @@
 //! EnvoyPatchPolicy: which patches a Gateway has, and the status of each policy.
 //!
-//! All policies on a target apply, so none conflicts with another. Whether a patch can be applied is known only to the
-//! engine, which reports those that fail.
+//! Such a policy holds JSON patches for the xDS resources that we generate for Envoy. Unlike with other policies, all of
+//! those on one target apply, so they never conflict. Only the engine can tell whether a patch fits the resources. It
+//! reports the patches that fail, and we put that in the status.
 //!
 //! Source: Envoy Gateway's conditions `Accepted` and `Programmed` for this kind.
 
@@ -67,7 +68,7 @@ fn patch_target(view: &View<'_>, gateway: &ObjectKey) -> Option<ObjectKey> {
 /// The patches of the EnvoyPatchPolicy `key`. `None` if it does not exist.
 fn patch_set(view: &View<'_>, key: &ObjectKey) -> Option<XdsPatchSet> {
     let Object::EnvoyPatchPolicy(policy) = view.object(key)? else { return None };
-    // `rejection` checks the type and the target.
+    // The two skipped fields have been checked by `rejection`.
     let EnvoyPatchPolicySpec { patch_type: _, json_patches, priority, target_ref: _ } = &policy.spec;
 
     let patches = json_patches.iter().map(|patch| XdsPatch {
@@ -133,6 +134,7 @@ pub(crate) fn outcome(view: &View<'_>, key: &ObjectKey) -> Outcome {
     let mut entries = Vec::new();
     let mut findings = Vec::new();
     for target in all_targets(view, key) {
+        // In a cluster, a missing target may just not have been created yet. With files, it is a mistake.
         if view.object(&target.object).is_none() && view.engine().source == Source::Files {
             let message = format!("the target {} does not exist", target.object);
             findings.push(Finding::new(&POLICY_NO_TARGET, FieldPath::of("spec").field("targetRef"), message));
@@ -162,9 +164,10 @@ pub(crate) fn outcome(view: &View<'_>, key: &ObjectKey) -> Outcome {
         }
     }
 
+    // A status has room for only a limited number of ancestors.
     entries.truncate(capacity(view, key));
 
-    // Each ancestor adds the same findings.
+    // Each ancestor has added the same findings, so drop the repeats.
     findings.dedup();
 
     let status = if entries.is_empty() {
@@ -175,7 +178,7 @@ pub(crate) fn outcome(view: &View<'_>, key: &ObjectKey) -> Outcome {
     Outcome::new(key, status, &findings)
 }
 
-/// Why the engine left the policy's patches out.
+/// The errors that the engine has reported for the policy's patches. Any of them means that the patches are not applied.
 fn failures(view: &View<'_>, key: &ObjectKey) -> Vec<Finding> {
     let finding = |cause, message: &Arc<str>| {
         let one_line = message.split_whitespace().collect::<Vec<_>>().join(" ");

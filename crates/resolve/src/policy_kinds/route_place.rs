@@ -1,4 +1,7 @@
-//! The input and output of applying a policy of any kind to a route on one listener.
+//! The input and output of applying a policy of any kind to a route on one listener: `RoutePlace` and `PolicyEffects`.
+//!
+//! A route inherits policies from the listener and Gateway that it attaches to. So policies are applied once for each of
+//! its listeners, and the results, the route's *variants*, can differ.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -19,16 +22,18 @@ use crate::base::view::View;
 pub(crate) struct PolicyEffects {
     /// The clusters that have settings from a policy.
     pub(crate) clusters: BTreeMap<ClusterKey, Arc<Cluster>>,
-    /// The BackendTrafficPolicies whose active health check is skipped for some backend.
+    /// The BackendTrafficPolicies whose active health check is left out for some backend, because it could reach a
+    /// blocked address.
     pub(crate) skipped_checks: BTreeSet<ObjectKey>,
     pub(crate) backend_policies: BTreeSet<BackendPolicyUse>,
     /// The findings about settings that a Service parent cannot serve.
     pub(crate) mesh_findings: Vec<Finding>,
-    /// The findings about settings that give way to an endpoint picker.
+    /// The findings about settings that are ignored, because the endpoint picker of an InferencePool takes precedence.
     pub(crate) picker_findings: Vec<Finding>,
     /// The policies that fail traffic on the current listener, because they cannot be enforced.
     pub(crate) failed_policies: BTreeSet<ObjectKey>,
-    /// Whether the route needs variants: a policy applies to it, or it differs between listeners for another reason.
+    /// Whether the route needs variants. This becomes true when a policy applies to the route. It is true from the start
+    /// if the route differs between listeners for another reason.
     pub(crate) has_applied: bool,
 }
 

@@ -21,13 +21,14 @@ use crate::policy_kinds::conversion::PolicyContext;
 
 pub(crate) use ext_auth::{checks_as_forward_auth, describe_route};
 
-/// The filters for HTTP and gRPC rules. The model decides their order.
+/// The filters for HTTP and gRPC rules. The order in which they run is not decided here, but by the model's filter order.
 pub(crate) fn filters(
     cx: &mut PolicyContext<'_>,
     path: &FieldPath,
     spec: &SecurityPolicySpec,
 ) -> Vec<Filter> {
-    // Specs are destructured without `..`, so that a new field cannot go unenforced.
+    // This pattern, like those in the submodules, names every field. A new field then fails to compile until it is
+    // handled, and so cannot silently go unenforced.
     let SecurityPolicySpec {
         merge_type: _,
         api_key_auth,

@@ -1,7 +1,10 @@
 //! Recognizes patches that ask only for what the native proxy does anyway.
 //!
-//! The native proxy applies no patches. For two kinds that does not matter, and the policy is told so: patches that
-//! allow protocol upgrades, and patches that prefer the compressor which the Gateway's policy lists first.
+//! The native proxy applies no patches, so an EnvoyPatchPolicy normally gets a finding that it has no effect. But two
+//! kinds of patches only ask for what the native proxy already does, and their policy is told that it is not needed:
+//!
+//! - patches that allow protocol upgrades, such as WebSocket
+//! - patches that make Envoy prefer the compressor which the Gateway's BackendTrafficPolicy lists first
 
 use portcullis_api::{Kind, Object, ObjectKey};
 use serde_json::Value;
@@ -28,7 +31,8 @@ fn changes_nothing(operation: &Value, first_coding: Option<&str>) -> bool {
     }
     let Some(value) = operation.get("value") else { return false };
 
-    // The patched field is the last word of the two paths, whatever indexes and punctuation follow it.
+    // An operation locates its field by `jsonPath`, `path` or both. We only need the field's name, which is the last
+    // word in them, ignoring any indexes and punctuation after it.
     let location = format!("{}/{}", text("jsonPath"), text("path"));
     let patched_field =
         location.rsplit(|c: char| !c.is_ascii_alphabetic() && c != '_').find(|word| !word.is_empty());
@@ -43,7 +47,8 @@ fn changes_nothing(operation: &Value, first_coding: Option<&str>) -> bool {
     }
 }
 
-/// Whether a compressor's whole configuration is Envoy Gateway's, apart from `choose_first`.
+/// Whether a patch that replaces a compressor's whole configuration only turns on `choose_first`. All its other fields,
+/// at any depth, must be the ones that Envoy Gateway generates anyway.
 fn is_default_compressor(config: &Value) -> bool {
     let Some(fields) = config.as_object() else { return false };
 
@@ -68,7 +73,8 @@ fn allows_upgrades(value: &Value) -> bool {
     }
 }
 
-/// Whether the native proxy allows an upgrade type by default. It allows all but those that carry further requests.
+/// Whether the native proxy allows an upgrade type by default. It allows all except those that open a tunnel for further
+/// HTTP requests, such as `h2c`.
 fn is_allowed_by_default(upgrade_type: &str) -> bool {
     let upgrade_type = upgrade_type.to_ascii_lowercase();
     !["connect", "h2", "http/", "tls/"].iter().any(|prefix| upgrade_type.starts_with(prefix))

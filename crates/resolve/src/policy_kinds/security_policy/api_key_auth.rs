@@ -51,7 +51,7 @@ fn key_sources(cx: &mut PolicyContext<'_>, path: &FieldPath, source: &api::Extra
 
 /// Reads the Secrets in `credentialRefs`. Returns their origins and the API keys.
 ///
-/// Each entry of a Secret is a client. If several Secrets name a client, the first gives its key.
+/// Each entry of a Secret maps a client's name to its API key. If several Secrets name the same client, the first wins.
 ///
 /// Source: `APIKeyAuth.credentialRefs` field documentation.
 fn read_keys(
@@ -83,7 +83,7 @@ fn read_keys(
                 );
             }
 
-            // The client's name can be forwarded in a header.
+            // The client's name may be sent to the backend in a header, so it must be a valid header value.
             cx.header_value(&path, &client)?;
             by_client.insert(client, key);
         }

@@ -17,7 +17,7 @@ use crate::base::engine::Capability;
 use crate::policy_kinds::conversion::PolicyContext;
 use crate::references::filter_builders::authorization;
 
-/// The filter for HTTP rules. `jwt` has the providers that principals may name.
+/// The filter for HTTP rules. `jwt` is the policy's `spec.jwt`, whose providers the rules may refer to.
 pub(super) fn filter(
     cx: &mut PolicyContext<'_>,
     path: &FieldPath,
@@ -26,7 +26,7 @@ pub(super) fn filter(
 ) -> Option<Filter> {
     let api::Authorization { rules, default_action } = source;
 
-    // All rules are converted before an invalid one ends the conversion, so that each reports its errors.
+    // Convert all rules before giving up on an invalid one, so that the user sees the errors of all of them at once.
     let converted: Vec<Option<AuthorizationRule>> =
         rules.iter().enumerate().map(|(index, source)| rule(cx, path, index, source, jwt)).collect();
     let default_action = match default_action {
@@ -34,7 +34,7 @@ pub(super) fn filter(
         None => AuthorizationAction::Deny,
     };
 
-    // Leaving out an invalid rule could let its requests pass.
+    // One invalid rule makes the whole block invalid. Just leaving it out could let in requests that it should deny.
     let rules: Vec<AuthorizationRule> = converted.into_iter().collect::<Option<_>>()?;
     let has_locations = rules.iter().any(|rule| !rule.locations.is_empty());
     let geo_ip = if has_locations { geo_ip::databases(cx, path, &rules)? } else { GeoIpDatabases::new() };
@@ -54,7 +54,8 @@ pub(super) fn l4_filter(
             return cx.invalid(&path, format_args!("a {route_kind} can only be authorized by clientCIDRs"));
         }
     }
-    filter(cx, path, source, None)
+    let jwt = None;
+    filter(cx, path, source, jwt)
 }
 
 /// Gives an L4 route the rules of an authorization filter.
@@ -184,7 +185,7 @@ fn jwt_principal(
     let api::JwtPrincipal { provider, claims, scopes } = source;
     let provider = Arc::clone(provider);
 
-    // A Deny rule for a misspelt provider would never match.
+    // An unknown provider must be an error. A Deny rule with a misspelt provider would otherwise silently never match.
     let is_declared = jwt.is_some_and(|jwt| jwt.providers.iter().any(|declared| declared.name == provider));
     if !is_declared {
         return cx.invalid(&path.field("provider"), format_args!("spec.jwt has no provider {provider:?}"));
@@ -209,7 +210,8 @@ fn claim(cx: &mut PolicyContext<'_>, path: &FieldPath, source: &api::JwtClaim) -
         );
     }
 
-    // A name such as `example.com/role` is probably meant as one claim. A Deny rule with it would never match.
+    // A name such as `example.com/role` is probably meant as one claim, but is read as the claim `com/role` inside
+    // `example`. A Deny rule with that name would silently never match, so we warn.
     if claim_keys(name).nth(1).is_some_and(|key| key.contains('/')) {
         let problem =
             "dots separate the keys of nested claims, so it does not match a claim with this whole name";
@@ -228,7 +230,7 @@ fn path_condition(
     let api::PathMatch { match_type, value, invert } = source;
     let condition = cx.path_match(path, match_type, value)?;
 
-    // No request would match such a path, and a Deny rule would have no effect.
+    // No request can match a path that is malformed or has a query. A Deny rule for it would silently have no effect.
     if let PathMatch::Exact(text) | PathMatch::Prefix(text) = &condition {
         if let Err(error) = portcullis_model::canonical_path(text) {
             return cx.invalid(&path.field("value"), error);

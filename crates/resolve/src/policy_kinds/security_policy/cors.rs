@@ -39,8 +39,8 @@ pub(super) fn filter(cx: &mut PolicyContext<'_>, path: &FieldPath, source: &api:
     }))
 }
 
-/// Converts an entry of `allowOriginRegexes`. As in Envoy Gateway, one that matches every origin, such as `.*`, is
-/// taken for a mistake.
+/// Converts an entry of `allowOriginRegexes`. An expression that matches every origin, such as `.*`, is rejected as a
+/// mistake. As in Envoy Gateway, we detect that by testing whether it matches the text `*`, which is no real origin.
 fn origin_regex(cx: &mut PolicyContext<'_>, path: &FieldPath, text: &str) -> Option<Pattern> {
     let regex = cx.pattern(path, text)?;
     if regex.matches(b"*") {

@@ -11,11 +11,11 @@ use crate::references::downloads::{self, Download};
 /// What follows the issuer in the document's URL.
 pub(super) const WELL_KNOWN_PATH: &str = "/.well-known/openid-configuration";
 
-/// The issuer's discovery document, which is `null` if it is not JSON. If the download is skipped, a document with
-/// placeholder endpoints stands in.
+/// The issuer's discovery document, which is `null` if it is not JSON. Commands that only inspect a configuration skip
+/// the download. They get a document with placeholder endpoints instead.
 ///
-/// The document comes from the issuer's own address, not from `backend`, the service in `backendRefs`. But if that
-/// service has CAs, they verify the issuer's certificate.
+/// `backend` is the service in `backendRefs`, if any. The document is not fetched through it, but from the issuer's own
+/// address. Only the service's trusted CAs are used, to verify the issuer's certificate.
 pub(super) fn document(
     cx: &mut PolicyContext<'_>,
     path: &FieldPath,

@@ -27,8 +27,8 @@ const ANNOTATION_PREFIX: &str = "gateway.envoyproxy.io/";
 const DEFAULT_BODY_LIMIT: u32 = 32_768;
 
 pub(super) fn filter(cx: &mut PolicyContext<'_>, path: &FieldPath, source: &api::ExtAuth) -> Option<Filter> {
-    // An invalid policy fails open by leaving the filter out. That is unsafe if the service sets headers, because a
-    // client could then supply the headers that the backend expects from the service.
+    // With `failOpen`, an invalid `extAuth` is normally just left out. That is unsafe if the service sets headers for
+    // the backend. Without the filter, nothing would remove those headers, and a client could forge them.
     let sets_headers = source.http.as_ref().is_some_and(|http| !http.headers_to_backend.is_empty());
     let may_be_left_out = source.fail_open == Some(true) && !sets_headers;
 
@@ -80,6 +80,7 @@ fn convert(cx: &mut PolicyContext<'_>, path: &FieldPath, source: &api::ExtAuth) 
         AuthProtocol::Grpc
     };
 
+    // With a limit of 0, no body is sent to the service.
     let request = CheckRequest {
         protocol,
         headers: cx.header_names(&path.field("headersToExtAuth"), headers_to_ext_auth),
@@ -88,8 +89,8 @@ fn convert(cx: &mut PolicyContext<'_>, path: &FieldPath, source: &api::ExtAuth) 
     Some(external_auth::filter(service, request, options))
 }
 
-/// Whether [`FORWARD_AUTH_ANNOTATION`] is on. If the settings are merged from two policies, the annotation counts only
-/// on the policy that names the service.
+/// Whether the policy has [`FORWARD_AUTH_ANNOTATION`], which makes us call the HTTP service as Traefik and Caddy do. If
+/// the settings are merged from two policies, the annotation counts only on the policy that names the service.
 pub(crate) fn checks_as_forward_auth(
     cx: &mut PolicyContext<'_>,
     path: &FieldPath,
@@ -193,7 +194,8 @@ fn referenced_value(
         return Some(ContextValue::Text(text.into()));
     }
 
-    // Envoy Gateway decodes the value once more than Kubernetes does, so existing Secrets are written that way.
+    // Envoy Gateway decodes the value from base64 a second time, after Kubernetes has. Existing Secrets are written for
+    // that, so we do the same.
     let decoded = BASE64_STANDARD.decode(bytes.trim_ascii()).ok();
     let Some(text) = decoded.and_then(|decoded| String::from_utf8(decoded).ok()) else {
         return cx.invalid(path, "a Secret's value must itself be UTF-8 text in base64, as in Envoy Gateway");

@@ -58,9 +58,9 @@ pub(super) fn filter(cx: &mut PolicyContext<'_>, path: &FieldPath, source: &api:
     Some(Filter::Jwt(Arc::new(jwt)))
 }
 
-/// Whether a provider reads its tokens from this header, so that a claim must not be written to it.
-///
-/// The proxy removes a claim's header before it reads tokens, in all spellings with `-` and `_`.
+/// Whether any provider reads its tokens from this header. A claim must not be copied to such a header. The proxy removes
+/// the client's value of a claim's header before it reads tokens, so the token would be gone. It removes all spellings of
+/// the name with `-` and `_`, so those count too.
 fn carries_tokens(jwt: &JwtAuthentication, header: &HeaderName) -> bool {
     jwt.providers.iter().flat_map(|provider| &provider.locations).any(|location| match location {
         TokenLocation::Header { name, .. } => name.is_alias_of(header),
@@ -102,6 +102,7 @@ fn provider(cx: &mut PolicyContext<'_>, path: &FieldPath, source: &api::JwtProvi
     let locations = locations(cx, &path.field("extractFrom"), extract_from.as_ref());
     let claim_headers = cx.each(&path.field("claimToHeaders"), claim_to_headers, claim_header);
 
+    // `jwks` is unwrapped only now, so that errors in the other fields have been reported as well.
     Some(JwtProvider {
         name: Arc::clone(name),
         issuer,
@@ -146,9 +147,10 @@ struct RemoteKeys {
 }
 
 impl RemoteKeys {
-    /// The issuer as tokens spell it: the discovery document's, if that differs from `written` only in trailing slashes.
+    /// The issuer to expect in tokens. `written` is the issuer in the policy. If the discovery document's issuer differs
+    /// from it only in trailing slashes, the document's spelling is used, because that is what tokens carry.
     ///
-    /// Discovery ignores a trailing slash, so a policy's `oidc` works with either spelling, and its `jwt` should too.
+    /// Discovery ignores a trailing slash, so a policy's `oidc` works with either spelling. Its `jwt` should too.
     fn spelling_of_issuer(&self, written: Arc<str>) -> Arc<str> {
         match self.document.get("issuer").and_then(Value::as_str) {
             Some(discovered) if discovered.trim_end_matches('/') == written.trim_end_matches('/') => {

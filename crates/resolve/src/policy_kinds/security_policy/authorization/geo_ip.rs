@@ -1,4 +1,5 @@
-//! Converts `clientIPGeoLocations`, and checks that the listener and its EnvoyProxy have what they need.
+//! Converts `clientIPGeoLocations`, the authorization conditions on a client's location. It also checks what they need:
+//! the listener must be able to find the client's address, and the Gateway's EnvoyProxy must have the GeoIP databases.
 
 use portcullis_api::FieldPath;
 use portcullis_api::security_policy::authorization::{AnonymousMatch, ClientIpGeoLocation};
@@ -73,9 +74,11 @@ pub(super) fn databases(
 
 /// Why a listener with these options cannot locate its clients. `None` if it can.
 ///
-/// As in Envoy Gateway, the listener must say where the client's address is. Behind a load balancer, all clients would
-/// otherwise be in the load balancer's location.
+/// As in Envoy Gateway, a ClientTrafficPolicy must say explicitly how to find the client's address. Without that, behind
+/// a load balancer, all clients would seem to be where the load balancer is.
 fn detection_problem(options: &ClientOptions) -> Option<&'static str> {
+    // The options alone cannot tell an explicit choice of the peer's address from the default. So we look at the record
+    // of which fields the policy has set.
     let has_detection = options
         .effective_policy
         .as_ref()
