@@ -38,7 +38,8 @@ pub(super) fn filter(
     source: &api::Oidc,
     jwt: Option<&Jwt>,
 ) -> Option<Filter> {
-    // The functions that take `source` read the skipped fields.
+    // Every field is named, so that a new one cannot be forgotten. Those that are skipped here are read by the functions
+    // below that are given `source`.
     let api::Oidc {
         provider,
         client_id: _,
@@ -64,7 +65,7 @@ pub(super) fn filter(
         pass_through_auth_header,
     } = source;
 
-    // These are all converted before the first `?`, so that an invalid one does not hide the diagnostics of the others.
+    // These are all converted before the first `?`, so that the user sees the errors of all of them at once.
     let client_id = client_id(cx, path, source);
     let client_secret = secret(cx, &path.field("clientSecret"), client_secret, CLIENT_SECRET_KEY);
     let provider = provider::provider(cx, &path.field("provider"), provider);
@@ -82,6 +83,7 @@ pub(super) fn filter(
         Some(false) | None => Vec::new(),
     };
 
+    // A `defaultTokenTTL` of zero means that there is no default. `lifetime` would report it as an error.
     let default_token_ttl = default_token_ttl.filter(|ttl| !ttl.is_zero());
     Some(Filter::Oidc(Arc::new(OidcAuthentication {
         policy: origin(&cx.author(path)),
@@ -182,8 +184,8 @@ fn redirect(
     Some((url_with_operators(cx, path, text)?, callback_path))
 }
 
-/// Parses a URL that may hold parts of the request, as `%REQ()%` operators. Envoy parses the operators for each request,
-/// so an invalid one must never reach it.
+/// Parses a URL that may include parts of the request, as `%REQ()%` operators. It must be checked strictly here. Envoy
+/// does not parse the operators when it loads the configuration, but only for each request.
 fn url_with_operators(cx: &mut PolicyContext<'_>, path: &FieldPath, text: &str) -> Option<FormatString> {
     let url = match FormatString::new(text) {
         Ok(url) => url,
@@ -210,7 +212,9 @@ fn is_supported_url_part(part: &Part) -> bool {
 fn is_supported_field(name: &str) -> bool {
     !name.starts_with(':') || matches!(name, ":authority" | ":scheme")
 }
-/// The path of a redirect URL, or `None` if the URL is invalid. The path is also the `Path` attribute of cookies.
+
+/// The path of a redirect URL, or `None` if the URL is invalid. The path is also used as the `Path` attribute of
+/// cookies, so characters that are special in a `Set-Cookie` header are not allowed.
 fn callback_path(url: &str) -> Option<Arc<str>> {
     let (scheme, rest) = url.split_once("://")?;
     let (authority, path) = rest.split_at_checked(rest.find('/')?)?;
@@ -297,7 +301,8 @@ fn pass_through(
     if jwt.is_some_and(|jwt| jwt.fail_open == Some(true)) {
         return cx.invalid(path, "with spec.jwt.failOpen, any request with the header would pass");
     }
-    // The ID token's header is removed before the JWT filter runs, which would then see a request without a token.
+    // The OIDC filter removes the client's value of the `forwardIDToken` header. If a JWT provider read its tokens from
+    // that header, a request would skip the login because it has a token, and then reach the JWT filter without one.
     let is_removed = |name: &HeaderName| id_token_header.is_some_and(|header| header.is_alias_of(name));
     if let Some((name, _)) = conditions.iter().find(|(name, _)| is_removed(name)) {
         return cx.invalid(
@@ -319,6 +324,7 @@ fn token_headers(jwt: &Jwt) -> Vec<(HeaderName, StringMatch)> {
 
     for provider in &jwt.providers {
         let Some(extractor) = &provider.extract_from else {
+            // This is where a provider looks by default.
             add("authorization", "Bearer ");
             continue;
         };

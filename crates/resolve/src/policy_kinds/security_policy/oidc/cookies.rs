@@ -35,6 +35,8 @@ pub(super) fn cookies(
 
     let uid = cx.uid(path);
     let names = names(cx, &path.field("cookieNames"), source.cookie_names.as_ref(), &uid);
+
+    // The key is derived from the policy's name and UID, its provider and its client ID.
     let identity =
         [&*cx.author(path).to_string(), &uid, source.provider.issuer.as_str(), client_id].join("\0");
     Some(OidcCookies {
@@ -47,7 +49,8 @@ pub(super) fn cookies(
 }
 
 /// The names of the policy's cookies. The default names end in the same hash of the policy's UID as in Envoy Gateway,
-/// because backends read them. Policies may choose the same names, since no key depends on them.
+/// because backends may read these cookies by name. Two policies may safely choose the same names, because each has its
+/// own key, and the keys do not depend on the names.
 fn names(
     cx: &mut PolicyContext<'_>,
     path: &FieldPath,
@@ -68,6 +71,8 @@ fn names(
     } = source;
 
     let mut names = OidcCookieNames::with_suffix(suffix.as_ref().map_or(&hash, api::CookieSuffix::as_str));
+
+    // In the order of `OidcCookieNames::by_field`.
     let written =
         [access_token, id_token, refresh_token, oauth_expires, oauth_hmac, oauth_nonce, code_verifier];
     for ((field, name), written) in names.by_field().into_iter().zip(written) {
@@ -92,15 +97,18 @@ fn names(
     Some(names)
 }
 
-/// Whether an engine could give this name to a chunk of one of the cookies, as in `NAME.1`, `NAME_0` or `NAME_chunks`.
+/// Whether `name` could collide with a chunk of one of the other cookies. The engines split a long token over several
+/// cookies, with names such as `NAME.1`, `NAME_0` or `NAME_chunks`.
 fn is_chunk_name(name: &str, names: &OidcCookieNames) -> bool {
     let Some((base, end)) = name.rsplit_once(['.', '_']) else { return false };
     names.all().contains(&base) && (end == "chunks" || end.parse::<u8>().is_ok())
 }
 
-/// Derives the policy's key from the shared one and the policy's `identity`. A session is therefore valid for one policy
-/// only, and ends if that policy changes its provider or client. It also keeps the keys for the policies of other fleets
-/// out of a fleet's configuration.
+/// The key that encrypts and signs this policy's cookies. It is derived from the controller's one shared key and the
+/// policy's `identity`.
+///
+/// So a session is valid for only one policy, and ends if that policy changes its provider or client. And proxies are
+/// sent only the keys of their own policies, so they cannot forge the sessions of another Gateway's policies.
 fn policy_key(cx: &mut PolicyContext<'_>, path: &FieldPath, identity: &str) -> Option<Credential> {
     let shared = match cx.view.oidc_key() {
         Some(Ok(key)) => Ok(key),

@@ -17,7 +17,7 @@ pub(super) fn redirect(
 ) -> Option<PostLogoutRedirect> {
     let api::OidcPostLogoutRedirect { uri, disabled } = source.post_logout_redirect.as_ref()?;
     let path = path.field("postLogoutRedirect");
-    // A merge can give both fields. As in Envoy Gateway, the URI then counts.
+    // Merging two policies can leave both `uri` and `disabled` set. As in Envoy Gateway, `uri` then wins.
     let redirect = match uri {
         Some(uri) if is_web_url(uri) => {
             PostLogoutRedirect::Url(url_with_operators(cx, &path.field("uri"), uri)?)

@@ -17,7 +17,8 @@ use crate::references::cluster_settings::service_retry;
 /// Envoy Gateway's time limit for a token request.
 const DEFAULT_TIMEOUT: Duration = Duration::from_secs(10);
 
-/// Microsoft Entra ID's documents for several tenants have this in place of a part of the issuer.
+/// Microsoft Entra ID's discovery documents for several tenants have this placeholder in their issuer. No token has
+/// such an issuer, so it is not checked then.
 const TENANT_PLACEHOLDER: &str = "{tenantid}";
 
 /// Converts `oidc.provider`. The discovery document is fetched only if the policy lacks the authorization or the token
@@ -75,6 +76,7 @@ pub(super) fn provider(
 fn non_empty(url: Option<&str>) -> Option<&str> {
     url.filter(|url| !url.is_empty())
 }
+
 /// An endpoint's URL in normal form, which has a path and only visible ASCII.
 fn endpoint(cx: &mut PolicyContext<'_>, path: &FieldPath, text: Option<&str>) -> Option<Arc<str>> {
     let Some(text) = text else {
