@@ -30,14 +30,14 @@ use upstreams::LookedUp;
 #[derive(Default)]
 pub struct ModelAssembler {
     store: ResourceStore,
-    /// Whether the model has to be rebuilt.
+    /// Whether the store has changes that `complete` lacks, so that the next call of `model` has to rebuild the model.
     changed: bool,
     complete: Option<CompleteModel>,
-    /// What the last rebuild lacked. While this is set, `complete` is older than the store.
+    /// The resource that the last rebuild failed for lack of. While this is set, `complete` is older than the store.
     missing: Option<MissingResource>,
 }
 
-/// The last complete model, and its parts.
+/// The last model in which every reference resolved, with the indexes that are needed to update it in place.
 #[derive(Default)]
 struct CompleteModel {
     model: Arc<Model>,
@@ -55,14 +55,16 @@ impl ModelAssembler {
         ModelAssembler::default()
     }
 
-    /// Applies one response and returns the rejected resources. All resources of Envoy's types are rejected.
+    /// Applies one xDS response, and returns the resources that it rejects. A native proxy has no use for Envoy's
+    /// resource types, so it rejects every resource of such a type.
     pub fn apply(
         &mut self,
         kind: ResourceType,
         changed: Vec<ReceivedResource>,
         removed: &[String],
     ) -> Vec<RejectedResource> {
-        // A change can be applied in place only to a model that reflects everything received before it.
+        // A change can be applied in place only to a model that reflects everything received before the change. That is
+        // not so if a rebuild is pending, if the last rebuild failed, or if the update of some resource was rejected.
         let is_current = !self.changed && self.missing.is_none() && !self.store.is_partly_outdated();
         let names: Vec<String> =
             changed.iter().map(|resource| &resource.name).chain(removed).cloned().collect();
@@ -89,6 +91,9 @@ impl ModelAssembler {
                 }
                 Err(missing) => {
                     self.missing = Some(missing);
+
+                    // The old model stays in use until the missing resource arrives. Pods come and go meanwhile, so
+                    // its endpoints are still kept up to date.
                     if let Some(complete) = &mut self.complete {
                         upstreams::update_endpoints(&mut complete.model, &self.store);
                     }

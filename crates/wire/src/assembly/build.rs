@@ -1,4 +1,9 @@
 //! On the proxy: builds ports, listeners and the whole model from the resources that the controller sent.
+//!
+//! Resources refer to each other by name, and a lookup by name has three outcomes:
+//! - `Ok(Some(_))`: the resource is usable.
+//! - `Ok(None)`: the resource is *unusable*, for example because it could not be decoded. The model is built without it.
+//! - `Err(MissingResource)`: the resource has not arrived yet. No model is built until it has.
 
 use std::collections::HashMap;
 use std::sync::Arc;
@@ -26,7 +31,8 @@ pub(super) struct Builder<'a> {
     listeners: HashMap<Reference, Arc<Listener>>,
 }
 
-/// Reuses the previous allocation if its value is equal.
+/// Wraps `new` in an `Arc`, or returns `previous` if the two are equal. So the unchanged parts of a rebuilt model can be
+/// recognized by comparing pointers.
 pub(super) fn reuse<T: PartialEq>(previous: Option<&Arc<T>>, new: T) -> Arc<T> {
     match previous {
         Some(previous) if **previous == new => Arc::clone(previous),
@@ -158,6 +164,7 @@ impl<'a> Builder<'a> {
 
         let listener_options = &body.tuning;
         for collector in listener_options.collectors(&body.access_logs) {
+            // The lookup adds the collector's cluster to the model. The listener works even if that cluster is unusable.
             self.upstreams.cluster(collector)?; // telemetry for an unusable collector is dropped
         }
         let access_logs = match previous {
@@ -203,6 +210,8 @@ impl<'a> Builder<'a> {
         if let Some(validation) = &body.clients {
             let existing = previous.and_then(|server| server.clients.as_ref());
             clients = self.upstreams.client_validation(validation, existing)?;
+
+            // Without a usable CA, clients cannot be validated. Serving without validation would admit anyone.
             if clients.is_none() {
                 return Ok(None);
             }
@@ -211,6 +220,7 @@ impl<'a> Builder<'a> {
             return Ok(None);
         }
 
+        // Some hostnames have a certificate or a client validation of their own.
         let mut by_host: std::collections::BTreeMap<_, HostTls> = Default::default();
         for (host, name) in &body.by_host {
             by_host.entry(host.clone()).or_default().certificate = self.upstreams.certificate(name)?;

@@ -1,7 +1,11 @@
 //! On the proxy: applies a response to the last model without visiting all routes.
 //!
-//! That covers changes to HTTP and gRPC routes, their rules, clusters and endpoints. Anything else takes a rebuild
-//! ([`super::build`]), which always gives the same model. The functions here return `None` to ask for one.
+//! A full rebuild ([`super::build`]) visits every route, which is wasteful when one route among thousands changes. So
+//! changes to HTTP and gRPC routes, their rules, clusters and endpoints are applied in place. The result is always the
+//! same model that a rebuild would give. The functions here return `None` if a change does take a rebuild.
+//!
+//! A cluster is *unusable* if it was rejected or its TLS settings cannot be built. The model then lacks the cluster, and
+//! the rules that would use it respond 500.
 
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::sync::Arc;
@@ -18,12 +22,12 @@ use crate::names;
 use crate::references::{AnyRoute, listener_clusters};
 use crate::use_counts::UseCounts;
 
-/// What keeps each cluster and its endpoints in the model.
+/// Counts the users of clusters and endpoints, so that each can be removed from the model when its last user goes.
 #[derive(Default)]
 pub(super) struct UpstreamUses {
     /// How many routes and listeners use each cluster.
     clusters: UseCounts<ClusterKey>,
-    /// How many of those clusters each backend has.
+    /// How many of the used clusters take their endpoints from each backend.
     backends: UseCounts<EndpointsKey>,
 }
 
@@ -51,6 +55,7 @@ enum Edit {
     Add,
     Remove,
 }
+
 impl CompleteModel {
     /// Applies a change of the resources with these names. `None` if that takes a rebuild.
     pub(super) fn apply_incrementally(
@@ -65,6 +70,7 @@ impl CompleteModel {
             ResourceType::NativeEndpoints => self.update_endpoints(changed, store),
             ResourceType::NativeRoute => self.update_routes(&changed.collect(), store),
             ResourceType::NativeRule => {
+                // A rule's name starts with the name of its route. A changed rule is handled by rebuilding that route.
                 let routes = changed.map(|rule| Some(names::route_of(rule)?.0));
                 self.update_routes(&routes.collect::<Option<_>>()?, store)
             }
@@ -79,6 +85,7 @@ impl CompleteModel {
         store: &ResourceStore,
     ) -> Option<()> {
         for name in changed.filter(|name| self.looked_up.endpoints.contains(*name)) {
+            // The first `?` returns if the resource is missing, and the second if it was rejected.
             let current = store.endpoints.get(ResourceType::NativeEndpoints, name).ok()??;
             if self.model.endpoints.get(&current.key) != Some(current) {
                 let endpoints = &mut Arc::make_mut(&mut self.model).endpoints;
@@ -98,6 +105,7 @@ impl CompleteModel {
         let mut upstreams = Upstreams::new(store, Some(&self.model));
         let mut replacements = Vec::new();
         for name in changed.filter(|name| self.looked_up.clusters.contains(*name)) {
+            // Each `?` here means that the cluster is missing or unusable, either now or in the last model.
             let key = &store.clusters.get(ResourceType::NativeCluster, name).ok()??.key;
             let old = self.model.clusters.get(key)?;
             let new = upstreams.cluster(key).ok()??;
@@ -138,7 +146,8 @@ impl CompleteModel {
 
     /// Builds those of the changed routes that are attached to a listener of the model. Also returns what they use.
     ///
-    /// `None` while any cluster is unusable: rules do not name such a cluster, so its users are not counted.
+    /// `None` while any cluster is unusable. A built rule has a 500 response in place of such a cluster, so the users
+    /// of the cluster cannot be counted.
     fn build_routes(
         &self,
         changed: &BTreeSet<&str>,
@@ -147,13 +156,15 @@ impl CompleteModel {
         let mut upstreams = Upstreams::new(store, Some(&self.model));
         let mut routes = Routes::new(store, Some(&self.routes));
         for name in changed {
+            // A route that was removed or rejected is not built, and so leaves the model.
             let Ok(Some(body)) = store.routes.get(ResourceType::NativeRoute, name) else { continue };
             if body.listeners.iter().any(|listener| self.listeners.contains_key(listener)) {
                 routes.get(&Reference::from(*name), &mut upstreams).ok()?;
             }
         }
 
-        // A cluster that was looked up and is not used is unusable.
+        // A lookup records a cluster as used unless the cluster is unusable. So all clusters are usable if the two
+        // counts are equal. This must hold both for the new routes and for the existing model.
         let used = upstreams.take_used();
         let are_usable = upstreams.looked_up.clusters.len() == used.clusters.len()
             && self.looked_up.clusters.len() == self.model.clusters.len();
@@ -162,7 +173,8 @@ impl CompleteModel {
 
     /// Copies of the affected listeners, with the `built` routes in place of the `changed` ones.
     ///
-    /// `None` if a listener has two variants of one route, as it may between two responses.
+    /// `None` if a listener would have two routes with the same key. The controller may send one route as several
+    /// resources, for different listeners. Between two responses, two of those resources may name the same listener.
     fn edited_listeners(
         &self,
         changed: &BTreeSet<&str>,
@@ -190,7 +202,8 @@ impl CompleteModel {
 
     /// Puts the listeners that differ into their ports. Addresses that shared a port still do.
     fn replace_listeners(&mut self, edited: HashMap<Reference, Listener>) {
-        // The new listeners, by the address of the old one. The ports keep the old ones alive, so no address is reused.
+        // The new listeners, by the pointer to the old listener that each replaces. The ports keep the old listeners
+        // alive, so no new allocation can get one of these pointers.
         let mut listeners: BTreeMap<*const Listener, Arc<Listener>> = BTreeMap::new();
         for (name, new) in edited {
             if let Some(current) = self.listeners.get_mut(&name).filter(|current| ***current != new) {
@@ -213,7 +226,7 @@ impl CompleteModel {
         Arc::make_mut(&mut self.model).ports = ports;
     }
 
-    /// Counts a use of a cluster. The first one adds the cluster and its endpoints from `used` to the model.
+    /// Counts a use of a cluster. The first use copies the cluster and its endpoints from `used` into the model.
     fn add_use(&mut self, key: &ClusterKey, used: &Used) {
         if !self.uses.clusters.add(key) {
             return;
@@ -229,8 +242,8 @@ impl CompleteModel {
         }
     }
 
-    /// Ends a use of a cluster. The last one removes it from the model, and its endpoints unless another cluster has
-    /// them.
+    /// Ends a use of a cluster. After the last use, the cluster is removed from the model. So are its endpoints, unless
+    /// another cluster shares them.
     fn remove_use(&mut self, key: &ClusterKey) {
         if !self.uses.clusters.remove(key) {
             return;

@@ -1,4 +1,9 @@
 //! On the proxy: joins the route and rule resources that the controller sent into the model's routes.
+//!
+//! Each rule is a resource of its own, so that changing one rule does not resend its whole route.
+//!
+//! A rule may refer to a cluster that is *unusable*: the proxy rejected it, or cannot build its TLS settings. Only the
+//! requests that need such a cluster then get a 500 response.
 
 use std::collections::HashMap;
 use std::sync::Arc;
@@ -28,7 +33,7 @@ pub(super) struct Routes<'a> {
     attached: HashMap<Reference, AttachedRoute>,
 }
 
-/// The routes attached to each listener.
+/// The names of the routes that are attached to each listener, by the listener's name.
 pub(super) fn routes_by_listener(store: &ResourceStore) -> HashMap<&str, Vec<&Reference>> {
     let mut attached: HashMap<&str, Vec<&Reference>> = HashMap::new();
     for (name, route) in store.routes.iter() {
@@ -93,7 +98,8 @@ impl<'a> Routes<'a> {
         Ok(Some(route))
     }
 
-    /// Builds an HTTP or gRPC route with its rules, leaving out rejected ones. Fails until `rule_count` have arrived.
+    /// Builds an HTTP or gRPC route with its rules, leaving out the rules that were rejected. Fails until `rule_count`
+    /// rules have arrived.
     fn route(
         &self,
         name: &str,
@@ -101,8 +107,11 @@ impl<'a> Routes<'a> {
         rule_count: usize,
         upstreams: &mut Upstreams<'_>,
     ) -> Result<Route, MissingResource> {
+        // The count comes from the network, so it is not trusted with the size of an allocation.
         let mut rules = Vec::with_capacity(rule_count.min(64));
         let mut received = 0;
+
+        // A rule's resource is named `<route name>#<index>`.
         for rule in self.store.rules.with_prefix(&format!("{name}#")) {
             received += 1;
             if let Some(rule) = rule {
@@ -113,12 +122,14 @@ impl<'a> Routes<'a> {
             return Err(MissingResource::Rule(name.into()));
         }
 
+        // The store orders names as text, which need not be the order of the indexes.
         rules.sort_by_key(|rule| rule.id.index);
         Ok(Route { origin: body.origin.clone(), age: body.age, hostnames: body.hostnames.clone(), rules })
     }
 }
 
-/// Builds a TCP, TLS or UDP route. One with authorization has its backends there, in place of `backends`.
+/// Builds a TCP, TLS or UDP route. A route with authorization rules has its backends in `body.authorized`, and
+/// `backends` is then ignored.
 fn l4_route(
     body: &RouteBody,
     backends: &[WeightedBackend],
@@ -147,6 +158,7 @@ fn servable_rule(rule: &Arc<Rule>, upstreams: &mut Upstreams<'_>) -> Result<Arc<
         return Ok(Arc::clone(rule));
     }
 
+    // A filter of the rule applies to all its requests, so the whole rule fails if a filter's cluster is unusable.
     for cluster in rule.filters.iter().flat_map(Filter::clusters) {
         if upstreams.cluster(cluster)?.is_none() {
             let action = Action::Fail(failure());
@@ -154,12 +166,14 @@ fn servable_rule(rule: &Arc<Rule>, upstreams: &mut Upstreams<'_>) -> Result<Arc<
         }
     }
 
+    // Otherwise the unusable cluster belongs to a backend, and only that backend's share of the requests fails.
     let Action::Forward(forward) = &rule.action else { return Ok(Arc::clone(rule)) };
     let backends = fail_unusable_backends(&forward.backends, upstreams)?;
     Ok(Arc::new(Rule { action: Action::Forward(Forward { backends }), ..(**rule).clone() }))
 }
 
-/// The backends, with 500 in place of those whose cluster, or that of one of their filters, is unusable.
+/// Copies the backends. A backend is replaced with a 500 response if its own cluster is unusable, or if one of its
+/// filters needs an unusable cluster.
 fn fail_unusable_backends(
     backends: &[WeightedBackend],
     upstreams: &mut Upstreams<'_>,

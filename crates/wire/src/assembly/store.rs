@@ -1,4 +1,9 @@
 //! On the proxy: the decoded resources that the controller sent, by type and name.
+//!
+//! If an update of a resource cannot be decoded, the update is rejected and the earlier version stays in use. That
+//! version is called *outdated*. The controller goes on to remove the resources that only the outdated version refers
+//! to, and will not send them again. Waiting for them would block every new model. So while anything is outdated, the
+//! store remembers the names of removed resources, and a lookup reports them as unusable instead of as not yet arrived.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
@@ -31,7 +36,7 @@ pub(super) struct TypeStore<T> {
     entries: BTreeMap<Reference, Option<T>>,
     /// Resources that stay in use because their next version was rejected. They may refer to removed resources.
     outdated: BTreeSet<Reference>,
-    /// Resources removed while an outdated one may refer to them. They are not waited for.
+    /// Resources that were removed while an outdated resource might refer to them. Lookups do not wait for these.
     removed_names: BTreeSet<Reference>,
 }
 

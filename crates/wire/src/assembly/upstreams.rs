@@ -1,5 +1,9 @@
 //! On the proxy: builds the model's clusters, endpoints, certificates and CAs from the resources that the controller
 //! sent.
+//!
+//! The model only gets the clusters that its routes and listeners use, so a cluster is built when it is first looked
+//! up. A lookup returns `Err` if a resource has not arrived yet, and then no model is built until it has. A lookup
+//! returns `Ok(None)` if the resource is *unusable*, for example because it was rejected for not being decodable.
 
 use std::collections::{BTreeMap, HashMap, HashSet};
 use std::sync::Arc;
@@ -25,7 +29,8 @@ pub(super) struct Upstreams<'a> {
     pub(super) looked_up: LookedUp,
 }
 
-/// The names that building a model looked up, successfully or not. Changes to other names do not affect it.
+/// The resource names that were looked up to build a model, whether the resources were usable or not. A change to a
+/// resource with any other name does not affect that model.
 #[derive(Default)]
 pub(super) struct LookedUp {
     pub(super) clusters: HashSet<String>,
@@ -78,6 +83,8 @@ impl<'a> Upstreams<'a> {
         let mut tls = None;
         if let Some(settings) = &body.tls {
             tls = self.tls(settings, previous.and_then(|cluster| cluster.tls.as_ref()))?;
+
+            // A cluster that requires TLS must not fall back to plain text.
             if tls.is_none() {
                 return Ok(None);
             }
@@ -93,7 +100,7 @@ impl<'a> Upstreams<'a> {
         Ok(Some(reuse(previous, cluster)))
     }
 
-    /// Records a cluster's endpoints as used. Rejected ones count as empty.
+    /// Records a cluster's endpoints as used. If their resource was rejected, the cluster gets no endpoints.
     fn use_endpoints(&mut self, key: &EndpointsKey) -> Result<(), MissingResource> {
         if !self.endpoints.contains_key(key) {
             let name = names::endpoints(key);
@@ -150,6 +157,8 @@ impl<'a> Upstreams<'a> {
         previous: Option<&Arc<ClientValidation>>,
     ) -> Result<Option<Arc<ClientValidation>>, MissingResource> {
         let existing = previous.map(|clients| &clients.authorities);
+
+        // A validation that names no CAs is usable, unlike one whose CAs were all rejected.
         let authorities = match body.authorities.as_slice() {
             [] => Some(Arc::new(CaSet::empty())),
             names => self.ca_set(names, existing)?,
