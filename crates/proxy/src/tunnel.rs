@@ -4,7 +4,11 @@
 //! Each direction copies through a buffer. After a large read between two plain TCP sockets, it switches to zero-copy
 //! `splice(2)` until reads become small again.
 //!
-//! The caller must close both connections as soon as a tunnel ends: on plain TCP, that sends the last FIN.
+//! The caller must close both connections as soon as a tunnel ends. On plain TCP we skip the last `shutdown`, and rely on
+//! that close to send the FIN.
+//!
+//! To protect against overload, the memory that a tunnel holds is charged to its route, through the tunnel's `Admission`.
+//! When the route is short of memory, the tunnel uses small buffers, then pauses, and at worst is ended.
 
 #[cfg_attr(any(not(target_os = "linux"), feature = "portable"), path = "tunnel/no_splice.rs")]
 mod splice;
@@ -48,7 +52,8 @@ pub(crate) trait TunnelStream: AsyncRead + AsyncWrite + Unpin {
         None
     }
 
-    /// Makes closing the stream free what the kernel has not sent, if the stream has a TCP socket of its own.
+    /// Makes closing the stream send a reset, which frees the bytes that the kernel has not sent yet. It does nothing if the
+    /// stream has no TCP socket of its own.
     fn discard_unsent(&self) {}
 
     /// The bytes that the stream holds in memory: those received and not read yet, and those written and not sent.
@@ -56,7 +61,8 @@ pub(crate) trait TunnelStream: AsyncRead + AsyncWrite + Unpin {
         0
     }
 
-    /// Whether the peer can send within an HTTP/2 or HTTP/3 window, so that data arrives without being read.
+    /// Whether this is an HTTP/2 or HTTP/3 stream. Its peer can send a whole flow-control window, and that data takes our
+    /// memory even if we do not read it.
     fn has_window(&self) -> bool {
         false
     }
@@ -117,11 +123,11 @@ pub(crate) enum End {
 struct Pipe<'w> {
     tunnels: &'w Tunnels,
     buffer: InBuf,
-    /// The last read from the source was large.
+    /// The last read from the source was large, so the next one should use a large buffer or `splice`.
     bulk: bool,
-    /// The route may fill large buffers.
+    /// The route has enough memory for large buffers.
     may_be_bulk: bool,
-    /// The route may not have another buffer. The task is woken to check again.
+    /// The route has no memory for another buffer, so reading pauses. The task is woken to check again.
     is_paused: bool,
     /// Makes a large transfer take turns with the worker's other tasks.
     turn: TransferTurn,
@@ -131,7 +137,8 @@ struct Pipe<'w> {
     transferred: u64,
 }
 
-/// What reading has found out about a pipe's source. It is passed on once the buffer is written.
+/// What reading has found out about a pipe's source. An end or an error is passed on to the sink only after the buffered
+/// bytes have been written.
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum SourceState {
     Open,
@@ -172,7 +179,9 @@ impl Pipe<'_> {
         }
         let (Some(from), Some(to)) = (from.raw_socket(), to.raw_socket()) else { return Ok(false) };
         if from.poll_read_ready(cx).is_pending() {
-            return Ok(false); // also when the task has to yield
+            // The socket has no data, or Tokio wants this task to yield. `splice` bypasses Tokio, so this check is what
+            // keeps a busy tunnel from running forever.
+            return Ok(false);
         }
 
         // What the sink did not take is left in the buffer, and counted when it is written.
@@ -183,8 +192,8 @@ impl Pipe<'_> {
         Ok(read_len > 0)
     }
 
-    /// Relays until the source has closed and the sink was shut down, and is ready then. The other direction may
-    /// continue; `is_last` says that it has already finished.
+    /// Relays from `from` to `to`. Ready when the source has closed and that close has been passed on to the sink. The
+    /// tunnel's other direction may still continue; `is_last` says that it has already finished.
     fn poll(
         &mut self,
         cx: &mut Context<'_>,
@@ -203,7 +212,8 @@ impl Pipe<'_> {
 
             match self.source {
                 SourceState::Open => {
-                    // Pausing saves no memory if the source's peer can send within a window anyway.
+                    // A paused pipe stops reading, to save memory. That is pointless for an HTTP/2 or HTTP/3 source,
+                    // whose data arrives in our memory whether or not we read it.
                     if self.is_paused && !from.has_window() {
                         ready!(Pin::new(&mut *to).poll_flush(cx)).map_err(|_| BrokenEnd::Sink)?;
                         return Poll::Pending;
@@ -222,7 +232,8 @@ impl Pipe<'_> {
                     self.read_ahead(cx, from, to);
                 }
 
-                // The caller closes the socket next, which sends the FIN without a system call of its own.
+                // Both directions have ended, so the caller closes the socket next. That sends the FIN, and saves the
+                // `shutdown` system call.
                 SourceState::Ended if is_last && to.raw_socket().is_some() => self.shut_down = true,
                 SourceState::Ended => {
                     ready!(Pin::new(&mut *to).poll_shutdown(cx)).map_err(|_| BrokenEnd::Sink)?;
@@ -248,14 +259,15 @@ impl Pipe<'_> {
         match ready!(self.buffer.poll_fill(cx, from, BULK_BUFFER_BYTES)) {
             Ok(0) => self.source = SourceState::Ended,
             Ok(read) => self.bulk = read >= READ_BUFFER_BYTES,
-            // A TLS connection closed without `close_notify`, as many clients do.
+            // A TLS peer has closed without `close_notify`. Many clients do that, so it counts as a clean end.
             Err(error) if error.kind() == io::ErrorKind::UnexpectedEof => self.source = SourceState::Ended,
             Err(_) => self.source = SourceState::Broken,
         }
         Poll::Ready(())
     }
 
-    /// If the source's FIN arrived together with the bytes that were just read, sends both on in one packet.
+    /// An optimization for short exchanges between plain TCP sockets. If the source's FIN has arrived together with the
+    /// bytes that were just read, the bytes are queued so that they leave in one packet with our FIN.
     fn read_ahead(&mut self, cx: &mut Context<'_>, from: &mut impl TunnelStream, to: &impl TunnelStream) {
         if self.bulk || self.buffer.is_empty() {
             return;
@@ -271,9 +283,10 @@ impl Pipe<'_> {
     }
 }
 
-/// Whether the reactor has seen the peer close. Makes no system call.
+/// Whether Tokio has already seen the peer's FIN. Makes no system call.
 pub(crate) fn is_read_closed(socket: &TcpStream) -> bool {
-    // This check takes no lock, and after a short read it nearly always decides.
+    // A cheap check first, which takes no lock. A socket with a FIN counts as readable, and after a short read a socket
+    // without one nearly never does. So the expensive check below is rarely reached.
     let is_readable = socket.try_io(Interest::READABLE, || Ok(())).is_ok();
     if !is_readable {
         return false;
@@ -281,7 +294,8 @@ pub(crate) fn is_read_closed(socket: &TcpStream) -> bool {
     matches!(socket.ready(Interest::READABLE).now_or_never(), Some(Ok(ready)) if ready.is_read_closed())
 }
 
-/// Relays an upgraded connection until it closes, and counts it. Returns the bytes from and to the client.
+/// Relays an upgraded HTTP connection, such as a WebSocket, until it closes, and counts it in the metrics. Returns the
+/// numbers of bytes received from the client and sent to the client.
 pub(crate) async fn upgraded(
     tunnels: &Tunnels,
     metrics: &WorkerMetrics,
@@ -323,8 +337,8 @@ pub(crate) async fn upgraded(
     (transferred.received, transferred.sent)
 }
 
-/// Relays in both directions until both close, `interrupted` completes, or the route has no room for the bytes that
-/// wait for a receiver.
+/// Relays in both directions. Ends when both have closed, a connection breaks, the idle timeout expires, `interrupted`
+/// completes, or the route has no memory left for the bytes that wait for a slow receiver.
 ///
 /// Each stream comes with the bytes that were already read from it. `idle` is an optional timer and timeout for
 /// inactivity in both directions.
@@ -345,6 +359,7 @@ pub(crate) async fn run_until(
             return Poll::Ready(End::Interrupted(reason));
         }
 
+        // The route's memory decides how both directions may read in this poll.
         let sockets = || [client.own_socket(), endpoint.own_socket()];
         up.may_be_bulk = admission.as_mut().is_none_or(|admission| admission.allows_large_buffers(sockets));
         up.is_paused =
@@ -358,7 +373,8 @@ pub(crate) async fn run_until(
             return Poll::Ready(end);
         }
 
-        // The tunnel waits. Its route must have room for what it holds meanwhile.
+        // The tunnel now has to wait. The memory that it holds meanwhile is charged to its route. If the route cannot get
+        // that much, the tunnel ends.
         let backlog = Backlog {
             bytes: up.buffer.capacity()
                 + down.buffer.capacity()
@@ -390,7 +406,8 @@ pub(crate) async fn run_until(
     (BytesRelayed { received: up.transferred, sent: down.transferred }, end)
 }
 
-/// How a tunnel has ended, given its direction from the client and its direction to it. `None` if it goes on.
+/// How a tunnel has ended, or `None` if it goes on. `upward` is the result of the direction from the client to the
+/// endpoint, and `downward` that of the opposite direction.
 ///
 /// An error in one direction ends both, because a broken connection cannot be half-closed.
 #[inline]

@@ -1,7 +1,8 @@
 //! Keeps large transfers and TLS handshakes from holding up a worker's other requests.
 //!
-//! Each kind of work counts as one more namespace of the worker's [`CpuScheduler`]. So all transfers together get one time
-//! slice between two polls for I/O, however many there are, and so do all handshakes.
+//! A worker's [`CpuScheduler`] shares CPU time among Kubernetes namespaces: between two polls for I/O, the filters of each
+//! namespace get one time slice, their *turn*. We use the same scheduler here, and treat transfers and handshakes as two
+//! more namespaces. So all transfers together get one time slice, however many there are, and so do all handshakes.
 
 use std::future::poll_fn;
 use std::pin::Pin;
@@ -15,14 +16,14 @@ use portcullis_filters::budget::{CpuScheduler, CpuShare, FilterBudgets};
 const TRANSFERS: &str = "(transfers)";
 const HANDSHAKES: &str = "(handshakes)";
 
-/// A transfer takes turns once it has moved this many bytes, so that an ordinary page never waits.
+/// A transfer has to wait for turns only once it has moved this many bytes, so that an ordinary web page never waits.
 const MIN_TRANSFER_BYTES: u64 = 256 << 10;
 
-/// After a transfer has run out of data, it may move this much without a turn, so that the messages of a long stream
-/// never wait.
+/// After a transfer has run out of data, it may move this much without waiting for a turn. A long-lived stream of small
+/// messages soon counts as a large transfer, and its messages must not be delayed.
 const MESSAGE_BYTES: u64 = 16 << 10;
 
-/// The bytes that count as one time slice. Counting them is cheaper than reading the clock.
+/// A transfer is charged one time slice for this many bytes. Counting bytes is cheaper than measuring time.
 const BYTES_PER_SLICE: u32 = 1 << 20;
 
 /// A worker's scheduler, for the work that is not a filter's.
@@ -53,7 +54,8 @@ impl Turns {
             ready!(share.poll_ready(cx));
             let started = Instant::now();
             let polled = handshake.as_mut().poll(cx);
-            // A thread that the kernel has preempted meanwhile must not owe many rounds.
+            // At most one slice is charged. If the kernel has preempted the thread, the elapsed time is far more than the
+            // handshake has used, and charging all of it would make handshakes wait for many rounds.
             share.count(started.elapsed().min(CpuScheduler::TIME_SLICE));
             polled
         })
@@ -67,16 +69,16 @@ pub(crate) struct TransferTurn(Option<Box<LargeTransfer>>);
 
 struct LargeTransfer {
     share: CpuShare,
-    /// The transfer's bytes that have been counted.
+    /// How many of the transfer's bytes have been charged to `share`.
     counted: u64,
-    /// The transfer's bytes when it last ran out of data.
+    /// How many bytes the transfer had moved when it last ran out of data.
     idle_at: u64,
     /// The transfer waits for its turn.
     is_waiting: bool,
 }
 
 impl TransferTurn {
-    /// Ready when a transfer that has `moved` this many bytes so far may move more.
+    /// Ready when the transfer may move more. `moved` is the total of the bytes that it has moved so far.
     #[inline]
     pub(crate) fn poll(&mut self, cx: &mut Context<'_>, turns: &Turns, moved: u64) -> Poll<()> {
         if moved < MIN_TRANSFER_BYTES {
@@ -109,7 +111,8 @@ impl TransferTurn {
         turn
     }
 
-    /// Notes that the transfer waits for no receiver. Unless it waits for its turn, it has run out of data.
+    /// Called when the transfer is waiting, but not for a slow receiver. If it is not waiting for its turn either, it has
+    /// run out of data, and its next `MESSAGE_BYTES` need no turn.
     #[inline]
     pub(crate) fn note_idle(&mut self) {
         if let Some(transfer) = &mut self.0

@@ -1,8 +1,9 @@
 //! Backends: load balancing, health checks, circuit breakers and connection pools.
 //!
-//! Read in this order: [`cluster`] (a backend's endpoints), [`pool`] (a worker's connections), [`picker`] (the
-//! endpoints of one request), [`balancer`], [`health`] (outlier detection), [`idle`] (borrowing connections). A cluster
-//! with a traffic policy adds [`policy`], [`settings`] and [`monitor`] (active health checks).
+//! As in Envoy, a *cluster* is a backend with its endpoints. Read in this order: [`cluster`] (a backend's endpoints),
+//! [`pool`] (a worker's connections), [`picker`] (choosing the endpoints that one request tries), [`balancer`], [`health`]
+//! (outlier detection), and [`idle`] (borrowing idle connections from other workers). A cluster with a traffic policy also
+//! uses [`policy`], [`settings`] and [`monitor`] (active health checks).
 
 mod balancer;
 mod cluster;

@@ -1,5 +1,5 @@
 //! Counts how things have ended that belong to no HTTP route: connections, TLS handshakes, L4 sessions, and requests that
-//! matched no rule. The traffic report needs them to show failures that per-route metrics cannot.
+//! matched no rule. The outcome report uses them to show failures that per-route metrics cannot.
 
 use std::sync::{Mutex, MutexGuard, PoisonError};
 

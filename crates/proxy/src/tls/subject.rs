@@ -1,4 +1,5 @@
-//! A certificate's subject in the form of RFC 4514, as Envoy writes it.
+//! Formats a certificate's subject or issuer as text, such as `CN=client,O=Example`. The form is that of RFC 4514, as Envoy
+//! writes it, so that backends see the same text from either proxy.
 
 use std::fmt::Write;
 
@@ -8,7 +9,8 @@ use x509_parser::x509::{AttributeTypeAndValue, X509Name};
 
 use super::hex;
 
-/// The name's attributes, last first. The text is printable ASCII in which every quote is escaped.
+/// The name's attributes in reverse order, as RFC 4514 asks. The text is printable ASCII in which every quote is escaped,
+/// so it can be put into a quoted header value.
 pub(super) fn distinguished_name(name: &X509Name<'_>) -> String {
     let mut parts = Vec::new();
     for relative_name in name.iter_rdn() {
@@ -19,7 +21,8 @@ pub(super) fn distinguished_name(name: &X509Name<'_>) -> String {
     parts.join(",")
 }
 
-/// An attribute as `key=value`. An unknown key is written as its OID, and a value that is not text in hexadecimal.
+/// An attribute as `key=value`. An unknown key is written as its OID. A value that is not text is written as `#` and its
+/// bytes in hexadecimal.
 fn attribute(attribute: &AttributeTypeAndValue<'_>) -> String {
     let oid = attribute.attr_type();
     let key = if *oid == OID_PKCS9_EMAIL_ADDRESS {

@@ -1,7 +1,10 @@
-//! TLS session tickets. All listeners of a process share the keys, and a hot restart passes them on. They are never stored.
+//! Encrypts and decrypts TLS session tickets, with which clients resume a session without a full handshake.
 //!
-//! Each listener is an issuer with its own ID, which is authenticated with the session, like OpenSSL's session ID context.
-//! An issuer accepts only its own tickets.
+//! All listeners of a process share the keys, and a hot restart passes them on. The keys are never written to disk.
+//!
+//! A ticket of one listener must not work on another, which may validate clients differently. So each listener has an
+//! *issuer* with its own ID. That ID is authenticated together with the session, like OpenSSL's session ID context, and an
+//! issuer therefore accepts only its own tickets.
 
 use std::fmt;
 use std::hash::{Hash, Hasher};
@@ -13,10 +16,10 @@ use aws_lc_rs::rand;
 use rustls::server::ProducesTickets;
 use serde::{Deserialize, Serialize};
 
-/// A key encrypts for this many seconds, and decrypts for as long again. Then its sessions cannot be decrypted any more.
+/// A key encrypts new tickets for this many seconds. After it has been replaced, it still decrypts for one more such period.
 const ROTATION_SECONDS: u32 = 6 * 3600;
 
-/// About the length of an issuer's name with the default TLS options.
+/// The capacity to reserve for an issuer's ID. It is about the length of the ID with the default TLS options.
 const USUAL_NAME_BYTES: usize = 384;
 
 type Secret = [u8; 32];
@@ -31,8 +34,9 @@ pub(crate) struct TicketSecrets {
 }
 
 impl TicketSecrets {
-    /// The secrets for the time `now`, given those so far. They are rotated if `current` is too old to encrypt, and it
-    /// is kept as `previous` while it may still decrypt. `None` if there is no randomness.
+    /// The secrets to use at the time `now`, given the `earlier` ones. If `current` is too old to encrypt, a new secret
+    /// replaces it. The old one is kept as `previous`, unless it is too old even to decrypt. `None` if the system has no
+    /// random numbers.
     fn at(earlier: Option<TicketSecrets>, now: u64) -> Option<TicketSecrets> {
         let mut previous = None;
         if let Some(earlier) = earlier {
@@ -66,7 +70,8 @@ impl TicketKeys {
         *secrets
     }
 
-    /// An issuer that shares its tickets with those of the same name, also in the next process.
+    /// An issuer whose ID is derived from `name`. It accepts the tickets of every issuer with the same name, even those
+    /// from the process before a hot restart.
     pub(super) fn named_issuer(&self, name: impl Hash) -> Arc<dyn ProducesTickets> {
         let mut bytes = NameBytes(Vec::with_capacity(USUAL_NAME_BYTES));
         name.hash(&mut bytes);
@@ -80,8 +85,10 @@ impl TicketKeys {
     }
 }
 
-/// Turns an issuer's name into its ID, by collecting all bytes that the name gives to a hasher. Those differ for
-/// different names. Formatting and digesting a listener's settings instead would double the cost of adding it.
+/// Turns an issuer's name into its ID. It is a `Hasher` that does not hash, but collects all bytes that it is given. So
+/// different names get different IDs, and any value that implements `Hash` can be a name.
+///
+/// The alternative, formatting a listener's settings and taking their digest, would double the cost of adding a listener.
 struct NameBytes(Vec<u8>);
 
 impl Hasher for NameBytes {
@@ -89,6 +96,7 @@ impl Hasher for NameBytes {
         self.0.extend_from_slice(bytes);
     }
 
+    /// Not used: only the collected bytes matter.
     fn finish(&self) -> u64 {
         self.0.len() as u64
     }

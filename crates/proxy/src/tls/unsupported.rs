@@ -1,5 +1,7 @@
-//! The true cause when a peer's certificate is rejected for something that the TLS library does not support. Its own
-//! errors say "bad signature" for a short RSA key, and give algorithms as bytes.
+//! Gives a useful error when a peer's certificate is rejected for something that the TLS library does not support.
+//!
+//! The library's own errors would mislead an operator. It says "bad signature" for an RSA key that is too short, and names
+//! an unsupported algorithm only by its encoded bytes.
 
 use std::fmt;
 use std::sync::Arc;
@@ -21,7 +23,7 @@ pub(crate) enum UnsupportedCertificate {
     WeakDigest,
 }
 
-/// rustls prints the `Debug` form of a foreign error.
+/// rustls shows our error to the operator in its `Debug` form, so that form is the readable message too.
 impl fmt::Debug for UnsupportedCertificate {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         fmt::Display::fmt(self, f)
@@ -34,7 +36,8 @@ impl From<UnsupportedCertificate> for Error {
     }
 }
 
-/// Replaces the error of a failed signature check, if the peer's certificates show its cause.
+/// If a signature check has failed because a certificate in the peer's chain has an unsupported key size or digest,
+/// returns an error that says so. Otherwise returns `error` unchanged.
 pub(crate) fn clarify(
     error: Error,
     leaf: &CertificateDer<'_>,

@@ -1,8 +1,8 @@
-//! Peers with an X.509 v1 certificate, which `openssl x509 -req` issued by default before OpenSSL 3.2.
+//! Accepts peers with an X.509 v1 certificate, which `openssl x509 -req` issued by default before OpenSSL 3.2.
 //!
-//! webpki parses only v3. A v1 certificate means the same as a v3 certificate without extensions (RFC 5280 §4.1.2.1),
-//! so webpki gets a copy with the version field added, and does all of the path validation. Only the issuer's
-//! signature is checked against the original bytes.
+//! webpki parses only v3. A v1 certificate means the same as a v3 certificate without extensions (RFC 5280 §4.1.2.1). So we
+//! give webpki a copy with the version field added, and it does all of the path validation. The issuer's signature covers
+//! the original bytes and not the copy, so `OverOriginal` substitutes the original when that signature is checked.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -25,7 +25,7 @@ const VERSION_3: [u8; 5] = [0xa0, 3, INTEGER, 1, 2];
 /// An X.509 v1 leaf certificate.
 #[derive(Debug)]
 pub(crate) struct V1Certificate {
-    /// The `TBSCertificate` that the issuer signed.
+    /// The part of the certificate that the issuer has signed (the `TBSCertificate`).
     signed: Vec<u8>,
     /// The `TBSCertificate` with the version field added.
     signed_as_v3: Vec<u8>,
@@ -37,6 +37,8 @@ impl V1Certificate {
     /// `None` if the certificate has a version field, or is malformed.
     pub(crate) fn parse(der: &[u8]) -> Option<V1Certificate> {
         let (_, certificate) = Sequence::from_der(der).ok()?;
+
+        // A certificate is a sequence of the signed fields, and then the signature with its algorithm.
         let (signature, fields) = Sequence::from_der(&certificate.content).ok()?;
         // Without a version, the serial number is the first field.
         if fields.content.first() != Some(&INTEGER) {
@@ -44,7 +46,8 @@ impl V1Certificate {
         }
 
         let signed = certificate.content.strip_suffix(signature)?.to_vec();
-        // The parser tolerates trailing bytes and headers that are not DER, which no signature covers.
+        // Our parser tolerates trailing bytes and headers that are not strict DER. No signature covers those, and the copy
+        // would hide them from webpki. So we encode the certificate again, and require the same bytes.
         if sequence(&signed, signature)? != der {
             return None;
         }
@@ -105,7 +108,8 @@ fn invalid(error: webpki::Error) -> Error {
     })
 }
 
-/// The DER sequence of two encoded parts (X.690 §8.1.3). `None` from 64 KiB on, which webpki rejects too.
+/// A DER sequence whose content is `first` followed by `rest` (X.690 §8.1.3). `None` if the content has 64 KiB or more,
+/// which webpki would reject too.
 fn sequence(first: &[u8], rest: &[u8]) -> Option<Vec<u8>> {
     let header: &[u8] = match u16::try_from(first.len() + rest.len()).ok()?.to_be_bytes() {
         [0, low @ ..0x80] => &[SEQUENCE, low],
@@ -115,7 +119,8 @@ fn sequence(first: &[u8], rest: &[u8]) -> Option<Vec<u8>> {
     Some([header, first, rest].concat())
 }
 
-/// An algorithm that checks the leaf's signature over the original bytes, and all others as usual.
+/// Wraps a signature algorithm. When webpki checks the signature over the leaf's v3 copy, it checks it over the original v1
+/// bytes instead. All other signatures in the chain are checked as usual.
 #[derive(Debug)]
 struct OverOriginal<'a> {
     inner: &'static dyn SignatureVerificationAlgorithm,

@@ -1,7 +1,8 @@
 //! Zero-copy relaying between sockets with `splice(2)`.
 //!
-//! All tunnels of a worker share one pipe, so a tunnel needs no extra descriptors. The pipe is empty between calls:
-//! whatever the sink does not accept at once is read into the tunnel's buffer.
+//! `splice` moves bytes through a kernel pipe: from the source socket into the pipe, and from there to the sink socket. All
+//! tunnels of a worker share one pipe, so a tunnel needs no extra descriptors. For that, the pipe must be empty between
+//! calls. So whatever the sink does not accept at once is read into the tunnel's buffer.
 
 use std::cell::Cell;
 use std::fs::File;
@@ -20,8 +21,11 @@ use crate::buffers::{BULK_BUFFER_BYTES, InBuf};
 pub(super) struct Splicer(Cell<Option<(File, OwnedFd)>>);
 
 impl Splicer {
-    /// Moves up to [`BULK_BUFFER_BYTES`] bytes and returns how many were taken from the source. Those that the sink did not
-    /// accept go into `rest`. If it returns 0, an ordinary read must check for end of stream.
+    /// Moves up to [`BULK_BUFFER_BYTES`] bytes, and returns how many were taken from the source. Those that the sink did not
+    /// accept go into `rest`.
+    ///
+    /// A result of 0 may mean that there is no data, that the source has ended, or that `splice` is unavailable. The caller
+    /// must find out with an ordinary read.
     pub(super) fn transfer(
         &self,
         from: &TcpStream,
@@ -40,13 +44,14 @@ impl Splicer {
         if written < read_len {
             rest.fill_from(&read_end, read_len - written).map_err(|_| BrokenEnd::Source)?;
         }
-        self.0.set(Some((read_end, write_end))); // only an empty pipe is reused
+        // The pipe is put back only now that it is empty. After an error it may hold this tunnel's bytes, and is dropped.
+        self.0.set(Some((read_end, write_end)));
         Ok(read_len)
     }
 }
 
-/// The bytes that a `splice` call has moved, or `None` if the connection is broken. In sandboxes that lack or forbid
-/// `splice`, this is 0.
+/// The bytes that a `splice` call has moved, or `None` if the connection is broken. It is 0 if the call would block, and
+/// also in sandboxes that lack or forbid `splice`.
 fn spliced_len(spliced: Result<usize, Errno>) -> Option<usize> {
     match spliced {
         Err(Errno::AGAIN | Errno::INTR | Errno::INVAL | Errno::NOSYS | Errno::PERM) => Some(0),
@@ -56,7 +61,8 @@ fn spliced_len(spliced: Result<usize, Errno>) -> Option<usize> {
 
 fn open() -> io::Result<(File, OwnedFd)> {
     let (read_end, write_end) = pipe_with(PipeFlags::CLOEXEC | PipeFlags::NONBLOCK)?;
-    // The pipe holds fragments that may be smaller than a page. A smaller pipe works too.
+    // A pipe's size counts pages, and a socket's data may fill each page only partly. So we ask for twice the bytes that we
+    // move. If that fails, a smaller pipe works too.
     let _ = fcntl_setpipe_size(&write_end, 2 * BULK_BUFFER_BYTES);
     Ok((read_end.into(), write_end))
 }

@@ -1,4 +1,8 @@
-//! Load balancing under a traffic policy: first a zone, then one of its endpoints by the policy's algorithm.
+//! Load balancing for a cluster that has a traffic policy: selects a zone, and then one of that zone's endpoints by the
+//! policy's algorithm.
+//!
+//! Two tests of an endpoint are used. It is *available* if it is neither ejected by outlier detection nor failing its health
+//! check. It is *healthy* if, in addition, it is not in slow start. Checking for healthy is the cheaper test.
 
 mod hash_cache;
 mod random;
@@ -21,18 +25,19 @@ use super::hash;
 use super::health::{Health, RoundRobin};
 use crate::clock::Clock;
 
-/// The panic threshold of a policy that sets none, in percent. The same as Envoy's.
+/// The panic threshold of a policy that sets none, the same as Envoy's. If fewer than this percentage of the endpoints are
+/// available, the cluster is in *panic mode*, and uses all of them.
 const DEFAULT_PANIC_THRESHOLD: u8 = 50;
 
-/// The most endpoints that least request compares. Each is a read of a counter that other workers write.
+/// The most endpoints that least request compares. Each costs a read of a counter that other workers write.
 const LEAST_REQUEST_CHOICES: usize = 8;
 
-/// The algorithm of a rule whose cluster sets none.
+/// The load balancing algorithm that a route's rule uses if its cluster configures none.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum DefaultAlgorithm {
     /// The default of Gateway API routes, as on Envoy.
     LeastRequest,
-    /// The default of nginx.
+    /// The default of nginx, and so of Ingresses.
     RoundRobin,
 }
 
@@ -63,7 +68,9 @@ struct EndpointGroup {
     indexes: Vec<usize>,
     /// The hash of each endpoint's address.
     hashes: Vec<u64>,
+    /// Used only by consistent hashing.
     hash_cache: HashCache,
+    /// Used only by balancing on the load that endpoints report.
     weights: WeightCache,
 }
 
@@ -73,9 +80,10 @@ pub(super) struct PickContext<'a> {
     pub(super) default_algorithm: DefaultAlgorithm,
     /// The hash of the request, if the policy hashes and the request has a key.
     pub(super) key: Option<u64>,
-    /// The worker's count of selections.
+    /// How many selections this worker has made, which drives round robin.
     pub(super) turn: usize,
-    /// Fallback backends take the share of unhealthy endpoints, so those are used only if none is healthy.
+    /// The route has fallback backends. They take over the share of unavailable endpoints, so panic mode is needed only if
+    /// no endpoint is available.
     pub(super) has_fallback: bool,
     pub(super) random: &'a Random,
     pub(super) clock: &'a Clock,
@@ -100,11 +108,14 @@ impl Balancer {
         let group = self.zones.as_ref().and_then(|zones| zones.pick(ctx)).unwrap_or(&self.all);
         let position = match (ctx.default_algorithm.unless_set(&ctx.policy.load_balancer), ctx.key) {
             (LoadBalancer::ConsistentHash(_), Some(key)) => self.by_hash(group, key, ctx),
+            // Random selection is round robin with a random turn.
             (LoadBalancer::Random, _) => self.by_turn(group, ctx.random.index(), ctx),
             (LoadBalancer::LeastRequest, _) => self.by_least_request(group, ctx),
             (LoadBalancer::BackendUtilization(config), _) => {
                 group.weights.pick(&group.healths, config, ctx.turn, self.usable(ctx), ctx.clock.now())
             }
+
+            // Consistent hashing ends up here for a request without a key.
             (
                 LoadBalancer::EngineDefault
                 | LoadBalancer::RoundRobin
@@ -116,8 +127,8 @@ impl Balancer {
         group.indexes.get(position?).copied()
     }
 
-    /// Whether the cluster is in panic mode: so few endpoints are healthy that all are used, lest those few be
-    /// overloaded too. With fallback backends, that is only so if none is healthy.
+    /// Whether the cluster is in panic mode. So few endpoints are available that they would be overloaded, and therefore all
+    /// endpoints are used. With fallback backends, the cluster panics only if no endpoint is available.
     fn is_panicking(&self, policy: &TrafficPolicy, has_fallback: bool, now: u64) -> bool {
         let threshold = usize::from(policy.panic_threshold.unwrap_or(DEFAULT_PANIC_THRESHOLD));
         let available = self.all.available(now);
@@ -132,7 +143,7 @@ impl Balancer {
         move |health| is_panicking || health.is_available(now)
     }
 
-    /// Selects a position by round robin. Other endpoints are only looked at if the one whose turn it is is not healthy.
+    /// Selects a position by round robin. Usually the endpoint whose turn it is is healthy, and no other has to be looked at.
     fn by_turn(&self, group: &EndpointGroup, turn: usize, ctx: &PickContext<'_>) -> Option<usize> {
         let position = turn.checked_rem(group.healths.len())?;
         if group.healths.get(position)?.is_healthy()
@@ -159,7 +170,7 @@ impl Balancer {
             return Some(best);
         }
 
-        // Only now does the health of the others matter.
+        // The key's own endpoint is unavailable, so we take the best of those that may be used.
         let is_usable = self.usable(ctx);
         hash::pick(key, &group.hashes, |position| {
             group.healths.get(position).is_some_and(|health| is_usable(health))
@@ -190,12 +201,12 @@ impl EndpointGroup {
     }
 }
 
-/// Least request balancing: returns the position `first`, whose turn it is, unless one of its
-/// [`least_request_rivals`] has fewer active requests. So idle endpoints share evenly.
+/// Least request balancing. `first` is the position that round robin has selected. It is returned unless one of its
+/// [`least_request_rivals`] has fewer active requests. Starting from round robin makes idle endpoints share evenly.
 ///
-/// If `first` itself is not healthy, `usable` is called to make the test that rivals must pass.
+/// `usable` builds the test that a rival must pass. That is costly, and is done only if `first` itself is not healthy.
 ///
-/// Ties are broken randomly, so that workers that read the same counts do not all pick the same endpoint.
+/// Ties between rivals are broken randomly, so that workers that read the same counts do not all pick the same endpoint.
 pub(super) fn least_request<H: Deref<Target: AsRef<Health>>, U: Fn(&Health) -> bool>(
     endpoints: &[H],
     first: usize,
@@ -209,8 +220,8 @@ pub(super) fn least_request<H: Deref<Target: AsRef<Health>>, U: Fn(&Health) -> b
         return Some(first);
     }
 
-    // Against a healthy endpoint, only healthy ones compete. One in slow start is nearly idle, so it would win far more
-    // than its share, and so would one that fails at once.
+    // If `first` is healthy, a rival must be healthy too, and not be failing. An endpoint in slow start has few active
+    // requests, and so has one that fails its requests at once. Either would win far more than its share.
     let is_usable = if health.is_healthy() { None } else { Some(usable()) };
     let may_compete = |rival: &Health| match &is_usable {
         Some(is_usable) => is_usable(rival),
@@ -243,7 +254,8 @@ fn least_request_rivals(first: usize, len: usize, random: &Random) -> impl Itera
     })
 }
 
-/// The index of a weight, chosen in proportion to it by a position from 0 to below 1. `None` if all are zero.
+/// A weighted choice: returns the index of one of the `weights`, with a probability in proportion to it. `position` is the
+/// random or hashed input, from 0 to below 1. `None` if all weights are zero.
 pub(crate) fn pick_weighted(weights: impl Iterator<Item = f64> + Clone, position: f64) -> Option<usize> {
     let mut remaining = weights.clone().sum::<f64>() * position;
     let mut last = None;
@@ -254,5 +266,7 @@ pub(crate) fn pick_weighted(weights: impl Iterator<Item = f64> + Clone, position
         remaining -= weight;
         last = Some(index);
     }
-    last // only by rounding, or if health changed between the two passes
+    // Reached with a positive weight only through rounding, or if the weights changed between the sum and the loop because
+    // an endpoint's health did.
+    last
 }

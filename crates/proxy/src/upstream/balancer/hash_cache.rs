@@ -1,5 +1,7 @@
-//! Remembers the endpoints of recent keys, because rendezvous hashing scores every endpoint. A lookup table such as
-//! Maglev's would be as fast for new keys too, but would place them differently from earlier releases.
+//! A cache for consistent hashing, which remembers the endpoints of recent keys.
+//!
+//! We use rendezvous hashing, which computes a score for every endpoint, and so is slow for large clusters. A lookup table
+//! such as Maglev's would be fast for new keys too. But it would map keys to other endpoints than earlier releases do.
 
 use std::sync::OnceLock;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -9,7 +11,8 @@ use crate::upstream::hash;
 /// With fewer endpoints, scoring them all costs no more than a cache miss.
 const MIN_ENDPOINTS: usize = 64;
 const SLOTS_PER_ENDPOINT: usize = 8;
-/// The bits of a slot that hold the endpoint's position plus one. The others are those of the key.
+/// A slot is one `u64`. These low bits hold the endpoint's position plus one, so that zero means an empty slot. The other
+/// bits are the same bits of the key, and tell which key the slot is for.
 const POSITION_MASK: u64 = (1 << 20) - 1;
 
 /// A direct-mapped cache for one list of endpoints. Its first use allocates it.
@@ -17,9 +20,12 @@ const POSITION_MASK: u64 = (1 << 20) - 1;
 pub(super) struct HashCache(OnceLock<Box<[AtomicU64]>>);
 
 impl HashCache {
-    /// The position of a key's endpoint, whatever its health. `endpoints` must be the same each time.
+    /// The position in `endpoints` of a key's endpoint, whatever its health. `endpoints` has the hashes of the endpoints'
+    /// addresses, and must be the same in every call.
     pub(super) fn best(&self, key: u64, endpoints: &[u64]) -> Option<usize> {
         let score_all = || hash::pick(key, endpoints, |_| true);
+
+        // The cache is not used for few endpoints, or for so many that a position would not fit into a slot.
         if !(MIN_ENDPOINTS..POSITION_MASK as usize).contains(&endpoints.len()) {
             return score_all();
         }

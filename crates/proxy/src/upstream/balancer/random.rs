@@ -5,7 +5,7 @@ use std::hash::{BuildHasher, RandomState};
 
 use crate::upstream::hash::mix;
 
-/// 2^64 divided by the golden ratio. Its multiples are evenly spread.
+/// 2^64 divided by the golden ratio. Its successive multiples, wrapping around, are spread evenly over all `u64` values.
 pub(super) const GOLDEN: u64 = 0x9e37_79b9_7f4a_7c15;
 
 /// A pseudo-random generator (SplitMix64). Not for cryptographic use.
@@ -28,7 +28,7 @@ impl Random {
         mix(self.0.get())
     }
 
-    /// A number below 2^31, so that adding two cannot overflow.
+    /// A random number to index with. It is below 2^31, so that adding two cannot overflow even a 32-bit `usize`.
     pub(in crate::upstream) fn index(&self) -> usize {
         (self.next() >> 33) as usize
     }
@@ -44,7 +44,7 @@ pub(super) fn fraction(number: u64) -> f64 {
     (number >> 11) as f64 / (1u64 << 53) as f64
 }
 
-/// The element at index `number` of a series that is evenly spread over `0..len`, however long the series gets.
+/// Maps 0, 1, 2, … to positions in `0..len`, such that any run of consecutive numbers is spread evenly over that range.
 pub(in crate::upstream) fn spread(number: u64, len: usize) -> usize {
     (fraction(number.wrapping_mul(GOLDEN)) * len as f64) as usize
 }

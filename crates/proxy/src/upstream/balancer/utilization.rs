@@ -1,4 +1,5 @@
-//! Weighted round robin by the load that endpoints report (gRFC A58).
+//! Weighted round robin by the load that endpoints report about themselves (gRFC A58): the less loaded an endpoint is, the
+//! more requests it gets.
 
 use std::sync::Arc;
 
@@ -22,7 +23,7 @@ struct WeightTable {
 }
 
 impl WeightCache {
-    /// The position of the endpoint for this turn. `None` if none is usable.
+    /// Selects the index in `endpoints` for a request. `turn` counts the selections. `None` if no endpoint is usable.
     pub(super) fn pick(
         &self,
         endpoints: &[Arc<Health>],
@@ -39,7 +40,8 @@ impl WeightCache {
         let weights = endpoints.iter().zip(&table.weights).map(|(health, weight)| {
             if is_usable(health) { weight * health.slow_start_factor(now) } else { 0.0 }
         });
-        // Successive turns land evenly over the weights, so no schedule has to be stored.
+        // Multiplying by the golden ratio spreads successive turns evenly over the range from 0 to 1. So each endpoint gets
+        // its share even over a few requests, and no schedule has to be stored.
         pick_weighted(weights, fraction((turn as u64).wrapping_mul(GOLDEN)))
     }
 }

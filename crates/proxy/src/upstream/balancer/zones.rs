@@ -1,4 +1,5 @@
-//! Zone-aware load balancing: which zone's endpoints get a request.
+//! Zone-aware load balancing: selects the availability zone whose endpoints get a request. A policy either gives each zone a
+//! weight, or prefers the zone that the proxy runs in.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -43,7 +44,7 @@ impl Zones {
 
     /// The endpoints of one zone. `None` if zones are ignored for this request.
     pub(super) fn pick(&self, ctx: &PickContext<'_>) -> Option<&EndpointGroup> {
-        // A hashed request must reach the same zone each time.
+        // With consistent hashing, requests with the same key must reach the same zone, so the key replaces the random number.
         let number = match ctx.key {
             Some(key) => mix(key),
             None => ctx.random.next(),
@@ -52,7 +53,7 @@ impl Zones {
 
         let index = match *ctx.policy.zones.as_ref()? {
             ZoneAwareness::Weighted(_) => {
-                // A zone's weight shrinks with the share of its endpoints that are unavailable.
+                // A zone's weight shrinks when too many of its endpoints are unavailable.
                 let weight = |Zone { endpoints, weight, .. }: &Zone| {
                     f64::from(*weight) * capacity(endpoints.available(now), endpoints.healths.len())
                 };
@@ -68,11 +69,15 @@ impl Zones {
         self.0.get(index?).map(|zone| &zone.endpoints)
     }
 
-    /// Keeps as many requests local as leaves all endpoints evenly loaded, assuming that each zone has an equal share of
-    /// the proxies. The rest go to the zones that have more than an equal share of the endpoints.
+    /// Selects a zone, preferring the local one, and returns its index. `position` is the random or hashed input, from 0 to
+    /// below 1.
     ///
-    /// Returns a zone's index, chosen by `position` (0 to below 1). `None` if no local endpoint is available, or fewer
-    /// than `min_endpoints` in all. With at least `force_from` local endpoints, every request stays local.
+    /// We assume that each zone has an equal share of the proxies, and so of the requests. If the local zone has at least an
+    /// equal share of the endpoints too, it keeps all of its requests. If it has fewer, it keeps only as many requests as
+    /// leaves all endpoints evenly loaded. The rest go to the zones that have more than an equal share of the endpoints.
+    /// With at least `force_from` local endpoints, every request stays local regardless.
+    ///
+    /// Returns `None`, to ignore zones, if no local endpoint is available, or fewer than `min_endpoints` in all zones.
     fn prefer_local(
         &self,
         min_endpoints: u64,
