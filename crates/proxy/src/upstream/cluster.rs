@@ -1,8 +1,8 @@
-//! Clusters and their targets. A target is an endpoint together with the protocol, TLS and connection settings to reach
-//! it, and is the unit of connection pooling.
+//! Clusters and their targets. A *cluster* is a backend with its protocol and TLS settings. A *target* is one endpoint
+//! together with the protocol, TLS and connection settings to reach it. Connections are pooled per target.
 //!
-//! A cluster's targets are replaced in place when its endpoints change, without recompiling the rules that use it.
-//! Targets are interned, so an endpoint that stays keeps its pooled connections.
+//! Endpoints change often. So a cluster's targets are replaced in place, without recompiling the rules that use the cluster.
+//! Targets are interned: an endpoint that stays keeps the same `Target`, and with it its pooled connections.
 
 use std::fmt;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
@@ -25,7 +25,8 @@ use super::tls::TlsClient;
 use crate::clock::Clock;
 use crate::reason::Reason;
 
-/// Healthy endpoints are taken to manage this many times their share. The same as Envoy's.
+/// We assume that an endpoint can take this many times its share of the requests. So a group keeps all of its requests
+/// until fewer than about 71 % of its endpoints are available. The value is Envoy's.
 const OVERPROVISIONING_FACTOR: f64 = 1.4;
 
 /// A backend with its protocol and TLS settings, shared by all rules that use it.
@@ -36,8 +37,9 @@ pub(crate) struct Cluster {
     /// Incremented when `targets` changes.
     version: AtomicU64,
     targets: ArcSwap<ClusterTargets>,
-    /// How many times a worker has started a round robin over this cluster.
+    /// How many times a worker has started a round robin over this cluster. It spreads the workers' starting points.
     starts: AtomicU64,
+    /// Rate-limits the log lines about this cluster's failures.
     pub(super) failures: FailureLog,
     backend_hash: OnceLock<u64>,
     clock: Clock,
@@ -56,11 +58,13 @@ impl Drop for Cluster {
 pub(crate) struct ClusterTargets {
     /// The endpoints that take requests.
     pub(crate) used: Arc<[Arc<Target>]>,
-    /// Endpoints that take no new requests but keep their sessions: they are terminating, or others are closer.
+    /// Endpoints that take no new requests, but still serve the clients that session persistence has bound to them. They
+    /// are terminating, or topology-aware routing prefers closer endpoints.
     pub(crate) kept: Vec<Arc<Target>>,
-    /// The traffic policy, compiled for `used`, so that workers see both change together. `None` for the default one.
+    /// The traffic policy, compiled for `used`. It is stored here so that workers never see a policy and endpoints that do
+    /// not belong together. `None` for the default policy.
     pub(crate) policy: Option<Arc<ClusterPolicy>>,
-    /// The health checks, which run as long as a cluster holds them.
+    /// The active health checks. They run for as long as some cluster holds this reference.
     pub(crate) monitors: Option<Arc<Monitors>>,
 }
 
@@ -101,7 +105,7 @@ pub(crate) struct Target {
     pub(crate) settings: Option<Arc<ConnectionSettings>>,
     /// The endpoint's own name, or else the DNS name that is its address.
     pub(crate) hostname: Option<Hostname>,
-    /// The host that TLS asks for and verifies in place of the endpoint's address.
+    /// If the SNI comes from the request, the host that TLS asks for and verifies in place of the endpoint's address.
     pub(super) requested_host: Option<EndpointAddress>,
     pub(super) zone: Option<Arc<str>>,
     address_hash: u64,
@@ -168,12 +172,13 @@ impl Target {
         target
     }
 
-    /// Whether this is the placeholder of a dynamic resolver, or derived from it, so that clients choose the address.
+    /// Whether this target belongs to a dynamic resolver, so that clients choose its address.
     pub(crate) fn is_dynamic_resolver(&self) -> bool {
         self.settings.as_ref().is_some_and(|settings| settings.is_dynamic_resolver)
     }
 
-    /// Identifies the endpoint, in the same way in every proxy.
+    /// A hash that identifies the endpoint. Every proxy computes the same value, as consistent hashing and session
+    /// persistence require.
     pub(crate) fn address_hash(&self) -> u64 {
         self.address_hash
     }
@@ -183,7 +188,8 @@ impl Target {
         self.tls.is_some()
     }
 
-    /// Whether ALPN last selected HTTP/1, so that requests open their own connections instead of waiting for a shared one.
+    /// Whether the endpoint chose HTTP/1 in the last ALPN negotiation. If it may choose HTTP/2, concurrent requests wait for
+    /// one new connection and share it. If it chooses HTTP/1, that wait is useless, and each request opens its own.
     pub(super) fn chooses_http1(&self) -> bool {
         self.chooses_http1.load(Ordering::Relaxed)
     }
@@ -254,17 +260,18 @@ impl Cluster {
         self.targets.load_full()
     }
 
-    /// The endpoint at which the next worker starts its round robin, far from where the others have.
+    /// The endpoint at which the next worker starts its round robin. It is far from where the other workers have started,
+    /// so that they do not all send their first requests to the same endpoint.
     pub(super) fn next_start(&self) -> usize {
         spread(self.starts.fetch_add(1, Ordering::Relaxed), self.targets.load().used.len())
     }
 
-    /// Identifies the backend, in the same way in every proxy.
+    /// A hash that identifies the backend. Every proxy computes the same value.
     pub(crate) fn backend_hash(&self) -> u64 {
         *self.backend_hash.get_or_init(|| hash(0, self.key.endpoints.to_string().as_bytes()))
     }
 
-    /// How many of the endpoints that take requests are healthy, and how many there are.
+    /// Of the endpoints that take requests: how many are available, and how many there are in all.
     pub(crate) fn availability(&self) -> (usize, usize) {
         let targets = self.targets.load();
         let now = self.clock.now();
@@ -289,7 +296,8 @@ impl fmt::Debug for Cluster {
 #[derive(Default)]
 pub(crate) struct Targets {
     interned: HashMap<TargetKey, Weak<Target>, foldhash::fast::RandomState>,
-    /// The number of entries after the last sweep. The next is due at twice as many, for amortized constant cost.
+    /// The number of entries left after the last `sweep`. The next sweep is due at twice as many entries, so that sweeping
+    /// costs a constant amount per entry.
     swept: usize,
 }
 

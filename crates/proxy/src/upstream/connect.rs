@@ -1,6 +1,7 @@
 //! Connecting to an endpoint: DNS, the socket, a PROXY header and TLS, in that order.
 //!
-//! Addresses are checked against the `AddressPolicy` here, after DNS, so that a name cannot lead to a forbidden one.
+//! A backend must not lead clients to addresses that they should not reach, such as the proxy's own admin endpoint. The
+//! `AddressPolicy` says which addresses are allowed. It is checked here, after DNS, so that a name cannot get around it.
 
 use std::io;
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};
@@ -28,15 +29,17 @@ use crate::overload::{CountedSocket, ReceiveBuffer};
 use crate::platform;
 use crate::reason::Reason;
 
-/// How long the addresses of a name may be silent before it is looked up again: TCP's initial retransmission timeout.
+/// If connecting to a name's cached addresses gets no reply for this long, the name is looked up again. The value is TCP's
+/// initial retransmission timeout.
 const SILENT_CONNECT_TIME: Duration = Duration::from_secs(1);
 
-/// The addresses that backends may not have, and where connections to them start.
+/// Which addresses backends may have, and from which network namespace we connect to them.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct AddressPolicy {
     /// The admin endpoint, which clients must not reach.
     pub(crate) admin: Option<SocketAddr>,
-    /// The allowed networks. Resolution drops endpoints outside them, but DNS results can only be checked here.
+    /// The allowed networks. Configured IP addresses outside them are already dropped when the configuration is built. The
+    /// addresses of a DNS name can only be checked here.
     pub(crate) scope: UpstreamScope,
     pub(crate) source: SocketSource,
 }
@@ -54,7 +57,8 @@ pub(crate) enum SocketSource {
 }
 
 impl AddressPolicy {
-    /// The policy in mesh mode. It has no admin endpoint, because that is not in a pod's namespace.
+    /// The policy in mesh mode. It need not protect the admin endpoint, which is not in a pod's network namespace. A scope
+    /// of `Network` with nothing `allowed` forbids loopback and link-local addresses, and admits all others.
     pub(super) fn for_mesh(pod: Option<&Arc<PodNetwork>>) -> AddressPolicy {
         AddressPolicy {
             admin: None,
@@ -63,7 +67,7 @@ impl AddressPolicy {
         }
     }
 
-    /// Fails in mesh mode, for what a pod's TCP sockets cannot carry: DNS queries and datagrams.
+    /// Fails in mesh mode. There we can only open TCP connections from inside a pod, so DNS queries and UDP are not possible.
     fn require_own_namespace(&self) -> Result<(), Reason> {
         match self.source {
             SocketSource::Process => Ok(()),
@@ -71,8 +75,8 @@ impl AddressPolicy {
         }
     }
 
-    /// The policy for a dynamic resolver. Clients choose its addresses, so local ones need an explicit allowance even
-    /// where other backends may have any address.
+    /// The policy for a dynamic resolver, a backend that connects to whatever host the client asks for. A client could ask
+    /// for a loopback or link-local address. So those must be allowed explicitly, even if other backends may have any address.
     pub(super) fn for_dynamic_resolver(&self) -> AddressPolicy {
         let scope = match &self.scope {
             UpstreamScope::Anywhere => UpstreamScope::Network { allowed: Arc::default(), unix: false },
@@ -87,8 +91,10 @@ impl AddressPolicy {
         self.admin.is_some_and(|admin| admin.port() == address.port())
     }
 
-    /// Whether a connection from `local` to `peer` reaches the admin endpoint under any of the host's addresses. A
-    /// host that connects to one of its own addresses uses it as the source too.
+    /// Whether a connection from `local` to `peer` reaches the admin endpoint.
+    ///
+    /// The admin endpoint may listen on all of the host's addresses, and we have no list of those. But a host that connects
+    /// to one of its own addresses also uses that address as the source, so `peer == local` identifies them.
     pub(crate) fn is_admin(&self, peer: SocketAddr, local: SocketAddr) -> bool {
         let Some(admin) = self.admin else { return false };
         let peer_ip = peer.ip().to_canonical();
@@ -170,8 +176,8 @@ pub(super) async fn connect(
     Box::pin(tls.connect(socket, host, requirement)).await.map(UpstreamStream::Tls).map_err(record_error)
 }
 
-/// Opens a socket under a cluster's connection settings. It holds the permit, and has sent the PROXY header if one is
-/// due.
+/// Opens a socket for a cluster that has connection settings. The returned socket holds the circuit breaker's permit, and
+/// has sent the PROXY protocol header if the settings ask for one.
 async fn managed_socket(
     target: &Target,
     settings: &Arc<ConnectionSettings>,
@@ -192,7 +198,8 @@ async fn managed_socket(
 
 /// Opens a socket to an IP address, a DNS name or a Unix socket.
 ///
-/// `buffer` applies only to an IP address. A name may be of a distant host, which needs a large window.
+/// `buffer`, which may ask for a small receive buffer, applies only to an IP address. A DNS name may belong to a distant
+/// host, and a small buffer would slow that connection down.
 async fn socket(
     address: &EndpointAddress,
     settings: Option<&ConnectionSettings>,
@@ -214,8 +221,8 @@ async fn socket(
     }
 }
 
-/// Resolves an endpoint's name. Returns its addresses that are in scope, in the order to try them, and its entry in the
-/// DNS cache. Fails rather than returning no address.
+/// Resolves an endpoint's name. Returns those of its addresses that the policy allows, in the order to try them, and its
+/// entry in the DNS cache. Fails rather than returning no address.
 async fn resolve(
     address: &EndpointAddress,
     settings: Option<&ConnectionSettings>,
@@ -237,7 +244,8 @@ async fn resolve(
     if addresses.is_empty() { Err(Reason::EndpointForbidden.into()) } else { Ok((addresses, cached_name)) }
 }
 
-/// Keeps only the addresses of the configured IP family. A preferred family gives way if it has no address.
+/// Keeps only the addresses of the configured IP family. If a family is only preferred and has no address, the other
+/// family is kept.
 fn keep_family(addresses: &mut Vec<SocketAddr>, family: DnsFamily) {
     let wants_ipv4 = match family {
         DnsFamily::Both => return,
@@ -264,7 +272,7 @@ async fn tcp_by_name(
         Err(_) => None, // still connecting
     };
 
-    // The host may have moved, as a container does that is created again.
+    // The host may have moved to another address, as a container does when it is created again.
     dns.refresh_early(&name).await;
     let (current, name) = resolve(address, settings, dns, policy).await?;
     if current.iter().any(|address| !addresses.contains(address)) {
@@ -284,11 +292,14 @@ async fn tcp_to_any(
 ) -> Result<Socket, ConnectError> {
     let attempt = |address| async move {
         let socket = tcp(address, ReceiveBuffer::Default, policy).await?;
+
+        // The lease lets the pool notice when the name no longer has this address.
         Ok::<_, ConnectError>(socket.leased(name.lease(address)))
     };
     let record = |address, is_reachable| name.record(address, is_reachable);
     let connected = happy_eyeballs::connect(addresses, attempt, record).await;
-    // The preferred address has the most telling error; the others may only be unroutable.
+    // We report the error of the first address, which is the preferred one. The others may have failed merely because this
+    // host has no route for their IP family.
     connected.map_err(|errors| errors.into_iter().next().unwrap_or(Reason::ResolveFailed.into()))
 }
 
@@ -308,7 +319,7 @@ pub(super) async fn tcp(
             counted.receive_buffer = buffer;
             platform::tcp::connect(address, buffer.socket_option()).await?
         }
-        // Boxed, so that a Gateway's connections do not pay for the size of this future.
+        // Boxed, so that connections outside mesh mode do not pay for the size of this future.
         SocketSource::Pod(pod) => {
             let stream = Box::pin(pod.connect(address)).await?;
             return Ok(Socket::Pod(Box::new(stream), counted));
@@ -334,7 +345,7 @@ pub(crate) struct DatagramSocket {
     pub(crate) alternatives: Option<Box<Alternatives>>,
 }
 
-/// The addresses of a name that a UDP flow can turn to.
+/// The further addresses of a DNS name, which a UDP flow tries if its first address does not reply.
 pub(crate) struct Alternatives {
     pub(crate) name: CachedName,
     /// The address that the flow starts with.
@@ -343,7 +354,7 @@ pub(crate) struct Alternatives {
 }
 
 impl Alternatives {
-    /// A writable socket to the next address that has a route.
+    /// A writable socket to the next address. Addresses to which this host has no network route are skipped.
     pub(crate) async fn open_next(&mut self) -> Option<(SocketAddr, UdpSocket)> {
         for address in self.remaining.by_ref() {
             if let Ok(socket) = udp(address).await
@@ -376,7 +387,8 @@ pub(super) async fn datagrams(
     opened.map_err(|error| failed(error.reason))
 }
 
-/// Opens a UDP socket to the first address of a name that has a route, and keeps the rest as alternatives.
+/// Opens a UDP socket to the first address of a name to which this host has a network route. The remaining addresses are
+/// kept as alternatives.
 async fn udp_by_name(
     address: &EndpointAddress,
     settings: Option<&ConnectionSettings>,

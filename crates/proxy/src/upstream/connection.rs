@@ -1,4 +1,4 @@
-//! A connection to an endpoint.
+//! A connection to an endpoint, behind one type, whether it is plaintext, TLS, or a tunnel over an HTTP/2 stream.
 
 use std::io;
 use std::pin::Pin;
@@ -23,7 +23,8 @@ pub(crate) struct Upstream {
     pub(crate) stream: UpstreamStream,
     /// The connection has served a request before, so the endpoint may be about to close it.
     pub(crate) reused: bool,
-    /// The connection belongs to one client connection, and must never be pooled.
+    /// The connection has been authenticated for one client, as with NTLM. It stays with that client's connection, and
+    /// must never enter the shared pool.
     pub(crate) pinned: bool,
 }
 
@@ -44,8 +45,9 @@ pub(crate) enum UpstreamStream {
 }
 
 impl UpstreamStream {
-    /// Whether the connection has neither unread data nor a close from the endpoint. Checks with the kernel, unless
-    /// `polled` proves that the reactor has just done so.
+    /// Whether a pooled connection can take a request: the endpoint has neither closed it nor sent unexpected data.
+    ///
+    /// That normally takes a system call. `polled` proves that Tokio has just polled all sockets, and then its result is used.
     pub(crate) fn is_idle(&mut self, polled: Option<IoPolled>) -> bool {
         match self {
             UpstreamStream::Plaintext(socket) => {
@@ -62,7 +64,7 @@ impl UpstreamStream {
         }
     }
 
-    /// Whether the connection has data to read, or else has not been closed. Checks with the kernel.
+    /// Whether the endpoint has not closed the connection. Unlike for `is_idle`, unread data is fine. Makes a system call.
     pub(super) fn is_open(&self) -> bool {
         let socket = match self {
             UpstreamStream::Plaintext(socket) => socket,
@@ -80,7 +82,7 @@ impl UpstreamStream {
         }
     }
 
-    /// Keeps the kernel from taking much more than `bytes` that the endpoint is not ready for.
+    /// Limits how many bytes the kernel buffers beyond those in flight to the endpoint (`TCP_NOTSENT_LOWAT`).
     pub(crate) fn limit_unsent(&self, bytes: u32) {
         if let Some(socket) = self.tcp() {
             platform::tcp::limit_unsent(socket, bytes);
@@ -111,7 +113,8 @@ impl UpstreamStream {
         }
     }
 
-    /// The connection's socket, if it leads to a DNS name or its cluster has connection settings.
+    /// The socket's extra state, such as its limits and its DNS lease. Only a connection to a DNS name, or of a cluster with
+    /// connection settings, has that.
     pub(super) fn managed(&mut self) -> Option<&mut ManagedSocket> {
         let socket = match self {
             UpstreamStream::Plaintext(socket) => socket,
@@ -129,7 +132,8 @@ impl UpstreamStream {
         }
     }
 
-    /// Whether the connection uses TLS. If so, it is unknown how much of a failed write was sent.
+    /// Whether the connection uses TLS. That matters for retries: after a failed write over TLS, we cannot tell how much of
+    /// the request was sent.
     pub(crate) fn is_tls(&self) -> bool {
         matches!(self, UpstreamStream::Tls(_))
     }
@@ -153,6 +157,7 @@ impl TunnelStream for UpstreamStream {
 
     fn held_bytes(&self) -> usize {
         match self {
+            // rustls does not say how many encrypted bytes it still has to write, so we assume the most that it can hold.
             UpstreamStream::Tls(stream) if stream.get_ref().1.wants_write() => TLS_BACKLOG_BYTES,
             UpstreamStream::Tls(_) | UpstreamStream::Plaintext(_) => 0,
             UpstreamStream::Tunnel(tunnel) => tunnel.stream.held_bytes(),

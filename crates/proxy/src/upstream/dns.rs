@@ -1,7 +1,10 @@
 //! The DNS cache, shared by all workers.
 //!
-//! Only the first connection to a name waits for DNS. After that the name is refreshed in the background when its TTL
-//! or the refresh rate expires, and the last answer is used meanwhile (RFC 8767). A failed connect refreshes it too.
+//! Only the first connection to a name waits for DNS. After that, the name is looked up again in the background when its
+//! TTL or the configured refresh rate expires, or when a connect fails. Meanwhile the last answer is used (RFC 8767).
+//!
+//! Some backends connect to whatever host the client asks for. We call those names *on demand*. Clients could ask for any
+//! number of them, so they are limited, and are not refreshed unless they are used.
 
 mod entry;
 #[cfg(test)]
@@ -29,12 +32,13 @@ type SharedResolver = Result<Arc<Resolver>, LookupError>;
 /// How long an unused name is kept and refreshed.
 const FORGET_AFTER: Duration = Duration::from_secs(300);
 
-/// The number of cached names beyond which those that clients choose are looked up without being cached.
+/// Once the cache has this many names, further on-demand names are looked up without being cached.
 const MAX_ON_DEMAND_NAMES: usize = 4096;
-/// The longest time between two lookups, unless a policy sets it. It is the same as Envoy Gateway's. The TTL alone is
-/// not enough: Docker's is ten minutes, however soon a container is replaced.
+/// The longest time between two lookups, unless a policy sets it. It is the same as Envoy Gateway's. Following only the TTL
+/// is not enough: Docker's DNS gives ten minutes, although a container may be replaced much sooner.
 const DEFAULT_REFRESH_RATE: Duration = Duration::from_secs(30);
-/// How long a failed connect waits for a new answer. It is short, so that the connect fails quickly if DNS is down too.
+/// After a failed connect, how long we wait for a new DNS answer. It is short, so that the connect still fails quickly if
+/// DNS is down too.
 const REFRESH_WAIT: Duration = Duration::from_millis(250);
 
 /// How a name is cached. Clusters share an entry only if they agree on this.
@@ -59,7 +63,8 @@ impl LookupOptions {
         }
     }
 
-    /// When an answer is to be refreshed, given the end of its TTL.
+    /// When an answer is to be refreshed, given the end of its TTL: at the TTL or the refresh rate, whichever is sooner. The
+    /// TTL does not count if the policy ignores it, or if it is zero and the policy has a refresh rate.
     fn valid_until(self, ttl_end: Instant, now: Instant) -> Instant {
         let latest = now + self.refresh_rate.unwrap_or(DEFAULT_REFRESH_RATE).min(entry::MAX_STALE);
         let replaces_zero_ttl = self.refresh_rate.is_some() && ttl_end <= now;
@@ -70,6 +75,7 @@ impl LookupOptions {
 /// The names of endpoints, and their addresses.
 #[derive(Default)]
 pub(crate) struct Dns {
+    /// Created at the first lookup. If the system's DNS configuration cannot be read, that is retried.
     resolver: OnceLock<RetriedLoad<SharedResolver>>,
     names: Mutex<Map<NameKey, CachedName>>,
 }
@@ -84,8 +90,8 @@ pub(crate) struct CachedName {
 }
 
 impl Dns {
-    /// The addresses of a name, in the order to try them, and the handle to report on them. The name is absolute if it
-    /// ends with a dot.
+    /// The addresses of a name, in the order to try them. Also returns the name's cache entry, in which the caller records
+    /// which addresses have worked. The name is absolute if it ends with a dot.
     pub(super) async fn resolve(
         &self,
         name: &str,
@@ -96,7 +102,7 @@ impl Dns {
         cached.update(|entry| entry.last_used = Instant::now());
         self.refresh_if_due(&cached, Instant::now());
 
-        // Wait for the lookup only if there is no usable answer. This cannot fail: `cached` holds the sender.
+        // Wait for the lookup only if there is no usable answer. The wait cannot fail, because `cached` holds the sender.
         drop(cached.entry.subscribe().wait_for(|entry| !entry.is_pending(Instant::now())).await);
 
         let mut addresses = Err(LookupError::NotFound);
@@ -112,7 +118,8 @@ impl Dns {
         drop(tokio::time::timeout(REFRESH_WAIT, entry.wait_for(|entry| !entry.is_looking_up())).await);
     }
 
-    /// Keeps a name cached and current while it has pooled connections.
+    /// Keeps a name cached and current. It is called for names with pooled connections, which may go a long time without a
+    /// new connect, and must still notice a change of address.
     pub(super) fn mark_used(&self, name: &str, options: LookupOptions, now: Instant) {
         if let Some(cached) = self.names().get(&(Arc::from(name), options)) {
             cached.update(|entry| entry.last_used = now);
@@ -151,7 +158,8 @@ impl Dns {
         cached
     }
 
-    /// Starts a lookup if one is due. It runs as a task of its own, so that it outlives a connection that gives up.
+    /// Starts a lookup if one is due. The lookup is a task of its own, so that it still completes if the connection that has
+    /// started it gives up.
     fn refresh_if_due(&self, cached: &CachedName, now: Instant) {
         let is_due = cached.entry.send_if_modified(|entry| entry.start_lookup(now));
         if !is_due {
@@ -179,7 +187,8 @@ fn system_resolver() -> LoadAttempt<SharedResolver> {
 }
 
 impl CachedName {
-    /// The lease for a new connection to one of the name's addresses.
+    /// A lease for a new connection to one of the name's addresses. It tells the connection when the name has lost that
+    /// address, so that the connection is not reused.
     pub(super) fn lease(&self, address: SocketAddr) -> AddressLease {
         let mut lease = AddressLease::default();
         self.update(|entry| lease = entry.lease(address.ip(), Instant::now()));
@@ -214,6 +223,8 @@ impl CachedName {
 
     /// Looks the name up and stores the result, which wakes the connections that wait for it.
     async fn refresh(self, resolver: Arc<Resolver>) {
+        // `previous` is the full name that the search domains gave last time. `on_partial` gets the addresses of the IP
+        // family that answers first, so that a waiting connection can start with them.
         let previous = self.entry.borrow().absolute_name(Instant::now());
         let on_partial = |answer| self.entry.send_modify(|entry| entry.store_partial(answer, Instant::now()));
         let mut result = resolver.lookup(&self.name, previous.as_deref(), on_partial).await;

@@ -10,14 +10,16 @@ use portcullis_dns::{Answer, LookupError};
 
 /// How long an expired answer is used while DNS fails (RFC 8767 §5 suggests one to three days).
 pub(super) const MAX_STALE: Duration = Duration::from_secs(24 * 60 * 60);
-/// Like [`MAX_STALE`], once DNS says that the name does not exist, as a misconfigured server may for a while.
+/// Replaces [`MAX_STALE`] once DNS says that the name does not exist. It is not zero, because a misconfigured server may
+/// say that for a while about a name that does exist.
 pub(super) const MAX_STALE_NOT_FOUND: Duration = Duration::from_secs(300);
 /// The minimum time between two lookups of a name, whatever its TTL.
 const MIN_TTL: Duration = Duration::from_secs(1);
 /// How long an address that failed is tried after the others.
 const FAILURE_MEMORY: Duration = Duration::from_secs(30);
 
-/// Tells a connection whether its name still has the address that it was opened to.
+/// Tells a connection whether its DNS name still has the address that it was opened to. The lease *ends* when the name
+/// loses that address. The connection is then no longer reused.
 #[derive(Clone, Debug, Default)]
 pub(in crate::upstream) struct AddressLease(Arc<AtomicBool>);
 
@@ -70,7 +72,7 @@ impl Entry {
         if now < self.usable_until { self.answer.as_ref() } else { None }
     }
 
-    /// The absolute name of the answer in use.
+    /// The full name of the answer in use, including any search domain that was appended.
     pub(super) fn absolute_name(&self, now: Instant) -> Option<String> {
         self.usable(now).map(|answer| answer.name.clone())
     }
@@ -115,7 +117,8 @@ impl Entry {
         self.refresh_at.take_if(|due| *due <= now).is_some()
     }
 
-    /// Stores the first addresses of a running lookup, unless there are older ones.
+    /// Stores the addresses of the IP family that has answered first, while the lookup still runs, so that waiting
+    /// connections can start. An older usable answer is complete, and is kept instead.
     pub(super) fn store_partial(&mut self, answer: Answer, now: Instant) {
         if self.usable(now).is_none() {
             self.answer = Some(answer);
@@ -123,7 +126,8 @@ impl Entry {
         }
     }
 
-    /// Stores the result of a lookup. Returns whether it is the first failure that leaves a stale answer in use.
+    /// Stores the result of a lookup. After a failure, the previous answer stays in use. Returns true for the first failure
+    /// in a row that leaves such a stale answer in use, so that the caller logs only that one.
     pub(super) fn finish_lookup(&mut self, result: Result<Answer, LookupError>, now: Instant) -> bool {
         let was_failing = self.error.take().is_some();
         self.earliest_refresh = now + MIN_TTL;
@@ -149,7 +153,7 @@ impl Entry {
         if answer.is_partial
             && let Some(previous) = self.usable(now).filter(|previous| previous.name == answer.name)
         {
-            // The family whose query failed keeps its stale addresses.
+            // Only one of the queries for IPv4 and IPv6 has succeeded. The other family keeps its previous addresses.
             let has_ipv4 = answer.addresses.iter().any(IpAddr::is_ipv4);
             answer.addresses.extend(previous.addresses.iter().filter(|ip| ip.is_ipv4() != has_ipv4));
         }
@@ -166,8 +170,9 @@ impl Entry {
         self.failures.retain(|(_, failed_at)| now < *failed_at + FAILURE_MEMORY);
         let answer = self.usable(now).ok_or_else(|| self.error.clone().unwrap_or(LookupError::NotFound))?;
 
-        // The addresses fall into four groups, each of which is rotated and then numbered. Sorting by
-        // `(has_failed, rank, is_ipv6)` puts failed addresses last, and pairs up equal ranks, IPv4 first.
+        // The addresses fall into four groups, by whether they have failed and by family. Each group is rotated, and an
+        // address's `rank` is then its index in its group. Sorting by `(has_failed, rank, is_ipv6)` gives the first IPv4
+        // address, the first IPv6 address, the second IPv4 address, and so on, and then the failed ones in the same way.
         let mut ranked = Vec::with_capacity(answer.addresses.len());
         for has_failed in [false, true] {
             for is_ipv6 in [false, true] {
