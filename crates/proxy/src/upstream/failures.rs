@@ -1,4 +1,5 @@
-//! Rate-limited logging of backend failures: at most one line per reason and interval.
+//! Logs the failures of backends. A broken backend can fail thousands of requests a second, so each backend logs at most
+//! one line per reason in each interval, with the number of failures that were suppressed.
 
 use std::sync::atomic::{AtomicU64, Ordering};
 
@@ -9,8 +10,8 @@ use crate::reason::Reason;
 
 const WORD_BITS: usize = u64::BITS as usize;
 
-/// The rate limiter of one backend, shared by all workers. A race at the end of an interval costs at most an extra
-/// line.
+/// The rate limiter of one backend's log lines, shared by all workers. It takes no lock: if workers race at the end of an
+/// interval, the worst outcome is an extra line.
 #[derive(Default)]
 pub(crate) struct FailureLog {
     /// When the interval ends, in the clock's milliseconds.

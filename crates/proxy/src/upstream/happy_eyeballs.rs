@@ -1,4 +1,5 @@
-//! Happy Eyeballs (RFC 8305 §5): staggered connection attempts to the addresses of a name.
+//! Happy Eyeballs (RFC 8305 §5): connects to a name that has several addresses. The attempts start one after another with a
+//! short delay and then run in parallel, so that an address that does not respond costs only that delay.
 
 use std::net::SocketAddr;
 use std::time::Duration;
@@ -13,8 +14,8 @@ pub(crate) const ATTEMPT_DELAY: Duration = Duration::from_millis(250);
 /// Starts an `attempt` for each address in turn, and returns the first connection that succeeds, or else every error,
 /// in the order of the addresses.
 ///
-/// `record` is told whether each address was reachable. One that is still silent when the next attempt starts counts as
-/// unreachable.
+/// `record` is called with each address and whether it was reachable. An address that is still silent when the next
+/// attempt starts is recorded as unreachable. It is recorded again if its attempt finishes later.
 pub(super) async fn connect<T, E, F: Future<Output = Result<T, E>>>(
     addresses: &[SocketAddr],
     attempt: impl Fn(SocketAddr) -> F,
@@ -34,13 +35,16 @@ pub(super) async fn connect<T, E, F: Future<Output = Result<T, E>>>(
         let finished = match started {
             Some((_, address)) if remaining.len() > 0 => {
                 let Ok(finished) = timeout(ATTEMPT_DELAY, attempts.next()).await else {
-                    record(address, false);
+                    let is_reachable = false;
+                    record(address, is_reachable);
                     continue;
                 };
                 finished
             }
             _ => attempts.next().await,
         };
+
+        // No result means that all attempts have finished, and failed.
         let Some((index, address, result)) = finished else { break };
         record(address, result.is_ok());
         match result {

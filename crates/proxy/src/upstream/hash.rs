@@ -1,8 +1,8 @@
 //! Consistent hashing, by rendezvous (highest random weight): a key goes to the endpoint with which it scores highest.
 //! Adding or removing an endpoint moves only the keys that it wins or had won.
 //!
-//! The hash is unseeded, so that all workers and all proxies of a fleet agree. Changing it would move every key
-//! during an upgrade.
+//! The hash has no random seed, so that all workers and all replicas of the proxy send a key to the same endpoint. It must
+//! not change between releases, or an upgrade would move every key.
 
 use std::net::{IpAddr, SocketAddr};
 
@@ -21,9 +21,9 @@ pub(crate) struct BalancerInput<'r> {
     pub(crate) source: &'r SocketAddr,
     /// The request, after filters. `None` at L4.
     pub(crate) request: Option<&'r RequestHead>,
-    /// The result of the backend's endpoint picker, if it has one.
+    /// The endpoints that the backend's external endpoint picker has chosen for this request, if it has such a picker.
     pub(crate) picked: Option<&'r PickedEndpoints>,
-    /// Whether the rule has fallback backends for this one.
+    /// Whether the route's rule has fallback backends, which take over when this backend is unhealthy.
     pub(crate) has_fallback: bool,
     pub(crate) default_algorithm: DefaultAlgorithm,
 }
@@ -41,7 +41,8 @@ impl BalancerInput<'_> {
 pub(super) struct RequestHash {
     /// `None` if the request has none of the keys.
     pub(super) key: Option<u64>,
-    /// The `Set-Cookie` value of a cookie that was generated, and hashed as if the request had it.
+    /// If the request lacked the cookie to hash, we generate one and hash that. This is the `Set-Cookie` value that gives it
+    /// to the client, so that its later requests reach the same endpoint.
     pub(super) set_cookie: Option<String>,
 }
 
@@ -67,7 +68,7 @@ impl RequestHash {
                     }
                 }
                 (HashKey::Cookie(cookie), Some(request)) => hashed.add_cookie(cookie, request, random),
-                (_, None) => {}
+                (_, None) => {} // an L4 connection has no headers, query or cookies
             }
         }
         hashed
@@ -77,7 +78,8 @@ impl RequestHash {
         self.key = Some(hash(self.key.unwrap_or(0), bytes));
     }
 
-    /// Hashes a cookie's value. If the request has none and the cookie has a TTL, generates one.
+    /// Hashes a cookie's value. If the request lacks the cookie and the policy gives it a TTL, generates the cookie. A TTL of
+    /// zero makes it a session cookie.
     fn add_cookie(&mut self, cookie: &HashCookie, request: &RequestHead, random: &Random) {
         if let Some(value) = cookie_values(&request.fields, &cookie.name).find(|value| !value.is_empty()) {
             return self.add(value);
@@ -97,7 +99,7 @@ impl RequestHash {
         }));
         parts.push("HttpOnly".into());
 
-        // A line break in a setting would start another header.
+        // The name and attributes come from the configuration. A line break in them would inject another header.
         let set_cookie = parts.join("; ");
         self.set_cookie = if set_cookie.contains(char::is_control) { None } else { Some(set_cookie) };
     }
@@ -139,7 +141,7 @@ pub(super) fn hash(state: u64, bytes: &[u8]) -> u64 {
     mix(hash)
 }
 
-/// The finalizer of SplitMix64.
+/// Scrambles a number, so that every input bit affects every output bit. This is the finalizer of SplitMix64.
 pub(super) fn mix(value: u64) -> u64 {
     let value = (value ^ (value >> 30)).wrapping_mul(0xbf58_476d_1ce4_e5b9);
     let value = (value ^ (value >> 27)).wrapping_mul(0x94d0_49bb_1331_11eb);

@@ -1,11 +1,13 @@
-//! Outlier detection and slow start. An endpoint with consecutive failures is ejected for a while, and a new or
-//! returning one gets its share of requests gradually.
+//! Outlier detection and slow start. Outlier detection *ejects* an endpoint that fails several times in a row: it gets no
+//! requests for a while. *Slow start* gives a new or returning endpoint its share of the requests only gradually.
 //!
 //! An endpoint's health is shared by all rules, protocols and workers that reach it through the same port of the
-//! same Service, under the same traffic policy. A successful request costs a few loads of rarely written memory.
+//! same Service, under the same traffic policy. To keep that sharing cheap, a successful request writes none of the
+//! state of outlier detection.
 //!
-//! Read in this order: [`Health`] (one endpoint), [`EndpointSet`] (a backend's endpoints, and the ejection limit),
-//! [`EndpointSets`] (all backends), [`RoundRobin`] (round robin). A traffic policy adds [`outliers`] and [`checks`].
+//! Read in this order: [`Health`] (one endpoint), [`EndpointSet`] (a backend's endpoints, and how many may be ejected),
+//! [`EndpointSets`] (all backends), [`RoundRobin`] (selecting among them). A traffic policy can add its own outlier detection
+//! ([`outliers`]) and active health checks ([`checks`]).
 
 mod checks;
 mod durations;
@@ -62,7 +64,8 @@ impl HealthPolicy {
     }
 }
 
-/// A gauge that every request writes. It has a cache line of its own, because every request reads the fields beside it.
+/// A gauge that every request writes. It has a cache line of its own. Otherwise each write would slow down the other
+/// workers' reads of the neighbouring fields in `Health`.
 #[derive(Debug, Default)]
 #[repr(align(64))]
 pub(super) struct ContendedGauge(Gauge);
@@ -96,16 +99,20 @@ pub(crate) struct Health {
     slow_start: AtomicU64,
     /// Set if a traffic policy replaces the default outlier detection.
     detection: ArcSwapOption<OutlierDetection>,
+    /// The counters for that policy's outlier detection.
     outliers: OutlierCounters,
     /// The requests in flight to the endpoint, on all workers. Counted only if a feature needs the number.
     pub(super) active: ContendedGauge,
     /// The connections to the endpoint, on all workers. Counted only if a circuit breaker needs the number.
     pub(super) connections: Gauge,
+    /// The load that the endpoint reports about itself, for balancing by utilization.
     pub(super) load: ReportedLoad,
+    /// How long its last requests took, for reporting an unusually slow endpoint.
     pub(crate) durations: RecentDurations,
     /// Why the last attempt failed, with the error of the system or of TLS if that was while connecting.
     pub(super) last_error: ArcSwapOption<(Reason, Option<String>)>,
-    /// Why the last active health check failed. No request reads this, and a mutex is cheaper to drop than an `ArcSwap`.
+    /// Why the last active health check failed. Unlike `last_error`, no request reads this, so a mutex does no harm, and
+    /// it is cheaper to drop than an `ArcSwap`.
     check_error: Mutex<Option<String>>,
     /// The backend that the endpoint belongs to, which decides on ejections.
     set: Weak<EndpointSet>,
@@ -155,6 +162,8 @@ impl Health {
         self.state.load(Ordering::Relaxed) == HealthState::Healthy.pack() && !self.is_unhealthy()
     }
 
+    /// Whether the endpoint fails its active health check, or waits for its first. This is not the opposite of
+    /// `is_healthy`, which also considers ejection and slow start.
     fn is_unhealthy(&self) -> bool {
         self.is_unhealthy.load(Ordering::Relaxed)
     }
@@ -172,14 +181,16 @@ impl Health {
     pub(super) fn slow_start_factor(&self, now: u64) -> f64 {
         match self.state(now) {
             state @ HealthState::SlowStart { .. } => {
+                // `share` is a fraction of 2^32.
                 state.share(now, self.slow_start()) as f64 / (1u64 << 32) as f64
             }
             HealthState::Healthy | HealthState::Ejected { .. } => 1.0,
         }
     }
 
-    /// The state at `now`, in the clock's milliseconds. The first caller to see an expired ejection ends it. Under the
-    /// default outlier detection the endpoint is then half-open: one more failure ejects it again.
+    /// The state at `now`, in the clock's milliseconds. No timer ends an ejection: the first caller to see that it has
+    /// expired ends it. Under the default outlier detection the endpoint is then *half-open*: one more failure ejects it
+    /// again.
     pub(super) fn state(&self, now: u64) -> HealthState {
         let packed = self.state.load(Ordering::Relaxed);
         let before = HealthState::unpack(packed);
@@ -205,7 +216,8 @@ impl Health {
         self.state.store(state.pack(), Ordering::Relaxed);
     }
 
-    /// Records a response. The counters are read first, so that a healthy endpoint's cache line is never written.
+    /// Records a response. The counters are written only if they are not zero. Requests to a healthy endpoint thus never
+    /// write to memory that all workers share.
     pub(crate) fn succeeded(&self) {
         if self.failures.load(Ordering::Relaxed) != 0 {
             self.failures.store(0, Ordering::Relaxed);
@@ -236,7 +248,7 @@ impl Health {
             return;
         }
 
-        // An error with the same reason is kept, because it may have a cause.
+        // If the last error has the same reason, it is kept. It may include the system's error text, which we lack here.
         if self.last_error.load().as_ref().is_none_or(|last| last.0 != error.reason) {
             self.last_error.store(Some(Arc::new((error.reason, None))));
         }

@@ -6,7 +6,8 @@ use portcullis_model::HealthCheck;
 #[derive(Clone, Copy)]
 pub(in crate::upstream) struct CheckFailure<'e> {
     pub(in crate::upstream) cause: &'e dyn std::error::Error,
-    /// The failure makes the endpoint unhealthy at once, because the endpoint itself said that it is.
+    /// This one failure makes the endpoint unhealthy, whatever the threshold, because the endpoint itself has reported that
+    /// it is unhealthy.
     pub(in crate::upstream) is_decisive: bool,
 }
 
@@ -34,8 +35,8 @@ impl CheckHistory {
         self.is_healthy.is_none()
     }
 
-    /// Records the result of a check. The health changes once enough consecutive checks agree. As in Envoy, the first
-    /// check decides alone.
+    /// Records the result of a check: `failure` is `None` if it has passed. The health changes once enough consecutive checks
+    /// agree. As in Envoy, an endpoint's very first check decides its health alone.
     pub(super) fn record(&mut self, config: &HealthCheck, failure: Option<CheckFailure<'_>>) -> CheckOutcome {
         let passed = failure.is_none();
         self.streak = if passed == self.last_passed { self.streak.saturating_add(1) } else { 1 };

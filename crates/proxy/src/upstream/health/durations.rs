@@ -1,6 +1,8 @@
-//! How long an endpoint's last requests took, and whether that is far longer than at the other endpoints.
+//! How long an endpoint's last requests took, and whether that is far longer than at the other endpoints. This is used to
+//! report a slow endpoint to the operator.
 //!
-//! A duration is stored as a *level*: 1 is below 32 ms, and each further level ends at twice the time of the one before.
+//! Recording must be nearly free, so a duration is stored as a 4-bit *level*. Level 1 is below 32 ms, level 2 is below
+//! 64 ms, level 3 is below 128 ms, and so on.
 
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
@@ -10,13 +12,14 @@ const BITS: u32 = 4;
 const MAX_LEVEL: u64 = (1 << BITS) - 1;
 /// Where level 1 ends, in milliseconds.
 const FAST_MILLIS: u64 = 32;
-/// The fewest requests that a verdict needs, of the slow endpoint and of the others together.
+/// An endpoint is called slow only if it has had this many requests, and the other endpoints together have too.
 const MIN_REQUESTS: usize = 10;
-/// By how many levels a slow endpoint must exceed the others. With two whole levels between them, one duration is at
-/// least four times the other.
+/// By how many levels a slow endpoint must exceed the others. A distance of 3 leaves two whole levels between them, so
+/// the slow duration is at least four times the other.
 const MIN_DISTANCE: u64 = 3;
 
-/// The last 16 durations, in one word that all workers share. While they are fast it does not change, and so is only read.
+/// The levels of the last 16 requests, packed into one word that all workers share. While all requests are fast the word
+/// does not change, so recording only reads it.
 #[derive(Debug, Default)]
 pub(crate) struct RecentDurations(AtomicU64);
 
@@ -50,7 +53,8 @@ impl RecentDurations {
             .take_while(|level| *level > 0)
     }
 
-    /// The highest level that all of the endpoint's requests but one have reached. `None` if it has had too few.
+    /// The highest level that nearly all of the endpoint's requests have reached: one faster request is tolerated. `None` if
+    /// the endpoint has had too few requests.
     fn floor(&self) -> Option<u64> {
         let requests = self.levels().count();
         if requests < MIN_REQUESTS {
@@ -65,6 +69,8 @@ impl RecentDurations {
 #[inline(never)]
 fn slow_level(duration: Duration) -> u64 {
     let doublings = (duration.as_millis() / u128::from(FAST_MILLIS)).checked_ilog2().unwrap_or(0);
+
+    // Level 2 starts at `FAST_MILLIS`, and each doubling adds one.
     MAX_LEVEL.min(u64::from(doublings) + 2)
 }
 
@@ -73,13 +79,14 @@ fn end_of(level: u64) -> u64 {
     (FAST_MILLIS << level) / 2
 }
 
-/// The slowest endpoint, if nearly all of its requests took far longer than two thirds of the others'.
+/// The slowest endpoint, if it is an outlier: nearly all of its requests took far longer than two thirds of the requests
+/// of the other endpoints did.
 pub(super) fn slowest(endpoints: &[&RecentDurations]) -> Option<SlowEndpoint> {
     let floors =
         endpoints.iter().enumerate().filter_map(|(index, endpoint)| Some((endpoint.floor()?, index)));
     let (floor, index) = floors.max()?;
     if floor <= MIN_DISTANCE {
-        return None; // no level is that far below it
+        return None; // the other endpoints cannot be `MIN_DISTANCE` levels faster, because level 1 is the fastest
     }
 
     let others = endpoints.iter().enumerate().filter(|(other, _)| *other != index);

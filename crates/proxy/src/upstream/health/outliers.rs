@@ -1,7 +1,8 @@
-//! Outlier detection as a traffic policy configures it. It replaces the default detection, which ignores statuses.
+//! Outlier detection as a traffic policy configures it: ejects an endpoint, for a while, after too many errors. It replaces
+//! the default detection, which counts only connection failures and ignores response statuses.
 //!
-//! Source: Envoy's outlier detection. Its periodic sweep is replaced by arithmetic on the clock, so nothing runs while
-//! no request does.
+//! Source: Envoy's outlier detection. Envoy evaluates all endpoints at the end of each interval. We compute the same
+//! interval boundaries from the clock when a response arrives, so nothing has to run while there are no requests.
 
 use std::sync::atomic::{AtomicU32, AtomicU64, Ordering};
 
@@ -18,7 +19,7 @@ const MIN_REQUEST_VOLUME: u32 = 50;
 pub(super) struct OutlierCounters {
     consecutive_5xx: AtomicU32,
     consecutive_gateway_errors: AtomicU32,
-    /// The number of the interval that `requests` and `failures` count.
+    /// Which interval `requests` and `failures` belong to: the clock's time divided by the interval's length.
     interval: AtomicU64,
     requests: AtomicU32,
     failures: AtomicU32,
@@ -31,7 +32,7 @@ impl Health {
         let is_error = status >= 500;
         let is_gateway_error = matches!(status, 502..=504);
 
-        // All three are evaluated, because each counts the response.
+        // Each of the three checks also counts the response, so none may be skipped by short-circuiting.
         let has_too_many_5xx = reaches_threshold(&counters.consecutive_5xx, is_error, config.consecutive_5xx);
         let has_too_many_gateway_errors = reaches_threshold(
             &counters.consecutive_gateway_errors,
@@ -47,7 +48,7 @@ impl Health {
         }
     }
 
-    /// Records a failed connection, a reset or a timeout.
+    /// Records a *local* failure, one without a response: a failed connection, a reset or a timeout.
     pub(super) fn record_local_failure(&self, config: &OutlierDetection) {
         // Without a threshold of their own, local failures count as 503 responses.
         let Some(threshold) = config.consecutive_local_failures else {
@@ -59,8 +60,8 @@ impl Health {
         }
     }
 
-    /// Counts a result. The first one after an interval has ended evaluates that interval.
-    /// True if that interval's failures call for an ejection.
+    /// Counts a response towards the current interval. If it is the first of a new interval, the previous interval is
+    /// evaluated. Returns true if that interval's percentage of failures calls for an ejection.
     fn exceeds_failure_percentage(&self, config: &OutlierDetection, is_error: bool) -> bool {
         let Some(percentage) = config.failure_percentage else { return false };
         let Some(set) = self.set.upgrade() else { return false };
@@ -80,8 +81,8 @@ impl Health {
     }
 }
 
-/// Counts consecutive failures, and starts again when they reach the threshold. A threshold of zero is never reached.
-/// True if this failure reaches it.
+/// Counts a result in `count`, the number of consecutive failures. Returns true if this failure reaches the threshold, and
+/// then resets the count. A threshold of zero disables the check.
 fn reaches_threshold(count: &AtomicU32, is_failure: bool, threshold: u32) -> bool {
     if !is_failure {
         // Reading first keeps successful requests from writing to memory that all workers share.
@@ -118,8 +119,9 @@ pub(super) struct Ejection {
 
 /// The ejection that starts now, after the `previous` one. Times are in milliseconds.
 ///
-/// An ejection lasts the base time multiplied by its count, at most `max_time`, and ends at an interval boundary. The
-/// count rises by one with each ejection, and falls by one for each interval since the previous one ended.
+/// An ejection lasts the base time multiplied by its count, but at most `max_time`. Its end is rounded up to the end of an
+/// interval, which is when Envoy would end it. The count rises by one with each ejection, and falls by one for each
+/// interval that has passed since the previous ejection ended.
 pub(super) fn next_ejection(
     config: &OutlierDetection,
     previous: Ejection,

@@ -9,7 +9,7 @@ use std::ops::Deref;
 use super::Health;
 use crate::clock::Clock;
 
-/// 2^32 divided by the golden ratio. Its multiples are evenly spread.
+/// 2^32 divided by the golden ratio. Its successive multiples, wrapping around, are spread evenly over all 32-bit values.
 const GOLDEN: usize = 0x9e37_79b9;
 
 /// Round robin over endpoints: each healthy one gets one turn per round.
@@ -33,8 +33,8 @@ impl<H: Deref<Target: AsRef<Health>>> RoundRobin<'_, H> {
         self.endpoints.get(index).map(|endpoint| (**endpoint).as_ref())
     }
 
-    /// The endpoint for the turn of one that is unavailable or in slow start. Turns that it declines rotate among the
-    /// others, so that none gets a double load.
+    /// Decides who takes the turn of the endpoint at `index`, which is unavailable or in slow start. If that endpoint
+    /// declines, the turn goes to another. Which one changes with each round, so that no single endpoint gets a double load.
     #[cold]
     fn reassign(&self, index: usize, round: usize) -> usize {
         let now = self.clock.now();
@@ -49,7 +49,8 @@ impl<H: Deref<Target: AsRef<Health>>> RoundRobin<'_, H> {
             return substitute;
         }
 
-        // If all are in slow start, each takes its own turns.
+        // Every endpoint has declined this round. That can happen if all are in slow start, and then each takes its own
+        // turn after all. If this one is unavailable, any available endpoint will do.
         if !self.is_unavailable(index, now) {
             return index;
         }
@@ -59,7 +60,8 @@ impl<H: Deref<Target: AsRef<Health>>> RoundRobin<'_, H> {
     /// Whether an endpoint takes its turn of this round.
     fn accepts_turn(&self, index: usize, round: usize, now: u64) -> bool {
         let Some(health) = self.health(index) else { return false };
-        // Spreads the rounds evenly over 0..2^32, the scale of `share`, so that it accepts that share of them.
+        // `share` is a fraction of 2^32. Mapping the rounds evenly onto 0..2^32 makes the endpoint accept just that
+        // fraction of them, spread over time and not in one block.
         let position = (round.wrapping_mul(GOLDEN) & 0xffff_ffff) as u64;
         !health.is_unhealthy() && position < health.state(now).share(now, health.slow_start())
     }
@@ -69,7 +71,8 @@ impl<H: Deref<Target: AsRef<Health>>> RoundRobin<'_, H> {
         self.health(index).is_some_and(|health| !health.is_available(now))
     }
 
-    /// The endpoint for a retry after the one at `index`. It is the next one of the first kind that exists:
+    /// The endpoint for a retry, after the one at `index` has failed. The endpoints after `index` are searched in order,
+    /// wrapping around, for the best of these kinds:
     ///
     /// 1. untried and available, and its last request did not fail;
     /// 2. untried and available;

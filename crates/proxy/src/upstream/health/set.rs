@@ -1,8 +1,8 @@
 //! The health of a backend's endpoints as a group: those of one Service port, or of one `Backend`.
 //!
-//! It carries each endpoint's health across endpoint updates, and makes the decisions that depend on the other
-//! endpoints: whether outlier detection may eject one more, and whether a new one gets a slow start or waits for its
-//! first active health check.
+//! We call such a group a *set*, and its endpoints *members*. A set carries each endpoint's health across endpoint updates.
+//! It also makes the decisions that depend on the other endpoints: whether outlier detection may eject one more endpoint,
+//! and whether a new endpoint gets a slow start or waits for its first active health check.
 
 #[cfg(test)]
 mod tests;
@@ -29,8 +29,10 @@ pub(crate) struct Totals {
     pub(crate) ejections_skipped: AtomicU64,
 }
 
-/// The endpoints of a backend, across all protocols. By default at most half of the active ones are ejected, so that a fault
-/// in the network or in a shared dependency cannot remove them all. A single endpoint is never ejected.
+/// The endpoints of a backend, across all protocols.
+///
+/// By default, at most half of the endpoints that take requests are ejected at once. A fault in the network or in a shared
+/// dependency makes them all fail, and must not remove them all. So the only endpoint of a backend is never ejected.
 #[derive(Debug)]
 pub(crate) struct EndpointSet {
     pub(super) key: EndpointsKey,
@@ -59,7 +61,7 @@ struct SetSettings {
     detection: Option<Arc<OutlierDetection>>,
     /// The endpoints have active health checks.
     is_checked: bool,
-    /// The policy divides traffic among zones itself.
+    /// The policy divides traffic among zones itself, so the topology hints of Kubernetes are ignored.
     ignores_hints: bool,
 }
 
@@ -122,7 +124,8 @@ impl EndpointSet {
         state.endpoints = None;
     }
 
-    /// Applies new endpoints. Existing ones keep their health; one that joins others gets a slow start.
+    /// Applies new endpoints. Existing endpoints keep their health. `locality` is where the proxy runs, which decides which
+    /// endpoints are close enough to be used.
     pub(crate) fn update(&self, endpoints: &Arc<Endpoints>, locality: &Locality) {
         let mut state = self.state();
         let has_same_endpoints =
@@ -139,6 +142,7 @@ impl EndpointSet {
         let mut old_members = std::mem::take(&mut state.members).into_iter().peekable();
         let mut members = Vec::with_capacity(endpoints.endpoints.len());
         for endpoint in &endpoints.endpoints {
+            // Skip the members whose endpoints have been removed.
             while old_members.next_if(|member| member.health.address < endpoint.address).is_some() {}
             let existing = old_members.next_if(|member| member.health.address == endpoint.address);
             let member = existing.unwrap_or_else(|| self.new_member(endpoint, &state.settings, has_active));
@@ -158,8 +162,9 @@ impl EndpointSet {
         self.enforce_ejection_limit(&state);
     }
 
-    /// The member for a new endpoint. One that joins others gets a slow start, after its first health check if there
-    /// is one.
+    /// The member for a new endpoint. `joins_others` says that other endpoints are taking requests already. Only then does
+    /// the new endpoint wait for its first health check, if there are checks, and get a slow start. Without others, there
+    /// is nobody to take the requests meanwhile.
     fn new_member(&self, endpoint: &Endpoint, settings: &SetSettings, joins_others: bool) -> Member {
         let has_slow_start = settings.slow_start.unwrap_or(self.policy.slow_start) > 0;
         let initial = if joins_others && has_slow_start {
@@ -183,7 +188,8 @@ impl EndpointSet {
         member
     }
 
-    /// Ends all ejections if more of the remaining endpoints are ejected than may be.
+    /// Removing endpoints can leave a larger share of the remaining ones ejected than is allowed. If so, this ends all
+    /// ejections.
     fn enforce_ejection_limit(&self, state: &State) {
         let now = self.clock.now();
         if state.ejected(now) > state.max_ejected() {
@@ -251,6 +257,8 @@ impl EndpointSet {
             tracing::warn!(backend = %self.key, endpoint = %health.address, %cause, "an endpoint fails its health check");
         } else if was_unhealthy && outcome.is_healthy {
             tracing::info!(backend = %self.key, endpoint = %health.address, "an endpoint passes its health check");
+
+            // An endpoint that returns gets a slow start, unless outlier detection still has it ejected.
             if !member.is_ejected(now) {
                 health.set_state(HealthState::SlowStart { since: now });
             }
@@ -277,15 +285,16 @@ impl State {
         self.settings.detection.as_ref().map_or(used / 2, |detection| outliers::max_ejected(detection, used))
     }
 
-    /// The member with this health. `None` if its endpoint has been removed, even if the address is back since.
+    /// The member that this `Health` belongs to. `None` if its endpoint has been removed. An endpoint that has since been
+    /// added at the same address is another member, with another ID.
     fn member(&mut self, health: &Health) -> Option<&mut Member> {
         let index =
             self.members.binary_search_by(|member| member.health.address.cmp(&health.address)).ok()?;
         self.members.get_mut(index).filter(|member| member.health.id == health.id)
     }
 
-    /// If no endpoint is healthy, as after a full rollout, lets new ones take requests without waiting for their first
-    /// check.
+    /// New endpoints normally wait for their first health check. If that would leave no endpoint to take requests, as when a
+    /// rollout has replaced all of them, this lets the new endpoints take requests at once.
     fn release_unchecked(&self) {
         if self.used().all(|member| member.health.is_unhealthy()) {
             for member in self.used().filter(|member| member.checks.is_empty()) {
@@ -306,7 +315,8 @@ impl State {
 }
 
 impl Member {
-    /// Applies a policy's settings to the endpoint's health. Without health checks, their results are forgotten.
+    /// Applies a policy's settings to the endpoint's health. If the policy has no health checks, the results of earlier
+    /// checks are forgotten.
     fn configure(&mut self, settings: &SetSettings) {
         let health = &self.health;
         health.slow_start.store(settings.slow_start.unwrap_or(health.policy.slow_start), Ordering::Relaxed);
@@ -322,6 +332,8 @@ impl Member {
     fn next_ejection(&self, now: u64) -> Ejection {
         let policy = &self.health.policy;
         let has_recovered = now >= self.last_ejection.until.saturating_add(policy.max_ejection);
+
+        // The cap of 32 keeps the shift below from overflowing.
         let earlier_ejections = if has_recovered { 0 } else { self.last_ejection.count.min(32) };
         let duration = policy.ejection.saturating_mul(1 << earlier_ejections).min(policy.max_ejection);
         Ejection { count: earlier_ejections + 1, until: now.saturating_add(duration) }

@@ -1,4 +1,5 @@
-//! The health of all endpoints in the configuration.
+//! The health of all endpoints in the configuration: a registry of the `EndpointSet`s, each of which has the endpoints of one
+//! backend. It also summarizes them for the admin endpoint and metrics.
 
 use std::collections::BTreeMap;
 use std::sync::atomic::Ordering;
@@ -15,7 +16,8 @@ use crate::limits::Limits;
 
 type Map<K, V> = HashMap<K, V, foldhash::fast::RandomState>;
 
-/// A backend, and the variant of its clusters: a backend has one for each traffic policy that applies to it.
+/// A backend and its *variant*. Different routes may apply different traffic policies to one backend. Each policy is a
+/// variant, and keeps its own view of the endpoints' health.
 type SetKey = (EndpointsKey, Option<Arc<str>>);
 
 /// The endpoint sets of all backends. The request path never takes the locks of this type.
@@ -34,7 +36,8 @@ pub(crate) struct EndpointSets {
 pub(crate) struct EndpointStatus {
     pub(crate) address: EndpointAddress,
     pub(crate) state: EndpointState,
-    /// The endpoint takes requests unless it is ejected.
+    /// The endpoint is meant to take new requests: it is neither terminating nor passed over for closer endpoints. It may
+    /// still be ejected or unhealthy.
     pub(crate) used: bool,
     /// The remaining ejection time, in seconds.
     pub(crate) ejected: Option<u64>,
@@ -80,7 +83,8 @@ impl EndpointSets {
         }
     }
 
-    /// Separate sets for a client pod, which are included in the totals and statuses of these.
+    /// A separate registry for a client pod in mesh mode, so that each pod has its own view of the endpoints' health. Its
+    /// ejections and statuses are included in what `self` reports.
     pub(crate) fn for_pod(&self) -> Arc<EndpointSets> {
         let sets = Arc::new(EndpointSets {
             policy: self.policy,
@@ -124,8 +128,8 @@ impl EndpointSets {
         (self.totals.ejections.load(Ordering::Relaxed), self.totals.ejections_skipped.load(Ordering::Relaxed))
     }
 
-    /// The status of every endpoint, sorted by backend and address. It is the worst among the backend's variants
-    /// and the client pods.
+    /// The status of every endpoint, sorted by backend and address. An endpoint has a status in each variant of its backend,
+    /// and for each client pod. These are merged into one, with the worst values.
     pub(crate) fn statuses(&self) -> Vec<(EndpointsKey, Vec<EndpointStatus>)> {
         let mut sets: Vec<Arc<EndpointSet>> = self.sets().values().cloned().collect();
         for pod in self.pods().iter().filter_map(Weak::upgrade) {
@@ -145,7 +149,7 @@ impl EndpointSets {
         backends
     }
 
-    /// For each backend, why an endpoint fails, and which is far slower than the others.
+    /// Up to two findings for each backend: why one of its endpoints fails, and which endpoint is far slower than the others.
     pub(crate) fn faults(&self) -> Vec<(EndpointsKey, EndpointFault)> {
         let sets: Vec<Arc<EndpointSet>> = self.sets().values().cloned().collect();
         let mut unreachable = BTreeMap::new();

@@ -17,12 +17,12 @@ pub(in crate::upstream) enum HealthState {
     },
 }
 
-// In a packed state, the lowest `BITS` bits hold the variant, and the others its time.
+// In a packed state, the lowest `BITS` bits say which state it is, and the other bits hold its time.
 const SLOW_START: u64 = 1;
 const EJECTED: u64 = 2;
 const BITS: u32 = 2;
 
-/// The initial share in slow start, as a fraction of 2^32: one tenth.
+/// The least share of an endpoint in slow start: one tenth, as a fraction of 2^32.
 const INITIAL_SHARE: u64 = (1 << 32) / 10;
 
 impl HealthState {
@@ -43,7 +43,8 @@ impl HealthState {
         }
     }
 
-    /// The state at time `now`, given the duration of slow start.
+    /// The state at time `now`. An expired ejection turns into slow start, and a finished slow start into `Healthy`.
+    /// `slow_start` is the duration of slow start, and zero disables it.
     pub(super) const fn at(self, now: u64, slow_start: u64) -> HealthState {
         match self {
             HealthState::Ejected { until } if now >= until && slow_start == 0 => HealthState::Healthy,
@@ -55,7 +56,7 @@ impl HealthState {
         }
     }
 
-    /// The share of its round robin turns that the endpoint takes, as a fraction of 2^32.
+    /// The share of its normal requests that the endpoint takes, as a fraction of 2^32. In slow start it grows linearly.
     pub(super) fn share(self, now: u64, slow_start: u64) -> u64 {
         const WHOLE: u64 = 1 << 32;
         match self {
