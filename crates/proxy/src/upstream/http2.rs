@@ -1,7 +1,11 @@
 //! Multiplexed HTTP/2 connections to endpoints.
 //!
 //! A worker has one `Http2Pool` per endpoint. A request holds a `StreamSlot`, which counts against its connection's
-//! stream limit until it is dropped. Each connection's I/O runs in a task of its own, the driver.
+//! stream limit until it is dropped. Each connection's I/O runs in a task of its own, the *driver*.
+//!
+//! The receive window of streams starts small, and grows if it slows large responses down. That growth is reserved in a
+//! memory budget, and a window cannot shrink. So a connection whose grown window is no longer used is *retired*: it takes
+//! no more requests, and closes.
 
 mod driver;
 mod opening;
@@ -32,15 +36,17 @@ use crate::tasks::Tasks;
 use crate::timer::Timer;
 use crate::window::{UNMEASURED_BYTES, WindowBudget};
 
-/// The bytes of a response that are not measured, because a client that does not read takes them too: the largest
-/// send buffer of Linux (`tcp_wmem`), then the client's receive buffer and the proxy's own.
+/// The first bytes of a response say nothing about how fast its client reads, because buffers take them even if the client
+/// reads nothing. So they must not grow a window. This is the sum of those buffers: the largest send buffer of Linux
+/// (`tcp_wmem`), the client's receive buffer, and the proxy's own buffers.
 const UNMEASURED_RESPONSE_BYTES: u64 = (4 << 20) + UNMEASURED_BYTES;
 
-/// How long an endpoint may leave a connection's send window used up before further requests take another connection.
-/// Many servers return credit only for what is read, so a few uploads that they do not read block all other bodies.
+/// If an endpoint leaves a connection's send window used up for this long, further requests take another connection.
+/// Many servers return flow-control credit only for data that their application has read. A few uploads that it does not
+/// read then block all other request bodies on that connection.
 const MAX_CREDIT_WAIT: Duration = Duration::from_millis(100);
 
-/// What limits a worker's connections, and the responses that they hold.
+/// A worker's limits on the memory that its upstream connections use for received responses.
 #[derive(Clone)]
 pub(crate) struct ReceiveMemory {
     pub(crate) window_budget: Rc<WindowBudget>,
@@ -51,7 +57,7 @@ pub(crate) struct ReceiveMemory {
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Settings {
     config: Config,
-    /// The user has set a window.
+    /// The user has configured a window size, so we neither grow the stream window nor enlarge the connection window.
     has_fixed_windows: bool,
     /// The stream window may grow.
     grows_window: bool,
@@ -76,7 +82,8 @@ pub(super) struct ConnectionSetup<'a> {
     /// Runs the connection's driver.
     pub(super) tasks: &'a Tasks,
     pub(super) timer: Timer,
-    /// Whether to wait for the endpoint's SETTINGS, which costs a round trip that only extended CONNECT needs.
+    /// Whether to wait for the endpoint's SETTINGS before sending a request. That costs a round trip, so it is done only
+    /// for an extended CONNECT, which the endpoint must first allow in its SETTINGS.
     pub(super) waits_for_settings: bool,
 }
 
@@ -84,6 +91,7 @@ pub(super) struct ConnectionSetup<'a> {
 #[derive(Default)]
 pub(super) struct Http2Pool {
     connections: RefCell<Vec<Rc<Http2Connection>>>,
+    /// The connection that is being opened, for which further requests wait instead of opening their own.
     opening: opening::Slot,
     /// The endpoint's limit on concurrent streams, as a former connection announced it.
     former_max_streams: Cell<Option<usize>>,
@@ -93,8 +101,9 @@ pub(super) struct Http2Pool {
 pub(crate) struct Http2Connection {
     target: Arc<Target>,
     connection: Connection,
+    /// The memory and descriptor that the connection itself uses, which overload protection charges to its requests.
     permits: Rc<SharedConnection>,
-    /// Ends when the endpoint's SETTINGS arrive, or the connection closes.
+    /// What requests wait on until the endpoint's first SETTINGS arrive, or the connection closes.
     settings_arrival: Rc<PendingConnection>,
     /// Our limit on concurrent streams, which is lowered when the window grows. The endpoint may set a lower limit.
     limit: Cell<usize>,
@@ -110,11 +119,11 @@ pub(crate) struct Http2Connection {
     last_stream_end: Cell<Instant>,
     /// Set if the cluster has connection settings.
     managed: Option<Box<ManagedState>>,
-    /// Set if the endpoint's address is from DNS.
+    /// Set if the endpoint's address is from DNS. It tells when the name no longer has that address.
     lease: Option<AddressLease>,
 }
 
-/// What a cluster's settings need to know about a connection.
+/// The state that a cluster's connection settings need: for the maximum duration and number of requests, and for PINGs.
 struct ManagedState {
     settings: Arc<ConnectionSettings>,
     opened: Instant,
@@ -146,7 +155,8 @@ impl Settings {
                 max_streams: limits.upstream_h2_streams,
                 stream_window: limits.upstream_h2_window_bytes.0,
                 connection_window: limits.upstream_h2_connection_window_bytes.0,
-                // A header list counts 32 more bytes for each field. The head limit itself is checked afterwards.
+                // HTTP/2 counts 32 more bytes for each field than our head limit does, so the codec gets a generous
+                // limit. The exact head limit is checked once the head is decoded.
                 max_header_list: limits.upstream_head_bytes.0.saturating_mul(2),
                 send_buffer: SEND_BUFFER,
                 max_interim_responses: limits.interim_responses,
@@ -163,7 +173,8 @@ impl Settings {
         }
     }
 
-    /// A copy of the defaults, overridden by a cluster's settings. The jitter is drawn once for each connection.
+    /// These defaults, overridden by a cluster's settings. It is called for each connection, so that each gets its own
+    /// random jitter for the keepalive interval.
     fn with(self, settings: &ConnectionSettings) -> Settings {
         let options = settings.http2;
         let keepalive = options.keepalive.unwrap_or_default();
@@ -180,7 +191,8 @@ impl Settings {
                 ..self.config
             },
             has_fixed_windows: self.has_fixed_windows || sets_window,
-            // Growth moves requests to further connections, which a circuit breaker may not allow.
+            // A connection with a grown window takes fewer streams, so more connections are needed. A circuit breaker
+            // (`counters`) may not allow those, so with one the window does not grow.
             grows_window: self.grows_window && !sets_window && settings.counters.is_none(),
             ping: keepalive.interval.unwrap_or(self.ping).mul_f64(1.0 + jitter),
             ping_timeout: keepalive.timeout.unwrap_or(self.ping_timeout),
@@ -189,19 +201,20 @@ impl Settings {
         }
     }
 
-    /// The configuration of a new connection to an endpoint whose limit on streams may be known.
+    /// The codec's configuration for a new connection. `endpoint_max_streams` is the endpoint's limit on concurrent
+    /// streams, if an earlier connection has learned it.
     fn codec_config(&self, endpoint_max_streams: Option<usize>) -> Config {
         let mut config = self.config;
         if !self.has_fixed_windows {
-            // The connection window has room for all stream windows, so that slow clients cannot block the others. The
-            // stream windows bound the memory.
+            // The connection window gets room for all stream windows and their growth. Otherwise responses that wait
+            // for slow clients could fill it, and block the other streams. The stream windows still bound the memory.
             let all_streams = config.max_streams.saturating_mul(config.stream_window);
             config.connection_window =
                 config.connection_window.max(all_streams.saturating_add(self.max_growth));
         }
 
-        // Until SETTINGS arrive, assume the endpoint's known limit, or else one stream. Guessing higher is not safe,
-        // because a refused request cannot be sent again if its body is large.
+        // Until SETTINGS arrive, we assume the endpoint's known limit, or else one stream. Guessing higher is not safe:
+        // the endpoint would refuse the excess requests, and a request with a large body cannot be sent again.
         config.max_streams = config.max_streams.min(endpoint_max_streams.unwrap_or(1)).max(1);
         config
     }
@@ -214,14 +227,15 @@ impl Http2Pool {
         self.connections.borrow().iter().find(|conn| conn.has_capacity()).map(Http2Connection::slot)
     }
 
-    /// Like [`Self::slot`], but also on a stalled connection, for a request that may not open another.
+    /// Like [`Self::slot`], but also takes a connection whose flow-control window is used up. This is the last resort for
+    /// a request that may not open another connection.
     pub(super) fn stalled_slot(&self) -> Option<StreamSlot> {
         let connections = self.connections.borrow();
         connections.iter().find(|conn| conn.is_open() && conn.free_streams() > 0).map(Http2Connection::slot)
     }
 
-    /// Drops the connections for which `is_kept` is false, and remembers the stream limit that they announced.
-    /// `idle_cause` is logged for one that is dropped although it is open.
+    /// Removes the connections for which `is_kept` is false, and remembers the stream limit that they announced. Each
+    /// removal is logged with the reason why that connection takes no more requests, or with `idle_cause` if it still would.
     fn retain(&self, is_kept: impl Fn(&Http2Connection) -> bool, idle_cause: Cause) {
         self.connections.borrow_mut().retain(|conn| {
             if is_kept(conn) {
@@ -241,8 +255,9 @@ impl Http2Pool {
         announced.or(self.former_max_streams.get())
     }
 
-    /// What to wait for while a connection is open but the endpoint has never announced its stream limit: the arrival
-    /// of its first SETTINGS.
+    /// If the endpoint has never announced its stream limit and a connection is waiting for its SETTINGS, something to wait
+    /// on for those. Until they arrive we allow only one stream. Requests should wait for the real limit, instead of each
+    /// opening a connection of its own.
     fn first_settings(&self) -> Option<Rc<PendingConnection>> {
         if self.endpoint_max_streams().is_some() {
             return None;
@@ -266,8 +281,8 @@ impl Http2Pool {
         if is_unsupported { TunnelSlot::Unsupported } else { TunnelSlot::Unknown }
     }
 
-    /// Decides whether a request opens the next connection, or waits for one. As many requests wait for a connection
-    /// as it will take.
+    /// Decides whether a request opens a new connection, or waits for one that is being opened. At most as many requests
+    /// wait for a connection as it will have streams.
     pub(super) fn open_or_wait(&self) -> OpenDecision<'_> {
         if let Some(settings) = self.first_settings() {
             return OpenDecision::Wait(settings);
@@ -295,7 +310,8 @@ impl Http2Pool {
         let cluster = target.settings.as_ref();
         let settings = cluster.map_or(*defaults, |cluster| defaults.with(cluster));
 
-        // Requests would keep going to a host that has vanished, since PINGs are rare and TCP gives up only after minutes.
+        // If the endpoint's host vanishes, we would keep sending it requests: PINGs are rare, and TCP gives up only after
+        // minutes. So we make TCP give up sooner.
         stream.limit_unacknowledged_time(settings.ack_timeout);
         let lease = stream.managed().and_then(|managed| managed.lease.clone());
         let permits = SharedConnection::new(costs::http2_connection(stream.is_tls()));
@@ -362,7 +378,8 @@ impl ManagedState {
         is_exhausted(&self.settings.options, self.opened.elapsed(), self.requests.get())
     }
 
-    /// Counts a new stream, on a connection that has been silent since this instant.
+    /// Counts a new stream. If nothing has been received since `last_received` for the configured time, the connection may
+    /// be dead, so a PING is requested.
     fn count_stream(&self, last_received: Instant) {
         self.requests.set(self.requests.get().saturating_add(1));
         let idle_interval = self.settings.http2.keepalive.and_then(|keepalive| keepalive.idle_interval);
@@ -373,8 +390,9 @@ impl ManagedState {
 }
 
 impl Http2Connection {
-    /// Whether the connection accepts requests. It does not once it is retired, has reached its cluster's limits, has
-    /// lost its address in DNS, is closed, has received a GOAWAY, or is not read by the endpoint.
+    /// Whether the connection accepts new requests. It does not if it is retired, has reached its cluster's maximum
+    /// duration or number of requests, or has an address that is no longer in DNS. Nor does it if it has closed, has
+    /// received a GOAWAY, or has much output that the endpoint does not read.
     fn is_open(&self) -> bool {
         !self.retired.get()
             && !self.managed.as_ref().is_some_and(|managed| managed.is_exhausted())
@@ -383,7 +401,7 @@ impl Http2Connection {
             && !self.connection.is_backlogged()
     }
 
-    /// Logs why the connection leaves its pool, unless it has ended already, which its driver logs.
+    /// Logs why the connection leaves its pool. If the connection has already ended, its driver logs that instead.
     #[cold]
     fn log_draining(&self, idle_cause: Cause) {
         if !self.connection.is_finished() {
@@ -416,7 +434,8 @@ impl Http2Connection {
         self.free_streams() > 0 && !self.is_stalled()
     }
 
-    /// Whether bodies that are not read have used up a window of the connection, in either direction.
+    /// Whether the connection's flow-control window is used up, in either direction, by bodies that are not being read. A
+    /// new request on this connection could not move its body.
     fn is_stalled(&self) -> bool {
         self.connection.is_window_full()
             || self.connection.without_credit_since().is_some_and(|since| since.elapsed() > MAX_CREDIT_WAIT)
@@ -427,7 +446,8 @@ impl Http2Connection {
         self.connection.has_settings().then(|| self.connection.max_streams())
     }
 
-    /// Whether the endpoint serves other requests on this connection and allows no more, either at once or in total.
+    /// Whether a request was refused only because this connection is at a limit of the endpoint: on concurrent streams,
+    /// or on requests in total (a GOAWAY after some requests). The endpoint is healthy then, and another connection will do.
     fn is_at_endpoint_limit(&self) -> bool {
         let max_streams = self.connection.max_streams();
         let is_full = max_streams > 0 && self.streams.get() >= max_streams;
@@ -468,13 +488,13 @@ impl Drop for Http2Connection {
 }
 
 impl StreamSlot {
-    /// The overload permits that routes hold for using this slot's connection.
+    /// The cost of this slot's connection, for which overload protection charges the routes that use it.
     pub(crate) fn connection_permits(&self) -> &Rc<SharedConnection> {
         &self.conn.permits
     }
 
-    /// Sends a request head. That fails if the connection has closed since the slot was reserved, or the endpoint has
-    /// lowered its limit.
+    /// Sends a request head. `ended` says that no body follows. Fails if the connection has closed since the slot was
+    /// reserved, or the endpoint has lowered its limit on streams.
     pub(crate) fn send<'f>(
         &self,
         line: &RequestLine<'_>,
@@ -488,7 +508,8 @@ impl StreamSlot {
         })
     }
 
-    /// Converts an error of this slot's stream. `response_started` means that part of a response has arrived.
+    /// Converts an error of this slot's stream, and decides whether the request may be retried. `response_started` means
+    /// that part of a response has arrived.
     pub(crate) fn stream_error(
         &self,
         error: StreamError,
@@ -519,7 +540,7 @@ impl StreamSlot {
         ProxyError { code, ..ProxyError::upstream(stage, replay, reason) }
     }
 
-    /// Gives back a reservation on which no request was sent.
+    /// Gives back a reservation on which no request was sent, so that it does not count towards the maximum of requests.
     pub(super) fn release_unused(self) {
         if let Some(managed) = &self.conn.managed {
             managed.requests.set(managed.requests.get().saturating_sub(1));
@@ -537,7 +558,8 @@ impl StreamSlot {
         }
     }
 
-    /// Counts data that is passed on, of a response with `received` bytes so far.
+    /// Counts `bytes` of a response that are passed on to the client, for growing the window. `received` is the
+    /// response's total so far.
     pub(crate) fn count_data(&self, bytes: usize, received: u64) {
         if received > UNMEASURED_RESPONSE_BYTES {
             self.conn.downloads.count(bytes);

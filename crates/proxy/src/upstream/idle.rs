@@ -1,7 +1,9 @@
-//! Idle connections other than HTTP/2 ones.
+//! The pools of idle upstream connections. HTTP/2 connections are not here: they are shared between requests, and stay with
+//! their worker.
 //!
-//! Each worker has its own list for an endpoint, and borrows from the others' only when that is empty. Without this,
-//! many workers with little traffic would each find their connection expired, and open one for every request.
+//! Each worker has its own list for an endpoint. When that list is empty, the worker *borrows* a connection from another
+//! worker's list, and keeps it. Without borrowing, a proxy with many workers and little traffic would hardly reuse
+//! connections: each worker's connection would expire before its next request.
 
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError, RwLock, Weak};
 use std::time::{Duration, Instant};
@@ -78,12 +80,12 @@ impl IdleList {
         self.lock().len()
     }
 
-    /// Keeps a connection, unless there are `limit` already.
+    /// Adds a connection that has been idle `since` that time. If the list has `limit` connections, it is closed instead.
     pub(super) fn push(&self, target: &Target, stream: UpstreamStream, since: Instant, limit: usize) {
         let stream = match stream {
             UpstreamStream::Plaintext(socket) => IdleStream::Plaintext(socket),
             UpstreamStream::Tls(stream) => IdleStream::Tls(stream),
-            UpstreamStream::Tunnel(_) => return,
+            UpstreamStream::Tunnel(_) => return, // a tunnel cannot be reused
         };
         let mut idle = self.lock();
         if idle.len() < limit {
@@ -116,8 +118,9 @@ impl IdleList {
         });
     }
 
-    /// Takes the most recently used connection of those that have been idle for `min_idle_time`, for another worker.
-    /// `None` also while the list is locked, because a borrower never waits.
+    /// Takes a connection for another worker: the most recently used of those that have been idle for `min_idle_time`.
+    /// A connection that was used more recently is left for its own worker. Also returns `None` while the list is locked,
+    /// because a borrower never waits.
     fn lend(&self, now: Instant, min_idle_time: Duration) -> Option<IdleConnection> {
         let mut idle = self.0.try_lock().ok()?;
         let position =
@@ -134,8 +137,9 @@ impl IdleLists {
         lists.push(Arc::downgrade(list));
     }
 
-    /// Borrows a connection from any worker's list, and moves it to the calling worker's reactor. It has been idle for
-    /// at least `min_idle_time` and less than `timeout`. `start` is a random number.
+    /// Borrows a connection from any worker's list, and registers its socket with the calling worker's runtime. The
+    /// connection has been idle for at least `min_idle_time` and less than `timeout`. `start` is a random number that
+    /// selects the first list to search.
     pub(super) fn take(
         &self,
         target: &Target,
@@ -146,7 +150,7 @@ impl IdleLists {
         let now = Instant::now();
         loop {
             let lists = self.0.read().unwrap_or_else(PoisonError::into_inner);
-            // Each search starts elsewhere, so that the workers do not all queue at the first list.
+            // Each search starts at another list, so that the workers do not all compete for the first one.
             let first = start.checked_rem(lists.len())?;
             let (before, after) = lists.split_at_checked(first)?;
             let mut connection =

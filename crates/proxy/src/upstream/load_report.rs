@@ -1,4 +1,4 @@
-//! ORCA load reports, and the weight that an endpoint gets from them.
+//! ORCA load reports, in which an endpoint tells how loaded it is, and the load balancing weight that follows from them.
 //!
 //! Source: `xds.data.orca.v3.OrcaLoadReport`, gRFC A51 and A58, and the header formats that Envoy reads.
 
@@ -38,6 +38,7 @@ pub(super) struct LoadReport {
     #[prost(double, tag = "6")]
     #[serde(alias = "rpsFractional")]
     rps_fractional: f64,
+    // Errors per second.
     #[prost(double, tag = "7")]
     eps: f64,
     #[prost(btree_map = "string, double", tag = "8")]
@@ -53,7 +54,8 @@ pub(super) struct LoadReport {
 pub(super) struct ReportedLoad {
     /// The bits of an `f64`; 0 before the first report.
     weight: AtomicU64,
-    /// When the current series of reports began.
+    /// When the current *series* of reports began. A series lasts for as long as each report arrives before the previous
+    /// one has expired.
     since: AtomicU64,
     /// When the last report arrived.
     updated: AtomicU64,
@@ -72,6 +74,7 @@ pub(super) fn from_headers(fields: &Fields) -> Option<LoadReport> {
     serde_json::from_str(json).ok()
 }
 
+/// Removes the load reports from a response, because they are meant for the proxy and not for the client.
 pub(super) fn remove_headers(fields: &mut Fields) {
     for name in [HEADER, BINARY_HEADER, JSON_HEADER] {
         fields.remove(name);
@@ -137,8 +140,8 @@ impl LoadReport {
         }
     }
 
-    /// The endpoint's weight: its requests per second, divided by its utilization plus a penalty for errors. `None` if
-    /// the report lacks either number.
+    /// The endpoint's weight: its requests per second, divided by the sum of its utilization and a penalty for errors.
+    /// `None` if the report lacks the requests per second or the utilization.
     ///
     /// The utilization is that of the application, else the highest of the named metrics, else that of the CPU.
     fn weight(&self, metric_names: &[Arc<str>], error_penalty_percent: u32) -> Option<f64> {
@@ -154,7 +157,7 @@ impl LoadReport {
 }
 
 impl ReportedLoad {
-    /// Stores the weight from a report. After an expired one, a new series begins, with a new blackout period.
+    /// Stores the weight from a report. If the previous report has expired, this one begins a new series.
     pub(super) fn record(&self, report: &LoadReport, config: &BackendUtilization, now: u64) {
         let Some(weight) = report.weight(&config.metric_names, config.error_penalty_percent) else { return };
         if !self.is_current(config, now) {
@@ -164,8 +167,8 @@ impl ReportedLoad {
         self.weight.store(weight.to_bits(), Ordering::Relaxed);
     }
 
-    /// The reported weight. `None` during the blackout period at the start of a series of reports, and once the last
-    /// report has expired.
+    /// The reported weight. `None` once the last report has expired. Also `None` during the *blackout period* at the start
+    /// of a series, because an endpoint's first reports do not reflect its steady load.
     pub(super) fn weight(&self, config: &BackendUtilization, now: u64) -> Option<f64> {
         let reporting_for = now.saturating_sub(self.since.load(Ordering::Relaxed));
         if !self.is_current(config, now) || reporting_for < millis(config.blackout_period) {

@@ -1,7 +1,8 @@
-//! Background tasks for each endpoint: active health checks, and streams of load reports.
+//! *Monitors*: the background tasks that watch each endpoint. They are active health checks, and streams on which endpoints
+//! report their load.
 //!
-//! They run on one thread of their own, which starts with the first of them. So an endpoint is checked once per proxy,
-//! and a busy worker cannot make a check time out.
+//! They do not run on the workers, but on one thread of their own, which starts with the first task. So an endpoint is
+//! checked once per proxy and not once per worker, and a busy worker cannot make a check time out.
 
 mod check;
 mod client;
@@ -68,7 +69,8 @@ impl Monitors {
         policy.health_check.is_some() || streamed_reports(policy).is_some()
     }
 
-    /// Starts and ends tasks to match a cluster's policy and targets. Unchanged ones keep their schedule.
+    /// Starts and ends tasks to match a cluster's policy and targets. If the policy's settings are unchanged, the tasks of
+    /// the remaining targets keep running, and so keep their schedule.
     pub(crate) fn update(
         &self,
         cluster: &portcullis_model::Cluster,
@@ -97,7 +99,8 @@ impl Monitors {
     }
 }
 
-/// The policy's settings for load reports, if it has them streamed out of band.
+/// The policy's settings for load reports, if the reports come *out of band*: on a stream of their own, and not in the
+/// headers of responses.
 fn streamed_reports(policy: &TrafficPolicy) -> Option<&BackendUtilization> {
     match &policy.load_balancer {
         LoadBalancer::BackendUtilization(config) if config.out_of_band.is_some() => Some(config),
@@ -137,11 +140,12 @@ fn spawn(
 ) -> oneshot::Sender<()> {
     let (stop, stopped) = oneshot::channel();
     let jobs = services.monitor_thread.0.get_or_init(|| start_thread(services));
-    let _ = jobs.send(Job { start: Box::new(task), stopped }); // it waits in the channel until the thread has started
+    // If the thread has not started yet, the job waits in the channel.
+    let _ = jobs.send(Job { start: Box::new(task), stopped });
     stop
 }
 
-/// Starts the monitor thread, and returns the channel for its jobs. The thread ends when that is dropped.
+/// Starts the monitor thread, and returns the sender for its jobs. The thread ends when that sender is dropped.
 fn start_thread(services: &UpstreamServices) -> mpsc::UnboundedSender<Job> {
     let (jobs, received) = mpsc::unbounded_channel();
     let dns = Arc::clone(&services.dns);
@@ -161,8 +165,8 @@ fn start_thread(services: &UpstreamServices) -> mpsc::UnboundedSender<Job> {
     jobs
 }
 
-/// Builds the thread's runtime, and retries until there are file descriptors for it. `None` if the proxy has ended
-/// meanwhile.
+/// Builds the thread's runtime. That fails while the process is out of file descriptors, so it is retried. `None` if the
+/// proxy has stopped meanwhile.
 fn build_runtime(jobs: &mpsc::UnboundedReceiver<Job>) -> Option<LocalRuntime> {
     let mut retry = Retry::new(Operation::StartHealthChecks, "");
     while !jobs.is_closed() {

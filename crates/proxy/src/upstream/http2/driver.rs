@@ -1,4 +1,5 @@
-//! The task that drives an HTTP/2 connection, detects a dead endpoint and grows the stream window.
+//! The task of one HTTP/2 connection to an endpoint. It moves the connection's bytes, detects a dead endpoint with PINGs,
+//! and grows the receive window of streams when large responses need that.
 
 use std::future::poll_fn;
 use std::rc::{Rc, Weak};
@@ -33,7 +34,8 @@ pub(super) async fn await_settings(transport: &mut Transport<UpstreamStream>) ->
     .await
 }
 
-/// Drives a connection until it closes, or until it is unreferenced and its last stream has ended.
+/// Drives a connection until it closes. `conn` is weak, because dropping the last `Http2Connection` is what starts a
+/// graceful shutdown. The task then runs until the last stream has ended.
 pub(super) async fn drive(
     mut transport: Transport<UpstreamStream>,
     target: Arc<Target>,
@@ -53,12 +55,13 @@ pub(super) async fn drive(
             return Poll::Ready(Some(Cause::EndpointClosed));
         }
         if awaited_settings.is_some() && transport.connection.has_settings() {
-            drop(awaited_settings.take()); // wakes the requests that wait for them
+            drop(awaited_settings.take()); // wakes the requests that wait for the endpoint's SETTINGS
         }
 
         let conn = conn.upgrade();
         if let Some(keepalive) = &mut keepalive {
-            // The new stream that asks for a PING has woken this task.
+            // A new stream on a long-silent connection asks for a PING. No extra wakeup is needed for that, because
+            // sending the stream's head has woken this task.
             if conn.as_ref().is_some_and(|conn| conn.take_ping_request()) {
                 keepalive.ping_now(&transport.connection);
             }
@@ -76,7 +79,8 @@ pub(super) async fn drive(
         }
         match transport.poll_send(cx) {
             Poll::Ready(Err(_)) => {
-                // An endpoint may respond and close without reading the whole request.
+                // An endpoint may respond and close without reading the whole request. The write then fails, but the
+                // response may still be in the socket, so we read once more.
                 let _ = transport.poll_receive(cx);
                 Poll::Ready(Some(Cause::EndpointClosed))
             }
@@ -107,7 +111,8 @@ fn log_close(target: &Target, connection: &Connection, broken_by: Option<Cause>)
     });
 }
 
-/// The tuner of a connection's stream window. The connection window stays as it is, because it has room for the growth.
+/// The tuner of a connection's stream window. The connection window need not grow with it, because it was sized with room
+/// for `max_growth` from the start.
 fn new_tuner(
     conn: &Http2Connection,
     settings: &Settings,
@@ -120,14 +125,16 @@ fn new_tuner(
     Box::new(WindowTuner::new(window, budget.idle_timeout, timer.new_timer()))
 }
 
-/// Grows the stream window, and retires the connection once that is idle.
+/// Grows the stream window if that would speed up the responses. Once the grown window is no longer used, retires the
+/// connection: a window cannot shrink, so only closing returns its memory to the budget.
 ///
-/// SETTINGS change the window of every stream. So the growth is reserved for each open one, and the connection is
-/// limited to that many from then on.
+/// A new window size applies to every stream of the connection. So memory for the growth is reserved once for each open
+/// stream, and from then on the connection is limited to that many streams.
 fn tune_window(cx: &mut Context<'_>, tuner: &mut WindowTuner, conn: &Http2Connection) {
     let streams = conn.streams.get().max(1);
     if let Some(size) = tuner.tune(&conn.connection, &conn.downloads, streams) {
-        conn.connection.grow_windows(size, 0);
+        let unchanged_connection_window = 0;
+        conn.connection.grow_windows(size, unchanged_connection_window);
         conn.limit.set(streams);
     }
     if tuner.is_idle(cx) {

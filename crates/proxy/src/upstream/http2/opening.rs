@@ -1,5 +1,8 @@
-//! Opens HTTP/2 connections to an endpoint. Requests that arrive meanwhile wait for one and share it, as many as the
-//! endpoint allows streams, so that a burst does not open a connection for each.
+//! Coordinates the requests that need a new HTTP/2 connection to the same endpoint.
+//!
+//! Without this, a burst of requests would open one connection each, although one could carry them all. So the first
+//! request opens a connection, and those that arrive meanwhile wait and then share it. Only when as many are waiting as the
+//! endpoint allows streams does another request open a further connection.
 
 use std::cell::{Cell, RefCell};
 use std::rc::Rc;
@@ -8,7 +11,7 @@ use tokio::sync::Notify;
 
 use crate::error::ProxyError;
 
-/// A connection that is being opened.
+/// A connection that is not ready yet, on which other requests can wait.
 #[derive(Default)]
 pub(in crate::upstream) struct PendingConnection {
     /// The number of requests that have waited for the connection.
@@ -34,7 +37,7 @@ pub(in crate::upstream) struct Opener<'l> {
     pending: Option<(&'l Slot, Rc<PendingConnection>)>,
 }
 
-/// Held while a connection lacks the endpoint's SETTINGS. Dropping it wakes the requests that wait for them.
+/// Held by a connection's task until the endpoint's SETTINGS arrive. Dropping it wakes the requests that wait for those.
 pub(super) struct AwaitedSettings(pub(super) Rc<PendingConnection>);
 
 impl Drop for AwaitedSettings {
@@ -66,8 +69,8 @@ impl PendingConnection {
         self.done.notify_waiters();
     }
 
-    /// Waits for the outcome. A failure fails all waiting requests, because retrying one after the other would use
-    /// up their timeouts.
+    /// Waits until the connection is ready or has failed. A failure fails all waiting requests. If each of them tried to
+    /// connect in turn instead, the later ones would use up their timeouts.
     pub(in crate::upstream) async fn wait(&self) -> Result<(), ProxyError> {
         let done = self.done.notified();
         if !self.ended.get() {
@@ -94,6 +97,7 @@ impl Opener<'_> {
 impl Drop for Opener<'_> {
     fn drop(&mut self) {
         if let Some((slot, opening)) = self.pending.take() {
+            // A newer connection may have taken the slot meanwhile, and must stay in it.
             slot.borrow_mut().take_if(|newest| Rc::ptr_eq(newest, &opening));
             opening.end();
         }

@@ -1,4 +1,4 @@
-//! A stream of a shared connection that carries another protocol (RFC 8441).
+//! A tunnel to an endpoint, such as for a WebSocket, over one stream of a shared HTTP/2 connection (RFC 8441).
 
 use std::fmt;
 

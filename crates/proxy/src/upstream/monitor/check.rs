@@ -1,4 +1,7 @@
 //! One cluster's active health check of one endpoint.
+//!
+//! The requests to the endpoint are made by a *probe*, which all clusters with the same check share. This file applies the
+//! probe's results to one cluster's view of the endpoint's health, and logs them.
 
 use std::rc::Rc;
 use std::sync::Arc;
@@ -15,7 +18,7 @@ pub(super) struct EndpointCheck {
     config: Arc<HealthCheck>,
     /// The endpoint, at the port to check.
     target: Arc<Target>,
-    /// The backend's namespace.
+    /// The backend's Kubernetes namespace. The rate of health checks is limited per namespace.
     namespace: Arc<str>,
     log: Option<EventLog>,
 }
@@ -40,10 +43,11 @@ impl EndpointCheck {
         let EndpointCheck { config, target, namespace, log } = self;
         let mut results = shared_probe::subscribe(&client, &namespace, &config, &target);
         while results.changed().await.is_ok() {
-            let Some(result) = &*results.borrow() else { continue };
+            let Some(result) = &*results.borrow() else { continue }; // the probe has no result yet
             let failure = result.as_ref().err();
 
-            // A failed connect has recorded its own error.
+            // The error is kept for reports on why the endpoint is unhealthy. A failure to connect is left out,
+            // because connecting has already recorded it in more detail.
             let after_connect = failure.filter(|failure| !matches!(failure, ProbeError::Connect(_)));
             *target.health.check_error() = after_connect.map(ToString::to_string);
 

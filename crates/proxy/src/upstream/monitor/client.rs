@@ -37,6 +37,7 @@ pub(super) struct ProbeClient {
     pub(super) addresses: AddressPolicy,
     /// Limits the rate and concurrency of each namespace's health checks.
     pub(super) checks: Throttle,
+    /// The running probes, so that clusters with the same health check of an endpoint share one.
     pub(super) probes: SharedProbes,
 }
 
@@ -64,7 +65,8 @@ pub(super) enum ProbeError {
 }
 
 impl ProbeError {
-    /// The error as a failed check. A status that is neither expected nor retriable fails the endpoint at once.
+    /// The error as a failed check. If the endpoint has responded with a status that the policy lists as neither expected
+    /// nor retriable, this one failure makes it unhealthy, whatever the threshold.
     pub(super) fn as_failure(&self) -> CheckFailure<'_> {
         CheckFailure { cause: self, is_decisive: matches!(self, Self::Status { is_retriable: false, .. }) }
     }
@@ -101,6 +103,7 @@ pub(super) fn grpc_call(
     path: &str,
     message: &impl prost::Message,
 ) -> Result<Request<Bytes>, ProbeError> {
+    // The label is the endpoint's address. For a Unix socket that is a path, which is not a valid authority.
     let is_unix_socket = target.label.contains('/');
     let address = if is_unix_socket { "localhost" } else { &target.label };
     let authority = authority.or(target.hostname.as_ref().map(Hostname::as_str)).unwrap_or(address);
@@ -152,11 +155,12 @@ pub(super) async fn send_http2<T>(
         read(response).await
     });
     tokio::select! {
-        biased; // so that the request is written with the preface
+        biased; // the request is queued first, so that it leaves in one write with the connection preface
         result = &mut reading => return result,
         () = poll_fn(|cx| transport.poll(cx)) => connection.close(),
     }
-    reading.await // the stream still has what was received, and then the connection's error
+    // The connection has ended first. The stream still yields what was received before that, and then the error.
+    reading.await
 }
 
 /// Sends a request, and waits for the final response head.
@@ -174,7 +178,7 @@ async fn exchange(connection: &Connection, request: &Request<Bytes>) -> Result<R
     let mut stream =
         connection.send_request(&line, fields, request.body().is_empty()).ok_or(StreamError::Closed)?;
 
-    // If the endpoint responds without reading the body, the response counts.
+    // An endpoint may respond without reading the body, so that sending fails. We still use its response.
     let _ = send_body(&mut stream, request.body()).await;
 
     // Interim responses are skipped.

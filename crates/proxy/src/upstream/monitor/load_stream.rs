@@ -1,4 +1,5 @@
-//! Out-of-band load reports: a stream from each endpoint's `xds.service.orca.v3.OpenRcaService` (gRFC A51).
+//! Receives an endpoint's load reports *out of band*: on a gRPC stream of their own, and not in the headers of its
+//! responses. The service is `xds.service.orca.v3.OpenRcaService` (gRFC A51). The reports set the endpoint's weight.
 
 use std::rc::Rc;
 use std::sync::Arc;
@@ -47,7 +48,8 @@ pub(super) async fn run(
     let target = target.at_port(reports.port);
     let record = |report: &LoadReport| target.health.load.record(report, &config, clock.now());
 
-    // An endpoint that stays silent until its weight has expired may be gone without having closed the connection.
+    // An endpoint can vanish without closing the connection. So if no report arrives for so long that the last one has
+    // expired, we give up on the stream and open a new one.
     let max_silence = config.expiration_period.saturating_add(reports.period);
     loop {
         if let Err(error) = receive(&client, &target, reports, max_silence, record).await {

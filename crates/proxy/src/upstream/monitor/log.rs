@@ -19,10 +19,11 @@ type Writers = HashMap<Arc<str>, Weak<LogWriter>, foldhash::fast::RandomState>;
 pub(crate) struct HealthLogs {
     writers: Mutex<Writers>,
     queue_bytes: usize,
+    /// Counts the lines that were dropped because a writer's queue was full.
     lost: Arc<AtomicU64>,
 }
 
-/// Where one cluster's events go.
+/// Which of one cluster's health check events are logged, and to which files.
 pub(super) struct EventLog {
     cluster: ClusterKey,
     events: Vec<HealthEvent>,
@@ -43,7 +44,7 @@ impl HealthLogs {
         EventLog { cluster: cluster.clone(), events: log.events.clone(), writers }
     }
 
-    /// The writer of a file. It is shared with other clusters, and opened if none of them has it.
+    /// The writer of a file. If another cluster already logs to that file, its writer is shared. Otherwise the file is opened.
     fn writer(&self, path: &Arc<str>) -> Arc<LogWriter> {
         let mut writers = self.writers();
         if let Some(writer) = writers.get(path).and_then(Weak::upgrade) {
