@@ -1,4 +1,8 @@
-//! Load balancing for one request: its first endpoint, and those of its retries.
+//! Load balancing for one request: selects its first endpoint, and the endpoints of its retries.
+//!
+//! The load balancer's choice can be *overridden* by a list of endpoints. That list comes from a request header, if the
+//! policy allows that, or from an *external endpoint picker*: a service that chooses among the model servers of an
+//! inference pool. Despite the similar name, `EndpointPicker` here is not that service.
 
 use std::net::SocketAddr;
 use std::rc::Rc;
@@ -16,7 +20,7 @@ use super::pool::{ClusterVersion, LocalCluster, LocalTarget};
 use crate::clock::Clock;
 use crate::reason::Reason;
 
-/// The most endpoints that a request may name.
+/// The most endpoints that a request's headers may name as overrides.
 const MAX_OVERRIDES: usize = 8;
 
 /// Without a retry policy, the most endpoints that a request or connection tries to connect to. The same as in
@@ -35,7 +39,8 @@ pub(crate) struct EndpointPicker {
     tried: Vec<u64>,
     /// Set if the cluster has a traffic policy.
     policy: Option<Rc<PolicyRequest>>,
-    /// Whether anything reads the number of an endpoint's active requests, which all workers write.
+    /// Whether this request is counted among its endpoint's active requests. All workers write that counter, which is
+    /// costly, so it is kept only if the load balancer or preconnecting reads it.
     counts_active: bool,
 }
 
@@ -77,14 +82,16 @@ impl EndpointPicker {
 
         if algorithm == DefaultAlgorithm::LeastRequest && endpoints.len() > 1 {
             picker.counts_active = true;
+
+            // `least_request` takes a function that builds the test, hence the closure within a closure.
             let usable = || |health: &Health| health.is_available(clock.now());
             picker.index = balancer::least_request(endpoints, picker.index, random, usable)?;
         }
         Some(picker)
     }
 
-    /// Admits the request under the cluster's traffic policy, and selects its first endpoint. An endpoint that the
-    /// request or an endpoint picker names takes precedence over the load balancer's choice.
+    /// Admits the request under the cluster's traffic policy, and selects its first endpoint. An override takes precedence
+    /// over the load balancer's choice. Fails if the request is not admitted, or has no endpoint to go to.
     #[inline(never)]
     pub(super) fn with_policy(
         cluster: Rc<LocalCluster>,
@@ -95,6 +102,8 @@ impl EndpointPicker {
     ) -> Result<EndpointPicker, Reason> {
         let traffic = &*policy.traffic;
         let mut request = PolicyRequest::new(Arc::clone(policy), clock);
+
+        // L4 connections have no request, and the limits on requests do not apply to them.
         if let Some(head) = input.request {
             request.admit(random)?;
             let version = cluster.current();
@@ -102,6 +111,7 @@ impl EndpointPicker {
                 request.overrides = endpoint_ids(picked.addresses.iter().copied(), &version.targets);
                 request.is_exclusive = picked.is_exclusive;
             } else if !traffic.is_picked {
+                // A cluster with an external endpoint picker takes no overrides from headers.
                 request.overrides = named_endpoints(&traffic.endpoint_override, head, &version.targets);
             }
         }
@@ -175,15 +185,15 @@ impl EndpointPicker {
         self.policy.as_ref()
     }
 
-    /// Whether the request may only go to the endpoints that it names.
+    /// Whether the request may only go to its overrides, and never to an endpoint that the load balancer chooses.
     fn is_exclusive(&self) -> bool {
         self.policy.as_ref().is_some_and(|policy| policy.is_exclusive)
     }
 
-    /// The indexes of the available endpoints that the request names, in order.
+    /// The indexes of the request's overrides that are available, in order.
     ///
-    /// An endpoint picker knows the model servers better than outlier detection does. So if one has named them, all of
-    /// its choices follow as a last resort, available or not.
+    /// An external endpoint picker knows the model servers better than our outlier detection does. So if the overrides
+    /// come from such a picker, all of them follow once more as a last resort, available or not.
     fn overrides(&self) -> impl Iterator<Item = usize> {
         let (named_ids, last_resort_ids): (&[u64], &[u64]) = match &self.policy {
             Some(policy) if policy.traffic().is_picked => (&policy.overrides, &policy.overrides),
@@ -202,20 +212,20 @@ impl EndpointPicker {
         self.overrides().find(|index| !self.was_tried(*index))
     }
 
-    /// Selects this endpoint, even if it takes no new requests.
+    /// Selects this endpoint, even if it takes no new requests. Session persistence needs that for a terminating endpoint.
     pub(super) fn select(&mut self, target: &Arc<Target>) {
         if let Some(index) = self.position(target.id) {
             self.index = index;
             return;
         }
 
-        // The endpoint is appended to this request's own copy of the list.
+        // The list has only the endpoints that take new requests. This one is appended to a copy for this request alone.
         self.index = self.targets().len();
         let targets = self.targets().iter().chain([target]).cloned().collect();
         Rc::make_mut(&mut self.version).targets = targets;
     }
 
-    /// The other endpoints, in the order of their next turns.
+    /// The worker's pools for the other endpoints, in the order in which round robin will reach them.
     pub(super) fn upcoming(&self) -> impl Iterator<Item = Rc<LocalTarget>> {
         let others =
             self.targets().iter().cycle().skip(self.index + 1).take(self.targets().len().saturating_sub(1));
@@ -243,8 +253,8 @@ impl EndpointPicker {
         self.index = self.position(target).unwrap_or(self.index);
     }
 
-    /// Moves to the next untried endpoint, or simply the next if all were tried. Ejected endpoints are skipped, but
-    /// are a last resort if the previous one was unreachable.
+    /// Moves on to the endpoint for a retry: the next untried one, or simply the next if all were tried. Ejected endpoints
+    /// are skipped. But if the previous endpoint was `unreachable`, an untried ejected one is preferred to a repeat.
     pub(crate) fn next(&mut self, unreachable: bool) {
         if let Some(target) = self.target() {
             self.tried.push(target.id);
@@ -254,7 +264,8 @@ impl EndpointPicker {
 
     /// The index of the endpoint for the next attempt.
     ///
-    /// An exclusive list starts over when it is used up. If none of its endpoints is left, the index is out of range.
+    /// If the request may only go to its overrides, the least tried of them is next, so that the list starts over when it
+    /// is used up. If none of them can be used, the index is out of range, and `target` returns `None`.
     fn pick_for_retry(&self, last_resort: bool) -> usize {
         if self.is_exclusive() {
             return self.overrides().min_by_key(|index| self.tries(*index)).unwrap_or(self.targets().len());
@@ -287,7 +298,8 @@ impl EndpointPicker {
         let position = current.and_then(|current| self.position(current));
         self.index = position.unwrap_or(self.index);
         if position.is_none() || self.was_tried(self.index) {
-            self.index = self.pick_for_retry(false);
+            let last_resort = false;
+            self.index = self.pick_for_retry(last_resort);
         }
     }
 

@@ -1,7 +1,8 @@
 //! Backend connections that belong to one client connection.
 //!
 //! NTLM and Negotiate (RFC 4559 §6) authenticate a connection, not a request: whoever sends the next request on it acts
-//! as the user who authenticated. So an HTTP/1 connection that has carried such credentials never returns to the pool.
+//! as the user who authenticated. So an HTTP/1 connection that has carried such credentials never returns to the shared
+//! pool. It is *pinned* to its client's connection instead, and serves only that client.
 
 use std::cell::{OnceCell, RefCell};
 use std::rc::Rc;
@@ -23,7 +24,7 @@ pub(crate) fn authenticates_connection(request: &RequestHead) -> bool {
 }
 
 fn has_scheme(credentials: &[u8], scheme: &[u8]) -> bool {
-    // The parser trims values, but a filter may have set this one.
+    // The HTTP parser trims header values, but a filter may have set this value with leading whitespace.
     let start = credentials.trim_ascii_start().get(..scheme.len());
     start.is_some_and(|start| start.eq_ignore_ascii_case(scheme))
 }
@@ -45,23 +46,25 @@ impl PinnedConnections {
         self.0.get().is_some()
     }
 
-    /// Another handle on the same connections, for a client that has changed its address.
+    /// Another handle on the same connections, for a QUIC client that has migrated to a new address.
     pub(crate) fn share(&self) -> PinnedConnections {
         PinnedConnections(OnceCell::from(Rc::clone(self.0.get_or_init(Rc::default))))
     }
 
-    /// The id of the target that the client last used in a cluster, if a connection to it is pinned.
+    /// The ID of the target that the client last used in a cluster, if a connection to it is pinned. The client's next
+    /// request should go there, because that is where it has authenticated.
     pub(crate) fn target_in(&self, cluster: u64) -> Option<u64> {
         self.0.get()?.borrow().iter().rfind(|pinned| pinned.cluster == cluster).map(|pinned| pinned.target)
     }
 
-    /// Takes the connection to a target that was used last and is still open.
+    /// Takes the most recently used connection to a target. Connections that the endpoint has closed are dropped.
     pub(crate) fn take(&self, target: u64) -> Option<Upstream> {
         let mut all = self.0.get()?.borrow_mut();
         loop {
             let at = all.iter().rposition(|pinned| pinned.target == target)?;
             let mut stream = all.remove(at).stream;
-            if stream.is_idle(None) {
+            let io_polled = None; // so the socket is checked with a system call
+            if stream.is_idle(io_polled) {
                 return Some(Upstream { stream, reused: true, pinned: true });
             }
         }

@@ -1,4 +1,5 @@
-//! Sockets in a client pod's network namespace. In mesh mode there are no others.
+//! Upstream connections in mesh mode. They are opened from inside the network namespace of the client pod that causes them,
+//! so that the endpoint, and network policies, see that pod as the source.
 
 use std::net::SocketAddr;
 use std::os::fd::OwnedFd;
@@ -54,13 +55,13 @@ impl PodNetwork {
         self.sockets.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Takes future sockets from another source.
+    /// Replaces the source of new sockets. Open connections are not affected.
     pub(crate) fn set_sockets(&self, sockets: Arc<dyn PodSockets>) {
         *self.sockets() = sockets;
     }
 
-    /// Makes connections end with a reset from now on. The pod may have lost its network, and a socket that
-    /// retransmits its FIN keeps the namespace alive.
+    /// Called when the proxy stops serving the pod. From now on, its connections close with a reset instead of a FIN. The
+    /// pod may have lost its network, and a socket that keeps retransmitting its FIN would keep the namespace alive.
     pub(crate) fn mark_unenrolled(&self) {
         self.is_unenrolled.store(true, Ordering::Relaxed);
     }
@@ -74,7 +75,8 @@ impl PodNetwork {
         }
 
         let creating = self.sockets().socket(address.is_ipv6());
-        // An error in creating the socket is not classified by its kind: a refusal or a timeout here is not the endpoint's.
+        // Creating the socket can fail with a refusal or a timeout too. Those are not the endpoint's, so they must not be
+        // reported as `ConnectRefused` or `ConnectTimeout`, as `?` would do.
         let failed = |error| ConnectError { reason: Reason::ConnectFailed, cause: Some(error) };
         let socket = TcpSocket::from_std_stream(std::net::TcpStream::from(creating.await.map_err(failed)?));
         let stream = socket.connect(address).await?;

@@ -1,4 +1,7 @@
-//! A cluster's traffic policy, compiled for its current endpoints, and the state that outlives changes to either.
+//! A cluster's traffic policy: load balancing, circuit breakers, admission control and retry budgets.
+//!
+//! `ClusterPolicy` is compiled again whenever the policy or the endpoints change. The counters must survive that, so they
+//! are apart, in `ClusterState`.
 
 mod admission;
 mod circuit_breaker;
@@ -26,13 +29,13 @@ pub(crate) struct ClusterState {
     admission: AdmissionWindow,
 }
 
-/// A traffic policy that is not the default.
+/// A compiled traffic policy. A cluster with the default policy has none.
 #[derive(Debug)]
 pub(crate) struct ClusterPolicy {
     pub(super) traffic: Arc<TrafficPolicy>,
     pub(super) balancer: Balancer,
     pub(super) state: Arc<ClusterState>,
-    /// Set if the policy has a retry budget.
+    /// The counts of recent requests and retries, if the policy has a retry budget.
     retry_window: Option<Arc<RetryWindow>>,
 }
 
@@ -55,7 +58,8 @@ impl ClusterPolicy {
         }
     }
 
-    /// Whether anything reads the number of an endpoint's active requests.
+    /// Whether requests must be counted as active at their endpoint. Only least-request balancing and per-endpoint
+    /// preconnecting read that count.
     pub(super) fn counts_active_requests(&self, default: DefaultAlgorithm) -> bool {
         matches!(default.unless_set(&self.traffic.load_balancer), LoadBalancer::LeastRequest)
             || self.traffic.connection.preconnect.per_endpoint_percent.is_some()

@@ -1,4 +1,4 @@
-//! One health check of an endpoint, over HTTP, TCP or gRPC.
+//! Runs one *probe*: a single active health check of an endpoint, over HTTP, TCP or gRPC.
 
 use bytes::Bytes;
 use portcullis_http1::{
@@ -126,14 +126,15 @@ async fn read_final_head(
     }
 }
 
-/// The bytes of a probe's HTTP/1.1 request. The settings pass through the `http` types, which reject the line breaks and
-/// spaces with which they could add to the request.
+/// The bytes of a probe's HTTP/1.1 request. The method, path and host come from the configuration, and a line break or
+/// space in them could inject headers or another request. So they are first parsed with the `http` crate, which rejects that.
 fn http1_request(probe: &HttpProbe, host: &str) -> Result<Vec<u8>, http::Error> {
     let method = http::Method::try_from(&*probe.method)?;
     let path = http::uri::PathAndQuery::try_from(&*probe.path)?;
     http::HeaderValue::try_from(host)?;
 
     let content_length = match probe.body.len() {
+        // A method such as GET needs no `Content-Length` for an empty body.
         0 if method.is_safe() => String::new(),
         len => format!("Content-Length: {len}\r\n"),
     };
@@ -206,10 +207,11 @@ async fn read_more(stream: &mut UpstreamStream, into: &mut Vec<u8>) -> Result<bo
     Ok(into.len() < MAX_RESPONSE_BYTES && stream.read_buf(into).await? > 0)
 }
 
-/// Whether `received` contains `expected`. `searched` is the length at the last call, and is updated.
+/// Whether `received` contains `expected`. It is called again whenever more has been received. `searched` is the length
+/// of `received` at the previous call, and is updated.
 ///
-/// Only what has arrived since then is searched, with an overlap. Otherwise a response in tiny pieces would take
-/// quadratic time on the thread that all checks share.
+/// Only the new bytes are searched, with enough of the old ones to find a match across the boundary. Searching everything
+/// each time would take quadratic time for a response in tiny pieces, on the thread that all health checks share.
 fn contains(received: &[u8], expected: &[u8], searched: &mut usize) -> bool {
     let start = searched.saturating_sub(expected.len());
     *searched = received.len();

@@ -1,5 +1,7 @@
-//! One probe for all equal health checks of an endpoint. A backend has a cluster for each policy, rule or host that needs
-//! one, and hundreds of them may ask the endpoint the same.
+//! Lets equal health checks of an endpoint share one *probe*, the task that sends the requests.
+//!
+//! A backend can have hundreds of clusters, because each policy, rule or host with settings of its own needs one. If each
+//! of them checked the endpoints by itself, an endpoint would get the same request hundreds of times in each interval.
 
 use std::cell::{Cell, RefCell};
 use std::rc::{Rc, Weak};
@@ -26,12 +28,13 @@ type LatestResult = Option<Result<(), ProbeError>>;
 #[derive(Default)]
 pub(super) struct SharedProbes {
     running: RefCell<HashMap<ProbeKey, Vec<Weak<SharedProbe>>, foldhash::fast::RandomState>>,
-    /// The number of keys after the last sweep. The next is due at twice as many, for amortized constant cost.
+    /// The number of keys left after the last sweep for ended probes. The next sweep is due at twice as many keys, so that
+    /// sweeping costs a constant amount per key.
     swept: Cell<usize>,
 }
 
-/// The key under which similar probes are grouped: what most unequal probes differ in. Namespaces share no probe,
-/// because each has its own budget for them.
+/// Groups the probes that may be equal, so that `subscribe` has to compare only a few in full. It has the fields in which
+/// probes most often differ. Kubernetes namespaces never share a probe, because each has its own rate limit for them.
 #[derive(PartialEq, Eq, Hash)]
 struct ProbeKey {
     namespace: Arc<str>,
@@ -75,6 +78,8 @@ pub(super) fn subscribe(
     let mut alive = similar.iter().filter_map(Weak::upgrade);
     if let Some(equal) = alive.find(|other| !other.results.is_closed() && other.equals(&wanted)) {
         let mut receiver = equal.results.subscribe();
+
+        // The subscriber gets the latest result at once, instead of waiting for the next one.
         receiver.mark_changed();
         return receiver;
     }
@@ -119,7 +124,8 @@ impl SharedProbe {
             sleep(jitter.mul_f64(Random::default().fraction())).await;
         }
         loop {
-            // The timeout starts after the wait for the throttle, so that a delayed probe does not fail.
+            // The namespace's rate limit may delay the probe. The timeout starts only after that wait, so that a
+            // delayed probe does not count as failed.
             let check = || timeout(self.config.timeout, probe(client, &self.target, &self.probe));
             let result = client.checks.run(namespace, check).await;
             self.results.send_replace(Some(result.unwrap_or(Err(ProbeError::Timeout))));

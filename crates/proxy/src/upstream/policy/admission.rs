@@ -1,4 +1,5 @@
-//! Admission control: requests are rejected with a probability that rises as the success rate falls.
+//! Admission control: gives a failing backend room to recover, by rejecting some requests before they reach it. The
+//! probability of a rejection rises as the backend's success rate falls.
 //!
 //! Source: Envoy's admission control filter, and "Handling Overload" in Google's SRE book.
 
@@ -41,12 +42,14 @@ impl AdmissionWindow {
         let requests = successes + recent.failures.get(now, control.window) as f64;
         drop(recent);
 
+        // With little traffic, the success rate says too little.
         let is_quiet = requests < f64::from(control.min_request_rate) * control.window.as_secs_f64();
         if is_quiet || control.min_success_percent == 0 {
             return 0.0;
         }
 
-        // With this many requests, the successes would just reach the minimum success rate.
+        // `tolerated` is the number of requests of which our successes would be exactly the minimum success rate. The
+        // share of requests beyond that is rejected. An `aggression` above 1 raises that share.
         let tolerated = successes * 100.0 / f64::from(control.min_success_percent);
         let linear = ((requests - tolerated) / (requests + 1.0)).max(0.0);
         let probability = linear.powf(1.0 / f64::from(control.aggression.max(1)));

@@ -18,7 +18,8 @@ pub(crate) struct CircuitCounters {
     connections: Gauge,
     /// The requests that wait because the connections are at their limit.
     pending: Gauge,
-    /// The pending requests that wait for a connection to close.
+    /// Those of the pending requests that can go on only if some connection of the cluster closes. While there are any,
+    /// workers close their idle connections to the cluster.
     pub(in crate::upstream) needing_room: Gauge,
     pub(super) requests: Gauge,
     pub(super) retries: Gauge,
@@ -33,7 +34,7 @@ pub(crate) struct ConnectionPermit {
     endpoint: Arc<Health>,
 }
 
-/// The requests that wait for a connection to one endpoint.
+/// The requests that wait at a circuit breaker's limit for a connection to one endpoint to become idle.
 #[derive(Debug, Default)]
 pub(in crate::upstream) struct ConnectionQueue {
     pub(in crate::upstream) waiting: Gauge,
@@ -52,7 +53,8 @@ impl ConnectionQueue {
         }
     }
 
-    /// Changes whenever a connection is returned while requests wait.
+    /// A counter that changes whenever a connection becomes idle while requests wait. A waiting request uses it to see
+    /// whether the queue is moving.
     pub(in crate::upstream) fn returns(&self) -> u32 {
         self.returns.load(Ordering::Relaxed)
     }
@@ -104,12 +106,12 @@ impl CircuitCounters {
         Some(ConnectionPermit { counters: Arc::clone(self), endpoint: Arc::clone(endpoint) })
     }
 
-    /// A permit to wait for a connection, unless too many requests do.
+    /// Counts a request as waiting for a connection. `None` if the limit on pending requests is reached.
     pub(in crate::upstream) fn try_wait(&self, limits: &CircuitBreaker) -> Option<GaugeGuard<'_>> {
         self.pending.try_increment(limits.max_pending_requests).then(|| GaugeGuard(&self.pending))
     }
 
-    /// Whether a request waits at the limit.
+    /// Whether any request is waiting because the connections are at their limit.
     pub(in crate::upstream) fn has_pending(&self) -> bool {
         self.pending.get() > 0
     }

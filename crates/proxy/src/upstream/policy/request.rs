@@ -1,4 +1,7 @@
-//! A request to a cluster that has a traffic policy: what it counts against, and what its responses tell the cluster.
+//! The state of one request to a cluster that has a traffic policy.
+//!
+//! On its way in, the request must pass the policy's limits, and is counted against them until it ends. On the way back, its
+//! response feeds outlier detection, admission control and the load reports.
 
 use std::cell::Cell;
 use std::sync::Arc;
@@ -25,9 +28,10 @@ pub(crate) struct PolicyRequest {
     is_retrying: Cell<bool>,
     /// The request's result so far, for admission control. `None` if there is nothing to record.
     is_success: Cell<Option<bool>>,
-    /// The `Set-Cookie` value of a cookie that was generated to be hashed.
+    /// If consistent hashing needed a cookie that the request lacked, the `Set-Cookie` value of the one that we generated.
     pub(in crate::upstream) set_cookie: Option<String>,
-    /// The IDs of the endpoints that the request names, in order.
+    /// The IDs of the endpoints that a request header or an external endpoint picker has named, in order. They take
+    /// precedence over the load balancer.
     pub(in crate::upstream) overrides: Vec<u64>,
     /// Whether the request may go only to the endpoints in `overrides`.
     pub(in crate::upstream) is_exclusive: bool,
@@ -43,8 +47,8 @@ pub(crate) enum RetryRefusal {
 }
 
 impl PolicyRequest {
-    /// The state of something that is not admitted yet. An L4 connection or flow stays so, because the limits on
-    /// requests do not apply to it.
+    /// A state that counts against no limit yet. An HTTP request calls `admit` next. An L4 connection or UDP flow never
+    /// does, because the limits on requests do not apply to it.
     pub(in crate::upstream) fn new(policy: Arc<ClusterPolicy>, clock: &Clock) -> PolicyRequest {
         PolicyRequest {
             policy,
@@ -114,7 +118,7 @@ impl PolicyRequest {
         self.read_load_report(target, &mut response.fields);
     }
 
-    /// Prepares the response that the client gets.
+    /// Called for the response that goes to the client: ends the request's retries, and adds the generated cookie.
     pub(crate) fn on_final_response(&self, response: &mut ResponseHead) {
         self.end_retry();
         if let Some(cookie) = &self.set_cookie {
@@ -125,6 +129,7 @@ impl PolicyRequest {
     /// Records the trailers of the response.
     pub(crate) fn on_trailers(&self, target: &Target, trailers: &mut Fields) {
         if let Some(code) = grpc::status(trailers) {
+            // The gRPC status takes precedence, so the HTTP status given here is not used.
             self.record_result(200, Some(code));
         }
         self.read_load_report(target, trailers);
@@ -137,14 +142,15 @@ impl PolicyRequest {
         }
     }
 
-    /// Keeps a result for admission control. Only the last one counts, when the request is dropped.
+    /// Keeps a result for admission control. A later attempt or the trailers may replace it, so it is counted only when
+    /// the request is dropped.
     fn record_result(&self, status: u16, grpc_status: Option<u8>) {
         let control = self.traffic().admission_control.as_ref();
         self.is_success.set(control.map(|control| admission::is_success(control, status, grpc_status)));
     }
 
-    /// Records the load report in a response's headers or trailers, unless reports come out of band, and removes it
-    /// unless the policy keeps it.
+    /// Handles the endpoint's load report in a response's headers or trailers. The report is recorded, unless the policy
+    /// gets its reports on a separate stream. It is then removed from the response, unless the policy keeps it.
     fn read_load_report(&self, target: &Target, fields: &mut Fields) {
         let LoadBalancer::BackendUtilization(config) = &self.traffic().load_balancer else { return };
         if config.out_of_band.is_none()
@@ -177,7 +183,8 @@ impl Drop for PolicyRequest {
     }
 }
 
-/// The HTTP status that a gRPC status counts as in outlier detection (`google.rpc.Code`). All below 500 count alike.
+/// The HTTP status that a gRPC status counts as in outlier detection (`google.rpc.Code`). Outlier detection treats all
+/// statuses below 500 as successes, so those all map to 200.
 fn http_status(grpc_status: u8) -> u16 {
     match grpc_status {
         2 | 13 | 15 => 500, // UNKNOWN, INTERNAL, DATA_LOSS

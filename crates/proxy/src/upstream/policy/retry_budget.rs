@@ -1,4 +1,6 @@
-//! Retry budgets (GEP-3388): the retries to a backend are limited to a share of its recent requests.
+//! Retry budgets (GEP-3388): the retries to a backend are limited to a share of its recent requests, so that retries cannot
+//! multiply the load on a backend that is already failing. A minimum rate of retries is always allowed, for backends with
+//! little traffic.
 
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError, Weak};
 
@@ -7,15 +9,16 @@ use portcullis_model::{Origin, RetryBudget};
 
 use super::window::SlidingCount;
 
-/// The windows of all backends that have a budget.
+/// The `RetryWindow` of each backend that has a budget.
 #[derive(Default)]
 pub(crate) struct RetryWindows {
     by_backend: HashMap<Origin, Weak<RetryWindow>, foldhash::fast::RandomState>,
-    /// The number of entries after the last sweep. The next is due at twice as many, for amortized constant cost.
+    /// The number of entries left after unused ones were last removed. That is done again at twice as many entries, so
+    /// that it costs a constant amount per entry.
     swept: usize,
 }
 
-/// The recent requests to one backend, over all its ports and clusters.
+/// Counts the recent requests and retries to one backend, over all its ports and clusters.
 #[derive(Debug, Default)]
 pub(super) struct RetryWindow(Mutex<RecentAttempts>);
 
@@ -23,7 +26,7 @@ pub(super) struct RetryWindow(Mutex<RecentAttempts>);
 struct RecentAttempts {
     requests: SlidingCount,
     retries: SlidingCount,
-    /// The same retries, over the period of the minimum rate.
+    /// The same retries, counted over `min_interval` instead of `interval`, for checking the minimum rate.
     latest_retries: SlidingCount,
 }
 
@@ -51,7 +54,8 @@ impl RetryWindow {
         self.recent().requests.add(now, budget.interval);
     }
 
-    /// Counts a retry if retries then stay within their percentage of all attempts, or are below the minimum rate.
+    /// Counts a retry and returns true if the budget allows it. It does if, with this one, retries are within their
+    /// percentage of all attempts. It also does while retries are below the minimum rate.
     pub(super) fn try_retry(&self, budget: &RetryBudget, now: u64) -> bool {
         let mut recent = self.recent();
         let retries = recent.retries.get(now, budget.interval) + 1;

@@ -8,7 +8,8 @@ use crate::clock::millis;
 /// The number of steps in which a period slides.
 const BUCKETS: u64 = 20;
 
-/// A count of recent events. An event is forgotten at most a twentieth of the period early.
+/// The number of events in the last period, such as the last ten seconds. To bound the memory, events are grouped into
+/// buckets of a twentieth of the period. A bucket expires as a whole, so an event may be forgotten that much early.
 #[derive(Debug, Default)]
 pub(super) struct SlidingCount {
     /// The start of each bucket, in the clock's milliseconds, and its events. Oldest first.
@@ -28,6 +29,7 @@ impl SlidingCount {
 
     /// Counts an event.
     pub(super) fn add(&mut self, now: u64, period: Duration) {
+        // `get` also drops the expired buckets.
         self.total = self.get(now, period) + 1;
         match self.buckets.back_mut() {
             Some((start, events)) if now.saturating_sub(*start) <= millis(period) / BUCKETS => *events += 1,
