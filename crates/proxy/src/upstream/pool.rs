@@ -1,7 +1,11 @@
 //! A worker's connection pools and load balancing state.
 //!
-//! All workers share each `Cluster` and each `Target` (an endpoint). A worker keeps its own `LocalCluster` and
-//! `LocalTarget` for them, created on first use, so workers do not compete for locks.
+//! All workers share each `Cluster` (a backend) and each `Target` (one of its endpoints). A worker keeps its own
+//! `LocalCluster` and `LocalTarget` for them, created on first use, so workers do not compete for locks. A `LocalTarget` is
+//! the *pool* of the worker's connections to one endpoint.
+//!
+//! Most pools are *shared*: any request to the endpoint may use their connections. An *on-demand* pool is for the requests
+//! to one host, or from one client, whose connections must be kept apart from the others.
 
 mod limits;
 mod local_cluster;
@@ -48,8 +52,8 @@ use crate::timer::{Timer, with_timeout};
 
 type Map<V, K = u64> = hashbrown::HashMap<K, V, foldhash::fast::RandomState>;
 
-/// How long a connection must have been idle before another worker takes it. Busy workers would otherwise pass theirs
-/// back and forth, at four system calls each.
+/// How long a connection must have been idle before another worker may *borrow* it. Without this, busy workers would pass
+/// their connections back and forth, and each move costs four system calls.
 const MIN_IDLE_TIME_TO_BORROW: Duration = Duration::from_millis(20);
 
 /// A worker's pools for the clusters that it has used.
@@ -58,11 +62,11 @@ pub(crate) struct Pools {
     clusters: RefCell<Map<Rc<LocalCluster>>>,
     /// The shared pools of all clusters, by the target's ID.
     endpoints: Rc<PoolIndex>,
-    /// Pools for one requested host, or for one client that a PROXY header names.
+    /// The on-demand pools: each for one requested host, or for one client that a PROXY protocol header names.
     on_demand: RefCell<Map<Rc<LocalTarget>, PoolKey>>,
     services: Arc<UpstreamServices>,
     addresses: AddressPolicy,
-    /// Drives the HTTP/2 connections.
+    /// Spawns the tasks of the HTTP/2 connections.
     tasks: Tasks,
     random: Random,
     clock: Clock,
@@ -73,7 +77,8 @@ pub(crate) struct Pools {
     max_on_demand: usize,
     http2: Settings,
     memory: ReceiveMemory,
-    /// Limits the repeated attempts to open connections ahead of demand.
+    /// When a request gives up during a connect, we may repeat that connect in the background, to learn whether the
+    /// endpoint is reachable. This limits how many such connects run at once.
     repeated_connects: SharedBudget,
 }
 
@@ -120,7 +125,7 @@ impl std::fmt::Display for LocalTarget {
     }
 }
 
-/// Frees the room that a burst has left in a map.
+/// Gives back the memory of a map that has been much larger, but leaves room for it to double.
 fn shrink<V>(map: &mut Map<V>) {
     map.shrink_to(2 * map.len());
 }
@@ -145,8 +150,8 @@ impl LocalTarget {
         pool
     }
 
-    /// Whether a small receive buffer is enough. A name may be of a distant host, which needs a large window, and HTTP/2
-    /// connections carry many requests each.
+    /// Whether connections to this endpoint may get a small socket receive buffer, to save memory. That would slow down a
+    /// distant host, as a DNS name may be, and an HTTP/2 connection, which carries many requests.
     pub(crate) fn tolerates_small_buffer(&self) -> bool {
         self.target.protocol == UpstreamProtocol::Http1
             && matches!(self.target.address, EndpointAddress::Socket(_))
@@ -161,8 +166,8 @@ impl LocalTarget {
         }
     }
 
-    /// The cluster's idle timeout, or else `default`. The pool of a single client never exceeds `default`, because that
-    /// client may be gone.
+    /// The cluster's idle timeout, or else `default`. A pool for a single client never uses more than `default`. That
+    /// client may have disconnected, and nobody else can use the pool's connections.
     fn idle_timeout(&self, default: Duration) -> Duration {
         let Some(timeout) = self.target.settings.as_ref().and_then(|settings| settings.idle_timeout()) else {
             return default;
@@ -187,7 +192,7 @@ impl LocalTarget {
         }
     }
 
-    /// Logs a connect that the pool itself fails, and returns its error.
+    /// Logs a failure to connect that is detected here, such as a timeout, and returns its error.
     #[cold]
     fn connect_failed(&self, reason: Reason) -> ProxyError {
         events::upstream_failed(&self.target.label, reason, || None);
@@ -216,8 +221,9 @@ impl LocalTarget {
         requirement == ProtocolRequirement::WebSocket && self.target.protocol == UpstreamProtocol::Http2
     }
 
-    /// Decides whether this request opens a connection or waits for one. If ALPN last selected HTTP/1, no request waits,
-    /// because the connection will probably not be shared.
+    /// Decides whether this request opens a connection, or waits for one that is being opened and may be shared. If the
+    /// endpoint chose HTTP/1 by ALPN last time, it probably will again, and such a connection cannot be shared. Then no
+    /// request waits.
     fn open_or_wait(&self) -> OpenDecision<'_> {
         if self.target.chooses_http1() {
             OpenDecision::Open(Opener::standalone())
@@ -259,7 +265,8 @@ impl Pools {
         }
     }
 
-    /// Turns newly created pools into those of a client pod, which connect from its network and run in its tasks.
+    /// For mesh mode: makes these new pools those of one client pod. They connect from inside the pod's network namespace,
+    /// and their tasks end with the pod's `tasks`.
     pub(crate) fn in_pod(self, network: &Arc<PodNetwork>, tasks: &Tasks) -> Pools {
         Pools { addresses: AddressPolicy::for_mesh(Some(network)), tasks: tasks.clone(), ..self }
     }
@@ -289,12 +296,14 @@ impl Pools {
         picker.map_err(connect::failed)
     }
 
-    /// Selects the endpoint with this address hash, if it is healthy. It may be terminating, or in another zone.
+    /// For session persistence: makes the picker select the session's endpoint, which has this address hash, if that
+    /// endpoint is available. It need not be one that takes new requests: it may be terminating, or in another zone.
     pub(crate) fn resume_session(&self, cluster: &Cluster, picker: &mut EndpointPicker, address_hash: u64) {
         let now = self.clock.now();
         let is_wanted =
             |target: &&Arc<Target>| target.address_hash() == address_hash && target.health.is_available(now);
-        // The worker's own list is searched first, because taking a reference to the cluster's writes shared memory.
+        // The worker's own list is searched first. `cluster.targets()` changes a reference count that all workers share,
+        // so it is used only for the endpoints that take no new requests.
         if let Some(target) = self.cluster(cluster).current().targets.iter().find(is_wanted) {
             picker.select(target);
         } else if let Some(target) = cluster.targets().kept.iter().find(is_wanted) {
@@ -331,8 +340,9 @@ impl Pools {
         Rc::clone(local)
     }
 
-    /// Where round robin starts. Workers and pods that make only a few requests must not all send them to the first
-    /// endpoint. Each pod has clusters of its own, so pods cannot agree on their starts.
+    /// Where this worker's round robin over a cluster starts. Workers that make only a few requests must not all send them
+    /// to the first endpoint, so the shared cluster spreads their starts. In mesh mode each pod has clusters of its own,
+    /// which cannot do that across pods, so a pod starts at random.
     fn first_turn(&self, cluster: &Cluster) -> usize {
         if matches!(self.addresses.source, SocketSource::Pod(_)) {
             self.random.index()
@@ -341,7 +351,8 @@ impl Pools {
         }
     }
 
-    /// An existing connection, if one is available.
+    /// An existing connection, if one is available. `polled` proves that the runtime has just polled all sockets, which
+    /// saves the system call that checks whether an idle connection is still open.
     pub(crate) fn reuse(
         &self,
         endpoint: &LocalTarget,
@@ -361,7 +372,8 @@ impl Pools {
             return Some(UpstreamConnection::Http2(slot));
         }
 
-        // Idle connections may be those of HTTP/1 clients, to an endpoint that also has HTTP/2.
+        // The idle connections are HTTP/1. They may have been opened for HTTP/1 clients, although the endpoint also
+        // speaks HTTP/2. A request that asks for HTTP/2 takes one only if the endpoint itself has chosen HTTP/1.
         if requirement == ProtocolRequirement::Http2 && !endpoint.target.chooses_http1() {
             return None;
         }
@@ -373,9 +385,9 @@ impl Pools {
 
     /// Takes the most recently used idle connection that is still open, or else borrows one from another worker.
     ///
-    /// A connection with unsolicited data is closed, because the next request would take that data for its response.
-    /// Data that arrives after the client's request may be too late for the check, and cannot be distinguished from a
-    /// response.
+    /// An idle connection on which the endpoint has sent data is closed, because the next request would take that data for
+    /// its response. The check only covers data that has arrived before the client's request. Later data may be missed,
+    /// but that could not be told from a real response anyway.
     fn reuse_idle(&self, endpoint: &LocalTarget, polled: Option<IoPolled>) -> Option<Upstream> {
         let now = Instant::now();
         let timeout = endpoint.idle_timeout(self.idle_timeout);
@@ -388,10 +400,10 @@ impl Pools {
         self.borrow_idle(endpoint, MIN_IDLE_TIME_TO_BORROW)
     }
 
-    /// Like [`Self::reuse_idle`], for a connection of another worker.
+    /// Takes an open idle connection from another worker's pool, if it has been idle for at least `min_idle_time`.
     #[inline(never)]
     fn borrow_idle(&self, endpoint: &LocalTarget, min_idle_time: Duration) -> Option<Upstream> {
-        // In the mesh, a connection has the identity of the pod that it starts in.
+        // In mesh mode nothing is borrowed. A connection comes from one pod's address, and must serve only that pod.
         if !endpoint.is_shared || !matches!(self.addresses.source, SocketSource::Process) {
             return None;
         }
@@ -404,7 +416,8 @@ impl Pools {
                 min_idle_time,
                 timeout,
             )?;
-            if stream.is_idle(None) {
+            let io_polled = None; // the socket is new to this runtime, so it is checked with a system call
+            if stream.is_idle(io_polled) {
                 return Some(Upstream { stream, reused: true, pinned: false });
             }
             endpoint.log_close(Cause::EndpointClosed);
@@ -439,8 +452,9 @@ impl Pools {
         connected.unwrap_or_else(|| Err(endpoint.connect_failed(Reason::ConnectTimeout)))
     }
 
-    /// Opens an unpooled connection for an L4 client, under the picker's policy. `source` and `destination` are the
-    /// ends of the client's connection. At a circuit breaker's limit it fails without waiting.
+    /// A connection for an L4 client, which is never returned to the pool. It is one that was opened ahead of demand, or
+    /// else a new one. At a circuit breaker's limit this fails without waiting. `source` and `destination` are the ends of
+    /// the client's connection, for a PROXY protocol header.
     pub(crate) async fn dial(
         &self,
         picker: &EndpointPicker,
@@ -513,6 +527,7 @@ impl Pools {
         request: ConnectRequest<'_>,
         timer: &Timer,
     ) -> Result<UpstreamConnection, ProxyError> {
+        // After waiting for another request's connection, we start over: that connection may be full by now, or HTTP/1.
         loop {
             if let Some(slot) = endpoint.h2_pool.slot() {
                 return Ok(UpstreamConnection::Http2(slot));
@@ -595,8 +610,9 @@ impl Pools {
         }
     }
 
-    /// Returns a connection to the pool after a complete request and response. It is closed instead if it has reached
-    /// its cluster's limits, if a circuit breaker needs its room, or if the pool is full.
+    /// Returns a connection to the pool after a complete request and response. It is closed instead if it has reached its
+    /// cluster's maximum duration or number of requests, if another request waits for a circuit breaker to allow a new
+    /// connection, or if the pool is full.
     pub(crate) fn give_back(&self, endpoint: &LocalTarget, mut upstream: Upstream) {
         let now = Instant::now();
         if let Some(managed) = upstream.stream.managed() {
@@ -649,7 +665,7 @@ impl Pools {
         clusters.retain(|_, cluster| cluster.sweep(now));
         shrink(&mut clusters);
 
-        // This comes after the clusters, which own these pools.
+        // The index only has weak references. The clusters own the pools, so they must have been swept first.
         let mut endpoints = self.endpoints.borrow_mut();
         endpoints.retain(|_, endpoint| endpoint.strong_count() > 0);
         shrink(&mut endpoints);

@@ -1,8 +1,11 @@
 //! How the pools keep to a circuit breaker's limits on connections.
 //!
-//! Connections are counted over all workers. A request that waits at the limit takes the next connection to its
-//! endpoint that any worker is done with, and the workers close the idle ones that nobody waits for. If it can expect no
-//! such connection, it *needs room*: the workers then close each of the cluster's connections after its request.
+//! The limits count the connections of all workers. A request that finds them reached waits, and can go on in two ways:
+//!
+//! - A connection to its endpoint is *returned* to a pool, on any worker, and the request takes it. Meanwhile the workers
+//!   close the idle connections to those endpoints of the cluster that nobody waits for.
+//! - If the request cannot expect such a connection, it *needs room*: some other connection must close, so that it may open
+//!   its own. The workers then close each of the cluster's connections as soon as its request has ended.
 
 use std::sync::Arc;
 use std::time::{Duration, Instant};
@@ -19,7 +22,8 @@ use crate::upstream::policy::{CircuitCounters, ConnectionPermit, GaugeGuard, Pol
 /// How often a waiting request looks for a free HTTP/2 stream, and asks the other workers for their idle connections.
 const RECHECK_INTERVAL: Duration = Duration::from_millis(10);
 
-/// How long an endpoint may return no connection before its requests need room. All may have become tunnels.
+/// If no connection to an endpoint has been returned for this long, its waiting requests stop expecting one, and need
+/// room. All its connections may have become tunnels, which are never returned.
 const MAX_RETURN_INTERVAL: Duration = Duration::from_secs(1);
 
 /// A request that waits at the limit.
@@ -48,8 +52,8 @@ impl<'a> Waiter<'a> {
         }
     }
 
-    /// Decides whether the request needs room. It does unless its endpoint has connections that it can use, and has
-    /// returned one recently.
+    /// Decides whether the request needs room. It does not if it can expect a returned connection: it may reuse one, its
+    /// endpoint has connections, and one of those has been returned recently.
     fn review(&mut self, endpoint: &LocalTarget, counters: &'a CircuitCounters) {
         let returns = endpoint.target.queue.returns();
         if returns != self.returns {
@@ -63,10 +67,11 @@ impl<'a> Waiter<'a> {
         self.needs_room = if expects_connection { None } else { Some(counters.needing_room.enter()) };
     }
 
-    /// Completes when a connection is returned or closed that the request may profit from, or else after
-    /// `RECHECK_INTERVAL`.
+    /// Waits until it is worth trying again: a connection to the endpoint was returned, a connection of the cluster was
+    /// closed, or `RECHECK_INTERVAL` has passed.
     async fn wait(&self, endpoint: &LocalTarget, counters: &CircuitCounters) {
-        // Room that was made for others is left to them.
+        // A closed connection wakes only one waiter. If other requests need room and this one does not, the wakeup is
+        // left to them.
         let takes_room = self.needs_room.is_some() || counters.needing_room.get() == 0;
         tokio::select! {
             biased;
@@ -81,7 +86,8 @@ impl<'a> Waiter<'a> {
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Reuse {
     Allowed,
-    /// The request has just found an idle connection stale, or will be a tunnel from its first byte.
+    /// The request needs a new connection: a reused one has just failed it, or it turns the connection into a tunnel from
+    /// the first byte.
     Forbidden,
 }
 
@@ -94,7 +100,8 @@ pub(crate) enum ConnectionSlot {
 }
 
 impl Pools {
-    /// Waits until the request may open a connection or can use another's. Fails if too many requests are waiting.
+    /// Waits until the circuit breaker lets the request open a connection, or an existing connection becomes available.
+    /// Fails if too many requests are waiting.
     pub(crate) async fn reserve(
         &self,
         endpoint: &LocalTarget,
@@ -117,14 +124,17 @@ impl Pools {
             if is_multiplexed && let Some(opening) = endpoint.h2_pool.pending() {
                 opening.wait().await?;
             } else {
-                // Other workers' HTTP/2 connections may never become idle. As in Envoy, each worker may have one.
+                // The limit may be used up by other workers' HTTP/2 connections, which we cannot borrow and which
+                // may never become idle. So, as in Envoy, each worker may open one regardless of the limit.
                 let is_exempt = is_multiplexed && endpoint.h2_pool.is_empty();
                 let limits = if is_exempt { without_connection_limits(limits) } else { *limits };
                 if let Some(permit) = counters.try_connect(&limits, &endpoint.target.health) {
                     return Ok(ConnectionSlot::New(Some(permit)));
                 }
 
-                // At the limit, a stalled HTTP/2 connection or another worker's idle one is better than waiting.
+                // We are at the limit. Two kinds of connection that we normally avoid are now better than waiting:
+                // an HTTP/2 connection whose flow-control window is used up, and one that has only just become idle
+                // on another worker.
                 if is_multiplexed
                     && !endpoint.needs_extended_connect(requirement)
                     && let Some(slot) = endpoint.h2_pool.stalled_slot()
@@ -144,25 +154,29 @@ impl Pools {
                     }
                 };
                 waiter.review(endpoint, counters);
+
+                // This makes every worker run `close_wanted`.
                 self.services.connection_wanted.notify_waiters();
                 waiter.wait(endpoint, counters).await;
             }
 
+            let io_polled = None;
             if (is_multiplexed || reuse == Reuse::Allowed)
-                && let Some(connected) = self.reuse(endpoint, requirement, None)
+                && let Some(connected) = self.reuse(endpoint, requirement, io_polled)
             {
                 return Ok(ConnectionSlot::Existing(connected));
             }
         }
     }
 
-    /// Closes the idle connections of clusters for which requests are waiting.
+    /// Closes this worker's idle connections to the clusters at whose limit requests are waiting.
     pub(crate) fn close_wanted(&self) {
         self.for_each_pool(|endpoint| {
             if endpoint.must_make_room() {
                 endpoint.close_idle(Duration::ZERO, Duration::ZERO, Cause::CircuitBreaker);
             } else if endpoint.is_wanted() && endpoint.target.queue.waiting.get() == 0 {
-                // Nobody waits for this endpoint's connections. Those that have just become idle are probably in use.
+                // The waiting requests are for other endpoints of the cluster, so these connections only take up the
+                // limit. An HTTP/1 connection that has only just become idle is spared: it is probably in steady use.
                 endpoint.close_idle(2 * RECHECK_INTERVAL, Duration::ZERO, Cause::CircuitBreaker);
             }
         });
@@ -170,7 +184,7 @@ impl Pools {
 }
 
 impl LocalTarget {
-    /// Whether a request waits for one of the cluster's connections to close.
+    /// Whether some request can go on only if one of the cluster's connections closes.
     pub(super) fn must_make_room(&self) -> bool {
         self.counters().is_some_and(|counters| counters.needing_room.get() > 0)
     }
@@ -184,7 +198,7 @@ impl LocalTarget {
         self.target.settings.as_ref()?.counters.as_ref()
     }
 
-    /// Like [`Pools::reserve`], for a connection that does not wait.
+    /// Like [`Pools::reserve`], but fails at the limit instead of waiting. `Ok(None)` if there is no circuit breaker.
     pub(super) fn try_reserve(
         &self,
         request: Option<&PolicyRequest>,
@@ -205,7 +219,8 @@ fn circuit_breaker<'a>(
     Some((counters, limits))
 }
 
-/// A circuit breaker with its limits on connections lifted. A limit of zero stays, because it refuses all traffic.
+/// A circuit breaker with its limits on connections lifted. A limit of zero is kept, because it is meant to refuse all
+/// traffic.
 fn without_connection_limits(limits: &CircuitBreaker) -> CircuitBreaker {
     let lift = |limit: u32| if limit == 0 { 0 } else { u32::MAX };
     CircuitBreaker {

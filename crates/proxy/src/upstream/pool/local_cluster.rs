@@ -1,4 +1,7 @@
-//! A worker's state for a cluster. It grows with the endpoints that the worker uses, not with those that exist.
+//! A worker's state for a cluster (a backend): its view of the endpoints, its round robin counter, and its connection pools.
+//!
+//! A cluster may have thousands of endpoints, and every worker has this state. So a pool is created only when the worker
+//! uses an endpoint, and is dropped again when it has no connections.
 
 use std::cell::{Cell, RefCell};
 use std::rc::{Rc, Weak};
@@ -30,8 +33,8 @@ pub(in crate::upstream) struct LocalCluster {
     last_used: Cell<Instant>,
 }
 
-/// A cluster's endpoints and policy at one time. Each worker has its own, so that the reference counting of requests
-/// writes no memory that workers share.
+/// A snapshot of a cluster's endpoints and policy. Each request holds a reference to one. Each worker has its own `Rc` of
+/// it, so that taking a reference writes no memory that workers share.
 #[derive(Clone)]
 pub(in crate::upstream) struct ClusterVersion {
     number: u64,
@@ -42,7 +45,8 @@ pub(in crate::upstream) struct ClusterVersion {
 
 impl ClusterVersion {
     fn from_cluster(cluster: &Cluster) -> Rc<ClusterVersion> {
-        // The number is read first, so the targets are at least as new.
+        // The number is read first. If the cluster changes in between, we get newer targets with the old number, and
+        // merely update once more. In the other order we could keep old targets under the new number.
         let number = cluster.version();
         let targets = cluster.targets();
         Rc::new(ClusterVersion { number, targets: Arc::clone(&targets.used), policy: targets.policy.clone() })
@@ -118,7 +122,8 @@ impl LocalCluster {
             self.last_used.set(now);
         }
 
-        // A request that holds a pool may return its connection there.
+        // An empty pool that a request still holds is kept, because that request may return its connection there. Another
+        // cluster may hold the pool too, so the reference count means that only while this cluster has requests.
         pools.retain(|_, pool| !pool.is_unused() || (has_requests && Rc::strong_count(pool) > 1));
         shrink(&mut pools);
         now.duration_since(self.last_used.get()) < FORGET_AFTER

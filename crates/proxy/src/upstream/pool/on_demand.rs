@@ -1,7 +1,7 @@
 //! Connection pools that are created on demand, for requests that cannot share the connections of their endpoint:
 //!
-//! - one per requested host, if the client decides the address (a dynamic resolver, or dynamic forward proxy) or the
-//!   SNI;
+//! - one per requested host, if the request's host decides where we connect (a *dynamic resolver*, which Envoy calls a
+//!   dynamic forward proxy), or which SNI we send;
 //! - one per client connection, if the cluster sends the PROXY protocol, whose header names a single client.
 //!
 //! Clients decide how many there are, so their number is limited.
@@ -33,8 +33,8 @@ pub(super) struct PoolKey {
 }
 
 impl Pools {
-    /// The pool that a request uses in place of the selected endpoint's. `source` and `destination` are the ends of the
-    /// client's connection.
+    /// The pool that a request must use: an on-demand pool if it needs one, and otherwise `endpoint` itself. `source` and
+    /// `destination` are the ends of the client's connection.
     pub(crate) fn pool_for(
         &self,
         endpoint: Rc<LocalTarget>,
@@ -42,7 +42,7 @@ impl Pools {
         (source, destination): (SocketAddr, SocketAddr),
     ) -> Result<Rc<LocalTarget>, ProxyError> {
         let Some(settings) = &endpoint.target.settings else { return Ok(endpoint) };
-        // The proxy's own requests have no client address.
+        // A request that the proxy makes itself has an unspecified source address, and so no client to name in a header.
         let has_client = settings.options.proxy_protocol.is_some() && !source.ip().is_unspecified();
         let client = has_client.then_some(ClientAddresses { source, destination });
         let host =
@@ -55,7 +55,7 @@ impl Pools {
         Ok(self.on_demand_pool(&endpoint, key))
     }
 
-    /// The pool of the host to which a dynamic resolver passes a client's TLS through, by the client's SNI.
+    /// For TLS passthrough to a dynamic resolver: the pool for the host that the client's SNI names, on port 443.
     pub(crate) fn pool_for_server_name(
         &self,
         endpoint: &LocalTarget,
@@ -84,20 +84,22 @@ impl Pools {
             None => Arc::clone(&endpoint.target),
         };
         let pool = Rc::new(LocalTarget { client: key.client, ..LocalTarget::new(target) });
-        // Beyond the limit, the pool and its connection end with the request.
+        // Beyond the limit, the pool is not kept. The request still works, and its connection closes with it.
         if pools.len() < self.max_on_demand {
             pools.insert(key, Rc::clone(&pool));
         }
         pool
     }
 
-    /// Whether a dynamic resolver refuses this lower-case name without resolving it.
+    /// Whether a dynamic resolver refuses this lower-case name without resolving it: the name means this machine, and
+    /// loopback addresses are not allowed.
     fn is_blocked_name(&self, name: &str) -> bool {
         LOOPBACK_NAMES.contains(&name)
             && !self.addresses.for_dynamic_resolver().scope.admits(Ipv4Addr::LOCALHOST.into())
     }
 
-    /// The address in the request's Host, as filters have left it.
+    /// The address in the request's `Host` header, after any changes by filters. Without a port, the default of the
+    /// target's scheme applies.
     fn requested_host(&self, request: &RequestHead, target: &Target) -> Result<EndpointAddress, ProxyError> {
         let invalid = ProxyError::downstream(Stage::Route, Reason::BadRequest);
         let text = request.fields.known_value(Known::Host).and_then(|host| std::str::from_utf8(host).ok());

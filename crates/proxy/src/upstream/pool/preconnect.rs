@@ -3,7 +3,8 @@
 //! A request tops up the spare connections of its own endpoint (`perEndpointPercent`), and opens one to the endpoints
 //! that come next in round robin order (`predictivePercent`). Each worker does so for its own requests.
 //!
-//! A connect that its request has abandoned is repeated in the same way, to learn whether the endpoint is there.
+//! The same mechanism has a second use. If a request gives up while its connection is still being opened, we do not learn
+//! whether the endpoint is reachable. Such a connect is *repeated* in the background, so that a failure can be counted.
 
 use std::rc::Rc;
 use std::time::{Duration, Instant};
@@ -16,10 +17,12 @@ use crate::upstream::connection::UpstreamStream;
 use crate::upstream::picker::EndpointPicker;
 use crate::upstream::policy::ConnectionPermit;
 
-/// The most connections that one request opens ahead to its own endpoint, and again to others. The same as Envoy's.
+/// The most connections that one request opens ahead to its own endpoint. The same limit applies again to those that it
+/// opens to other endpoints. The value is Envoy's.
 const MAX_PER_REQUEST: usize = 3;
 
-/// The most abandoned connects that a worker repeats at once for a namespace. It is the default of `ejection-failures`.
+/// The most abandoned connects that a worker repeats at once for a Kubernetes namespace. It equals the default of
+/// `ejection-failures`, so that one round of them can eject an endpoint.
 pub(super) const MAX_REPEATED_CONNECTS: usize = 5;
 
 /// A connection that is being opened ahead of demand.
@@ -44,8 +47,9 @@ fn spare_connections(active_requests: usize, percent: Option<u32>) -> usize {
     let total = (active_requests * percent.unwrap_or(0) as usize).div_ceil(100);
     total.saturating_sub(active_requests)
 }
+
 impl Pools {
-    /// The connections to open beside that of a request to `endpoint`.
+    /// The connections to open ahead of demand when a request goes to `endpoint`. Empty unless the policy asks for them.
     pub(crate) fn plan_preconnections(
         &self,
         picker: &EndpointPicker,
@@ -54,7 +58,7 @@ impl Pools {
         let Some(request) = picker.policy() else { return Vec::new() };
         let config = request.traffic().connection.preconnect;
         if request.traffic().connection.proxy_protocol.is_some() && endpoint.client.is_none() {
-            return Vec::new(); // the header needs a client
+            return Vec::new(); // a PROXY protocol header must name a client, and this pool is for no particular one
         }
 
         let wanted_spares = spare_connections(endpoint.active.get(), config.per_endpoint_percent);
@@ -76,8 +80,8 @@ impl Pools {
             .collect()
     }
 
-    /// The connection to open in place of one that a request did not wait for. If all clients give up before the connect
-    /// timeout, nothing else would count against an endpoint that has vanished.
+    /// Plans to repeat a connect that its request has abandoned. If all clients give up before the connect timeout, no
+    /// failure would ever be counted against an endpoint that has vanished. `None` if a limit does not allow it.
     pub(crate) fn plan_repeated_connect(
         &self,
         picker: &EndpointPicker,
@@ -114,8 +118,8 @@ impl Pools {
 }
 
 impl LocalTarget {
-    /// Takes a connection that was opened ahead for an L4 client. It may have data already, because in some protocols
-    /// the server sends first.
+    /// Takes a connection that was opened ahead of demand, for an L4 client. Unlike a pooled HTTP connection, it may have
+    /// unread data, because in some protocols the server sends first.
     pub(super) fn take_preconnected(&self) -> Option<UpstreamStream> {
         let now = Instant::now();
         loop {
