@@ -1,8 +1,11 @@
-//! Flow-control windows that grow with the bandwidth-delay product, within a worker's memory budget.
+//! Flow-control windows that grow when they slow a transfer down, within a worker's memory budget.
 //!
-//! [`estimator`] says how large a window should be, and [`GrowingWindow`] reserves the growth. The protocols measure
-//! and apply it: `http2::WindowTuner` for received HTTP/2 bodies, and HTTP/3's `send_window` for responses.
-//! A [`WindowExtension`] comes from the same budget.
+//! A window limits how many bytes may be under way, and so how much memory a connection can take. But a transfer reaches
+//! full speed only if the window exceeds the path's bandwidth-delay product. So windows start small, and grow on demand.
+//!
+//! [`estimator`] says how large a window should be, and [`GrowingWindow`] reserves the memory for the growth. The protocols
+//! measure the transfer and apply the new size: `http2::WindowTuner` for received HTTP/2 bodies, and HTTP/3's `send_window`
+//! for responses. A [`WindowExtension`] enlarges a window for another reason, and comes from the same budget.
 
 mod estimator;
 
@@ -18,13 +21,15 @@ pub(crate) use self::estimator::{BurstEstimator, Progress};
 use crate::budget::{Budget, Reservation};
 use crate::limits::Limits;
 
-/// The bytes of a body that are not measured: more than the buffers towards a peer that does not read can take.
+/// The first bytes of a body, which are not used to measure its speed. Buffers accept them even if the receiver reads nothing,
+/// so they would make any transfer look fast. This is more than those buffers can take.
 pub(crate) const UNMEASURED_BYTES: u64 = 512 << 10;
 
 /// What all windows of a worker may grow by.
 pub(crate) struct WindowBudget {
     bytes: Rc<Budget>,
-    /// The part of the budget that only a measured rate can claim, in bytes.
+    /// The part of the budget, in bytes, that speculative growth may not use. It is left for windows that have been
+    /// measured to be too small.
     held_back: usize,
     max_window: usize,
     /// How long a connection keeps grown receive windows without using them, before it is closed.
@@ -92,10 +97,10 @@ impl GrowingWindow {
         self.size > self.initial
     }
 
-    /// Grows if the window limits the transfer, as far as the budget allows.
+    /// Measures the transfer, and grows the window if it is what limits the transfer, as far as the budget allows.
     ///
-    /// The growth is reserved once for each of `buffers` that can fill independently. `apply` is given the new size in
-    /// bytes, and returns whether it took effect.
+    /// `buffers` is how many buffers can each fill up to the window's size, such as the streams of a connection. The
+    /// growth is reserved that many times. `apply` is given the new size in bytes, and returns whether it took effect.
     pub(crate) fn update(
         &mut self,
         progress: Progress,
@@ -108,8 +113,9 @@ impl GrowingWindow {
         }
     }
 
-    /// Grows to a size that the transfer has not been seen to need yet, if that is more than the next measured step
-    /// would reach. The size may be too much, so this leaves half of the budget to others.
+    /// Grows speculatively, to a size that is only an estimate of what the path could carry. This is done only if it skips
+    /// ahead of the next step that `update` would make. The estimate may be too high, so half of the budget is left to
+    /// other windows.
     pub(crate) fn grow_ahead(&mut self, wanted: usize, buffers: usize) {
         let available = self.reservation.available().saturating_sub(self.budget.held_back);
         let next_step = self.size.saturating_mul(estimator::GAIN);
@@ -140,8 +146,8 @@ impl Drop for GrowingWindow {
     }
 }
 
-/// What a connection's receive window is extended by, so that request bodies which are not read leave room for the
-/// others. It returns to the budget on drop.
+/// An addition to a connection's receive window. Request bodies that are not being read can fill that window, and would block
+/// the connection's other requests. The addition makes up for them. It returns to the budget on drop.
 pub(crate) struct WindowExtension {
     budget: Rc<WindowBudget>,
     reservation: Reservation,
@@ -158,7 +164,7 @@ impl WindowExtension {
     }
 
     /// Shrinks to `wanted` bytes, or grows towards that. It takes at most three quarters of what the other connections
-    /// leave of the budget, so that the next one finds some.
+    /// have left of the budget, so that some remains for the next connection.
     pub(crate) fn resize(&mut self, wanted: usize) {
         let size = self.size();
         if wanted < size {

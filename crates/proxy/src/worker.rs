@@ -1,4 +1,7 @@
 //! The per-thread state that a worker's connections and requests share.
+//!
+//! The routes of different Kubernetes namespaces share a worker, and one must not starve the others. So memory and CPU time
+//! come from *budgets*, of which each namespace gets a share.
 
 mod memory;
 mod pod;
@@ -35,11 +38,12 @@ use crate::upstream::{
 use crate::view::{ConfigSnapshot, LocalCaches, View};
 use crate::window::WindowBudget;
 
-/// How many of a worker's HTTP/1 connections may keep the state of an exchange between requests. The others allocate
-/// it for each request.
+/// How many of a worker's HTTP/1 connections may keep their request state, which takes kilobytes, between requests. That
+/// saves allocating it again. The other connections free it after each request.
 const ACTIVE_CONNECTIONS: usize = 256;
 
-/// Stands for a namespace in the budgets, for route matching and for bodies that no route asks to keep.
+/// The name under which the budgets count work that belongs to no namespace: matching a request to a route, and buffering
+/// a body when no route has asked for that.
 const NO_NAMESPACE: &str = "";
 
 /// The state that a worker's tasks share. In mesh mode each client pod has one too: see [`Worker::for_pod`].
@@ -48,8 +52,10 @@ pub(crate) struct Worker {
     pub(crate) shared: Arc<ProxyState>,
     pub(crate) metrics: Arc<WorkerMetrics>,
     pub(crate) buffers: Rc<Buffers>,
+    /// The pool of working memory for requests.
     pub(crate) scratches: Rc<Scratches>,
     pub(crate) tunnels: Rc<Tunnels>,
+    /// Keeps large transfers and TLS handshakes from holding up other requests.
     pub(crate) turns: Turns,
     pub(crate) pools: Pools,
     /// The memory budget for bodies buffered for retries, mirrors and filters.
@@ -71,10 +77,11 @@ pub(crate) struct Worker {
     pub(crate) refreshed: Rc<Notify>,
     /// This worker's view of the current configuration.
     view: View,
+    /// The timer wheel, which has all timeouts of this thread.
     pub(crate) wheel: Rc<Wheel>,
     pub(crate) overload: Rc<OverloadManager>,
     random: Cell<u64>,
-    /// Spawns whatever may hold a socket of a client pod.
+    /// Spawns tasks. For a client pod it tracks them, so that they all end, and close their sockets, when the pod is removed.
     pub(crate) tasks: Tasks,
     /// The client pod that this worker belongs to, in mesh mode.
     pub(crate) pod: Option<Box<ClientPod>>,
@@ -145,8 +152,8 @@ impl Worker {
         self.bodies.share(namespace.map_or(NO_NAMESPACE, |namespace| namespace))
     }
 
-    /// A port's connection limit, of which its requests take slots. `None` unless `connections-per-port` is set, and
-    /// for a client pod, whose connections have a limit of their own.
+    /// A port's connection limit, for overload protection, which divides it among the port's routes. `None` unless
+    /// `connections-per-port` is set. Also `None` for a client pod, whose connections have a limit of their own.
     #[inline]
     pub(crate) fn limited_port(&self, address: &BindAddress) -> Option<LimitedPort> {
         let limit = self.shared.options.limits.connections_per_port;
@@ -166,7 +173,8 @@ impl Worker {
         self.filter_budgets.cpu.share(namespace.map_or(NO_NAMESPACE, |namespace| namespace))
     }
 
-    /// Does work in a namespace's turn, and within the CPU limit.
+    /// Runs CPU-heavy `work`, such as matching regular expressions, when it is the namespace's turn. Fails if the work
+    /// exceeds the CPU limit.
     pub(crate) async fn run_limited<T>(
         &self,
         namespace: Option<&Arc<str>>,
@@ -176,15 +184,16 @@ impl Worker {
         self.filter_budgets.cpu.run_limited(namespace, work).await.ok_or(ProxyError::CPU_LIMIT)
     }
 
-    /// Starts the rounds of the filters' scheduler. Never completes.
+    /// Drives the CPU scheduler. Work that has used up its namespace's time slice waits for the next *round*. This task
+    /// starts a round after each poll for I/O, so that other requests get in between. Never completes.
     pub(crate) async fn schedule_filters(self: Rc<Worker>) {
         let scheduler = &self.filter_budgets.cpu;
         loop {
             scheduler.needed().await;
             tokio::task::yield_now().await; // returns only after the runtime has polled for I/O
 
-            // If all waiting namespaces are paused, the next round starts when the first pause ends. If another
-            // namespace begins to wait before that, the decision is made again.
+            // A namespace that has used too much time is paused for a while. If all waiting namespaces are paused, we
+            // sleep until the first pause ends. If another namespace begins to wait before then, we start over.
             if let Some(end) = scheduler.paused_until()
                 && tokio::time::timeout_at(end.into(), scheduler.throttling()).await.is_ok()
             {
@@ -200,14 +209,17 @@ impl Worker {
         self.view.current(&self.shared)
     }
 
-    /// This worker's caches of the references by which a request keeps parts of a configuration.
+    /// This worker's caches of references to parts of the configuration. A request takes its references from here, which
+    /// avoids changing reference counts that all workers share.
     #[inline]
     pub(crate) fn locals(&self) -> &LocalCaches {
         &self.view.locals
     }
 
-    /// Completes when a connection must be closed: `revoked-client-time` after a configuration arrived that would
-    /// reject its client certificate. Until then [`ClientAuth::is_revoked`] lets it close gracefully.
+    /// Watches a connection with a client certificate, and completes when the connection must be closed by force.
+    ///
+    /// As soon as a new configuration would reject the certificate, this sets [`ClientAuth::is_revoked`], so that the
+    /// connection can close gracefully. It completes `revoked-client-time` later.
     pub(crate) async fn client_revoked(&self, client: &ClientAuth, address: &BindAddress) {
         loop {
             // Registered before the check, so that a configuration that arrives after it still wakes this task.
@@ -257,7 +269,7 @@ impl Worker {
         self.shared.limit_log.log(limit, client, &self.shared.options);
     }
 
-    /// Whether clients are asked to disconnect.
+    /// Whether the proxy is draining: it is shutting down, and asks its clients to disconnect.
     pub(crate) fn draining(&self) -> bool {
         self.shared.phase() >= Phase::AcceptingDrain
     }

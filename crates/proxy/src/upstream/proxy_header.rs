@@ -1,4 +1,4 @@
-//! The PROXY protocol headers that start connections to endpoints.
+//! Writes the PROXY protocol header that starts a connection to an endpoint, and tells the endpoint the client's address.
 //!
 //! Source: HAProxy's `proxy-protocol.txt`, §2.1 and §2.2.
 
@@ -26,6 +26,7 @@ pub(super) fn encode(version: ProxyProtocolVersion, client: Option<ClientAddress
     let Some(ClientAddresses { source, destination }) = client else {
         return match version {
             ProxyProtocolVersion::V1 => b"PROXY UNKNOWN\r\n".to_vec(),
+            // No address family, and a length of zero.
             ProxyProtocolVersion::V2 => [V2_SIGNATURE, &[V2_LOCAL, 0, 0, 0]].concat(),
         };
     };
@@ -41,11 +42,14 @@ pub(super) fn encode(version: ProxyProtocolVersion, client: Option<ClientAddress
             format!("PROXY TCP6 {} {} {from_port} {to_port}\r\n", as_ipv6(from), as_ipv6(to)).into_bytes()
         }
         (ProxyProtocolVersion::V2, IpAddr::V4(from), IpAddr::V4(to)) => {
+            // 12 bytes follow: two addresses of 4 bytes, and two ports.
             [V2_SIGNATURE, &[V2_PROXY, V2_TCP4, 0, 12], &from.octets(), &to.octets(), &ports].concat()
         }
         (ProxyProtocolVersion::V2, from, to) => {
             let from = as_ipv6(from).octets();
             let to = as_ipv6(to).octets();
+
+            // 36 bytes follow: two addresses of 16 bytes, and two ports.
             [V2_SIGNATURE, &[V2_PROXY, V2_TCP6, 0, 36], &from, &to, &ports].concat()
         }
     }

@@ -24,7 +24,8 @@ pub(crate) struct UpstreamServices {
 impl UpstreamServices {
     pub(crate) fn new(options: &ProxyOptions) -> UpstreamServices {
         let addresses = if options.is_mesh {
-            AddressPolicy::for_mesh(None)
+            let no_pod = None; // so that nothing but a pod's own pools can connect
+            AddressPolicy::for_mesh(no_pod)
         } else {
             AddressPolicy {
                 admin: options.admin,
@@ -42,8 +43,8 @@ impl UpstreamServices {
         }
     }
 
-    /// Whether any cluster has used the PROXY protocol, or any filter a gRPC authorization service. Until then, no
-    /// connection needs to know its local address.
+    /// Whether client connections must look up their local address, which costs a system call. Only the PROXY protocol and
+    /// gRPC authorization services pass that address on. So this is false until a configuration has used one of them.
     pub(crate) fn needs_local_addresses(&self) -> bool {
         self.needs_local_addresses.load(Ordering::Relaxed)
     }

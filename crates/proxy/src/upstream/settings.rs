@@ -25,9 +25,9 @@ pub(crate) struct ConnectionSettings {
     pub(super) dns: DnsOptions,
     /// Set if a circuit breaker counts the connections.
     pub(super) counters: Option<Arc<CircuitCounters>>,
-    /// Clients choose the endpoints.
+    /// The cluster has no fixed endpoints, and connects to the host that each request names.
     pub(super) is_dynamic_resolver: bool,
-    /// Each host that clients request has its own connections.
+    /// Connections are pooled separately for each requested host, because that host decides their address or SNI.
     pub(super) is_per_host: bool,
 }
 
@@ -38,7 +38,8 @@ impl ConnectionSettings {
             || cluster.tls.as_ref().is_some_and(|tls| tls.server_name == UpstreamName::OfRequest)
     }
 
-    /// The settings of a cluster: `previous` if they are unchanged, so that its connections are kept. `None` for the defaults.
+    /// The settings of a cluster, or `None` if all are the defaults. If they are unchanged, `previous` is returned. It keeps
+    /// its ID, and so the cluster keeps its pooled connections.
     pub(crate) fn update(
         previous: Option<Arc<ConnectionSettings>>,
         cluster: &portcullis_model::Cluster,
@@ -99,13 +100,14 @@ impl ConnectionSettings {
     }
 }
 
-/// Which limit a connection has reached for which `is_exhausted` holds, given its number of requests.
+/// For a connection for which `is_exhausted` holds: which of the two limits it has reached.
 pub(super) fn exhaustion_cause(options: &UpstreamConnectionOptions, requests: u32) -> Cause {
     let has_max_requests = options.max_requests.is_some_and(|max| max > 0 && requests >= max);
     if has_max_requests { Cause::MaxRequests } else { Cause::MaxDuration }
 }
 
-/// Whether a connection of this age, which has had this many requests, may take no more.
+/// Whether a connection has reached the maximum number of requests or the maximum duration, and so may take no more
+/// requests. A limit of zero is disabled.
 pub(super) fn is_exhausted(options: &UpstreamConnectionOptions, age: Duration, requests: u32) -> bool {
     options.max_requests.is_some_and(|max| max > 0 && requests >= max)
         || options.max_duration.is_some_and(|max| !max.is_zero() && age >= max)

@@ -1,4 +1,4 @@
-//! The socket under a connection to an endpoint.
+//! The socket under a connection to an endpoint: TCP, a Unix socket, or in mesh mode TCP from inside a client pod.
 
 use std::io;
 use std::os::fd::AsFd;
@@ -25,17 +25,17 @@ pub(crate) enum Socket {
     Unix(UnixStream, CountedSocket),
     /// A TCP socket in a client pod.
     Pod(Box<PodStream>, CountedSocket),
-    /// One of the other variants, if it leads to a DNS name or has connection settings. Boxed, so that no other
-    /// connection pays for its size.
+    /// Wraps one of the other variants, if the socket needs more state: its address came from DNS, or its cluster has
+    /// connection settings. Boxed, so that no other connection pays for its size.
     Managed(Box<ManagedSocket>),
 }
 
-/// A socket, and what limits its use.
+/// A socket, with the state that decides how long it may be reused and how much it may buffer.
 #[derive(Debug)]
 pub(crate) struct ManagedSocket {
     socket: Socket,
     settings: Option<Arc<ConnectionSettings>>,
-    /// Set if the socket's address is from DNS.
+    /// Set if the socket's address is from DNS. It tells when the name no longer has that address.
     pub(super) lease: Option<AddressLease>,
     opened: Instant,
     /// The number of completed HTTP/1 requests.
@@ -65,8 +65,8 @@ impl ManagedSocket {
         }
     }
 
-    /// Reads at most the cluster's buffer limit. The proxy reads on only once it has passed on what it has, so limiting
-    /// a read limits what it buffers.
+    /// Reads at most the cluster's buffer limit at a time. The proxy does not read again until it has passed on what it
+    /// has read. So limiting each read also limits what it buffers.
     fn poll_read(&mut self, cx: &mut Context<'_>, buf: &mut ReadBuf<'_>) -> Poll<io::Result<()>> {
         let limit = self.settings.as_deref().and_then(ConnectionSettings::buffer_bytes);
         let limit = limit.filter(|limit| *limit < buf.remaining());
@@ -81,7 +81,7 @@ impl ManagedSocket {
 }
 
 impl Socket {
-    /// Applies a cluster's settings to a new socket, which holds the permit until it closes.
+    /// Applies a cluster's settings to a new socket. The socket holds the circuit breaker's `permit` until it closes.
     pub(super) fn managed(
         self,
         settings: &Arc<ConnectionSettings>,
@@ -96,7 +96,7 @@ impl Socket {
         Ok(Socket::Managed(managed))
     }
 
-    /// Makes a new socket take no further request once its name has lost its address.
+    /// Attaches the lease of a DNS address, so that the socket is not reused once its name has lost that address.
     pub(super) fn leased(self, lease: AddressLease) -> Socket {
         let mut managed = self.into_managed();
         managed.lease = Some(lease);
@@ -117,8 +117,10 @@ impl Socket {
         }
     }
 
-    /// Moves the socket to the reactor of the calling worker. That duplicates the descriptor, because a TLS stream does
-    /// not give up its socket.
+    /// Moves the socket to the Tokio runtime of the calling worker, which has borrowed it from another worker.
+    ///
+    /// Tokio can only do that for a socket that we own, and a TLS stream lends us its socket only by reference. So we
+    /// register a duplicate of the descriptor, and replace the socket with that.
     pub(super) fn register_here(&mut self) -> io::Result<()> {
         let register = |stream: &TcpStream| TcpStream::from_std(stream.as_fd().try_clone_to_owned()?.into());
         match self {

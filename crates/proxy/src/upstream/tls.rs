@@ -1,5 +1,8 @@
-//! Upstream TLS. Each backend and `GatewayTls` has its own client configuration, so that sessions are not resumed
-//! across them.
+//! TLS to backends.
+//!
+//! A Gateway can supply a client certificate and default settings (`GatewayTls`). Each combination of a backend and those
+//! has its own rustls configuration, and with it its own session cache. So a session that was established with one identity
+//! or trust is never resumed with another.
 
 mod gateway;
 mod names;
@@ -36,8 +39,9 @@ pub(crate) struct TlsClient {
     /// Identifies this configuration within the process.
     pub(super) id: u64,
     config: Arc<ClientConfig>,
-    /// Like `config`, but with only HTTP/1.1 in ALPN.
+    /// Like `config`, but offers only HTTP/1.1 in ALPN. It is for requests that cannot use HTTP/2, such as upgrades.
     http1: Arc<ClientConfig>,
+    /// Decides the SNI of each connection.
     names: Names,
     /// The settings that the configuration was built from.
     source: (Arc<UpstreamTls>, GatewayTls),
@@ -84,6 +88,8 @@ impl TlsClient {
 
         let mut http1 = config.clone();
         config.alpn_protocols = offered(tls.alpn.as_deref(), protocol);
+
+        // This starts from the same list, configured or default, and then keeps only HTTP/1.1.
         http1.alpn_protocols = offered(tls.alpn.as_deref(), UpstreamProtocol::Http1);
         http1.alpn_protocols.retain(|offered| offered == Alpn::Http11.as_str().as_bytes());
 
@@ -96,7 +102,8 @@ impl TlsClient {
         })
     }
 
-    /// Whether both present the same certificate, and accept the same endpoints.
+    /// Whether both were built from the same settings, so that they present the same certificate and accept the same
+    /// endpoints.
     pub(super) fn has_settings_of(&self, other: &TlsClient) -> bool {
         self.source == other.source
     }
@@ -121,9 +128,10 @@ impl TlsClient {
     }
 }
 
-/// The ALPN protocols to offer (RFC 7301): `listed`, or else those that fit the protocol.
+/// The ALPN protocols to offer (RFC 7301): those that the policy has `listed`, or else those that fit the backend's protocol.
 fn offered(listed: Option<&[Alpn]>, protocol: UpstreamProtocol) -> Vec<Vec<u8>> {
     let defaults: &[Alpn] = match protocol {
+        // A backend that does not declare HTTP/2 is still offered it, and may choose it.
         UpstreamProtocol::Http1 => &[Alpn::H2, Alpn::Http11],
         UpstreamProtocol::Http2 => &[Alpn::H2],
         // At L4 the client's application protocol is unknown.
@@ -143,8 +151,10 @@ fn reason(error: &io::Error) -> Reason {
     }
 }
 
-/// Whether the endpoint has neither closed the connection nor sent application data. TLS messages such as session
-/// tickets are processed.
+/// Whether a pooled connection can take a request: the endpoint has neither closed it nor sent application data.
+///
+/// Unlike with plaintext, bytes in the socket do not prove the opposite. They may be TLS messages such as session tickets.
+/// So we pass all that has arrived to rustls, and then look at what it has found.
 pub(super) fn is_idle(stream: &mut TlsStream) -> bool {
     let (socket, session) = stream.get_mut();
     let mut bytes = [0u8; 2048];

@@ -1,15 +1,18 @@
-//! Estimates a transfer's bandwidth-delay product (BDP): the bytes that it moves in one round trip.
+//! Estimates a transfer's bandwidth-delay product (BDP): the bytes that it moves in one round trip. A flow-control window
+//! must be larger than that, or it slows the transfer down.
 
 use std::time::{Duration, Instant};
 
-/// Below this, a round trip is mostly the peers' own processing, which a larger window does not speed up.
+/// With a shorter round trip than this, no window grows. Such a round trip is mostly the peers' own processing, which a
+/// larger window does not speed up.
 const MIN_RTT: Duration = Duration::from_millis(5);
-/// A longer round trip counts as this long, so that delayed acknowledgements cannot make a trickle look large.
+/// A longer round trip counts as this long. Otherwise a peer could delay its acknowledgements to make a slow transfer seem
+/// to need a large window.
 const MAX_RTT: Duration = Duration::from_secs(1);
-/// A burst that is read at once counts as having taken this long.
+/// The least time that a burst counts as having taken. A burst that is read in one call would otherwise take no time.
 const MIN_BURST_TIME: Duration = Duration::from_millis(1);
-/// The window as a multiple of the BDP. Credit is returned once up to a third of a window is used, and the rest leaves
-/// room for the rate to double.
+/// The wanted window, as a multiple of the BDP. Up to a third of a window may be used before the receiver returns its
+/// credit. The other two thirds leave room for the rate to double.
 pub(super) const GAIN: usize = 3;
 
 /// How many bytes a transfer had moved at an instant.
@@ -35,7 +38,8 @@ impl BdpEstimator {
         BdpEstimator { interval_start: start }
     }
 
-    /// A larger window in bytes, if an interval has ended in which the BDP was at least half of `window`.
+    /// Takes a sample. At the end of an interval, if the transfer has used at least half of `window` per round trip, the
+    /// window is what limits it. Then this returns a larger window, in bytes.
     ///
     /// `rtt` is the path's minimum. A round-trip time that includes queueing would rise with the window, and so the
     /// window would grow without end.
@@ -53,9 +57,11 @@ impl BdpEstimator {
     }
 }
 
-/// Estimates what a path could carry from how fast a window's worth arrives. A sender that the window limits sends a
-/// burst in each round trip, at the speed of the path's slowest link. This finds the size at once that
-/// [`BdpEstimator`] would take several round trips to reach.
+/// Estimates what a path could carry, from how fast a burst of data arrives.
+///
+/// A sender that is limited by its window sends a burst at the speed of the path's slowest link, and then waits for the rest
+/// of the round trip. So the speed within a burst shows the path's bandwidth. That finds the right window in one step, where
+/// [`BdpEstimator`] would take several round trips.
 pub(crate) struct BurstEstimator {
     burst_start: Progress,
     last: Progress,
@@ -66,8 +72,8 @@ impl BurstEstimator {
         BurstEstimator { burst_start: start, last: start }
     }
 
-    /// A window for the path's BDP in bytes, if half of `window` has arrived in a burst that took at most a quarter of
-    /// a round trip.
+    /// Takes a sample. Returns a window for the path's BDP, in bytes, once the current burst is evidence enough: it has
+    /// brought half of `window`, in at most a quarter of a round trip.
     pub(crate) fn wanted_window(
         &mut self,
         now: Progress,

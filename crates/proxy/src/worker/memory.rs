@@ -6,12 +6,13 @@ use super::Worker;
 const MIN_SPARE: usize = 8;
 
 impl Worker {
-    /// Frees half of the spare buffers, and the idle encoders. A busy worker soon has them again.
+    /// Frees half of the spare buffers, and the idle compression encoders. A busy worker soon allocates them again.
     pub(crate) fn trim_spare_buffers(&self) {
         self.trim(|spare| (spare / 2).max(MIN_SPARE));
     }
 
-    /// Follows the overload manager's view of memory: stops windows from growing, and frees spare buffers if needed.
+    /// Reacts to how much memory the process has left. While memory is short, no flow-control window grows. If the overload
+    /// manager asks for it, all spare buffers are freed too.
     pub(crate) fn adapt_buffers(&self) {
         self.window_budget.is_short_of_memory.set(self.overload.is_short_of_memory());
         if self.overload.needs_spare_memory() {
@@ -19,12 +20,13 @@ impl Worker {
         }
     }
 
-    /// Frees all spare buffers. After a burst, each of them may keep a whole page of the allocator resident, which is up
-    /// to 512 KiB.
+    /// Frees all spare buffers. Even a few are worth freeing: after a burst, each may be the last live object in a page of
+    /// the allocator, and keep that page of up to 512 KiB in memory.
     pub(crate) fn free_spare_memory(&self) {
         self.trim(|_| 0);
-        // No other thread can release this one's empty pages.
-        mimalloc::collect(true);
+        // The allocator has a heap per thread, so only this thread can return its empty pages to the system.
+        let force = true;
+        mimalloc::collect(force);
     }
 
     /// Shrinks each pool of spare items. `kept` is given their number, and returns how many to keep.

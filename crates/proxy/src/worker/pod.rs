@@ -1,4 +1,5 @@
-//! The [`Worker`] of a client pod in mesh mode.
+//! The [`Worker`] of a client pod in mesh mode. Each pod that the proxy serves gets one, so that the pod's requests can only
+//! use its own routes and its own upstream connections.
 
 use std::cell::Cell;
 use std::rc::Rc;
@@ -67,8 +68,8 @@ impl Worker {
     /// The routing tables of a new pod, which start out empty.
     fn pod_tables(&self, pod: &ClientPod) -> PodTables {
         let ProxyState { options, endpoints, upstream, statistics, mesh, .. } = &*self.shared;
-        // Each pod starts its weighted round robin at a random place, so that weights also hold over many pods that
-        // each make only a few requests.
+        // Each pod starts its weighted round robin over a rule's backends at a random place. If all started at the same
+        // place, many pods that each make only a few requests would all choose the same backend, whatever the weights.
         let start = (self.random() >> 32) as u32;
         let mut builder =
             Builder::new(options, &endpoints.for_pod(), upstream, statistics).starting_at(start);
@@ -81,13 +82,15 @@ impl Worker {
         self.pod.as_ref().map(|pod| &*pod.label)
     }
 
-    /// The frontend (a Service's address and port) of a pod's new connection, which is in [`Worker::config`]
-    /// afterwards. `None` if the address has no listener for the pod.
+    /// Looks up the *frontend*, the Service address and port, for a pod's new connection. Its routes are compiled if this
+    /// is the pod's first connection to it, so [`Worker::config`] has the address afterwards. `None` if the address has no
+    /// listener for the pod.
     pub(crate) fn connect_frontend(&self, address: BindAddress) -> Option<Rc<Frontend>> {
         self.view.connect_frontend(&self.shared, address)
     }
 
-    /// Applies a new configuration to a pod. Returns whether some of its connections must be woken to drain.
+    /// Applies a new configuration to a pod. Returns true if that has retired a frontend, whose connections must then be
+    /// woken to drain.
     pub(crate) fn refresh_pod(&self) -> bool {
         let Some(changes) = self.view.take_pod_changes(&self.shared) else { return false };
         self.pools.refresh_all(&changes.clusters);

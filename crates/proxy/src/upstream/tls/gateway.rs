@@ -21,7 +21,8 @@ impl GatewayTls {
 }
 
 impl PartialEq for GatewayTls {
-    /// Certificates are compared by pointer, because successive models share unchanged parts.
+    /// Certificates are compared by pointer, which is cheap. That is enough, because a certificate that has not changed is
+    /// the same `Arc` in the next model.
     fn eq(&self, other: &GatewayTls) -> bool {
         let certificate = |tls: &GatewayTls| tls.certificate.as_ref().map(Arc::as_ptr);
         certificate(self) == certificate(other) && self.defaults == other.defaults

@@ -1,4 +1,5 @@
-//! The SNI name for each endpoint.
+//! Decides the server name of a TLS connection to an endpoint. It is sent as SNI, and by default the endpoint's certificate
+//! must match it.
 
 use std::net::{IpAddr, Ipv4Addr};
 
@@ -8,7 +9,8 @@ use rustls_pki_types::ServerName;
 
 use super::SetUpError;
 
-/// A placeholder for endpoints without a name. An IP address is never sent as SNI (RFC 6066 §3).
+/// A placeholder for endpoints without a name, because rustls always requires a server name. It is an IP address, and those
+/// are never sent as SNI (RFC 6066 §3).
 const NAMELESS: IpAddr = IpAddr::V4(Ipv4Addr::UNSPECIFIED);
 
 /// Where the SNI name of a backend's endpoints comes from.
@@ -18,7 +20,8 @@ pub(super) enum Names {
     Same(ServerName<'static>),
     /// Each endpoint has a name of its own.
     OfEndpoints(HashMap<EndpointAddress, ServerName<'static>, foldhash::fast::RandomState>),
-    /// The name in the address: the host of a request, or for a health check the endpoint's own address.
+    /// The name is taken from the address that is passed to `for_endpoint`. That is the host of the request, or for a
+    /// health check the endpoint's own address.
     OfAddress,
 }
 
@@ -51,7 +54,7 @@ impl Names {
     }
 }
 
-/// Whether this is the placeholder, which no certificate matches.
+/// Whether this is the placeholder for an endpoint without a name. No certificate may be accepted for it.
 pub(super) fn is_placeholder(name: &ServerName<'_>) -> bool {
     *name == ServerName::from(NAMELESS)
 }

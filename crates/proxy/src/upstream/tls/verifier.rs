@@ -17,9 +17,11 @@ use crate::tls::x509_v1::V1Certificate;
 
 /// Verifies a backend's certificate according to its [`UpstreamTls`].
 ///
-/// Source: `BackendTLSPolicyValidation` field documentation. The hostname is verified unless subjectAltNames are
-/// given; then it is only sent as SNI. As an extension, a leaf identical to one of the configured certificates is
-/// trusted, so that a self-signed backend needs no CA.
+/// Source: `BackendTLSPolicyValidation` field documentation. If the policy lists `subjectAltNames`, the certificate must
+/// have one of them, and the hostname is only sent as SNI. Otherwise the certificate must match the hostname.
+///
+/// As an extension, a leaf identical to one of the configured certificates is trusted, so that a self-signed backend needs
+/// no CA.
 #[derive(Debug)]
 pub(super) struct Verifier {
     tls: Arc<UpstreamTls>,
@@ -29,7 +31,7 @@ pub(super) struct Verifier {
 impl Verifier {
     pub(super) fn new(tls: &Arc<UpstreamTls>) -> Verifier {
         if matches!(tls.trust, Trust::System) {
-            drop(system_roots()); // read now, so that no handshake waits for it
+            drop(system_roots()); // the first call loads and caches them, and no handshake should wait for that
         }
         Verifier { tls: Arc::clone(tls), schemes: Schemes::new(&tls.options) }
     }
@@ -60,6 +62,8 @@ impl ServerCertVerifier for Verifier {
         now: UnixTime,
     ) -> Result<ServerCertVerified, Error> {
         let Some(roots) = &self.roots() else { return Ok(ServerCertVerified::assertion()) };
+
+        // rustls cannot parse an X.509 v1 certificate. We say why it is rejected: it can have no names to verify.
         let parsed = ParsedCertificate::try_from(leaf).map_err(|error| match V1Certificate::parse(leaf) {
             Some(_) => UnsupportedCertificate::NoNames.into(),
             None => error,
