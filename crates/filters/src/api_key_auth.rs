@@ -78,7 +78,7 @@ impl HttpFilter for ApiKeyAuthFilter {
             set_trusted_header(request, name, Some(client.as_bytes()));
         }
 
-        // Tell the rest of the chain that this header now comes from a filter, not from the client.
+        // If the route is recomputed, this filter does not run again. Note its header, so that it can be restored then.
         host.trusted_headers().note(&config.client_id_header);
         Ok(Next::Continue)
     }

@@ -1,7 +1,8 @@
 //! Bodies as filters see them, in either direction: a sequence of chunks that the consumer pulls.
 //!
-//! A head hook may take chunks from a [`BodySource`], usually into a [`BodyBuffer`], and put them back changed. To
-//! change a body after its head has been sent, it installs a [`BodyFilter`].
+//! A filter's *head hook* runs on the request or response head, before that is sent on. It may take chunks from a
+//! [`BodySource`], usually into a [`BodyBuffer`], and put them back changed. To change a body while it streams, after the head
+//! has been sent, the hook installs a [`BodyFilter`].
 
 use std::task::{Context, Poll, ready};
 
@@ -12,12 +13,12 @@ use crate::budget::CpuShare;
 use crate::filter::{BodyChunk, Stop};
 use crate::host::{Host, Reservation};
 
-/// The namespace's share of the worker's budget for bodies is used up.
+/// The error for when a body cannot be buffered, because the namespace has used up its share of the worker's memory for bodies.
 pub(crate) const BUFFER_OVERFLOW: Stop = Stop::Error { status: 503, reason: Reason::BufferOverflow };
 
 /// A body, as the filters before this one have left it.
 pub trait BodySource {
-    /// Takes the next chunk. After the last one, every further chunk is empty and the last.
+    /// Takes the next chunk. Once the body has ended, further calls return an empty chunk that is marked as the last.
     fn poll_chunk(&mut self, cx: &mut Context<'_>) -> Poll<Result<BodyChunk, Stop>>;
 }
 
@@ -46,7 +47,7 @@ impl BodyFilters {
         self.0.push(filter);
     }
 
-    /// Puts a chunk before what is left of the body. If the chunk is a last one, it replaces the rest instead.
+    /// Puts a chunk before what is left of the body. If the chunk is marked as the last, it replaces the rest instead.
     pub fn prepend(&mut self, chunk: BodyChunk) {
         self.push(Box::new(BodyPrefix { ends_body: chunk.is_last, chunk: Some(chunk) }));
     }
@@ -138,8 +139,9 @@ impl BodyBuffer {
         self.limit
     }
 
-    /// Takes chunks until the body ends or exceeds the limit, and returns them as one chunk. That is marked as the last
-    /// if it is the whole body. It may exceed the limit by what the final chunk added.
+    /// Takes chunks until the body ends or exceeds the limit, and returns them joined into one chunk. The result is marked as
+    /// the last chunk if it is the whole body. It may be larger than the limit, because the chunk that crosses the limit is
+    /// included.
     ///
     /// # Errors
     /// Those of the source, and 503 when the worker's budget is spent.
@@ -164,7 +166,8 @@ impl BodyBuffer {
         }
     }
 
-    /// Collects a body as [`Self::poll_fill`] does, but a spent budget ends only the collection, not the request.
+    /// Collects a body as [`Self::poll_fill`] does. But if the memory budget runs out, this returns what it has, instead of
+    /// failing the request.
     pub(crate) fn poll_collect(
         &mut self,
         cx: &mut Context<'_>,

@@ -49,6 +49,7 @@ impl HttpFilter for BodyLimitFilter {
         match host.request().framing() {
             framing if self.admits(framing) => {}
             Framing::Length(_) => return Err(TOO_LARGE),
+            // The length is unknown, so count the bytes as they pass.
             _ => host.stream_body(Box::new(*self))?,
         }
         Ok(Next::Continue)

@@ -1,7 +1,7 @@
-//! The memory and CPU time of a worker that requests share, and how namespaces divide them.
+//! Budgets: limits on the memory and CPU time that one feature may use on a worker, and how namespaces divide them fairly.
 //!
-//! A budget is the upper limit of one feature, such as `compression-bytes`. Whether the process has the memory is decided
-//! by the route's `MemoryAccount`, to which a reservation is charged as well.
+//! A budget caps one feature, such as `compression-bytes`. It does not say whether the process as a whole has the memory. That
+//! is decided by the route's `MemoryAccount`, which the proxy keeps. So a `Reservation` must get room from both.
 
 mod account;
 mod by_namespace;
@@ -51,10 +51,10 @@ impl FilterBudgets {
     }
 }
 
-/// A limit that namespaces share. Each may use the limit less half of what the others use.
+/// A limit that namespaces share. Each namespace may use the limit minus half of what the others use.
 ///
-/// So one namespace cannot take what the next one needs, although nothing is ever taken back from it, and all together
-/// stay below twice the limit.
+/// So however much one namespace has taken, the next still gets at least half of the limit, without anything being taken back
+/// from the first. All namespaces together stay below twice the limit.
 pub struct SharedBudget {
     pool: Rc<Pool>,
     shares: ByNamespace<Budget>,
@@ -114,7 +114,7 @@ impl Reservation {
         Reservation { budget: Rc::clone(budget), reserved: 0, charge: None }
     }
 
-    /// Makes an empty reservation also take permits from a route's account for whatever it reserves.
+    /// Makes this reservation also charge a route's account for whatever it reserves. It must still be empty.
     #[doc(hidden)]
     #[inline]
     pub fn charge_to(&mut self, charge: Option<Charge>) {

@@ -1,8 +1,14 @@
 //! The compiled filters of a listener, a rule or a backend.
 //!
-//! A chain has two parts. Filters with request and response hooks run in order, and may wait or send a local reply.
-//! Header modifiers, URL rewrites and mirrors need no hooks: they form the `RouterStep`, which applies after all other
-//! filters, when the request is forwarded or redirected.
+//! A chain has two parts:
+//!
+//! - Filters with *hooks*, code that runs on the request or the response. They run in order, and may wait, or end the request
+//!   with a *local reply*.
+//! - Header modifiers, URL rewrites and mirrors. They need no hooks, and form the `RouterStep`, which applies after all other
+//!   filters, when the request is forwarded or redirected.
+//!
+//! A filter may change the request and have its *route recomputed*. The request then goes through the new rule's chain, without
+//! repeating the filters that it has already passed.
 
 use std::net::IpAddr;
 use std::sync::Arc;
@@ -30,8 +36,8 @@ use crate::router::RouterStep;
 #[derive(Debug, Default)]
 pub struct Chain {
     filters: Box<[CompiledFilter]>,
-    /// The configuration of each of a rule's `filters`, to recognize it in the chain of a recomputed route.
-    /// `None` for those that the listener implies.
+    /// For each of `filters`, its configuration in the rule. It is used to recognize the same filter in another rule's chain
+    /// after the route is recomputed. `None` for a filter that comes from the listener's settings instead of the rule.
     configs: Box<[Option<RuleFilter>]>,
     /// The filters that some clients may skip.
     skippable: Option<Box<SkippableFilters>>,
@@ -92,6 +98,8 @@ impl Chain {
                     compiled.push(hooks);
                     configs.push(Some(filter));
                 }
+
+                // A filter without hooks belongs to the router step.
                 None => router.add(filter, &mut context.services)?,
             }
         }
@@ -198,15 +206,16 @@ impl Chain {
         &self.router
     }
 
-    /// The fast path of [`on_request`](Chain::on_request). If no filter needs a host or state for this request, this
-    /// does the same and returns true. Otherwise it returns false and changes nothing.
+    /// The fast path of [`on_request`](Chain::on_request). If no filter needs the `Host` or any state for this request, this has
+    /// the same effect and returns true. Otherwise it returns false and changes nothing.
     pub fn try_on_request(&self, request: &mut RequestHead, client: IpAddr) -> bool {
         let Some((last, earlier)) = self.filters.split_last() else { return true };
         if self.skippable.is_some() {
             return false;
         }
 
-        // Only the last may change the request, because a change could not be undone if a later filter needs the host.
+        // Only the last filter may change the request here. If an earlier one did, and a later one then turned out to need the
+        // slow path, the change could not be undone.
         earlier.iter().all(|filter| filter.passes_unchanged(request))
             && last.try_on_request_head(request, client)
     }
@@ -215,11 +224,12 @@ impl Chain {
     /// changes the route.
     ///
     /// # Errors
-    /// When a filter ends the request. The local reply still has to pass `active`.
+    /// When a filter ends the request. The caller must still pass the local reply through the response hooks in `active`.
     pub async fn on_request(&self, host: &mut impl Host, active: &mut ActiveFilters) -> Result<(), Stop> {
         let states = active.states();
         if self.redirects_internally && states.original_request.is_none() {
-            // Before any filter adds a credential, which is not meant for the redirect's backend.
+            // An internal redirect starts again from this copy. Take it now, before any filter adds a credential that is not
+            // meant for the redirect's backend.
             states.original_request = Some(Box::new(host.request().clone()));
         }
 
@@ -278,8 +288,8 @@ impl Chain {
         states.passed.iter().find(|passed| passed.has_config_of(config))
     }
 
-    /// Lets the filter that ended the request, and those that follow it, add a state for the local reply. So they can
-    /// still change that reply although their request hooks have not completed.
+    /// Called when the filter at `ended_at` has ended the request with a local reply. That filter and those after it have not
+    /// completed their request hooks, so they have no state to act on the response with. This lets each add one.
     #[cold]
     fn on_local_reply(&self, ended_at: usize, host: &mut impl Host, states: &mut FilterStates) {
         for (index, filter) in self.filters.iter().enumerate().skip(ended_at) {
@@ -292,8 +302,8 @@ impl Chain {
     }
 }
 
-/// Puts the filters that the listener implies among those of a rule, each before the first filter that comes later in
-/// the listener's filter order.
+/// Inserts the *implied* filters, which come from the listener's settings, among those of a rule. Each goes before the first of
+/// the rule's filters that comes later in the listener's filter order.
 fn insert_implied(
     compiled: &mut Vec<CompiledFilter>,
     configs: &mut Vec<Option<&Filter>>,

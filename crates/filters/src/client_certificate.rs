@@ -1,4 +1,5 @@
-//! mTLS for one host, with the responses and headers of ingress-nginx.
+//! Client certificate authentication (mTLS) for one host of an Ingress, with the responses and headers of ingress-nginx. The TLS
+//! handshake has already verified the certificate. This filter acts on the result, and describes the certificate to the backend.
 
 use std::convert::Infallible;
 use std::rc::Rc;
@@ -45,6 +46,8 @@ impl HttpFilter for ClientCertificateFilter {
         let PresentedCertificate { is_verified, subject, issuer, escaped_pem } = &*presented;
 
         let has_certificate = !escaped_pem.is_empty();
+
+        // The value of `ssl-client-verify`, unless the mode does not let this client through.
         let verdict = match mode {
             _ if *is_verified => "SUCCESS",
             ClientMode::VerifyIfGiven | ClientMode::AllowInsecureFallback if !has_certificate => "NONE",
@@ -82,8 +85,11 @@ impl ClientCertificateFilter {
     }
 }
 
-/// What the client presented when its certificate was checked against the CA in `secret`. A plaintext client has
-/// presented nothing. `None` if the TLS handshake did not make this host's check, so that the request is misdirected.
+/// What the client presented when its certificate was checked against the CA in `secret`. A plaintext client has presented
+/// nothing.
+///
+/// `None` if the connection's handshake was for another host, and so did not check against this CA. The request is then
+/// misdirected.
 fn presented_certificate(host: &mut impl Host, secret: &Origin) -> Option<Rc<PresentedCertificate>> {
     if !host.connection().is_tls {
         return Some(Rc::default());

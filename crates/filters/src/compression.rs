@@ -96,7 +96,7 @@ impl ResponseHooks for Compressor {
             return Poll::Ready(Ok(()));
         }
 
-        // Also on uncompressed responses: a cache must know that another client could get a compressed one.
+        // Add `Vary` even if this client gets no compression: a cache must know that another client could.
         add_vary(&mut response.head.fields);
 
         let length = match response.framing() {
@@ -150,7 +150,7 @@ impl Compressor {
     }
 }
 
-/// Makes a strong ETag weak, because a strong validator promises identical bytes (RFC 9110 §8.8.1).
+/// Makes a strong ETag weak. A strong ETag promises identical bytes (RFC 9110 §8.8.1), and compression changes the bytes.
 fn weaken_etag(headers: &mut Fields) {
     let Some(etag) = headers.get(b"etag") else { return };
     let is_weak = matches!(etag, [b'W' | b'w', b'/', ..]);

@@ -3,7 +3,7 @@
 
 use std::rc::Rc;
 
-/// What a permit is for. An owner is refused the optional ones first.
+/// How much a request needs a permit. When memory runs short, a route is refused the optional permits first.
 #[doc(hidden)]
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Priority {
@@ -22,7 +22,8 @@ pub trait MemoryAccount {
     /// Takes a permit. False if the route may not have that much more.
     fn try_acquire(&self, bytes: usize, priority: Priority) -> bool;
 
-    /// Takes a permit for memory that is in use already, and that [`affordable`](Self::affordable) has limited.
+    /// Takes a permit that cannot be refused, because the memory is already in use. The caller should have kept that use
+    /// within what [`affordable`](Self::affordable) returned.
     fn acquire(&self, bytes: usize, priority: Priority);
 
     /// Returns a permit, or a part of one.

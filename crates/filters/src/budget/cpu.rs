@@ -1,8 +1,12 @@
-//! Divides a worker's time between namespaces, by deficit round robin.
+//! Divides a worker's CPU time between namespaces, so that the costly filters of one cannot starve the requests of the others.
+//! The algorithm is deficit round robin.
 //!
-//! A round is one iteration of the worker's event loop. A namespace whose filters have used their time slice waits for a
-//! later round, so that the worker serves other requests in between. Yielding alone would not do: a hundred requests of
-//! one namespace would still run before the next poll for I/O.
+//! A *round* is one iteration of the worker's event loop, and each namespace gets one *time slice* per round. A namespace whose
+//! filters have used their slice is *throttled*: its requests queue for a later round, and the worker serves other requests
+//! meanwhile.
+//!
+//! Simply yielding after costly work would not be enough. A hundred requests of one namespace would still all run before the
+//! worker next polls for I/O.
 
 use std::cell::{Cell, RefCell};
 use std::collections::BTreeMap;
@@ -22,12 +26,14 @@ use crate::{Host, Stop};
 /// The fewest waiting requests of a namespace that a round wakes.
 const MIN_WOKEN: usize = 4;
 
-/// After a piece of work that took this long, its namespace is paused for [`PAUSE`]. An idle worker's rounds take only
-/// microseconds, so without a pause the requests that the work has delayed would be delayed again when their backends
-/// respond.
+/// After a piece of work that took this long, its namespace is paused for [`PAUSE`].
+///
+/// Such work has delayed other requests, which now go to their backends. Waiting for a round would not protect them, because
+/// an idle worker's rounds take only microseconds. The namespace's next piece of long work would start at once, and delay them
+/// again when their backends respond.
 const LONG_WORK: Duration = Duration::from_millis(8);
-/// The length of that pause. It does not grow with the work, whose measured time may also be that of a thread that the
-/// kernel preempted.
+/// The length of that pause. It does not grow with the measured time of the work, because that time is unreliable: the kernel
+/// may have preempted the thread.
 const PAUSE: Duration = Duration::from_millis(8);
 
 /// A worker's scheduler. The proxy calls [`start_round`](CpuScheduler::start_round) whenever it is
@@ -44,14 +50,14 @@ struct ThrottledQueues {
     queues: RefCell<Vec<Rc<Queue>>>,
     /// Notified when a namespace is added.
     added: Notify,
-    /// No namespace is ever added, because nothing would start a round.
+    /// Whether throttling is off. That is so for a scheduler whose rounds nobody starts, where a request would wait for ever.
     is_disabled: bool,
 }
 
 /// The time account and the waiting requests of one namespace.
 #[derive(Default)]
 struct Queue {
-    /// The time used, less a slice for each round since.
+    /// The time that the namespace has used, minus one slice for each round that has started since.
     used: Cell<Duration>,
     /// Whether the namespace is among the `ThrottledQueues`, so that its requests have to queue.
     is_throttled: Cell<bool>,
@@ -63,8 +69,8 @@ struct Queue {
     admitted: Cell<usize>,
     /// The position that the next request to queue gets.
     next_position: Cell<u64>,
-    /// The waiting requests by position. A request that is woken holds nothing, so one that is never polled again
-    /// blocks no other.
+    /// The waiting requests by position. Waking a request removes it from here and reserves nothing for it. So a request that is
+    /// woken but never polled again blocks no other.
     waiting: RefCell<BTreeMap<u64, Waker>>,
 }
 
@@ -108,8 +114,10 @@ impl CpuScheduler {
         }
     }
 
-    /// When the next round is due, if all namespaces that wait are paused. `None` if one can go on now, or none waits.
-    /// [`throttling`](Self::throttling) ends that wait.
+    /// If all throttled namespaces are paused, the time at which the first pause ends. No round is needed until then, unless
+    /// another namespace is throttled, which [`throttling`](Self::throttling) signals.
+    ///
+    /// `None` if some namespace can go on now, or none is throttled.
     #[must_use]
     pub fn paused_until(&self) -> Option<Instant> {
         // `None` sorts before any time, so one namespace that is not paused makes the minimum `None`.
@@ -162,7 +170,8 @@ impl Queue {
         let mut waiting = self.waiting.borrow_mut();
         self.is_throttled.set(!waiting.is_empty());
 
-        // Requests that find the slice used up were woken for nothing, so the number follows what fitted last time.
+        // Waking all requests would be wasteful, because most would find the slice used up again. So wake twice as many as got
+        // to run in the last round.
         let wake_count = (2 * self.admitted.take()).max(MIN_WOKEN);
         for _ in 0..wake_count {
             let Some((_, waker)) = waiting.pop_first() else { break };
@@ -184,13 +193,14 @@ impl CpuShare {
     pub fn poll_ready(&mut self, cx: &mut Context<'_>) -> Poll<()> {
         let queue = &*self.queue;
 
-        // A request that is still in the queue must stay there. One direction of a transfer may just have queued it, and
-        // would never be woken if the other one took it out.
+        // In a throttled namespace, a request may run only after a round has woken it, which removes it from `waiting`. Being
+        // polled is not enough. A request's upload and download share this `CpuShare`: if one had just queued and the other took
+        // the request out of the queue, the first would never be woken.
         let was_woken = self.position.is_some_and(|position| !queue.waiting.borrow().contains_key(&position));
         let has_had_its_wait = was_woken || self.admitted_in == Some(queue.round.get());
         let may_run = !queue.is_throttled.get() || (has_had_its_wait && queue.has_time());
         if !may_run {
-            // A request that was woken for nothing keeps its earlier position.
+            // A request that was woken, but finds the slice used up, goes back to its earlier position.
             let position = *self.position.get_or_insert_with(|| queue.take_position());
             queue.waiting.borrow_mut().insert(position, cx.waker().clone());
             return Poll::Pending;
@@ -268,7 +278,8 @@ impl CpuShare {
         }
     }
 
-    /// Counts the time of some work. Long work pauses the namespace instead, and counts as just one slice.
+    /// Counts the time of some work. Work that took `LONG_WORK` or more is not counted in full: it pauses the namespace, and
+    /// counts as just one slice.
     fn charge(&self, time: Duration) {
         if time >= LONG_WORK {
             self.queue.paused_until.set(Some(Instant::now() + PAUSE));
@@ -278,7 +289,8 @@ impl CpuShare {
         self.count(time);
     }
 
-    /// Counts work against the namespace, which is not paused however long that took.
+    /// Counts time against the namespace, and throttles the namespace if its slice is used up. Unlike `charge`, this never
+    /// pauses it.
     #[doc(hidden)]
     pub fn count(&self, time: Duration) {
         self.queue.used.set(self.queue.used.get() + time);

@@ -14,13 +14,13 @@ pub(super) struct BodyEncoder {
     coding: ContentCoding,
     options: EncoderOptions,
     cpu: CpuShare,
-    /// The encoder's memory, from the head to the end of the body.
+    /// The memory that is reserved for the encoder. It is held from the response head until the end of the body.
     memory: Reservation,
     /// The length that the head stated.
     length: Option<u64>,
     /// `None` until the first chunk, which may be the whole body.
     encoder: Option<Encoder>,
-    /// The compressed start of a chunk that takes several steps.
+    /// The output so far for the current chunk, which may take several steps.
     output: Vec<u8>,
 }
 
@@ -40,7 +40,8 @@ impl BodyEncoder {
 
     /// Prepares for a body. Returns its coding, or `None` if there is no memory for an encoder.
     ///
-    /// It waits for the namespace's turn here, so that a short body still leaves in one write with its head.
+    /// This already waits for the namespace's turn on the CPU, although it compresses nothing yet. Otherwise the head would be
+    /// sent alone while the body waits, and a short response would take two writes.
     pub(super) fn poll_start(
         &mut self,
         cx: &mut Context<'_>,
@@ -58,7 +59,8 @@ impl BodyEncoder {
         Poll::Ready(has_memory.then_some(self.coding))
     }
 
-    /// Compresses a chunk in place. After `Pending` the chunk has only what is left to do. `None` if the encoder fails.
+    /// Compresses a chunk in place. After `Pending`, the chunk holds only the input that is left, so call again with the same
+    /// chunk. `None` if the encoder fails.
     pub(super) fn poll_encode(&mut self, cx: &mut Context<'_>, chunk: &mut BodyChunk) -> Poll<Option<()>> {
         // If the first chunk is the whole body, its length is known after all.
         if self.encoder.is_none() && chunk.is_last {
@@ -96,7 +98,7 @@ impl BodyEncoder {
             compressed
         })?;
 
-        // The usual single step is not copied.
+        // Most chunks take a single step, whose output need not be copied.
         if self.output.is_empty() {
             self.output = compressed;
         } else {
