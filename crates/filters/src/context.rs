@@ -1,4 +1,5 @@
-//! What a filter is compiled with, besides its own configuration.
+//! What a filter gets to know when it is compiled, besides its own configuration: which listener and rule it belongs to, and
+//! where it registers the services that it calls.
 
 use std::sync::Arc;
 
@@ -19,7 +20,8 @@ pub struct ChainScope<'c> {
     pub rule: Option<&'c Arc<Rule>>,
 }
 
-/// Identifies a chain across configurations, as a part of a [`StateKey`](crate::StateKey).
+/// Identifies a chain across configurations. A filter puts it into a [`StateKey`](crate::StateKey), to find its state again
+/// after the configuration has changed.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub(crate) struct ChainKey {
     listener: ListenerId,
@@ -58,7 +60,7 @@ impl<'c> ChainScope<'c> {
 /// The context of [`HttpFilter::compile`](crate::filter::HttpFilter::compile).
 pub(crate) struct CompileContext<'c> {
     pub(crate) scope: ChainScope<'c>,
-    /// The extras of the chain's rule. A listener's chain has the defaults.
+    /// The rule's less common settings, in parsed form. A listener's chain has the defaults.
     pub(crate) extras: &'c RuleExtras,
     pub(crate) services: Services,
 }

@@ -31,14 +31,16 @@ pub(crate) struct CorsFilter {
     /// Empty if no header is exposed.
     exposed_headers: Box<[u8]>,
     max_age: Option<Box<[u8]>>,
-    /// The namespace whose CPU time the matching of origins takes, if there are regular expressions.
+    /// If origins are matched with regular expressions, the namespace whose share of the CPU that counts against. Otherwise
+    /// `None`.
     metered_namespace: Option<Arc<str>>,
 }
 
 /// The methods or headers that a preflight response allows.
 #[derive(Debug)]
 enum AllowList {
-    /// Echoes those that the request names, because `*` would not cover `Authorization` (Fetch standard).
+    /// Allows everything, by echoing what the request asks for. A literal `*` would not do, because it does not cover
+    /// `Authorization` (Fetch standard).
     Echo,
     /// A fixed, comma-separated list. The header is omitted if it is empty.
     Fixed(Box<[u8]>),

@@ -1,4 +1,7 @@
-//! Credential injection. On a rule it is a filter of the chain; on a backend it is part of the router's step.
+//! Credential injection: puts a configured credential into a request header, for the backend.
+//!
+//! On a rule it runs as a filter of the chain. On a single backend it is applied with that backend's header modifiers, which
+//! call `inject`.
 
 use std::convert::Infallible;
 use std::net::IpAddr;

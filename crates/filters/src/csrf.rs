@@ -36,7 +36,7 @@ impl HttpFilter for CsrfFilter {
             return Ok(Next::Continue);
         }
 
-        // In shadow mode, a share of the requests is only reported instead of denied.
+        // In shadow mode, a configured share of the offending requests is only reported, and not denied.
         if self.0.shadow_share.samples(host.random()) {
             let origin = String::from_utf8_lossy(source_host(host.request()).unwrap_or_default());
             tracing::debug!(?origin, "a request from an invalid origin passes in CSRF shadow mode");
@@ -74,8 +74,8 @@ pub(crate) fn source_host(request: &RequestHead) -> Option<&[u8]> {
     if host.is_empty() { None } else { Some(host) }
 }
 
-/// The host and port of a URL, without any user name. As in Envoy, a text that is not a URL, such as `null`, is its own
-/// host.
+/// The host and port of a URL, without any user name. As in Envoy, a text that is not a URL, such as the origin `null`, is
+/// returned whole.
 fn host_and_port(url: &[u8]) -> &[u8] {
     let after_scheme = url.splitn(2, |byte| *byte == b':').nth(1);
     let Some(rest) = after_scheme.and_then(|rest| rest.strip_prefix(b"//")) else { return url };

@@ -42,7 +42,8 @@ impl CompiledResponse {
             None => CompiledBody::Fixed(Bytes::new()),
             Some(ResponseBody::Binary(bytes)) => CompiledBody::Fixed(Bytes::copy_from_slice(bytes)),
             Some(ResponseBody::Text(format)) => match format.parts() {
-                // Shared with the model, because a Gateway's error page is compiled for each of its rules.
+                // Share the text with the model instead of copying it. A Gateway's error page is compiled once for each of its
+                // rules, which could mean thousands of copies.
                 [Part::Literal(text)] => {
                     CompiledBody::Fixed(Bytes::from_owner(Arc::<[u8]>::from(Arc::clone(text))))
                 }
@@ -65,8 +66,8 @@ impl CompiledResponse {
         self.reply(&head, Fields::new(), Reason::DirectResponse, formatter)
     }
 
-    /// The reply that replaces the response `original`, to which the command operators refer. The reply starts with
-    /// `headers`, and keeps the original status unless another is configured.
+    /// The reply that replaces the response `original`. Placeholders such as `%RESPONSE_CODE%` refer to that response. The reply
+    /// starts with `headers`, and keeps the original status unless another is configured.
     pub(crate) fn reply(
         &self,
         original: &ResponseHead,

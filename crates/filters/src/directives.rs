@@ -1,7 +1,7 @@
 //! Runs the directives of ingress-nginx's snippets: `if`, `set`, `rewrite`, `return`, and changes of the response.
 //!
-//! As in nginx, the `server` block runs first, and then the `location` block. A rewrite may have the request matched
-//! again.
+//! As in nginx, the directives of the `server` block run first, and then those of the `location` block. After a `rewrite`, the
+//! request may be matched against the rules again. If it then matches the same rule, the `location` block runs again.
 
 mod body_rewrite;
 mod evaluation;
@@ -33,12 +33,13 @@ pub(crate) struct DirectivesFilter {
     geo_ip: GeoIpVariables,
 }
 
-/// The changes that wait for the response. Their variables are expanded then, since an authorizer may yet set some.
+/// The changes that are to be made to the response. Their variables are expanded only when the response arrives, because an
+/// external authorization filter that runs later may still set some.
 pub(crate) struct PendingEdits {
     evaluation: Evaluation,
     request: RequestHead,
     cpu: CpuShare,
-    /// The rewrite of the response body, with a CPU share of its own, which it takes along.
+    /// The rewrite of the response body. It has its own `CpuShare`, because it is moved into the body filter.
     body: Option<(Arc<CompiledBodyRewrite>, CpuShare)>,
 }
 
@@ -61,8 +62,8 @@ impl HttpFilter for DirectivesFilter {
         let variables = Variables::new(host);
         self.geo_ip.set(&variables, host).await?;
 
-        // If the target has been rewritten already, the request has come here from another rule, after the server
-        // block.
+        // If the path has already been rewritten, the request comes from another rule's directives. Those have run the server
+        // block, which must run only once.
         let server = if variables.is_target_changed() { &[][..] } else { &self.config.server };
         let mut evaluation = Evaluation::new(variables);
         run(&mut evaluation, server, host).await?;
@@ -70,11 +71,13 @@ impl HttpFilter for DirectivesFilter {
 
         let mut needs_rematch = !server.is_empty() && evaluation.variables.is_target_changed();
         for _ in 0..MAX_REWRITE_CYCLES {
-            // Only the last pass through the location block changes the response.
+            // Only the last pass through the location block may change the response, so drop the edits of the previous pass.
             evaluation.edits.truncate(server_edit_count);
             if needs_rematch {
                 host.recompute_route();
             }
+
+            // Another rule matches now, and its own location block takes over.
             if host.has_route_changed()? {
                 return Ok(self.finish(evaluation, host));
             }
@@ -103,7 +106,7 @@ impl DirectivesFilter {
     }
 }
 
-/// Runs a block in the turn of the request's namespace. Returns whether the request has to be matched again.
+/// Runs a block, once the request's namespace has its turn on the CPU. Returns whether the request has to be matched again.
 pub(crate) async fn run(
     evaluation: &mut Evaluation,
     block: &[Directive],

@@ -1,4 +1,5 @@
-//! Streaming encoders that write to memory.
+//! One interface to the gzip, Brotli and Zstandard encoders, for compressing a response chunk by chunk. It also estimates each
+//! encoder's memory, which is reserved before the encoder is created.
 
 use std::cell::RefCell;
 use std::io;
@@ -23,12 +24,15 @@ const BROTLI_WINDOW_BITS: u32 = 18;
 const ZSTD_LEVEL: u8 = 3;
 /// 256 KiB, like Brotli's. The level's default of 2 MiB would be allocated for every open response.
 const ZSTD_WINDOW_BITS: u32 = 18;
-/// RFC 7932 §9.1: a window has at least 10 bits, and is 16 bytes smaller than they say.
+/// A Brotli window has at least 10 bits (RFC 7932 §9.1).
 const BROTLI_MIN_WINDOW_BITS: u32 = 10;
+/// A Brotli window of n bits holds this many bytes less than 2^n (RFC 7932 §9.1).
 const BROTLI_WINDOW_GAP: u64 = 16;
-/// The size of Brotli's hash table. With a window of up to 16 bits, the library does not size the table by the quality
-/// from 5 on, and its default takes 32 MiB. This and the next value are the dimensions that it chooses for larger
-/// windows: 1 MiB at quality 5, and 2 MiB at 6.
+/// The size of Brotli's hash table, in bits.
+///
+/// We set the table's dimensions ourselves. For quality 5 and above, with a window of up to 16 bits, the library would leave
+/// them at a default that takes 32 MiB. This and `BROTLI_LAST_DISTANCES` are what it chooses for larger windows, which takes
+/// 1 MiB at quality 5, and 2 MiB at quality 6.
 const BROTLI_BUCKET_BITS: u32 = 14;
 const BROTLI_LAST_DISTANCES: i32 = 4;
 /// The least room for output that an encoder is called with, in bytes.
@@ -38,8 +42,8 @@ const MIN_MEMORY_BYTES: usize = 400 << 10;
 /// The memory of a Brotli or Zstandard encoder with the full window.
 const MAX_BROTLI_MEMORY_BYTES: usize = 1280 << 10;
 const MAX_ZSTD_MEMORY_BYTES: usize = 1792 << 10;
-/// What Brotli and Zstandard take beyond the minimum for each byte of a shorter body. Their tables grow in powers of
-/// two.
+/// For a body that is shorter than the window, Brotli and Zstandard take at most `MIN_MEMORY_BYTES` plus this much for each
+/// byte of the body. It includes a margin, because their tables grow in powers of two.
 const MEMORY_PER_BODY_BYTE: usize = 12;
 /// The most memory of an encoder with the highest settings that [`EncoderOptions`] allows.
 const MAX_TUNED_MEMORY_BYTES: usize = 6 << 20;
@@ -124,7 +128,7 @@ impl Encoder {
 
     /// Calls the codec until it has written everything, and enlarges the output in between.
     fn encode(&mut self, mut data: &[u8], is_last: bool) -> io::Result<Vec<u8>> {
-        // Text shrinks to less than half.
+        // A first guess at the size of the output: text usually shrinks to less than half.
         let mut output = Vec::with_capacity(data.len() / 2 + MIN_OUTPUT_BYTES);
         loop {
             let is_done = match &mut self.codec {
@@ -140,7 +144,7 @@ impl Encoder {
     }
 }
 
-/// Frees the encoders that this thread keeps for later responses. No permit covers them.
+/// Frees the encoders that this thread keeps for later responses. No route is charged for their memory.
 pub(crate) fn free_idle_encoders() {
     IDLE_GZIP.take();
     IDLE_ZSTD.take();
@@ -158,7 +162,7 @@ fn idle_gzip() -> Option<flate2::Compress> {
     Some(encoder)
 }
 
-/// A new gzip encoder. The level and the window are clamped to the ranges beyond which the library panics.
+/// A new gzip encoder. The level and the window are clamped, because the library panics on values out of range.
 fn new_gzip(options: EncoderOptions) -> flate2::Compress {
     let level = options.level.map_or(GZIP_LEVEL, |level| level.min(9).into());
     let window_bits = options.window_bits.unwrap_or(GZIP_WINDOW_BITS).clamp(9, GZIP_WINDOW_BITS);
@@ -255,6 +259,8 @@ fn step_brotli(
     let mut written = output.len();
     let mut room = output.capacity() - output.len();
     output.resize(output.capacity(), 0);
+
+    // The last two arguments are a counter of the total output and a callback for each meta-block. We need neither.
     let succeeded = encoder.compress_stream(
         if is_last { BROTLI_OPERATION_FINISH } else { BROTLI_OPERATION_FLUSH },
         &mut input.len(),

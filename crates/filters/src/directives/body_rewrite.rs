@@ -75,7 +75,8 @@ struct Replacer {
 }
 
 impl Replacer {
-    /// How many bytes at the end of the input must be held back, because they may be the start of a text.
+    /// How many bytes at the end of the input must be held back. They may be the start of a text to replace, whose rest is in
+    /// the next chunk.
     fn undecided(&self, is_last: bool) -> usize {
         let is_done = is_last || self.replacements.iter().all(Option::is_none);
         if is_done { 0 } else { self.rewrite.texts.max_pattern_len().saturating_sub(1) }
@@ -89,7 +90,8 @@ impl Replacer {
             return input.split_to(decided);
         }
 
-        // Only matches that start in the decided part count. The window is longer, so that it has their ends.
+        // Only matches that start in the first `decided` bytes are replaced in this step. Such a match may end beyond them, so
+        // search a longer window.
         let texts = &self.rewrite.texts;
         let decided = decided.min(MAX_REWRITE_STEP_BYTES);
         let window = input.slice(..input.len().min(decided + texts.max_pattern_len()));

@@ -1,4 +1,4 @@
-//! The evaluation of directives for one request.
+//! Evaluates the directives of an ingress-nginx snippet (`if`, `set`, `rewrite`, `return`) for one request.
 
 use std::ops::ControlFlow;
 
@@ -18,7 +18,7 @@ pub(crate) struct Evaluation {
     pub(crate) variables: Variables,
     /// The response edits of the blocks that were entered.
     pub(super) edits: Vec<ResponseEdit>,
-    /// Whether the request has to be matched again.
+    /// Whether a rewrite has made the request's route stale, so that the request has to be matched again.
     is_stale: bool,
 }
 
@@ -91,6 +91,8 @@ impl Evaluation {
                 Directive::Return(status, text) => {
                     return Err(reply(*status, self.variables.expand(text, request)?));
                 }
+
+                // Response edits were collected above, and GeoIP variables are set before any block runs.
                 Directive::Response(_) | Directive::GeoIp(_) => {}
             }
         }

@@ -1,4 +1,4 @@
-//! The variables that come from the client's records in MaxMind databases.
+//! Sets the nginx variables, such as the client's country code, that come from looking the client up in MaxMind GeoIP databases.
 
 use maxminddb::PathElement::{Index, Key};
 use portcullis_model::{Directive, Directives, GeoIpVariable, Reason};
@@ -28,8 +28,10 @@ impl GeoIpVariables {
         GeoIpVariables { variables, may_protect: config.may_protect() }
     }
 
-    /// Sets the variables from the client's records. A client whose address cannot be read may be anywhere, so it gets
-    /// 403 where its location could keep it out.
+    /// Sets the variables from the client's records.
+    ///
+    /// If the client's address is unknown, the client could be anywhere. So if a directive may deny requests by location, it gets
+    /// 403. Otherwise the variables are just left unset.
     pub(super) async fn set(&self, variables: &Variables, host: &mut impl Host) -> Result<(), Stop> {
         for (GeoIpVariable { name, field, .. }, database) in &self.variables {
             if host.is_client_unknown() {

@@ -1,4 +1,5 @@
-//! Changes of a response's headers.
+//! Applies the changes that ingress-nginx directives make to a response's headers: setting and adding headers, and rewriting
+//! redirects and cookies.
 
 use portcullis_http1::{Fields, RequestHead};
 use portcullis_model::{FormatString, Reason, ResponseEdit, Template, ValuePattern};
@@ -58,8 +59,8 @@ impl<'r> ResponseEditor<'r> {
         Ok(String::from_utf8_lossy(&text).into_owned())
     }
 
-    /// The new value, if `value` matches `from`. A text replaces only the start that it matches, and a regular
-    /// expression replaces the whole value.
+    /// The new value, if `value` matches `from`. If `from` is a plain text, it must be a prefix of the value, and only that prefix
+    /// is replaced. If it is a regular expression, the whole value is replaced.
     fn replace(&mut self, value: &str, from: &ValuePattern, to: &Template) -> Result<Option<String>, Stop> {
         let kept = match from {
             ValuePattern::Text(start) => value.strip_prefix(&self.expand(start)?),
@@ -70,7 +71,8 @@ impl<'r> ResponseEditor<'r> {
         Ok(Some(self.expand(to)? + kept))
     }
 
-    /// A cookie's new domain, if `domain` matches `from`. A text must match all of it, ignoring case and leading dots.
+    /// A cookie's new domain, if `domain` matches `from`. If `from` is a plain text, it must equal the whole domain, ignoring case
+    /// and leading dots.
     fn replace_domain(
         &mut self,
         domain: &str,
