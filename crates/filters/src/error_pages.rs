@@ -1,4 +1,5 @@
-//! Error pages from a service or a named location, as by nginx's `error_page`.
+//! Replaces error responses with custom pages, as nginx's `error_page` does for an Ingress. A page is either fetched from a
+//! service, or made by the directives of a named location.
 
 use std::sync::Arc;
 use std::task::{Context, Poll, ready};
@@ -22,7 +23,7 @@ use crate::variables::Variables;
 #[derive(Debug)]
 pub(crate) struct ErrorPagesFilter {
     config: Arc<ErrorPages>,
-    /// The service of the first page that has one. No rule has a second.
+    /// The service that pages are fetched from. All pages of a rule that have a service use the same one.
     service: Option<ServiceId>,
 }
 
@@ -77,7 +78,7 @@ impl ResponseHooks for Box<PendingErrorPage> {
     ) -> Poll<Result<(), Stop>> {
         let status = response.head.status();
         let is_undecided = self.variables.is_some();
-        // A backend's response is replaced only with nginx's `proxy_intercept_errors`.
+        // The proxy's own errors are always replaced. A backend's are replaced only with nginx's `proxy_intercept_errors`.
         let may_replace = self.config.intercepts || response.context.is_local;
         if is_undecided && may_replace && self.config.page(status).is_some() {
             ready!(self.cpu.poll_ready(cx));
@@ -95,7 +96,8 @@ impl ResponseHooks for Box<PendingErrorPage> {
 }
 
 impl PendingErrorPage {
-    /// Runs the directives of the page for a status, which may reply, or starts to fetch the page from its service.
+    /// Starts on the page for a status. A page of directives is run at once, and its reply comes back as the `Err`. For a page
+    /// from a service, this starts the fetch.
     fn start(&mut self, status: u16) -> Result<(), Stop> {
         let Some(variables) = self.variables.take() else { return Ok(()) };
         match self.config.page(status) {

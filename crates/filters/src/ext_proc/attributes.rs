@@ -1,5 +1,5 @@
-//! The attributes that a processor is sent with the first message of each direction. Those without a value are left
-//! out.
+//! Envoy's *attributes*, such as `request.path` or `response.code`, that an external processor has asked for. They are sent with
+//! the first message about the request, and the first about the response. Attributes without a value are left out.
 
 use std::sync::Arc;
 
@@ -22,15 +22,15 @@ enum ValueSource {
     Request(Attribute),
     /// The request's Content-Length.
     RequestSize,
-    /// A command operator, which is expanded for the response.
+    /// An access log placeholder (command operator), which is expanded when there is a response.
     Text(FormatString),
-    /// A command operator that gives a number, or an address whose port after the last colon is the number.
+    /// Like `Text`, but the value is a number. If the placeholder gives an address, the number is its port.
     Number(FormatString),
 }
 
 impl Attributes {
-    /// The attributes that a direction's options name. Those that the native proxy lacks are left out, and resolution
-    /// warns about them.
+    /// The attributes that the options for the request, or for the response, name. Those that this proxy does not implement
+    /// are left out. The controller warns about them.
     pub(super) fn new(options: Option<&ProcessingOptions>, rule: Option<&RuleId>) -> Attributes {
         let Some(options) = options else { return Attributes(Vec::new()) };
         let with_source = |name: &Arc<str>| Some((Arc::clone(name), ValueSource::new(name, rule)?));

@@ -1,7 +1,12 @@
-//! One request's call to a processor. It carries the messages of both directions, whose bodies may stream at once.
+//! One request's gRPC call to an external processor. It carries the messages of both *directions*, the request and the response,
+//! whose bodies may stream at the same time.
 //!
-//! Once the call has ended without failing the request, nothing more is sent, and every wait for a reply gives `None`:
-//! the request continues unprocessed.
+//! Normally each message to the processor gets one *reply*. In *full-duplex* mode, the body is streamed to the processor, which
+//! streams a new body back in any number of replies. The processor may be an InferencePool's endpoint *picker*, which chooses a
+//! model server for the request.
+//!
+//! The call may end early without failing the request, for example with `failOpen`. From then on nothing more is sent, and every
+//! wait for a reply gives `None`: the request continues unprocessed.
 
 use std::cell::RefCell;
 use std::collections::VecDeque;
@@ -71,9 +76,9 @@ pub(super) struct ProcessorCall {
     stream: Option<Box<dyn StreamingCall>>,
     /// Whether any message has been sent. The first one also carries the protocol's configuration.
     has_sent: bool,
-    /// The start of the processor's next messages.
+    /// The bytes that have been received from the processor and not decoded yet.
     input: BytesMut,
-    /// The most bytes that `input` and a decoded message have taken.
+    /// The high-water mark of the memory that `input` and one decoded message take.
     reserved_bytes: usize,
     /// The part of the budget for bodies that covers `reserved_bytes`.
     reservation: Box<dyn Reservation>,
@@ -97,7 +102,8 @@ struct DirectionState {
     attributes: Map<String, Value>,
     /// Whether the processor may send a reply.
     expects_reply: bool,
-    /// The replies that were read while the other direction waited for one, and their encoded sizes.
+    /// The replies for this direction that have been read but not taken yet, each with its encoded size. Either direction may
+    /// read from the call, and so come across the other's replies.
     replies: VecDeque<(Reply, usize)>,
     /// The sum of those sizes.
     reply_bytes: usize,
@@ -111,7 +117,7 @@ struct DirectionState {
 }
 
 impl ProcessorCall {
-    /// A call that starts with its first message.
+    /// Prepares a call. Nothing goes to the processor until the first message is sent.
     pub(super) fn open(
         config: &Arc<ExternalProcessor>,
         service: ServiceId,
@@ -144,10 +150,11 @@ impl ProcessorCall {
 
         if role == Role::Picker {
             call.duplex_timeout = host.picker_timeout().unwrap_or(DUPLEX_TIMEOUT).min(DUPLEX_TIMEOUT);
-            // A copy of the request body is needed only to go on without a picker that fails.
+            // With `failOpen`, the request goes on if the picker fails. That needs a copy of the body that the picker was sent.
             let copy_reservation = config.fail_open.then(|| host.reservation());
             call.request.outstanding = Some(OutstandingBody::new(copy_reservation));
-            // A picker that does not want the response ends the call, which may cross with the response's start.
+            // A picker that does not want the response just ends the call. We may have sent it the start of the response by
+            // then, so always keep a copy of that.
             call.response.outstanding = Some(OutstandingBody::new(Some(host.reservation())));
         }
         Ok(Rc::new(RefCell::new(call)))
@@ -165,7 +172,7 @@ impl ProcessorCall {
         self.state(direction).outstanding.as_mut()
     }
 
-    /// Frees the buffer that a body has enlarged. The call may go on for minutes, with small messages.
+    /// Frees the input buffer, which a large body may have enlarged. The call may go on for minutes with only small messages.
     pub(super) fn release_input(&mut self) {
         if self.input.is_empty() && !self.has_replies() {
             self.input = BytesMut::new();
@@ -255,8 +262,9 @@ impl ProcessorCall {
         }
     }
 
-    /// Whether the message for a part carries the metadata. For a picker, only the last chunk of a body does: the
-    /// metadata does not change within a body, and would be larger than most chunks, which are single tokens.
+    /// Whether the message for a part carries the request's metadata. All do, except a picker's body chunks before the last.
+    /// The metadata does not change within a body, and would be larger than most of those chunks, which are single tokens of a
+    /// model's output.
     fn carries_metadata(&self, part: &Request) -> bool {
         match part {
             Request::RequestBody(body) | Request::ResponseBody(body) => {
@@ -309,13 +317,15 @@ impl ProcessorCall {
                 ready!(self.state(direction).poll_timeout(cx, timeout));
                 self.fail_without_reply(Reason::ExtProcTimeout)?;
             } else if self.state(direction).replies.is_empty() && self.has_replies() {
-                // The message was for the other direction, which may already have been polled.
+                // The message was a reply for the other direction. That may already have been polled in this turn of the task,
+                // so wake the task for it to take the reply.
                 cx.waker().wake_by_ref();
             }
         }
     }
 
-    /// Ready when a picker ends a request that it has placed, as llm-d does to make room on a model server.
+    /// Ready when a picker cancels a request for which it has already chosen a model server. The picker llm-d does that to make
+    /// room on the server.
     pub(super) fn poll_eviction(&mut self, cx: &mut Context<'_>) -> Poll<Stop> {
         while self.role == Role::Picker && self.stream.is_some() && !self.has_replies() {
             if let Err(stop) = ready!(self.poll_message(cx)) {
@@ -339,8 +349,10 @@ impl ProcessorCall {
         self.has_failed_open
     }
 
-    /// Ends the call as [`Self::fail`] does, when the processor has not replied. If the proxy's overload is the cause,
-    /// the request fails even with `failOpen`: other requests must not be able to make this one skip the processor.
+    /// Ends the call as [`Self::fail`] does, when the processor has not replied.
+    ///
+    /// If the cause is the proxy's own overload, the request fails even with `failOpen`. Otherwise an attacker could overload the
+    /// proxy to get requests past the processor.
     fn fail_without_reply(&mut self, reason: Reason) -> Result<(), Stop> {
         if self.stream.as_ref().is_some_and(|stream| stream.is_shed()) {
             self.abort(Reason::Overloaded);
@@ -349,7 +361,8 @@ impl ProcessorCall {
         self.fail(reason)
     }
 
-    /// Ends the call after a failure that the request cannot survive, such as half of a mutation.
+    /// Ends the call after a failure that fails the request even with `failOpen`, such as a mutation that was only partly
+    /// applied.
     pub(super) fn reject(&mut self, reason: Reason) -> Stop {
         self.abort(reason);
         let status = if reason == Reason::ExtProcTimeout { 504 } else { self.config.status_on_error };
@@ -429,7 +442,8 @@ impl ProcessorCall {
 
     /// Makes sure that the input and this many more bytes are reserved.
     ///
-    /// Without room the request fails even with `failOpen`, or other requests could make it skip the processor.
+    /// Without room, the request fails even with `failOpen`. Otherwise an attacker could use up the budget to get requests past
+    /// the processor.
     fn reserve(&mut self, bytes: usize) -> Result<(), Stop> {
         let more = (self.input.len() + bytes).saturating_sub(self.reserved_bytes);
         if !self.reservation.grow(more) {
@@ -499,7 +513,9 @@ impl ProcessorCall {
             Err(_) => self.reject(Reason::ExtProcFailed),
         }
     }
-    /// Changes what is sent from now on. A body that is already being sent keeps its mode.
+
+    /// Applies the processor's `mode_override`, which changes which parts it is sent from now on. `after` is the direction
+    /// whose headers it has just replied to. A body that is already being sent keeps its mode.
     fn override_mode(&mut self, after: Direction, mode: ProcessingMode) {
         if !self.config.allow_mode_override || self.request.mode.is_duplex() || self.response.mode.is_duplex()
         {
@@ -521,7 +537,8 @@ impl ProcessorCall {
     }
 }
 
-/// A picker that has queued the request reads nothing, so only a reset tells it that the request is gone.
+/// Resets the call if a picker has not replied to the request's head yet. Such a picker may have queued the request, and reads
+/// nothing from the call meanwhile. It would not notice a normal close, but it does notice a reset.
 impl Drop for ProcessorCall {
     fn drop(&mut self) {
         if self.role == Role::Picker && self.request.is_head_pending {
@@ -548,8 +565,9 @@ impl DirectionState {
 
     /// Takes the oldest queued reply, which ends the current wait.
     fn take_reply(&mut self, cx: &Context<'_>) -> Option<Reply> {
+        // The backlog may have stopped the other direction from reading. Wake the task, so that it tries again.
         if self.is_backlogged() {
-            cx.waker().wake_by_ref(); // the other direction has stopped reading
+            cx.waker().wake_by_ref();
         }
         let (reply, length) = self.replies.pop_front()?;
         self.reply_bytes -= length;
@@ -562,7 +580,8 @@ impl DirectionState {
         self.replies.len() > 1 && self.reply_bytes > PROCESSOR_BACKLOG_BYTES
     }
 
-    /// Ready when `timeout` has passed since the first call after the last message or reply.
+    /// Ready when `timeout` has passed. It starts with the first call of this function after a message was sent or a reply was
+    /// taken.
     fn poll_timeout(&mut self, cx: &mut Context<'_>, timeout: Duration) -> Poll<()> {
         let deadline = *self.deadline.get_or_insert_with(|| Instant::now() + timeout);
         self.timer.poll_until(cx, deadline)

@@ -1,4 +1,5 @@
-//! One chunk of a body on its way through the processor: its data, then any trailers, each with one reply.
+//! Passes one chunk of a body through an external processor. The chunk's data is sent first and then any trailers, and each
+//! gets one reply, which may change it.
 
 use std::task::{Context, Poll, ready};
 
@@ -92,7 +93,7 @@ impl ChunkProcessing {
     }
 }
 
-/// Sends a chunk's data. False if that would tell the processor nothing.
+/// Sends a chunk's data. Returns false, and sends nothing, if the chunk has no data and does not end the stream.
 pub(super) fn send_data(call: &mut ProcessorCall, direction: Direction, chunk: &BodyChunk) -> bool {
     let end_of_stream = chunk.whole_length().is_some();
     let is_sent = end_of_stream || !chunk.data.is_empty();

@@ -1,4 +1,6 @@
-//! What happens while a head is held back: the processor sees the headers, and then the body if that is buffered.
+//! The first phase of external processing, during which a request or response head is held back. The processor sees the headers,
+//! and then the body if that is buffered. Its replies may change the head. A body that streams is only set up here, and is
+//! processed after the head has been sent on.
 
 use std::rc::Rc;
 use std::task::{Context, Poll, ready};
@@ -28,8 +30,8 @@ enum Step {
     Start,
     /// Waiting for the reply to the headers.
     Headers,
-    /// Waiting for the reply to the headers while the body is sent too: a full-duplex processor may want all of it
-    /// first.
+    /// Waiting for the reply to the headers, and sending the body meanwhile. A processor in full-duplex mode may want to see the
+    /// whole body before it replies.
     DuplexHeaders(DuplexSender),
     /// Collecting the body. With `is_partial`, the part beyond the buffer may pass unprocessed.
     Buffering {
@@ -119,8 +121,10 @@ impl<M: HttpMessage> StepContext<'_, M> {
         })
     }
 
-    /// Waits for the reply to the headers while it sends the body. Some of the body has then left for the processor, so
-    /// it has to pass a [`DuplexBody`] even if the call has ended.
+    /// Waits for the reply to the headers, and sends the body meanwhile.
+    ///
+    /// Afterwards the body must go through a [`DuplexBody`] even if the call has ended, because some of it has already left for
+    /// the processor.
     fn poll_duplex_headers(
         &mut self,
         cx: &mut Context<'_>,
@@ -161,7 +165,8 @@ impl<M: HttpMessage> StepContext<'_, M> {
             return Ok(Step::Done);
         }
 
-        // A small streamed body is buffered too. Envoy usually has it by now, and then lets its reply change the head.
+        // A small body is buffered even in streamed mode. That imitates Envoy, which has usually received such a body by now,
+        // and then lets the reply to the body change the head.
         let small_limit = SMALL_STREAMED_BODY_BYTES.min(self.buffer.limit()) as u64;
         let is_small = self.message.body_length().is_some_and(|length| length <= small_limit);
         match self.call.mode(self.direction).body {

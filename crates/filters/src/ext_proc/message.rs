@@ -1,4 +1,4 @@
-//! A request or response whose head is held back, so that both can be processed by the same code.
+//! `HttpMessage`: one interface to a request and to a response, so that external processing can treat both with the same code.
 
 use std::task::{Context, Poll};
 
@@ -20,14 +20,15 @@ pub(super) trait HttpMessage: BodySource + MutableHeaders {
     /// The length of the body, if it is known.
     fn body_length(&mut self) -> Option<u64>;
 
-    /// Replaces the body with a last chunk, or puts any other chunk before the rest of it.
+    /// Replaces the whole body if `chunk` is marked as the last. Otherwise puts it in front of the rest of the body.
     fn set_body(&mut self, chunk: BodyChunk) -> Result<(), Stop>;
 
     /// Passes the body through a filter while it streams.
     fn stream_body(&mut self, filter: Box<dyn BodyFilter>) -> Result<(), Stop>;
 }
 
-/// Headers or trailers after some pseudo-headers, with names in lower case. Host is left out: it is `:authority`.
+/// The given pseudo-headers, followed by headers or trailers with their names in lower case. `Host` is left out, because it is
+/// sent as `:authority`.
 pub(super) fn header_map(pseudo_headers: Vec<HeaderValue>, fields: &Fields) -> HeaderMap {
     let fields = fields.iter().filter(|(.., known)| *known != Some(Known::Host));
     let fields =
@@ -60,6 +61,7 @@ impl<H: Host> HttpMessage for HostedRequest<'_, H> {
             from_request(":path"),
             from_request(":method"),
             Some(scheme),
+            // Not a pseudo-header, but it is hop-by-hop and so no longer among the fields.
             from_request("upgrade"),
         ];
         header_map(pseudo_headers.into_iter().flatten().collect(), &request.fields)
@@ -89,7 +91,7 @@ impl<H: Host> MutableHeaders for HostedRequest<'_, H> {
         &mut self.0.request().fields
     }
 
-    /// Only `:path` can be set. The request keeps its rule.
+    /// Only `:path` can be set. The request is not routed again for the new path.
     fn set_pseudo_header(&mut self, name: &str, value: &[u8]) -> Result<(), InvalidMutation> {
         if name != ":path" {
             return Ok(());

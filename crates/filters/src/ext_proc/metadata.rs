@@ -1,4 +1,5 @@
-//! A processor's access to the request's dynamic metadata.
+//! An external processor's access to the request's dynamic metadata. That is Envoy's key-value data through which filters pass
+//! information to each other. It is grouped in *namespaces*, which have nothing to do with those of Kubernetes.
 
 use std::collections::HashMap;
 use std::sync::Arc;
@@ -34,7 +35,8 @@ impl MetadataAccess {
         Metadata { filter_metadata, ..Metadata::default() }
     }
 
-    /// Sets the entries of the writable namespaces, and ignores the others. False if they exceed the limit.
+    /// Stores what the processor has written to the `writable` namespaces, and ignores the rest. False if all that it has written
+    /// exceeds the size limit.
     pub(super) fn write(&mut self, writable: &[Arc<str>], mut namespaces: Struct) -> bool {
         for namespace in writable {
             let written = namespaces.fields.remove(&**namespace).and_then(|value| value.kind);

@@ -1,4 +1,5 @@
-//! The processing mode, which a processor may change for a request.
+//! The processing mode: which parts of a request or response an external processor is sent. The processor may change it for a
+//! single request.
 
 use envoy_types::pb::envoy::extensions::filters::http::ext_proc::v3::processing_mode::{
     BodySendMode as ProtoBodyMode, HeaderSendMode,
@@ -18,8 +19,8 @@ impl SendMode {
         self.body == Some(BodySendMode::FullDuplexStreamed)
     }
 
-    /// Applies a processor's override. For headers and trailers, `Default` keeps the setting. A body mode has no such
-    /// value.
+    /// Applies a processor's override. For headers and trailers, the value `Default` keeps the current setting. The body mode has
+    /// no such value, so it is always replaced.
     pub(super) fn change(&mut self, headers: HeaderSendMode, body: ProtoBodyMode, trailers: HeaderSendMode) {
         if headers != HeaderSendMode::Default {
             self.headers = headers == HeaderSendMode::Send;

@@ -86,7 +86,8 @@ pub(super) fn replacement(mutation: Option<BodyMutation>) -> Result<Option<Bytes
     }
 }
 
-/// The processor's own response. For a gRPC call, which has a `grpc_content_type`, it is trailers-only.
+/// The response that the processor has asked to send to the client. `grpc_content_type` is set if the request is a gRPC call.
+/// The response is then "trailers-only": it has no body, and its head carries the gRPC status.
 pub(super) fn immediate_reply(
     response: ImmediateResponse,
     grpc_content_type: Option<&[u8]>,

@@ -1,5 +1,7 @@
-//! The part of a full-duplex body that a picker has been sent and has not returned. It decides whether the body can
-//! continue, whole, after the call has ended.
+//! Tracks the part of a body that an endpoint picker has been sent and has not returned.
+//!
+//! The body streams through the picker: we send it, and forward what comes back. If the call ends midway, whatever the picker
+//! still has is lost. The body can then continue only if nothing is outstanding, or if we have kept a copy.
 
 use std::collections::VecDeque;
 
@@ -14,7 +16,8 @@ const CHUNK_OVERHEAD: usize = 64;
 pub(super) struct OutstandingBody {
     sent_bytes: usize,
     returned_bytes: usize,
-    /// A copy of all that was sent. It is dropped with the first returned byte, because a picker may rewrite the body.
+    /// A copy of all that was sent. It is dropped as soon as the picker returns anything. The picker may have rewritten those
+    /// bytes, so we could no longer tell where in the copy to continue.
     copy: Option<BodyCopy>,
 }
 
