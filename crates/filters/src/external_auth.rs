@@ -1,7 +1,7 @@
 //! External authorization: a request passes only if a service allows it.
 //!
-//! This serves both the Gateway API's ExternalAuth filter and a SecurityPolicy's `extAuth`. Only the latter has
-//! options, which among other things decide what happens when the check fails.
+//! This serves both the Gateway API's ExternalAuth filter and a SecurityPolicy's `extAuth`. Only `extAuth` has `options`, which
+//! among other things decide what happens when the *check*, the request to the service, fails.
 
 mod grpc;
 mod http;
@@ -41,7 +41,8 @@ pub(crate) struct ExternalAuthFilter {
     request_headers: Vec<HeaderName>,
     /// The largest body that is sent to the service, in bytes. 0 if the body is not sent.
     body_limit: usize,
-    /// Whether the headers that an HTTP service returns are removed from the request, instead of being copied to it.
+    /// Whether no header that an HTTP service returns is copied to the request. The request's own headers of those names are
+    /// removed instead, so that the client cannot pass them off as the service's.
     removes_returned_headers: bool,
     /// The options of a SecurityPolicy. `None` for the ExternalAuth filter.
     options: Option<Arc<ExtAuthOptions>>,
@@ -211,8 +212,8 @@ impl ExternalAuthFilter {
     async fn decide(&self, host: &mut impl Host, subrequest: Subrequest) -> Result<Decision, Stop> {
         let response = host.send(subrequest).await?;
         let decision = match &self.protocol {
-            // With a SecurityPolicy, a 5xx is a failed check, as in Envoy. The ExternalAuth filter passes such a
-            // response to the client instead.
+            // With a SecurityPolicy, a 5xx means that the check has failed, as in Envoy. For the ExternalAuth filter it is a
+            // denial like any other, and is passed to the client.
             AuthProtocol::Http { .. } if self.options.is_some() && response.head.status() >= 500 => None,
             AuthProtocol::Http { response_headers, .. } => {
                 let returned = if self.removes_returned_headers {

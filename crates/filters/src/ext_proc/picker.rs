@@ -1,4 +1,7 @@
-//! The endpoint picker of an InferencePool: a full-duplex processor that lists the endpoints for each request.
+//! Calls the endpoint picker of an InferencePool: a service that chooses which model servers a request may go to.
+//!
+//! The picker speaks Envoy's external processing protocol. It is streamed the request, and returns a list of endpoints in a
+//! header or in the dynamic metadata.
 //!
 //! Source: the Inference Extension's Endpoint Picker Protocol, v1.0.0.
 
@@ -74,8 +77,8 @@ impl HttpFilter for EndpointPickerFilter {
     }
 }
 
-/// The endpoints that the picker has listed: in its metadata, or else in the header that it has set. Either way, the
-/// endpoint receives the list in that header.
+/// The endpoints that the picker has listed. It may have put the list into the metadata or into a header, and the metadata wins.
+/// A list from the metadata is also copied to that header, so that the endpoint always receives it.
 fn destinations(host: &mut impl Host, metadata: &DynamicMetadata) -> Vec<SocketAddr> {
     let fields = &mut host.request().fields;
     let name = EndpointPicker::DESTINATION;
@@ -114,7 +117,7 @@ impl ResponseHooks for PickedRequest {
             if !endpoint.is_empty() {
                 self.metadata.set(NAMESPACE, EndpointPicker::SERVED, endpoint.into());
             }
-            // A model's tokens that arrive together share one message to the picker.
+            // A model streams its output in tiny chunks. Batch those that arrive together into one message to the picker.
             *response.wants_batches = response.has_body();
         }
         self.response.poll_response_head(cx, response)

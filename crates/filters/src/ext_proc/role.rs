@@ -1,4 +1,5 @@
-//! What a processor is called for.
+//! The two roles of an external processor. Both speak the same protocol, but they differ in what they may change and in how their
+//! failures are reported.
 
 use envoy_types::pb::envoy::service::ext_proc::v3::HeaderMutation;
 use portcullis_model::Reason;

@@ -1,14 +1,15 @@
-//! Finds the size of a processor's message without its body, before the message is decoded.
+//! Estimates the cost of decoding an external processor's protobuf message, before decoding it, so that a message cannot blow up
+//! into huge amounts of memory.
 //!
-//! That size bounds the cost of decoding: a body is only copied, but two bytes of any other field can become a whole
-//! struct.
+//! The estimate is the message's size without the HTTP body that it carries. A body is only copied. But two bytes of any other
+//! field can decode to a whole struct.
 
 use prost::decode_length_delimiter as read_varint;
 
 /// The bytes of memory that one encoded byte outside the body may take once it is decoded.
 pub(super) const DECODED_FACTOR: usize = 64;
 
-/// Fields of up to this many bytes are decoded without counting their memory and time.
+/// If a message has at most this many bytes outside its body, it is decoded without accounting for the memory and time.
 pub(super) const FREE_FIELD_BYTES: usize = 4 << 10;
 
 /// The bytes of an encoded `ProcessingResponse` that are not a body.
@@ -40,7 +41,7 @@ fn field<'m>(mut message: &'m [u8], numbers: &[usize]) -> Option<&'m [u8]> {
         let key = read_varint(&mut message).ok()?;
         let field_number = key >> 3;
         let wire_type = key & 7;
-        // For a varint field this is its value, which is thereby skipped.
+        // For a length-delimited field, this varint is the length. For a varint field it is the value, which is thereby skipped.
         let length = read_varint(&mut message).ok()?;
         match wire_type {
             VARINT => {}

@@ -1,4 +1,5 @@
-//! The ways in which a processor sees a body after its head has been sent.
+//! Passes a body through an external processor while it streams, after its head has been sent on. There is one body filter for
+//! each mode: `StreamedBody`, `DuplexBody` and `ObservedBody`.
 
 use std::task::{Context, Poll, ready};
 
@@ -60,7 +61,7 @@ pub(super) struct DuplexBody {
     sender: DuplexSender,
 }
 
-/// The half of a [`DuplexBody`] that already runs while the head is held back.
+/// The sending half of a [`DuplexBody`]. It is separate because sending starts earlier, while the head is still held back.
 #[derive(Clone)]
 pub(super) struct DuplexSender {
     direction: Direction,
@@ -74,8 +75,10 @@ impl DuplexSender {
         DuplexSender { direction, has_sent_end: false, trailers: None }
     }
 
-    /// Sends what has arrived of the body, and waits for the next reply. `None` if the call has ended and the body can
-    /// continue without it. It is an error if a part of the body is lost with the call.
+    /// Sends what has arrived of the body, and waits for the next reply.
+    ///
+    /// If the call has ended, the result is `None`, and the body continues unprocessed. But if the processor still had a part of
+    /// the body, and we have no copy of it, that is an error.
     pub(super) fn poll_reply(
         &mut self,
         cx: &mut Context<'_>,
@@ -91,7 +94,8 @@ impl DuplexSender {
             self.send(call, chunk);
         }
 
-        // A processor that has been sent all there is so far may be waiting for more, so then it has no timeout.
+        // If we are waiting for more of the body, the processor may be waiting for it too. Its silence is then no fault, so there is
+        // no timeout.
         let timeout = if waits_for_source { None } else { Some(call.duplex_timeout()) };
         let reply = ready!(call.poll_reply(cx, self.direction, timeout))?;
         if reply.is_none() {
@@ -109,7 +113,7 @@ impl DuplexSender {
             outstanding.on_sent(&chunk.data);
         }
 
-        // A large chunk is split. An earlier filter may have buffered the whole body.
+        // Split a large chunk into several messages. A chunk can be very large if an earlier filter has buffered the whole body.
         while chunk.data.len() > MAX_DUPLEX_CHUNK_BYTES {
             let end_of_stream = false;
             call.send_body(self.direction, &chunk.data.split_to(MAX_DUPLEX_CHUNK_BYTES), end_of_stream);

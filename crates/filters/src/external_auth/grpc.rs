@@ -38,7 +38,8 @@ pub(super) fn check_request(
 ) -> Result<(RequestHead, Bytes), HeadError> {
     let mut http = http_request(host.request(), allowed_headers, body);
     if !options.is_some_and(|options| options.pack_as_bytes) {
-        // Envoy fills either `body` or `raw_body`, depending on its configuration. With both, either kind of service works.
+        // Envoy fills either `body` or `raw_body`, depending on its configuration. We fill both, so that a service written for
+        // either configuration works.
         std::str::from_utf8(body).unwrap_or_default().clone_into(&mut http.body);
     }
 
@@ -133,7 +134,8 @@ fn headers(fields: &Fields, allowed: &[HeaderName]) -> HashMap<String, String> {
     let mut headers = HashMap::new();
     for (name, value, _) in fields.iter() {
         let name = String::from_utf8_lossy(name).to_ascii_lowercase();
-        // The message has fields for these, and a service might believe the client's.
+        // Leave these out. The message has its own fields for the method and path, and a service might trust a client's forged
+        // header instead.
         if matches!(name.as_str(), X_FORWARDED_METHOD | X_FORWARDED_URI) {
             continue;
         }
@@ -178,8 +180,10 @@ pub(super) fn decision(response: &Subresponse) -> Option<Decision> {
     })
 }
 
-/// The changes that the service asks for when it allows a request. `None` if a request header is invalid: skipping it
-/// would let the client's header of that name pass as the service's.
+/// The changes that the service asks for when it allows a request.
+///
+/// `None` if one of the request headers that it sets is invalid. Just skipping that header would be unsafe: the client's own
+/// header of that name would stay, and the backend would take it for the service's.
 ///
 /// Source: `OkHttpResponse`. By default, request headers replace existing ones and response headers are appended.
 fn mutations(ok: &OkHttpResponse) -> Option<Mutations> {
@@ -227,8 +231,10 @@ fn action(option: &HeaderValueOption, default: HeaderAction) -> HeaderAction {
     }
 }
 
-/// The name of a request header that the service overwrites with an empty value. The empty value is not sent, but the client's
-/// must still be removed, or it would pass as the service's.
+/// If the option overwrites a request header with an empty value, that header's name.
+///
+/// Empty values are not sent on, so `change` ignores such an option. But the client's value must still be removed, or the backend
+/// would take it for the service's.
 fn cleared_name(option: &HeaderValueOption) -> Option<HeaderName> {
     let (name, value) = parse(option.header.as_ref()?)?;
     let is_cleared = value.as_bytes().is_empty()

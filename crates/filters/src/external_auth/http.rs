@@ -1,4 +1,5 @@
-//! Authorization over HTTP: the response's status decides.
+//! External authorization over HTTP. The service is sent a *check* request that resembles the client's, and the status of its
+//! response allows or denies the client's request.
 
 use std::net::IpAddr;
 
@@ -9,8 +10,8 @@ use super::{Decision, HeaderChange, Mutations};
 use crate::header_edits::HeaderAction;
 use crate::host::Subresponse;
 
-/// Headers that say nothing about the client if a service returns them: those that describe its own response, and those that
-/// the proxy sets and a service may echo.
+/// Headers that do not identify the client, even if an authorization service returns them. Some describe the service's own
+/// response. The others are set by the proxy, and the service may just echo them.
 const NOT_IDENTITY: KnownSet = KnownSet::of(&[
     Known::ContentEncoding,
     Known::ContentType,
@@ -81,7 +82,7 @@ pub(super) fn check_request(
         let known = Known::from_name(name.as_bytes());
         let is_never_copied = matches!(known, Some(Known::Host | Known::ContentLength | Known::Expect))
             || known.is_some_and(|known| KnownSet::NOT_FORWARDED.contains(known));
-        // A name may be listed twice.
+        // Also skip a header that was copied already, because a name may be listed twice.
         if is_never_copied || check.fields.get(name.as_bytes()).is_some() {
             continue;
         }
@@ -110,8 +111,9 @@ fn generated_value(
     allowed_headers: &[HeaderName],
 ) -> Option<Vec<u8>> {
     match name {
-        // A service that asks for `X-Forwarded-Uri` was written for Traefik, and believes the first entry of this
-        // header, which the client chooses. Other services may count entries from the end, so they get the whole list.
+        // A service that also asks for `X-Forwarded-Uri` was written for Traefik. It trusts the first entry of
+        // `X-Forwarded-For`, which a client can forge, so it gets only the client's real address. Other services may count
+        // entries from the end, so they get the whole list.
         "x-forwarded-for" if allowed_headers.iter().any(|other| other.as_str() == X_FORWARDED_URI) => {
             Some(client.to_canonical().to_string().into_bytes())
         }
@@ -125,8 +127,8 @@ fn generated_value(
 /// Headers that decide a request's destination and length.
 const PROTECTED: KnownSet = KnownSet::of(&[Known::Host, Known::ContentLength]);
 
-/// The service's decision. Its cookies go to the client, so that it can renew a session. The headers that its `Connection`
-/// names are not in a [`Subresponse`], and so are never copied.
+/// The service's decision. Cookies that the service sets go to the client, so that the service can renew a session. Headers that
+/// the response lists in `Connection` are never copied, because a [`Subresponse`] no longer has them.
 ///
 /// Source: HTTPAuthConfig.allowedResponseHeaders.
 pub(super) fn decision(
@@ -151,6 +153,7 @@ pub(super) fn decision(
         }
         match returned {
             ReturnedHeaders::Copy(listed) if is_listable(&name) && listed.contains(&name) => {
+                // Remove the client's values, and append instead of set, because the service may return several.
                 mutations.removed_headers.push(name.clone());
                 mutations.request_headers.push(HeaderChange { name, value, action: HeaderAction::Append });
             }
@@ -166,7 +169,7 @@ fn may_be_identity(name: &HeaderName, known: Option<Known>) -> bool {
     is_listable(name) && !known.is_some_and(|known| NOT_IDENTITY.contains(known))
 }
 
-/// Whether listing a header has an effect. Hop-by-hop headers, Host and Content-Length are never copied.
+/// Whether a header is copied if `allowedResponseHeaders` lists it. Hop-by-hop headers, `Host` and `Content-Length` never are.
 pub(super) fn is_listable(name: &HeaderName) -> bool {
     let known = Known::from_name(name.as_str().as_bytes());
     !known.is_some_and(|known| KnownSet::NOT_FORWARDED.union(PROTECTED).contains(known))
