@@ -1,4 +1,4 @@
-//! The fault injection filter.
+//! The fault injection filter: delays or aborts a configured share of the requests, to test how clients cope.
 
 use std::convert::Infallible;
 

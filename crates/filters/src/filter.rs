@@ -1,4 +1,8 @@
-//! The hooks of a filter, and the values that they take and return.
+//! The traits that a filter implements, and the values that their methods take and return.
+//!
+//! These methods are called *hooks*. `HttpFilter` has the request hooks, and `ResponseHooks` has the rest. A hook can end a request
+//! with a `Stop`, usually with a *local reply*: a response that the proxy generates itself. For a gRPC call such a reply is
+//! *trailers-only*: it has no body, and its head carries the gRPC status.
 
 use std::convert::Infallible;
 use std::net::IpAddr;
@@ -52,15 +56,16 @@ pub(crate) trait HttpFilter: Sized {
         false
     }
 
-    /// Does what the request hook would, if that needs no host and lets the request go on. Unlike
-    /// [`passes_unchanged`](Self::passes_unchanged), it may change the request. If it returns `false`, it has changed
-    /// nothing.
+    /// A fast path for the request hook. If the hook would need no `Host` and would let the request go on, this does the hook's
+    /// work and returns `true`. Unlike [`passes_unchanged`](Self::passes_unchanged), it may change the request. If it returns
+    /// `false`, it has changed nothing.
     fn try_on_request_head(&self, request: &mut RequestHead, _client: IpAddr) -> bool {
         self.passes_unchanged(request)
     }
 
-    /// Called when this or an earlier filter ends the request. Returns a state whose response hooks are to see the
-    /// local reply, as all of Envoy's filters do. `is_own` says that this filter itself has ended the request.
+    /// Called when this filter or an earlier one ends the request, so that this filter's request hook has not left a state. It
+    /// may return one now, whose response hooks then see the local reply. In Envoy all filters see such replies. `is_own` says
+    /// that this filter itself has ended the request.
     fn on_local_reply(&self, _host: &mut impl Host, _is_own: bool) -> Option<Self::State> {
         None
     }
@@ -102,8 +107,8 @@ pub(crate) trait ResponseHooks {
         Poll::Pending
     }
 
-    /// Called with the final response head. It is called a second time if that response cannot be sent and an error
-    /// replaces it. While it returns `Pending` the head is held back, and it may take the body from the [`Response`].
+    /// Called with the final response head. If that response cannot be sent and an error replaces it, this is called a second
+    /// time. While the hook returns `Pending`, the head is held back, and the hook may read the body from the [`Response`].
     fn poll_response_head(&mut self, _: &mut Context<'_>, _: &mut Response<'_>) -> Poll<Result<(), Stop>> {
         Poll::Ready(Ok(()))
     }
@@ -128,7 +133,7 @@ pub struct ResponseContext<'r> {
     pub is_local: bool,
     /// The reason code for logs and metrics.
     pub reason: Reason,
-    /// Expands command operators for the request.
+    /// Expands access log placeholders (command operators), such as `%REQ(user-agent)%`, for the request.
     pub formatter: &'r dyn Formatter,
     /// The request's headers, as the filters have left them.
     pub request_headers: &'r Fields,
@@ -151,8 +156,8 @@ pub(crate) struct Response<'r> {
     pub(crate) body_filters: &'r mut BodyFilters,
 }
 
-/// Yields the response body. What a hook takes, it must put back with [`Response::set_body`] or send from a
-/// [`BodyFilter`].
+/// Yields the response body. A hook that takes chunks must put them back with [`Response::set_body`], or emit them from a
+/// [`BodyFilter`]. Otherwise they are lost.
 impl BodySource for Response<'_> {
     fn poll_chunk(&mut self, cx: &mut Context<'_>) -> Poll<Result<BodyChunk, Stop>> {
         if !self.has_body() {
@@ -200,7 +205,8 @@ impl Response<'_> {
         self.head.set_status(status);
     }
 
-    /// Puts a chunk before what is left of the body. A last chunk is the whole body. Has no effect without a body.
+    /// Puts a chunk before what is left of the body. If the chunk is marked as the last, it replaces the whole body instead. Has
+    /// no effect without a body.
     pub(crate) fn set_body(&mut self, chunk: BodyChunk) {
         if !self.has_body() {
             return;
@@ -263,7 +269,7 @@ impl BodyChunk {
         BodyChunk { data, is_last: true, trailers: None }
     }
 
-    /// The Content-Length of a body that starts with this chunk. `None` if more follows, be it only trailers.
+    /// The `Content-Length` of a body that consists of just this chunk. `None` if more follows, even if that is only trailers.
     #[must_use]
     pub fn whole_length(&self) -> Option<u64> {
         let has_trailers = self.trailers.as_ref().is_some_and(|trailers| !trailers.is_empty());

@@ -1,4 +1,5 @@
-//! Forward authentication, with the responses of nginx's `auth_request`.
+//! Forward authentication for an Ingress, which behaves like nginx's `auth_request`. A service is sent a *check* request with the
+//! client's headers, and the client's request goes on only if the service responds with 2xx.
 
 use std::convert::Infallible;
 use std::sync::Arc;
@@ -99,7 +100,8 @@ impl ForwardAuthFilter {
 
     /// The response to a request that the service has denied. Any status but 401 and 403 counts as a failure.
     ///
-    /// The service's body is never passed on, so that a route cannot be used to read from any URL.
+    /// The service's body is never passed on. The service's URL can be anything that the route's author likes, so passing the
+    /// body on would let the author read from any URL that the proxy can reach.
     fn denial(
         &self,
         response: &ResponseHead,

@@ -25,7 +25,8 @@ pub fn credentials_are_consistent(request: &mut RequestHead) -> bool {
     has_valid_user && has_valid_source && is_removed && values_of_b(request) == before
 }
 
-/// Whether the bytes that are counted for a processor's message cover all the header changes that it decodes to.
+/// Checks the estimate of what an external processor's message costs to decode. The estimate must be large enough for all the
+/// header changes that the message decodes to, and no larger than the message.
 #[doc(hidden)]
 #[must_use]
 pub fn processor_message_is_counted(message: &[u8]) -> bool {

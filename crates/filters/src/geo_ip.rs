@@ -1,7 +1,8 @@
 //! MaxMind databases for GeoIP lookups.
 //!
-//! A database is read into memory by the first request that needs it, off the workers' threads, and again when its file
-//! has changed. The last good version stays in use while the file is unreadable. Without one, requests get 500.
+//! A database is read into memory by the first request that needs it, on a blocking thread. From then on, one request in each
+//! interval *checks* whether the file has changed, and reads it again if so. While the file is unreadable, the last good version
+//! stays in use. If there is no such version, requests get 500.
 
 use std::fs::File;
 use std::io::{self, Read};
@@ -20,7 +21,7 @@ use crate::limits::{GEO_IP_CHECK_INTERVAL, MAX_GEO_IP_BYTES};
 use crate::state::{SharedState, StateKey, StateRegistry, lock};
 
 pub(crate) const FAILED: Stop = Stop::Error { status: 500, reason: Reason::GeoIpFailed };
-/// How often a request looks whether the first check of a file, which another request started, has ended.
+/// While one request reads a file for the first time, the other requests poll at this interval to see whether it is done.
 const FIRST_CHECK_POLL: Duration = Duration::from_millis(5);
 
 type Reader = maxminddb::Reader<Vec<u8>>;
@@ -48,8 +49,8 @@ struct DatabaseFile {
     cached: Mutex<CachedDatabase>,
     /// The version of the file that was last read. It is locked while the file is being read.
     version: Mutex<Option<FileVersion>>,
-    /// Reports failures to read the file as a problem of the process. It schedules nothing: the next check is the
-    /// retry.
+    /// Reports failures to read the file as a problem of the process. Despite its type, it schedules no retry: the next periodic
+    /// check tries again anyway.
     reading: Mutex<Option<Retry>>,
 }
 
@@ -87,12 +88,13 @@ impl GeoIpDatabase {
 }
 
 impl ClientRecord {
-    /// Reads a field of the record. `None` if the client has no record, or that lacks the field. Fails if it is
+    /// Reads a field of the record. `None` if the client has no record, or the record lacks the field. Fails if the record is
     /// corrupt.
     pub(crate) fn read<'r, T: Deserialize<'r>>(
         &'r self,
         field: &[PathElement<'_>],
     ) -> Result<Option<T>, Stop> {
+        // A database of IPv4 addresses has no record for an IPv6 client.
         if self.client.is_ipv6() && self.reader.metadata().ip_version == 4 {
             return Ok(None);
         }
@@ -102,7 +104,7 @@ impl ClientRecord {
 }
 
 impl DatabaseFile {
-    /// Whether the caller has to [`check`](Self::check) the file. In each interval, that falls to one request.
+    /// Whether the caller has to [`check`](Self::check) the file. Only the first caller in each interval gets true.
     fn claim_check(&self) -> bool {
         let mut cached = lock(&self.cached);
         let is_due = cached.checked_at.is_none_or(|at| at.elapsed() >= GEO_IP_CHECK_INTERVAL);

@@ -111,7 +111,7 @@ pub fn next_message<M: prost::Message + Default>(
     Ok(Some((M::decode(message).map_err(|_| InvalidMessage)?, length)))
 }
 
-/// The first message of a stream, still encoded, as [`next_message`] finds it.
+/// Like [`next_message`], but leaves the message encoded.
 pub(crate) fn next_frame(input: &[u8], limit: usize) -> Result<Option<(&[u8], usize)>, InvalidMessage> {
     let Some(([is_compressed, length @ ..], rest)) = input.split_first_chunk::<PREFIX>() else {
         return Ok(None);

@@ -76,7 +76,7 @@ impl HttpFilter for GrpcWebFilter {
             return Ok(Next::Continue);
         };
         if request_encoding == WebEncoding::Base64 {
-            // Browsers cannot stream requests, so the body is a single message.
+            // Browsers cannot stream requests, so the body is a single message, which can be buffered and decoded at once.
             let text = host.buffer_body(MAX_GRPC_WEB_TEXT_BYTES).await?;
             let decoded = decode(&text).ok_or(Stop::Error { status: 400, reason: Reason::BadRequest })?;
             host.replace_body(decoded)?;
@@ -101,7 +101,7 @@ impl ResponseHooks for WebEncoding {
         let headers = &mut response.head.fields;
         if headers.known_value(Known::ContentType).is_some_and(is_grpc) {
             headers.set(b"content-type", self.content_type());
-            // A trailers-only response is the same in both protocols.
+            // A `grpc-status` in the head means that there are no trailers to move into the body.
             if !headers.has(Known::GrpcStatus) {
                 response.filter_body();
             }
@@ -114,7 +114,8 @@ impl ResponseHooks for WebEncoding {
             chunk.data = [&chunk.data[..], &trailers_frame(&trailers)].concat().into();
         }
         if *self == WebEncoding::Base64 {
-            // Each chunk is padded, which the protocol allows, so that no message waits for the next.
+            // Encode each chunk by itself, with padding, which the protocol allows. Without padding, the last bytes of a message
+            // would have to wait for the next chunk.
             chunk.data = BASE64_STANDARD.encode(&chunk.data).into();
         }
         Poll::Ready(Ok(()))

@@ -1,4 +1,5 @@
-//! Header changes that are decided first and applied later.
+//! Lists of header changes that are decided first and applied later. For example, a filter decides while it handles the request
+//! which headers the response is to get.
 
 use portcullis_http1::{Fields, Known};
 

@@ -10,8 +10,8 @@ use portcullis_model::{
 use crate::header_edits::{HeaderAction, HeaderEdits};
 use crate::host::Formatter;
 
-/// [`HeaderMutations`] with their values expanded for one request. Expanding reads the headers that applying changes,
-/// so they are two steps.
+/// [`HeaderMutations`] with their values expanded for one request. Expanding and applying are separate steps, because expanding
+/// borrows the headers that applying changes.
 #[derive(Debug)]
 pub struct ExpandedMutations<'m> {
     edits: HeaderEdits,
@@ -19,8 +19,8 @@ pub struct ExpandedMutations<'m> {
 }
 
 impl<'m> ExpandedMutations<'m> {
-    /// Expands the values, except those of [`HeaderMutations::ordered`]. As in Envoy, a header whose value turns out
-    /// empty is skipped; so is one whose value is invalid.
+    /// Expands the values, except those of [`HeaderMutations::ordered`], for which there is `single`. As in Envoy, a header is
+    /// skipped if its value turns out empty. It is also skipped if the value is invalid.
     #[must_use]
     pub fn new(
         mutations: &'m HeaderMutations,
@@ -110,8 +110,8 @@ fn action(action: HeaderWriteAction) -> HeaderAction {
     }
 }
 
-/// Whether a configured mutation may change a header. Host must agree with the authority that is routed by, and framing
-/// is the proxy's own.
+/// Whether a configured mutation may change a header. `Host` must keep agreeing with the authority that the request is routed by.
+/// Hop-by-hop and framing headers are managed by the proxy itself.
 pub(crate) fn is_mutable(name: &HeaderName) -> bool {
     name.as_str() != "host" && !name.is_hop_by_hop_or_framing()
 }

@@ -20,8 +20,8 @@ use crate::{
 
 /// The proxy's side of one request, as the request hooks see it.
 ///
-/// As a [`BodySource`] it yields the request body. What a hook takes, it must put back with
-/// [`set_body`](Host::set_body) or send from a [`BodyFilter`].
+/// As a [`BodySource`] it yields the request body. A hook that takes chunks must put them back with
+/// [`set_body`](Host::set_body), or emit them from a [`BodyFilter`]. Otherwise they are lost.
 #[expect(async_fn_in_trait, reason = "a request stays on its worker thread, so the futures need not be Send")]
 pub trait Host: BodySource {
     /// The request head. Its path is canonical.
@@ -44,8 +44,8 @@ pub trait Host: BodySource {
         ConnectionIdentities::default()
     }
 
-    /// What the client presented to a hostname with mTLS of its own. `None` unless the handshake validated it with the
-    /// CAs of this Secret.
+    /// The certificate that the client presented, for a hostname that has its own mTLS settings. `None` unless the handshake
+    /// checked the client against the CAs in this Secret.
     fn client_certificate(&self, _secret: &Origin) -> Option<Rc<PresentedCertificate>> {
         None
     }
@@ -57,7 +57,8 @@ pub trait Host: BodySource {
     /// The request's dynamic metadata.
     fn metadata(&mut self) -> DynamicMetadata;
 
-    /// Where an authentication filter names the request headers that the backend trusts to come from it.
+    /// Where an authentication filter names the request headers that it sets or removes, and that the backend therefore trusts.
+    /// They are restored if the route is recomputed.
     fn trusted_headers(&mut self) -> &mut TrustedHeaders;
 
     /// Has the request matched again once this filter is done with it, like Envoy's clearing of the route cache.
@@ -69,7 +70,7 @@ pub trait Host: BodySource {
     /// When the recomputed route is invalid, or there is none.
     fn has_route_changed(&mut self) -> Result<bool, Stop>;
 
-    /// Where the filters' decisions are recorded, if the request is tapped.
+    /// Where the filters' decisions are recorded, if someone is watching the request through the admin endpoint's `/tap`.
     fn outcomes(&mut self) -> Option<&mut FilterOutcomes> {
         None
     }
@@ -130,7 +131,8 @@ pub trait Host: BodySource {
         self.set_body(BodyChunk::last(body))
     }
 
-    /// Puts a chunk before what is left of the request body. A last chunk is the whole body.
+    /// Puts a chunk before what is left of the request body. If the chunk is marked as the last, it replaces the whole body
+    /// instead.
     ///
     /// # Errors
     /// When the proxy has no room for the chunk.
@@ -146,10 +148,11 @@ pub trait Host: BodySource {
     /// The bytes of a body that a filter may buffer, unless it has a limit of its own.
     fn buffer_limit(&self) -> usize;
 
-    /// An empty reservation, in the share of the route's namespace.
+    /// An empty reservation of memory for bodies. It counts against the share of the route's namespace.
     fn reservation(&self) -> Box<dyn Reservation>;
 
-    /// An empty spool, in the share of the route's namespace. `None` if the host has no disk.
+    /// An empty temporary file for a request body. It counts against the disk share of the route's namespace. `None` if none is
+    /// available.
     fn spool(&self) -> Option<Box<dyn BodySpool>> {
         None
     }
@@ -165,7 +168,7 @@ pub trait Host: BodySource {
         None
     }
 
-    /// Takes a permit for bytes that the request keeps until it ends.
+    /// Charges the route for bytes that the request keeps until it ends.
     ///
     /// # Errors
     /// When the request's route may not have that much more memory.
@@ -185,7 +188,8 @@ pub trait Host: BodySource {
         self.budgets().cpu.share("")
     }
 
-    /// Ready when the client has disconnected. Poll it before the request body, of which it may read ahead.
+    /// Ready when the client has disconnected. To notice that, it may read ahead in the request body, so poll this before polling
+    /// the body.
     fn poll_disconnected(&mut self, cx: &mut Context<'_>) -> Poll<Stop>;
 
     /// Prepares a gRPC call to a service. It starts when its first message is sent.

@@ -1,5 +1,8 @@
-//! A listener's health check, late response headers and gRPC-Web as filters of a rule's chain. They are there only if
-//! `filterOrder` names them. Otherwise the proxy applies them before or after the chain.
+//! *Implied* filters: those that come from a listener's settings instead of a rule. They are the health check, the late response
+//! headers and gRPC-Web.
+//!
+//! Normally the proxy applies them before or after a rule's filter chain. But `filterOrder` can move them among the rule's filters,
+//! and this module makes them filters of the chain for that case.
 
 use std::convert::Infallible;
 use std::sync::Arc;
@@ -28,7 +31,8 @@ pub(crate) fn filters(listener: &Listener, order: &FilterOrder) -> Vec<(usize, C
                 CompiledFilter::LateHeaders(Box::new(LateHeadersFilter(options)))
             }
             ImpliedFilter::GrpcWeb => CompiledFilter::GrpcWeb(Box::new(GrpcWebFilter)),
-            // Authorization and the router do the GeoIP and DNS lookups themselves, and only Envoy has the other two.
+            // These need no filter here. GeoIP lookups are part of authorization, and DNS lookups are part of forwarding.
+            // `GrpcStats` and `AlternateProtocolsCache` exist only in Envoy.
             ImpliedFilter::GeoIp
             | ImpliedFilter::DynamicForwardProxy
             | ImpliedFilter::GrpcStats
