@@ -63,22 +63,23 @@ impl HttpFilter for JwtFilter {
         host: &mut impl Host,
         _: &mut HeaderEdits,
     ) -> Result<Next<Infallible>, Stop> {
-        // Only this filter may supply claims. The client may have sent the claim headers, and before the route was
-        // recomputed, another policy's provider of the same name may have stored claims.
+        // Only this filter may supply claims, so remove any that are already there. The client may have sent the claim headers
+        // itself. And if the route was recomputed, the earlier rule's policy may have stored claims under the same provider name.
         host.metadata().remove(JWT_METADATA_NAMESPACE);
         for name in self.config.claim_headers() {
             set_trusted_header(host.request(), name, None);
         }
         host.trusted_headers().note(self.config.claim_headers());
 
-        // A cached token is checked within the quick limit. Any other waits for the namespace's turn.
+        // First try under a small CPU limit, which is enough for a cached token. If that is exceeded, as for a token that has to
+        // be verified, wait for the namespace's turn on the CPU and try again.
         let authenticate = |request: &RequestHead| self.authenticate(request);
         let mut outcome = match CpuLimit::Quick.run(|| authenticate(host.request())) {
             Some(outcome) => outcome,
             None => run_limited(host, &self.namespace, authenticate).await?,
         };
 
-        // The issuer may have rotated its keys, so try once more after they have been fetched.
+        // No key matches the token. The issuer may have rotated its keys, so fetch them and try once more.
         if let Err(errors) = &outcome
             && errors.iter().any(TokenError::lacks_key)
             && Box::pin(self.await_keys(host, errors)).await?

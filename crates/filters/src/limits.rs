@@ -2,11 +2,12 @@
 
 use std::time::Duration;
 
-/// The token buckets that a local rate limit rule keeps for `Distinct` values, about 100 bytes each. It is the number
-/// that Envoy Gateway configures. Beyond it, the fullest bucket is dropped.
+/// The most token buckets that a local rate limit rule keeps for `Distinct` values, about 100 bytes each. It is the number that Envoy
+/// Gateway configures. When another is needed, the bucket with the most tokens left is dropped.
 pub(crate) const MAX_DISTINCT_BUCKETS: usize = 10_000;
 
-/// The `Distinct` buckets of all rules of a namespace. Beyond this number, a rule grows only up to an equal part of it.
+/// The `Distinct` buckets that all rules of a namespace may have together. Beyond this number, a rule may add buckets only while it
+/// has less than an equal share of it.
 pub const NAMESPACE_BUCKETS: usize = 500_000;
 
 /// The longest path or host that a regular expression rewrite may produce, in bytes. Backends accept no longer request line.
@@ -16,18 +17,19 @@ pub(crate) const MAX_REWRITE_BYTES: usize = 64 << 10;
 /// rounded up.
 pub(crate) const MAX_GRPC_WEB_TEXT_BYTES: usize = 6 << 20;
 
-/// Parts of a response body that have already arrived are joined for compression until they reach this many bytes. It
-/// keeps a worker busy for about a millisecond.
+/// Parts of a response body that have already arrived are joined into one batch for compression, up to this many bytes. Compressing
+/// that much keeps a worker busy for about a millisecond.
 pub(crate) const RESPONSE_BATCH_BYTES: usize = 64 << 10;
 
-/// The most bytes that are compressed before other requests may run. A batch fits, also with its last read.
+/// The most bytes that are compressed before other requests may run. It is a whole batch, plus the one read by which a batch can
+/// exceed its size.
 pub(crate) const MAX_COMPRESSION_STEP_BYTES: usize = RESPONSE_BATCH_BYTES + (16 << 10);
 
 /// The memory that a namespace must have left for a Lua script to be loaded, in bytes. The sandbox needs a part of it.
 pub(crate) const MIN_SCRIPT_BYTES: usize = 1 << 20;
 
-/// The calls of a Lua function in a row that exceed a limit before its script is suspended. A call that succeeds starts
-/// the count again, so one client with an unusual request does not suspend a script that serves others.
+/// A Lua script is suspended after this many calls in a row have exceeded a limit. A call that succeeds resets the count, so one
+/// client with an unusual request cannot get a script suspended that works for others.
 pub(crate) const SCRIPT_VIOLATIONS: u32 = 3;
 
 /// The first suspension of a Lua script. It doubles each time that the script exceeds a limit again.
@@ -75,7 +77,7 @@ pub(crate) const DUPLEX_TIMEOUT: Duration = Duration::from_secs(300);
 /// The largest message with a part of a full-duplex body, in bytes. A gRPC server accepts 4 MiB by default.
 pub(crate) const MAX_DUPLEX_CHUNK_BYTES: usize = 1 << 20;
 
-/// The bytes of a body that are kept for the case that an endpoint picker fails.
+/// The most bytes of a body that are kept in a copy, so that the request can go on if its endpoint picker fails.
 pub(crate) const MAX_PICKER_COPY_BYTES: usize = 16 << 20;
 
 /// The bytes of an OIDC token in one cookie. Browsers allow 4,096 for the name and the value (RFC 6265 §6.1).
@@ -120,16 +122,16 @@ pub(crate) const MAX_HASHING_QUEUE: usize = 256;
 /// `htpasswd` has the same limit.
 pub(crate) const MAX_CRYPT_PASSWORD_BYTES: usize = 256;
 
-/// The unfinished OIDC logins whose cookies a browser keeps for one policy. Requests that are not navigations share one
-/// more. Each login has two cookies, and Chromium evicts cookies beyond 180 for all hosts of a domain.
+/// How many unfinished OIDC logins a browser keeps cookies for, per policy. Requests that are not page navigations share one further
+/// slot. The number is limited because each login has two cookies, and Chromium keeps only 180 for all hosts of a domain.
 pub(crate) const LOGIN_SLOTS: u8 = 16;
 
-/// How long requests with a refresh token that has been replaced get the same new tokens, in seconds. It counts from the
-/// first response that has their cookies.
+/// After an OIDC refresh, requests may still arrive with the old refresh token. For this many seconds they get the same new tokens.
+/// The time counts from the first response that gave the browser the new cookies.
 pub(crate) const REFRESH_REUSE_SECONDS: u64 = 10;
 
-/// Replaces `REFRESH_REUSE_SECONDS` while no response has had the cookies of the new tokens, as during a long poll. It
-/// counts from the refresh.
+/// Applies instead of `REFRESH_REUSE_SECONDS` as long as no response has given the browser the new cookies, for example during a long
+/// poll. It counts from the refresh.
 pub(crate) const UNSENT_REFRESH_REUSE_SECONDS: u64 = 3600;
 
 /// The token refreshes of a namespace whose results are kept for reuse. Each has up to three tokens.

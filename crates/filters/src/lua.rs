@@ -1,7 +1,7 @@
 //! The Lua filter: calls a script's functions with the request and the response.
 //!
-//! `portcullis-lua` runs the script on a copy of the message. Its changes are applied once it has ended, so nothing is
-//! forwarded if it fails.
+//! `portcullis-lua` runs the script on a copy of the request or response. The changes are applied only after the script has ended,
+//! so a script that fails leaves nothing half changed. A script runs in slices, between which other namespaces get the CPU.
 
 mod interpreters;
 mod message;
@@ -46,8 +46,8 @@ pub(crate) struct ResponseScript {
     buffer: BodyBuffer,
     /// The call of `envoy_on_response` that is in progress.
     current: Option<ResponseCall>,
-    /// Whether the response is sent unchanged if the script cannot be loaded. This is the case for a local reply that
-    /// ended the request early.
+    /// Whether the response is sent unchanged if the script cannot be loaded. That is so when a filter ended the request with a local
+    /// reply before this filter had run, or because this filter failed.
     is_optional: bool,
 }
 
@@ -139,6 +139,7 @@ impl LuaFilter {
         let Some(Stream { headers, body, .. }) = running.call.take_stream() else { return Ok(()) };
         message::change_request(host.request(), &headers).map_err(|error| self.script.fail(&error))?;
 
+        // For a request without a body, the script's empty body is ignored, unless the script has set one.
         let had_body = host.request().framing() != Framing::None;
         match body.filter(|body| had_body || body.is_replaced) {
             Some(body) => host.set_body(message::last_chunk(body)),
@@ -189,7 +190,8 @@ impl ResponseHooks for Box<ResponseScript> {
     ) -> Poll<Result<(), Stop>> {
         let ResponseScript { script, info, cpu, budget, buffer, current, is_optional } = &mut **self;
 
-        // If the backend fails during a call, the hook is called again with the error response.
+        // If the backend fails during a call, this hook is called again with the proxy's error response. Drop the call for the
+        // old response then, and start a new one.
         let is_local = response.context.is_local;
         current.take_if(|call| call.is_local != is_local);
 

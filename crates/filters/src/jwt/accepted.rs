@@ -54,6 +54,8 @@ impl AcceptedToken {
                 + value.as_ref().map_or(0, |value| value.as_bytes().len() + ALLOCATION_OVERHEAD)
         };
         let headers: usize = self.headers.as_deref().unwrap_or_default().iter().map(header_bytes).sum();
+
+        // Three allocations: the `AcceptedToken`, its list of headers, and the `MetadataEntry`.
         let fixed = size_of::<AcceptedToken>() + size_of::<MetadataEntry>() + 3 * ALLOCATION_OVERHEAD;
         fixed + headers + self.claims.key.len() + self.claims_bytes
     }

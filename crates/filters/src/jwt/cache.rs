@@ -1,7 +1,7 @@
 //! The tokens that a worker has accepted, so that it neither parses nor verifies them again.
 //!
-//! An entry applies only to the same bytes under the same [`CacheScope`]. The caller checks the time on every use. Only
-//! verified tokens are inserted, so a client without credentials cannot evict any.
+//! An entry is found only for the same token text and the same [`CacheScope`]. The caller still checks on every use that the token
+//! has not expired. Only verified tokens are inserted, so a client without credentials cannot evict any.
 
 use std::cell::RefCell;
 use std::hash::BuildHasher;
@@ -19,15 +19,16 @@ use crate::limits::{MAX_CACHED_TOKEN_BYTES, TOKEN_CACHE_BYTES};
 /// The time between two searches for expired tokens, in seconds.
 const EXPIRY_INTERVAL: u64 = 10;
 
-/// The age from which an entry is evicted like an expired one, in seconds. Nothing else removes those of a policy or a
-/// key set that is gone.
+/// The age from which an entry is removed even if its token has not expired, in seconds. Otherwise the entries for a policy or key
+/// set that no longer exists would stay.
 const MAX_AGE: u64 = 300;
 
 thread_local! {
     static CACHE: RefCell<TokenCache> = RefCell::default();
 }
 
-/// Everything but the time that decides whether a token is accepted, and what is passed on of it.
+/// Identifies the settings and keys under which a token was accepted. Apart from the current time, nothing else decides whether a
+/// token is accepted, or which of its claims are passed on.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(super) struct CacheScope {
     /// The [`unique_id`] of the provider's settings.
@@ -63,7 +64,7 @@ struct TokenCache {
     hasher: RandomState,
     /// The sum of the entries' `bytes`.
     bytes: usize,
-    /// A counter whose hashes are the random buckets.
+    /// A counter that is hashed to get a random bucket to evict.
     samples: u64,
     /// When expired tokens were last removed, in seconds since the epoch.
     last_expiry: u64,
@@ -88,12 +89,13 @@ impl TokenCache {
     }
 
     fn insert(&mut self, text: &[u8], scope: CacheScope, token: Rc<AcceptedToken>, now: u64) {
-        // About half of a table's buckets are empty.
+        // An entry is counted twice, because about half of a hash table's buckets are empty.
         let bytes = 2 * size_of::<CacheEntry>() + text.len() + token.estimated_bytes();
         if bytes > MAX_CACHED_TOKEN_BYTES {
             return;
         }
-        // Evict at random. Evicting the least recently used would miss every time if too many tokens came in turn.
+        // Evict at random. With LRU, if more tokens than fit were used in rotation, each would be evicted just before its next use,
+        // and every lookup would miss.
         while self.bytes + bytes > TOKEN_CACHE_BYTES {
             self.evict_random();
         }

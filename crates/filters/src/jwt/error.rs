@@ -34,8 +34,8 @@ pub(super) fn charge(steps: usize) -> Result<(), TokenError> {
 }
 
 impl TokenError {
-    /// Chooses which of several providers' errors to report. An error of a provider that the token is not meant for is
-    /// chosen only if there is no better one.
+    /// Chooses which of several providers' errors to report. A provider that finds no token, or another issuer's token, is probably
+    /// not the one that the client meant. So its error is chosen only if there is no other.
     pub(super) fn most_specific(errors: Vec<TokenError>) -> TokenError {
         let rank = |error: &TokenError| match error {
             TokenError::Missing => 0,

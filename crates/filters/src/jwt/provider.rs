@@ -1,4 +1,7 @@
-//! Finds a provider's tokens in a request, and checks them.
+//! Finds a JWT *provider's* tokens in a request, and checks them. A provider is one configured issuer, with its keys and the places
+//! where its tokens are sent.
+//!
+//! The work is counted in *steps* against a CPU limit, so that a request cannot take too much of a worker's time.
 
 use std::borrow::Cow;
 use std::rc::Rc;
@@ -59,7 +62,7 @@ impl CompiledProvider {
         namespace: &Arc<str>,
         context: &mut CompileContext<'_>,
     ) -> Result<Self, CompileError> {
-        // Without `..`, so that a new field has to be considered for the cache.
+        // No `..` here: a new field must cause a compile error, so that someone decides whether it belongs in `ClaimSettings`.
         let JwtProvider { name, issuer, audiences, claim_headers, jwks, locations: _, recompute_route: _ } =
             config;
         let settings = ClaimSettings {
@@ -110,14 +113,14 @@ impl CompiledProvider {
             return Ok(token);
         }
 
-        // If another provider has cached the token, its issuer can rule this provider out. So the token of a later
-        // provider is not parsed by each one before it.
+        // Another provider may have cached this token. Then we know its issuer without parsing it, and can often reject it at once.
+        // Otherwise each provider before the right one would parse the token on every request.
         if let Some(token) = cache::find(text, |_| true) {
             check_issuer(config, token.issuer())?;
         }
 
-        // This charge always exceeds the quick limit, so that a token is not parsed once before the namespace's turn
-        // and again in it.
+        // The caller tries first under the quick CPU limit, and then again under the full one. This charge always exceeds the quick
+        // limit, on purpose. Otherwise the first try might parse the token, run out at the signature, and parse it again.
         charge(CpuLimit::QUICK_STEPS + 2 * text.len())?;
         let token = Token::parse(text)?;
         check_claims(config, &token.claims, now)?;
@@ -153,8 +156,8 @@ impl ProviderKeys {
         }
     }
 
-    /// Verifies a token's signature, and returns the id of the key set that was used. A fetch may replace the key set
-    /// at any time, so that need not be the one that `id` has given.
+    /// Verifies a token's signature, and returns the id of the key set that was used. That may differ from an earlier result of
+    /// `id`, because a fetch can replace the key set at any time.
     fn verify(&self, token: &Token<'_>) -> Result<u64, TokenError> {
         let verify = |verifier: &Verifier| verifier.verify(token).map(|()| verifier.id);
         match self {
@@ -186,7 +189,7 @@ fn extract<'r>(
     })
 }
 
-/// The token in a header. The header may not be repeated, because the backend might read another line.
+/// The token in a header. If there is one, the header must not be repeated: the backend might read a line that was not checked.
 fn header_token<'r>(
     request: &'r RequestHead,
     name: &HeaderName,

@@ -1,4 +1,4 @@
-//! Key sets that are fetched in the background. The last good one stays in use until another replaces it.
+//! JWT key sets (JWKS) that are fetched from a URL in the background. The last good one stays in use until another replaces it.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -20,7 +20,8 @@ pub(super) struct JwksFetch {
     keys: Arc<SharedState<JwksAddress>>,
 }
 
-/// The key of a [`JwksFetch`]. It has the policy's namespace, so that no fetch waits behind those of another.
+/// The key of a [`JwksFetch`]. It includes the policy's namespace. Each namespace has its own limit on running fetches, so with
+/// separate fetches, one namespace never waits behind another's.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub(super) struct FetchKey {
     remote: RemoteJwks,
@@ -33,8 +34,8 @@ impl StateKey for FetchKey {
     type State = JwksFetch;
 }
 
-/// The key under which fetched keys are kept. It lacks the schedule, so that editing that during an outage keeps the
-/// keys.
+/// The key under which fetched keys are kept. It leaves out the schedule and timeouts. So if someone edits those while the key
+/// server is down, the keys that were already fetched are not lost.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub(super) struct JwksAddress {
     cluster: ClusterKey,
@@ -58,7 +59,8 @@ pub(super) struct RemoteKeys {
 
 struct KeysState {
     verifier: Option<Arc<Verifier>>,
-    /// Whether requests that lack a key wait for the next fetch to end: the first one, or one that they asked for.
+    /// Whether a fetch is under way that requests without a matching key should wait for. That is the very first fetch, or one
+    /// that such a request has asked for.
     is_awaited: bool,
     /// When a request last asked for a fetch.
     requested_at: Option<Instant>,
@@ -130,8 +132,10 @@ impl RemoteKeys {
         self.verifier_id.load(Ordering::Acquire)
     }
 
-    /// Asks for a fetch because a token's key is unknown, and returns whether there is one to wait for. Anyone can send
-    /// such tokens, so the rate is limited. Without any keys, fetches are being repeated anyway.
+    /// Asks for an early fetch because a token's key is unknown, and returns whether there is a fetch to wait for.
+    ///
+    /// Anyone can send such tokens, so early fetches are rate-limited. None is started while there are no keys at all, because
+    /// failed fetches are being repeated anyway.
     pub(super) fn request_fetch(&self) -> bool {
         self.state.send_if_modified(|state| {
             let is_due = state.requested_at.is_none_or(|at| at.elapsed() >= RemoteJwks::UNKNOWN_KEY_INTERVAL);

@@ -15,7 +15,7 @@ use super::token::Token;
 use crate::limits::SIGNATURE_CACHE_ENTRIES;
 use crate::state::{SharedState, StateKey, StateRegistry, lock};
 
-/// The steps of one verification with the slowest kind of key, P-521.
+/// What one signature verification is charged against the CPU limit. It is the cost with the slowest kind of key, P-521.
 const SIGNATURE_STEPS: usize = 50_000;
 
 type Digest = [u8; digest::SHA256_OUTPUT_LEN];
@@ -121,8 +121,8 @@ fn is_signed_by(token: &Token<'_>, key: &KeyMaterial) -> Option<bool> {
     jsonwebtoken::crypto::verify(token.signature, message, &key, algorithm).ok()
 }
 
-/// The digests of tokens with a valid signature. It holds no tokens or claims, and needs no expiry, because claims
-/// are checked first. A digest has one possible slot, and evicts what was there.
+/// The digests of tokens with a valid signature. It holds no tokens or claims. Entries need not expire, because a token's expiry is
+/// checked before its signature. Each digest has one possible slot, and replaces whatever was there.
 pub(super) struct SignatureCache(Box<[Mutex<Digest>]>);
 
 /// The key of the proxy's only [`SignatureCache`].
