@@ -1,4 +1,5 @@
-//! A request's dynamic metadata: what filters record for later filters, as in Envoy.
+//! A request's dynamic metadata: values that filters record for later filters, as in Envoy. It is grouped in *namespaces*, which are
+//! named after filters and have nothing to do with those of Kubernetes.
 
 pub(crate) mod proto;
 
@@ -18,7 +19,8 @@ pub struct DynamicMetadata(Rc<MetadataStore>);
 #[derive(Default)]
 struct MetadataStore {
     namespaces: RefCell<Map<String, Value>>,
-    /// Entries that are newer than `namespaces`. Most requests never read them, so they are copied there on demand.
+    /// Entries that have been set but not yet copied into `namespaces`, and that override it. For most requests nothing reads
+    /// them, so they are copied only on demand.
     deferred: RefCell<SmallVec<[DeferredEntry; 2]>>,
 }
 

@@ -1,8 +1,12 @@
 //! Login with OpenID Connect: the authorization code flow with PKCE (OpenID Connect Core 1.0 §3.1, RFC 7636).
 //!
-//! The proxy stores no session. A login in progress ([`login`]) and the tokens that result from it ([`session`]) are in
-//! the browser's cookies ([`cookies`]), so any replica can serve any request. [`tokens`] talks to the provider, once
-//! for all requests that need the same [`refresh`], and [`urls`] builds the redirects.
+//! The proxy stores no session. Everything is in the browser's cookies ([`cookies`]), so any replica can serve any request:
+//!
+//! - [`login`] is the state of a login in progress, and [`session`] has the tokens that result from it.
+//! - [`tokens`] gets tokens from the provider. [`refresh`] lets all requests of an expired session share one such request.
+//! - [`urls`] builds the redirects.
+//!
+//! In a *rotation*, the provider replaces the refresh token during a refresh. The browser must then be sent the new one.
 //!
 //! Paths, statuses and cookie names are those of Envoy's `oauth2` filter.
 
@@ -59,7 +63,8 @@ pub(crate) struct OidcFilter {
 struct SessionContext<'f> {
     config: &'f OidcAuthentication,
     keys: &'f CookieKeys,
-    /// The cookie domain, or else the request's host. Cookies are invalid for any other.
+    /// The cookie domain, or else the request's host. It is part of what is signed and encrypted, so a cookie cannot be replayed on
+    /// another domain.
     domain: String,
     /// Seconds since the Unix epoch.
     now: u64,
@@ -135,7 +140,7 @@ impl OidcFilter {
         })
     }
 
-    /// Whether the request skips the login, because it has a token for the JWT filter.
+    /// Whether the request skips the login, because it brings its own token for the JWT filter to check.
     fn passes_through(&self, request: &RequestHead) -> bool {
         let has_bearer_token = || {
             request.fields.get(b"authorization").and_then(|value| strip_scheme(value, "Bearer ")).is_some()

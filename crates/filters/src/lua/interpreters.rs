@@ -1,7 +1,11 @@
-//! The interpreters of a script: one on each worker that has used it, as in Envoy.
+//! The Lua interpreters of a script: one on each worker that has used the script, as in Envoy.
 //!
-//! Their memory counts against the namespace of the script's policy, because routes of several namespaces may share
-//! them.
+//! An interpreter runs one call at a time, in *time slices*, so that other requests get the CPU in between. Loading a script runs
+//! its *top level*, the code outside its functions. Exceeding the time or memory limit is a *violation*: the interpreter is then
+//! discarded, and after repeated violations the script is suspended for a while.
+//!
+//! An interpreter's memory counts against the namespace of the script's policy, not that of a route, because routes of several
+//! namespaces may share it.
 
 use std::cell::{Cell, RefCell};
 use std::collections::HashMap;
@@ -23,12 +27,12 @@ const SUSPENDED: Stop = Stop::Error { status: 503, reason: Reason::LuaSuspended 
 const OVERFLOW: Stop = Stop::Error { status: 503, reason: Reason::LuaOverflow };
 
 type LoadResult = Result<Rc<LoadedScript>, ScriptError>;
-/// Tells whether a script is still configured.
+/// A weak reference to a script. It is dead once no configuration has the script any more.
 type Owner = Weak<SharedState<ScriptKey>>;
 
 thread_local! {
-    /// This worker's interpreters, or the errors of loading them. The key is the address of the script's state, which
-    /// the `Owner` keeps from being reused.
+    /// This worker's interpreters, or the errors of loading them. The key is the memory address of the script's state. The
+    /// `Owner` keeps that allocation, so no other script can get the same address.
     static INTERPRETERS: RefCell<HashMap<usize, (Owner, LoadResult)>> = RefCell::default();
 }
 
@@ -39,7 +43,7 @@ pub(super) struct SharedScript(Arc<SharedState<ScriptKey>>);
 #[derive(Clone, Debug, PartialEq, Eq)]
 struct ScriptKey(Arc<LuaScript>);
 
-/// The source is left out, because it would be hashed for each rule.
+/// Only the name is hashed. The source may be long, and would be hashed once for each rule that has the script.
 impl Hash for ScriptKey {
     fn hash<H: Hasher>(&self, hasher: &mut H) {
         self.0.name.hash(hasher);
@@ -138,7 +142,7 @@ impl SharedScript {
     fn fail_to_load(&self, error: ScriptError) -> Stop {
         let stop = self.fail(&error);
         match error {
-            // Loading may succeed once the machine or the namespace is less busy. Any other failure would be repeated.
+            // A lack of time or memory may pass, so loading is tried again later. Any other error would just recur, so cache it.
             ScriptError::Time(_) | ScriptError::Memory => self.on_violation(None),
             _ => self.cache(Err(error)),
         }
@@ -174,8 +178,8 @@ impl SharedScript {
         Ok(progress)
     }
 
-    /// Gives a busy interpreter one time slice. Any request may do this, because the request that the work is for may
-    /// be gone.
+    /// Gives a busy interpreter one time slice, whichever request's call it is working on. That request may be gone, and the
+    /// interpreter would otherwise stay busy for ever.
     fn run_slice(&self, loaded: &LoadedScript) -> Result<(), Stop> {
         if !loaded.interpreter.is_busy() {
             return Ok(());

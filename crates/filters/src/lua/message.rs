@@ -110,8 +110,10 @@ pub(super) fn change_request(head: &mut RequestHead, headers: &HeaderMap) -> Res
     })
 }
 
-/// `None` if the name is invalid or the change is refused. HEAD and CONNECT decide how the response is framed, so the
-/// client and the backend must agree on them.
+/// Changes the request's method. `None` if the name is invalid or the change is refused.
+///
+/// A change to CONNECT, or to or from HEAD, is refused. Those methods change how the response is framed, and the client would still
+/// expect the framing of its own method.
 fn set_method(head: &mut RequestHead, name: &str) -> Option<()> {
     HeaderName::new(name)?; // a method is a token, like a header name
     let method = Method::from_bytes(name.as_bytes());

@@ -11,8 +11,8 @@ use crate::state::lock;
 
 /// Counts the violations of one script on all workers. A violation is a run that exceeds a limit.
 ///
-/// The script's parts are counted separately, or a request function that succeeds would hide a response function that
-/// never does. A part is a function, or `None` for the top level.
+/// Violations are counted separately for each *part* of the script: each function, and the top level (`None`). A success resets the
+/// count, so with a single count, a request function that succeeds would hide a response function that never does.
 #[derive(Default)]
 pub(super) struct Suspension {
     /// For each part, the runs in a row that exceeded a limit.
@@ -29,7 +29,7 @@ impl Suspension {
     }
 
     pub(super) fn on_success(&self, part: Option<Phase>) {
-        // Read first, so that the workers keep sharing the cache line.
+        // Write only if needed. A write on every request would make the workers fight over this cache line.
         if self.count(part).load(Ordering::Relaxed) > 0 {
             self.count(part).store(0, Ordering::Relaxed);
         }
@@ -42,6 +42,8 @@ impl Suspension {
         }
 
         let count = self.count(part).fetch_add(1, Ordering::Relaxed) + 1;
+
+        // Below `SCRIPT_VIOLATIONS` there is no suspension. Each violation beyond that doubles its length.
         let doublings = count.checked_sub(SCRIPT_VIOLATIONS)?;
         let factor = 2u32.saturating_pow(doublings);
         let length = SCRIPT_SUSPENSION.saturating_mul(factor).min(MAX_SCRIPT_SUSPENSION);

@@ -1,7 +1,8 @@
 //! Reads and writes the filter's cookies.
 //!
-//! A value that is too long for one cookie is split over `NAME`, `NAME.1`, `NAME.2` and so on. A part of the full
-//! length is always followed by another, so the parts of an earlier, longer value are never read.
+//! A value that is too long for one cookie is split over `NAME`, `NAME.1`, `NAME.2` and so on. The last part is always shorter than
+//! the full length, even if that makes it empty. So reading stops there, and never picks up leftover parts of an earlier, longer
+//! value.
 
 use portcullis_http1::{Known, RequestHead};
 use portcullis_model::{OidcCookieNames, OidcCookies, SameSite};
@@ -27,7 +28,8 @@ fn part_name(name: &str, index: usize) -> String {
     if index == 0 { name.to_owned() } else { format!("{name}.{index}") }
 }
 
-/// Removes the filter's cookies from a request, including those with the number of a part or the slot of a login.
+/// Removes the filter's cookies from a request. That includes the names with a suffix: the parts of a split value, and the cookies of
+/// each unfinished login.
 pub(crate) fn remove_all(names: &OidcCookieNames, request: &mut RequestHead) {
     retain_cookies(request, |name| {
         !names.all().into_iter().any(|base| is_variant_of(name.trim_ascii(), base))

@@ -1,4 +1,5 @@
-//! The keys of a policy's cookies. Whatever they encrypt or sign is valid for one name and one domain only.
+//! Encrypts (*seals*) and signs the cookies of an OIDC policy. A sealed value is valid only for one cookie name and domain, and a
+//! signature only for one domain, so a cookie cannot be reused elsewhere.
 
 use aws_lc_rs::{constant_time, hmac};
 use base64::prelude::{BASE64_URL_SAFE_NO_PAD, Engine as _};
@@ -22,8 +23,8 @@ pub(super) struct CookieKeys {
 }
 
 impl CookieKeys {
-    /// Derives the keys from a policy's secret. The label of each key has the version of the cookies' format, so that
-    /// no release misreads the cookies of another.
+    /// Derives the keys from a policy's secret. The label of each key includes the version of the cookies' format. A release with
+    /// another format then gets other keys, and rejects these cookies instead of misreading them.
     pub(super) fn derive(secret: &CookieSecret) -> Option<CookieKeys> {
         let secret = secret.0.expose().as_bytes();
         let signing = derive_key(secret, "portcullis oidc signatures v1");
@@ -47,8 +48,8 @@ impl SessionContext<'_> {
         String::from_utf8(self.keys.sealing.open(&self.qualified(name), &sealed)?).ok()
     }
 
-    /// Like [`Self::seal`], for a value that is valid for this many seconds. A cookie's own `Max-Age` binds only
-    /// browsers.
+    /// Like [`Self::seal`], for a value that is valid for this many seconds. The expiry is sealed with the value, because an attacker
+    /// who has copied a cookie can ignore its `Max-Age`.
     pub(super) fn seal_for(&self, seconds: u64, name: &str, value: &str) -> Option<String> {
         self.seal(name, &format!("{} {value}", self.now.saturating_add(seconds)))
     }
@@ -64,7 +65,7 @@ impl SessionContext<'_> {
     pub(super) fn sign(&self, values: [&str; 3]) -> String {
         let mut context = hmac::Context::with_key(&self.keys.signing);
         for value in [&*self.domain].into_iter().chain(values) {
-            // With the lengths, no other list has the same bytes.
+            // Prefix each value with its length. Otherwise `["ab", "c"]` and `["a", "bc"]` would have the same signature.
             context.update(&(value.len() as u64).to_be_bytes());
             context.update(value.as_bytes());
         }

@@ -1,12 +1,16 @@
 //! A login in progress: what the proxy has to remember between the redirect to the provider and the callback.
 //!
-//! The `state` parameter has the login's slot, its expiry and the URL to return to. Two cookies that are named after
-//! the slot have the nonce, which is the signature of the state, and the code verifier. All three are encrypted. So a
-//! callback is valid only in the browser that started the login (RFC 6749 §10.12), and nobody can change its target.
+//! It is kept in three encrypted values:
 //!
-//! A slot is one of a fixed number of suffixes for the names of those cookies. Logins in several tabs take different
-//! slots, and do not disturb each other. A later login overwrites the cookies of its slot, so unfinished ones cannot
-//! fill the browser's cookie jar.
+//! - The `state` parameter, which travels through the provider. It has the login's slot, its expiry and the URL to return to.
+//! - A cookie with the nonce, which is the signature of the state.
+//! - A cookie with the PKCE code verifier.
+//!
+//! So a callback is valid only in the browser that started the login (RFC 6749 §10.12), and nobody can change its target.
+//!
+//! A *slot* is one of a fixed number of suffixes for the names of those two cookies. Logins in several tabs take different slots, so
+//! they do not disturb each other. A later login overwrites the cookies of its slot, so unfinished logins cannot fill the browser's
+//! cookie jar.
 
 use std::hash::{BuildHasher, RandomState};
 use std::net::IpAddr;
@@ -25,14 +29,17 @@ use crate::request_values::{cookie, query_parameter};
 use crate::state::StateKey;
 
 const STATE: &str = "state";
-/// The first signed value of a nonce. A session's signature has its expiry there, so neither is valid as the other.
+/// The first of the values that are signed to make a nonce. A session's signature has its expiry in that position, so a nonce cannot
+/// be passed off as a session's signature, or the reverse.
 const NONCE: &str = "nonce";
 
-/// The slot of requests that are not navigations. A page that polls must not overwrite the login in another tab.
+/// The slot of all requests that are not page navigations. Otherwise a page that polls in the background would cycle through the
+/// slots, and overwrite a login that is in progress in another tab.
 const BACKGROUND_SLOT: u8 = LOGIN_SLOTS;
-/// Releases up to 0.4.0 have a random ID of this many digits in place of a slot, and a random nonce.
+/// The length of the random ID that releases up to 0.4.0 use in place of a slot. Their nonce is random too. Their logins are still
+/// accepted.
 const RANDOM_ID_DIGITS: usize = 16;
-/// The groups of client addresses that count their logins separately.
+/// The number of slot counters. Client addresses are hashed to them.
 const COUNTERS: usize = 256;
 
 /// Names the [`LoginSlots`] of a namespace.
@@ -43,8 +50,8 @@ impl StateKey for LoginSlotsKey {
     type State = LoginSlots;
 }
 
-/// Assigns slots to each client's logins in turn. A browser sends a login's cookies only to the callback, so a request
-/// does not show which slots are taken.
+/// Assigns slots to each client's logins, round robin. We cannot simply pick a free slot: a browser sends a login's cookies only to
+/// the callback path, so other requests do not show which slots are taken.
 pub(super) struct LoginSlots {
     hasher: RandomState,
     /// The next slot of each group of clients. The hash of a client's address selects its group.
@@ -52,7 +59,7 @@ pub(super) struct LoginSlots {
 }
 
 impl LoginSlots {
-    /// The counters start at random, since a client's next login may start on another replica.
+    /// The counters start at random values. A client's next login may go to another replica, which should not pick the same slot.
     pub(super) fn new() -> LoginSlots {
         let starts = random().unwrap_or([0; COUNTERS]);
         LoginSlots { hasher: RandomState::new(), counters: starts.map(AtomicU8::new) }
@@ -68,7 +75,8 @@ impl LoginSlots {
     }
 }
 
-/// Whether a request may be the browser's navigation to a page. Chromium opens a WebSocket without `Sec-Fetch-Mode`.
+/// Whether a request may be the browser's navigation to a page. A request without `Sec-Fetch-Mode` may be, unless it opens a
+/// WebSocket, for which Chromium does not send that header.
 ///
 /// Source: Fetch Metadata Request Headers §2.2.
 fn may_be_navigation(request: &RequestHead) -> bool {
@@ -124,8 +132,8 @@ impl Login {
         let nonce = cx.open(&nonce_name, cookie(request, &nonce_name)?)?;
         let code_verifier = cx.open(&verifier_name, cookie(request, &verifier_name)?)?;
 
-        // All browsers have the same slots, so the names of the cookies do not tie them to this state. A random ID
-        // does.
+        // Check that the cookies belong to this state, and not to another login in the same slot. An old login with a random ID
+        // needs no check, because the ID in the cookies' names already ties them to the state.
         let has_random_id = slot.len() == RANDOM_ID_DIGITS;
         if !has_random_id && !cx.verify([NONCE, &state, ""], nonce.as_bytes()) {
             return None;

@@ -1,11 +1,15 @@
-//! Lets the requests of one session share a refresh.
+//! Lets the requests of one OIDC session share one refresh of its tokens.
 //!
-//! A page sends many requests with the same expired session, and many providers accept a refresh token only once. Some
-//! then revoke the whole session (RFC 9700 §4.14.2). A refresh in which the provider replaces the token is a rotation.
+//! A page sends many requests at once, all with the same expired session. But many providers accept a refresh token only once, and
+//! some revoke the whole session if it is used again (RFC 9700 §4.14.2). So only one request asks the provider, and the others reuse
+//! its result.
 //!
-//! The browser learns the new refresh token only from a response, which a long poll holds back. So a rotation is shared
-//! until its cookies have been sent. By then the new token may have been rotated too, and the late response must not
-//! bring it back.
+//! A refresh in which the provider replaces the refresh token is a *rotation*. The browser learns the new token only from the cookies
+//! of a response, and a long poll may delay that response for a long time. That has two consequences:
+//!
+//! - Requests with the old token keep arriving, so a rotation's result is shared until its cookies have been sent.
+//! - By the time a delayed response is sent, the new token may have been rotated again. That response must then not set its cookies,
+//!   or the browser would go back to a token that is used up.
 
 use std::collections::VecDeque;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
@@ -35,7 +39,8 @@ impl StateKey for RefreshesKey {
 #[derive(Default)]
 pub(super) struct Refreshes {
     by_cookie: StateRegistry,
-    /// Keeps rotations alive in `by_cookie`, for the requests that leave the browser before the new cookies reach it.
+    /// `by_cookie` keeps a refresh only while something else refers to it. This list keeps recent rotations, for requests that the
+    /// browser sends before it has the new cookies.
     rotations: Mutex<VecDeque<SharedRefresh>>,
 }
 
@@ -80,8 +85,8 @@ pub(super) struct Renewal {
 }
 
 impl Refreshes {
-    /// Exchanges a refresh token for new tokens, or reuses the result of another request's exchange. If the shared
-    /// tokens of a rotation have expired, goes on with the refresh token that came with them.
+    /// Exchanges a refresh token for new tokens, or reuses the result of another request's exchange. If that result was a rotation
+    /// and its tokens have expired since, this repeats with the refresh token that the rotation gave.
     ///
     /// `None` if the provider issues no tokens. Fails if the client is gone.
     pub(super) async fn refresh(
@@ -114,6 +119,8 @@ impl Refreshes {
             if is_rotated {
                 rotations.push(refresh);
             }
+
+            // Done, unless these are the expired tokens of an earlier rotation. Then follow that rotation's refresh token.
             if asks_provider || !is_rotated || cx.now < tokens.expires() {
                 tokens.refresh = tokens.refresh.or(replacement);
                 return Ok(Some(Renewal { tokens, rotations }));
@@ -130,7 +137,7 @@ impl Refreshes {
         let seconds = if is_rotated { UNSENT_REFRESH_REUSE_SECONDS } else { REFRESH_REUSE_SECONDS };
 
         refresh.shared_until.store(unix_time() + seconds, Ordering::Relaxed);
-        // A provider that rejects the token for being reused does not undo its rotation.
+        // Keep the flag if the request failed. The provider may have rejected the token precisely because it was already rotated.
         if tokens.is_some() {
             refresh.is_rotated.store(is_rotated, Ordering::Relaxed);
         }
@@ -156,7 +163,7 @@ pub(crate) struct UnsentRotation {
     refreshes: Arc<SharedState<RefreshesKey>>,
     /// The rotations that the cookies complete.
     rotations: Vec<SharedRefresh>,
-    /// The exchange of the new refresh token, which is in the cookies.
+    /// The entry for a future refresh with the new token. It shows whether that token has been rotated too meanwhile.
     next: SharedRefresh,
     /// The values of the cookies' Set-Cookie headers.
     lines: Vec<String>,
@@ -198,7 +205,7 @@ impl UnsentRotation {
     }
 }
 
-/// The state becomes `None` with the response's head, so that a WebSocket or a stream does not keep the tokens.
+/// The state is dropped as soon as the response's head has passed. Otherwise a WebSocket or a stream would keep the tokens in memory.
 impl ResponseHooks for Option<Box<UnsentRotation>> {
     fn poll_response_head(
         &mut self,
@@ -216,7 +223,7 @@ impl ResponseHooks for Option<Box<UnsentRotation>> {
         let shared_until = unix_time() + REFRESH_REUSE_SECONDS;
         for rotation in &unsent.rotations {
             rotation.shared_until.fetch_min(shared_until, Ordering::Relaxed);
-            // Later rotations may have taken its place during a long poll.
+            // During a long poll, later rotations may have pushed this one out of the list. Put it back.
             unsent.refreshes.keep(rotation);
         }
         Poll::Ready(Ok(()))

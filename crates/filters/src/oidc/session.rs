@@ -1,7 +1,9 @@
-//! A session: a cookie for each token, one for the expiry, and one with the signature that ties them together.
+//! The cookies of an OIDC session: one for each token, one for the expiry, and one with a signature that ties those together.
 //!
-//! The refresh token is not part of the signature, because it outlives the other cookies. It is always encrypted. A
-//! second signature ties the ID token to it, so that a refresh can keep an ID token that the provider does not replace.
+//! The refresh token is not covered by that signature, because it outlives the other cookies. It is always encrypted.
+//!
+//! A *second signature* covers the refresh token and the ID token. A provider need not send a new ID token with a refresh, and the old
+//! one is then kept. The second signature proves that it belongs to the same session as the refresh token.
 
 use portcullis_http1::RequestHead;
 
@@ -62,8 +64,8 @@ impl RefreshToken {
         Some(RefreshToken { value, cookie: CookieDigest::new(&sealed) })
     }
 
-    /// Adds the request's ID token to the result of a refresh that has none (OpenID Connect Core 1.0 §12.2). The ID
-    /// token must be unexpired, and signed together with this refresh token. The session then ends no later than it.
+    /// Adds the request's ID token to the result of a refresh that has none (OpenID Connect Core 1.0 §12.2). The ID token must be
+    /// unexpired, and signed together with this refresh token. The new session is shortened so that it does not outlast the ID token.
     pub(super) fn with_kept_id_token(
         &self,
         cx: &SessionContext<'_>,
@@ -83,11 +85,12 @@ impl RefreshToken {
     }
 }
 
-/// The first value of the second signature. The first signature has the expiry there, so neither is valid as the other.
+/// The first of the values that the second signature covers. The session's main signature has the expiry in that position, so neither
+/// signature can be passed off as the other.
 const REFRESH: &str = "refresh";
 
-/// The name of the cookie with the second signature. It looks like a part of the first signature's cookie, and so is
-/// removed and deleted with that.
+/// The name of the cookie with the second signature. It is named like the second part of a split cookie with the main signature. So the
+/// code that removes or deletes that cookie's parts covers it too.
 fn second_signature_name(cx: &SessionContext<'_>) -> String {
     format!("{}.1", cx.config.cookies.names.hmac)
 }
@@ -129,8 +132,9 @@ pub(super) fn write(
     let name = &names.refresh_token;
     match &tokens.refresh {
         Some(new) => cookies.set_split(request, name, &new.sealed, new.token.lifetime),
-        // A refresh need not replace its token (RFC 6749 §6). After a login, the token may be another user's.
+        // A refresh need not replace the refresh token (RFC 6749 §6), so the existing cookie stays.
         None if tokens.refreshed_with.is_some() => {}
+        // This is a login without a refresh token. An existing one may be another user's, so delete it.
         None => cookies.delete_split(request, name),
     }
     Some(())
@@ -151,6 +155,7 @@ fn write_token(
     }
     Some(())
 }
+
 /// Deletes the cookies of the request's session.
 pub(super) fn delete(cx: &SessionContext<'_>, request: &RequestHead, cookies: &mut SetCookies<'_>) {
     let names = &cx.config.cookies.names;
