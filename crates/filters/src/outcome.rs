@@ -1,4 +1,7 @@
-//! What each filter decided about a request, and which policy configured it. Kept only while the request is tapped.
+//! What each filter decided about a request, and which policy configured that filter.
+//!
+//! These outcomes are recorded only while the request is *tapped*, which means that someone is watching live requests
+//! to debug them. `SkippedFilters` is the exception: it is kept for every request.
 
 use std::cell::Cell;
 use std::rc::Rc;
@@ -15,7 +18,7 @@ pub enum Verdict {
     Passed,
     /// The request continued unchecked, because the filter's service failed.
     FailedOpen,
-    /// The request continued only because the filter is in shadow mode.
+    /// The request continued only because the filter is in shadow mode, in which it reports denials without enforcing.
     ShadowDenied,
     /// The filter responded to the request, or made it fail.
     Ended,
@@ -42,7 +45,8 @@ impl Verdict {
 }
 
 /// The filters that a request has passed unchecked, because their services failed. The set is kept whether or not the
-/// request is tapped. Clones share it, since a processor may fail long after its request hooks have returned.
+/// request is tapped. Clones share the set, because an external processor (ext_proc) may fail long after its filter's
+/// request hooks have returned, and must still be able to add itself.
 #[derive(Clone, Debug, Default)]
 pub struct SkippedFilters(Rc<Cell<FilterKinds>>);
 
@@ -116,8 +120,8 @@ impl FilterOutcomes {
     }
 }
 
-/// The filter that gives this reason, if it can also end a request from its body and response hooks. Those hooks record
-/// no outcome, so only the reason tells.
+/// The kind of filter that ends requests with this reason, for the kinds that can also do so from their body and
+/// response hooks. Those hooks record no outcome, so the reason is the only trace of which filter ended the request.
 fn late_ending_filter(reason: Reason) -> Option<FilterKind> {
     match reason {
         Reason::LuaResponse | Reason::LuaFailed | Reason::LuaOverflow | Reason::LuaSuspended => {
@@ -130,6 +134,7 @@ fn late_ending_filter(reason: Reason) -> Option<FilterKind> {
         _ => None,
     }
 }
+
 /// The most specific of the rule's policies that sets a field of this filter.
 fn policy_of<'r>(rule: &'r Rule, filter: &Filter) -> Option<&'r Origin> {
     let prefix = filter.policy_field()?;

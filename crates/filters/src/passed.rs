@@ -1,7 +1,11 @@
 //! The filters that a request has passed before its route was recomputed.
 //!
-//! They do not run again in the new rule: an API key may have been removed, and a rate limit would count twice. But
-//! other filters of either rule may have overwritten the headers that they set for the backend, so those are restored.
+//! A filter may change a request so that it is routed again, to another rule. If that rule has a filter with the same
+//! configuration as one that the request has passed, the filter does not run again: the first run may have removed the
+//! API key that it checks, and a rate limit would count the request twice.
+//!
+//! An authentication filter also sets headers that the backend trusts. Other filters of either rule may have
+//! overwritten those since, so their values are saved, and restored where the filter would have run again.
 
 use std::sync::Arc;
 
@@ -11,7 +15,7 @@ use portcullis_model::{Filter, HeaderName, Rule};
 use crate::request_values::set_trusted_header;
 
 /// Collects the names of the request headers that an authentication filter sets or removes. It does nothing unless the
-/// filter's chain may recompute the route.
+/// filter's chain may recompute the route. It holds `None` while it is not collecting.
 #[derive(Debug, Default)]
 pub struct TrustedHeaders(Option<Vec<HeaderName>>);
 
@@ -38,7 +42,7 @@ impl TrustedHeaders {
     }
 }
 
-/// The configuration of a filter, shared with the model.
+/// A reference to one filter's configuration in a rule. It keeps the rule alive, and so needs no copy and no lifetime.
 #[derive(Clone, Debug)]
 pub(crate) struct RuleFilter {
     rule: Arc<Rule>,
@@ -81,7 +85,7 @@ impl PassedFilter {
         self.filter.config() == other.config()
     }
 
-    /// Gives the filter's trusted headers the values that it left.
+    /// Resets the filter's trusted headers to the values that they had right after the filter ran.
     pub(crate) fn restore_headers(&self, request: &mut RequestHead) {
         for (name, _) in &self.headers {
             set_trusted_header(request, name, None);

@@ -1,4 +1,6 @@
-//! What happens to a request's head before any filter sees it. The proxy, `explain` and `test` all run this.
+//! What happens to a request's head before any filter sees it: the listener's options are applied, and the forwarding
+//! headers (`X-Forwarded-For` and the like) are set. The proxy and the offline commands `explain` and `test` all run
+//! this code, so they treat a request alike.
 //!
 //! The order is [`prepare`], [`normalize_path`], route matching, [`apply_forwarding`], the rule's filters, and
 //! [`apply_forwarded_host`].
@@ -39,7 +41,7 @@ pub trait RequestSource {
     /// Whether a PROXY header has named the addresses.
     fn has_proxy_header(&self) -> bool;
 
-    /// Whether the forwarding headers stay as they are, as those of a client pod in the mesh do.
+    /// Whether the forwarding headers must stay as they were received. That is so for a client pod in the mesh.
     fn keeps_forwarding_headers(&self) -> bool;
 
     /// Whether the client has presented a certificate that was verified.
@@ -49,7 +51,7 @@ pub trait RequestSource {
     /// details.
     fn describe_certificate(&self, details: Option<&[CertificateDetail]>, write: impl FnOnce(&[u8]));
 
-    /// Expands command operators. Those without a value give `absent`.
+    /// Expands command operators, which are Envoy's `%NAME%` placeholders. Those without a value give `absent`.
     fn expand(&self, head: &RequestHead, format: &FormatString, absent: &str) -> String;
 
     /// Records the client that a trusted proxy names. `None` if its address cannot be read.
@@ -61,11 +63,11 @@ pub trait RequestSource {
     /// Records that the request keeps its own ID.
     fn keep_request_id(&mut self, _id: &[u8]) {}
 
-    /// Removes the header with which a client asks for the debug header.
+    /// Removes the request header with which a client asks for debugging information in the response.
     fn take_debug_header(&mut self, _fields: &mut Fields) {}
 }
 
-/// Why a listener rejects a request. All but the last are bad requests.
+/// Why a listener rejects a request. The response is 400, except for `ClientUnknown`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 #[non_exhaustive]
 pub enum PreparationError {
@@ -87,7 +89,7 @@ pub enum PreparationError {
 }
 
 /// Applies a listener's options, and sets the forwarding headers. Saves the forwarding headers that the request came
-/// with in `received`.
+/// with in `received`, because the rule that is matched later may need them.
 ///
 /// # Errors
 /// If the listener rejects the request. Its head is prepared all the same, so that it can be logged.
@@ -107,7 +109,8 @@ pub fn prepare(
     let validity = client_options::check_head(options, head);
     client_options::apply_early_headers(source, &options.headers.early_request, head);
 
-    // These two steps read the forwarding headers as received, so they come before those are replaced.
+    // These two steps need the forwarding headers as they were received, so they must run before
+    // `forwarding_headers::set` replaces those headers.
     rule_forwarding::save(head, received);
     let detection = client_options::detect_client(source, &options.client_ip.source, head);
 

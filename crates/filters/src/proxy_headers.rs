@@ -1,4 +1,10 @@
-//! Request headers whose values depend on the request.
+//! Sets request headers for the backend from templates, whose variables depend on the request.
+//!
+//! Every Ingress has some such headers by default, so the common cases have faster paths:
+//!
+//! - If all values are constants or common variables, `try_apply_simple` sets them without allocating.
+//! - If the values need only the request's head and the client's address, `try_on_request_head` expands them directly.
+//! - Otherwise they need *state*, which is anything else about the request, and the async `on_request_head` runs.
 
 use std::convert::Infallible;
 use std::net::IpAddr;
@@ -175,7 +181,7 @@ impl<'h> ExpandedHeaders<'h> {
     }
 
     /// Sets the headers, or removes those whose value is empty. Also removes the client's headers whose names differ
-    /// only in `_` and `-`, since the backend trusts these names.
+    /// from ours only in `_` and `-`. A backend may take them for the headers that we set, which it trusts.
     pub(crate) fn apply(&self, request: &mut RequestHead) {
         let names = self.headers.0.iter().map(|(name, _)| name.as_str().as_bytes());
         request.fields.remove_all_with_aliases(&names);

@@ -32,7 +32,8 @@ struct Quota {
 }
 
 impl Quota {
-    /// Adds the `x-ratelimit-*` headers to the response. `policies` is appended to the limit.
+    /// Adds the `x-ratelimit-*` headers to the response. `policies` is text that describes the limit's time windows. It
+    /// may be empty, and is appended to the value of `x-ratelimit-limit`.
     ///
     /// Source: draft-polli-ratelimit-headers-03, with Envoy's `x-` prefix.
     fn add_headers(self, policies: &str, response_edits: &mut HeaderEdits) {
@@ -48,7 +49,7 @@ impl Quota {
     }
 }
 
-/// Whether responses get the `x-ratelimit-*` headers of a rule.
+/// Whether responses get the `x-ratelimit-*` headers. The rule's setting wins, and otherwise the listener's applies.
 fn sends_headers(rule: Option<&RateLimitRule>, listener: &Listener) -> bool {
     rule.and_then(|rule| rule.response_headers).unwrap_or(!listener.client.headers.omit_rate_limit_headers)
 }

@@ -58,8 +58,8 @@ pub(super) struct Token {
 #[derive(Clone)]
 pub(super) struct NewRefreshToken {
     pub(super) token: Token,
-    /// The value of the token's cookie. It is encrypted only once, because requests share the token's next refresh by
-    /// that value.
+    /// The encrypted token, which is the value of its cookie. Concurrent requests share one refresh if their cookies have
+    /// the same value. Each encryption gives a different value, so the token is encrypted only once, here.
     pub(super) sealed: String,
 }
 
@@ -68,7 +68,8 @@ impl TokenEndpoint {
         TokenEndpoint { service, last_logged: Mutex::default() }
     }
 
-    /// Exchanges a grant for tokens. The inner error tells why there are none, and the outer that the client is gone.
+    /// Exchanges a grant for tokens. The inner error tells why there are no tokens. The outer error means that the
+    /// client is gone.
     pub(super) async fn request(
         &self,
         cx: &SessionContext<'_>,
@@ -98,7 +99,8 @@ impl TokenEndpoint {
         Ok(tokens)
     }
 
-    /// Logs only the error's code (RFC 6749 §5.2), because some providers quote the request in its description.
+    /// Logs a failed token request. Of the provider's error (RFC 6749 §5.2) only the code is logged, because some
+    /// providers quote the request, with its secrets, in the error's description.
     fn log_failure(&self, cx: &SessionContext<'_>, response: &Subresponse, reason: Reason) {
         let status = response.head.status();
         let previous = std::mem::replace(&mut *lock(&self.last_logged), (cx.now, status));
@@ -119,6 +121,7 @@ impl TokenEndpoint {
 fn is_error_code(text: &str) -> bool {
     text.len() <= 64 && text.bytes().all(|byte| byte.is_ascii_alphabetic() || byte == b'_')
 }
+
 impl Grant<'_> {
     /// The body of the token request.
     fn form(self, config: &OidcAuthentication) -> String {
@@ -164,8 +167,11 @@ fn request_head(config: &OidcAuthentication, body_length: usize) -> Option<Reque
 }
 
 impl Tokens {
-    /// When the session of these tokens ends, in seconds since the Unix epoch. The `Max-Age` of the ID token's cookie
-    /// is not enough to end it: that starts when the response arrives, which may be long after the refresh.
+    /// When the session of these tokens ends, in seconds since the Unix epoch: as soon as the access token or the ID
+    /// token expires.
+    ///
+    /// We cannot leave it to the browser to drop the ID token's cookie in time. The cookie's `Max-Age` counts from when
+    /// the response reaches the browser, which may be long after the tokens were issued.
     pub(super) fn expires(&self) -> u64 {
         let id_lifetime = self.id.as_ref().map_or(u64::MAX, |token| token.lifetime);
         self.issued.saturating_add(self.access.lifetime.min(id_lifetime))
@@ -183,7 +189,8 @@ impl Tokens {
         let refreshed_with = if let Grant::Refresh(token) = grant { Some(token.to_owned()) } else { None };
         let id = match text("id_token") {
             Some(token) => Some(id_token(cx, token, grant)?),
-            // A provider without a discovery document may speak plain OAuth 2.0, which has no ID tokens.
+            // The ID token may be missing after a refresh, or if the provider has no discovery document (and so no
+            // issuer). Such a provider may speak plain OAuth 2.0, which has no ID tokens.
             None if refreshed_with.is_some() || cx.config.provider.issuer.is_none() => None,
             None => return None,
         };
@@ -207,6 +214,7 @@ impl NewRefreshToken {
         Some(NewRefreshToken { token, sealed })
     }
 }
+
 impl Token {
     /// A JWT with the rest of its lifetime. `None` if it has expired by `now`, in seconds since the Unix epoch.
     pub(super) fn unexpired(value: &str, now: u64) -> Option<Token> {
@@ -245,7 +253,8 @@ fn id_token(cx: &SessionContext<'_>, token: &str, grant: Grant<'_>) -> Option<To
         return None;
     }
     let expires = seconds(&claims, "exp").filter(|exp| exp.saturating_add(CLOCK_SKEW) > cx.now)?;
-    // The browser has to keep the cookie at least until it is back with the first request.
+    // Even a token that is about to expire gets a minimum lifetime. The browser has to keep its cookie at least until
+    // it has followed the redirect back to the page that it first requested.
     let lifetime = expires.saturating_sub(cx.now).max(CLOCK_SKEW);
     Token::new(token, lifetime)
 }

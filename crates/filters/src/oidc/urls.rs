@@ -1,4 +1,4 @@
-//! The URLs that browsers are redirected to.
+//! The URLs that browsers are redirected to during an OIDC login and logout.
 
 use portcullis_http1::{Known, RequestHead};
 use portcullis_model::{FormatString, OidcAuthentication, Operator, Part, PostLogoutRedirect};
@@ -30,7 +30,7 @@ pub(super) fn redirect_uri(config: &OidcAuthentication, request: &RequestHead) -
     expand(&config.redirect_url, request)
 }
 
-/// A URL with the request's headers in place of its operators.
+/// Fills in a URL template: each operator such as `%REQ(:authority)%` is replaced by that header of the request.
 fn expand(url: &FormatString, request: &RequestHead) -> String {
     let header = |name: &str| match name {
         ":authority" | "host" => request.authority(),

@@ -76,7 +76,9 @@ pub(super) fn apply_early_headers(
     if mutations.is_empty() {
         return;
     }
-    head.strip_hop_by_hop(); // or the client could remove the new headers by listing them in Connection
+    // Hop-by-hop headers are removed first. Otherwise a client could have the new headers removed later, by listing
+    // their names in `Connection`.
+    head.strip_hop_by_hop();
     for mutation in &mutations.ordered {
         ExpandedMutations::single(mutation, &HeadFormatter { source, head }, None).apply(&mut head.fields);
     }
@@ -137,6 +139,7 @@ pub fn normalize_path(
     options: PathOptions,
     head: &mut RequestHead,
 ) -> Result<Option<Box<LocalReply>>, PreparationError> {
+    // A target in authority form, as CONNECT has, contains no path.
     if options == PathOptions::default() || head.form() == TargetForm::Authority {
         return Ok(None);
     }

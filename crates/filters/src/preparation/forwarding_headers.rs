@@ -1,18 +1,22 @@
-//! The forwarding headers, which carry the client's identity. Only trusted clients may supply them.
+//! The forwarding headers (`X-Forwarded-For` and the like), which tell the backend who the client is.
+//!
+//! Any client could forge them. So the received values are replaced, unless the peer is a trusted proxy or the
+//! listener's options say otherwise.
 
 use portcullis_http1::{Known, KnownSet, RequestHead};
 use portcullis_model::{ClientOptions, RequestIdMode, SchemeDetection, XfccMode, XfccOptions};
 
 use super::RequestSource;
 
-/// The Host that backends get for a request without one. They reject an empty Host, and could disclose their own
-/// address in a redirect. Envoy is configured with the same value.
+/// The Host that backends get for a request without one. Backends reject an empty Host, and without any they could
+/// disclose their own address in a redirect. When Envoy is the data plane, we configure it with the same value.
 const DEFAULT_HOST: &[u8] = b"0.0.0.0";
 
 /// Headers that only a trusted client may set.
 const TRUSTED_ONLY: [Known; 2] = [Known::Forwarded, Known::XForwardedPort];
 
-/// All headers that the proxy sets or checks. Aliases that backends may treat as the same name are removed.
+/// All headers that the proxy sets or checks. Their aliases, such as `x_forwarded_for`, are removed from requests,
+/// because a backend may treat an alias as the real header.
 const MANAGED_HEADERS: KnownSet = KnownSet::of(&[
     Known::Forwarded,
     Known::XForwardedClientCert,
@@ -87,7 +91,8 @@ fn forward_client(source: &impl RequestSource, options: Option<&ClientOptions>, 
     }
 }
 
-/// The scheme that the destination port in the client's PROXY header stands for.
+/// The scheme that the listener's options assign to the destination port in the PROXY header. `None` if the connection
+/// has no PROXY header, or its port has no scheme.
 fn scheme_by_port(source: &impl RequestSource, options: &ClientOptions) -> Option<&'static str> {
     let scheme = options.scheme_ports.as_ref()?.scheme_of(source.destination_port())?;
     source.has_proxy_header().then_some(scheme)

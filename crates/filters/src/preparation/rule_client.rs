@@ -7,7 +7,7 @@ use portcullis_model::{ClientIpSource, HeaderName, RuleExtras};
 
 use super::client_options::joined_values;
 
-/// Finds the client of a rule's requests, in place of the listener.
+/// Finds the client's address for the requests of one rule. The result replaces the address that the listener found.
 #[derive(Debug)]
 #[doc(hidden)]
 pub struct RuleClientDetection {

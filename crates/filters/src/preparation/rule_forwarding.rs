@@ -1,4 +1,7 @@
-//! A rule's [`Forwarding`], which uses the forwarding headers as they were before the listener replaced them.
+//! Applies a rule's own settings for the forwarding headers, its [`Forwarding`].
+//!
+//! The listener replaces a request's forwarding headers before the rule is known. But a rule may want to pass on what
+//! the client sent. So the received values are saved first, and are used here once the request has been routed.
 
 use portcullis_http1::{Fields, Known, KnownSet, RequestHead};
 use portcullis_model::{ClientOptions, ForwardedHost, Forwarding, Rule};
@@ -10,7 +13,7 @@ use super::RequestSource;
 const SAVED: KnownSet =
     KnownSet::of(&[Known::XForwardedFor, Known::XForwardedHost, Known::XForwardedPort, Known::XRequestId]);
 
-/// The headers that tell the backend what was received, each with the received header whose values it gets.
+/// Pairs of a header that we add, and the received header whose values it passes on to the backend.
 const ORIGINALS: [(&[u8], Known); 2] = [
     (b"x-original-forwarded-for", Known::XForwardedFor),
     (b"x-original-forwarded-host", Known::XForwardedHost),
@@ -30,8 +33,8 @@ pub(super) fn save(head: &RequestHead, received: &mut Fields) {
     }
 }
 
-/// Gives the backend the forwarded Host, if the rule asks for that. This runs after the filters, which must decide by
-/// the Host that the request was routed by.
+/// Replaces the Host with the received `X-Forwarded-Host`, if the rule asks for that. This runs after the filters,
+/// because they must see the Host that the request was routed by.
 #[inline]
 pub fn apply_forwarded_host(rule: &Rule, received: &Fields, head: &mut RequestHead) {
     if rule.forwarding().is_some_and(|forwarding| forwarding.host == ForwardedHost::ReplacesHost)

@@ -17,15 +17,18 @@ use crate::state::{SharedState, StateKey, lock};
 /// A duration, or a time since the `epoch` of the buckets, in nanoseconds. It is enough for 584 years.
 type Nanos = u64;
 
-/// The buckets of one rule: one for each combination of `Distinct` values, or a single one.
+/// The buckets of one rate limit rule. A rule with `Distinct` selectors counts each combination of their values (such
+/// as each client address) in its own bucket. Any other rule has a single bucket.
 pub(crate) struct TokenBuckets {
+    /// The tokens that a full bucket holds.
     requests: u32,
     /// The time that one token takes to refill. If the rule allows no requests, it is the rule's unit.
     token_time: Nanos,
     epoch: Instant,
     /// When the single bucket will be full.
     full_at: AtomicU64,
-    /// Values are kept only as keyed hashes, so that their length costs no memory and collisions cannot be chosen.
+    /// Hashes the `Distinct` values, of which only the hash is kept. A long value thus costs no extra memory. The hash
+    /// has a random key, so a client cannot choose a value that shares another client's bucket.
     hasher: RandomState,
     used: Mutex<UsedBuckets>,
 }
@@ -38,7 +41,8 @@ struct UsedBuckets {
     namespace_count: BucketCount,
 }
 
-/// The number of used buckets in a namespace. Each of its rules holds one reference.
+/// The number of used buckets of all rules in a Kubernetes namespace, which share a budget of `NAMESPACE_BUCKETS`. Each
+/// rule holds one reference, so the reference count is the number of rules.
 type BucketCount = Arc<SharedState<BucketCountKey>>;
 
 /// The namespace of a [`BucketCount`].
@@ -74,7 +78,7 @@ impl TokenBuckets {
     pub(super) fn take(&self, now: Instant) -> Quota {
         let now = nanos(now.saturating_duration_since(self.epoch));
 
-        // Either way, this is the state before the update.
+        // `fetch_update` returns the value from before the update, whether or not a token was taken.
         let (Ok(full_at) | Err(full_at)) =
             self.full_at.fetch_update(Relaxed, Relaxed, |full_at| self.after_taking(full_at, now));
         self.quota(full_at, now)
@@ -133,9 +137,11 @@ impl UsedBuckets {
         self.by_fullness.insert((full_at, key));
     }
 
-    /// Drops the fullest buckets, if they are full or there are too many. A flood of new values thus cannot reset the
-    /// bucket of a client that is being limited. Dropping up to two for each new one lets the table shrink without
-    /// holding the lock for long.
+    /// Makes room for a new bucket. It drops buckets that have refilled, or any bucket while the rule has too many.
+    ///
+    /// Dropping a bucket forgets the tokens that were taken from it, so the fullest go first. A flood of new values thus
+    /// cannot reset the bucket of a client that is being limited. Dropping up to two for each new one lets the table
+    /// shrink without holding the lock for long.
     fn evict(&mut self, now: Nanos) {
         for _ in 0..2 {
             let Some(&(full_at, key)) = self.by_fullness.first() else { return };
@@ -150,8 +156,11 @@ impl UsedBuckets {
         }
     }
 
-    /// The number of buckets that the rule may have. Once the namespace has too many, this is an equal part of its
-    /// budget. The rule is always allowed that part, because idle rules free no buckets.
+    /// The number of buckets that the rule may have. While the namespace is within its budget, one rule may use much of
+    /// it. Once the budget is exceeded, each rule is limited to an equal share.
+    ///
+    /// A rule gets its share even if that keeps the namespace over budget. Rules only evict when they add a bucket, so
+    /// idle rules may hold on to theirs, and must not starve an active rule.
     fn limit(&self) -> usize {
         let is_exhausted = self.namespace_count.load(Relaxed) > NAMESPACE_BUCKETS;
         let rules = if is_exhausted { Arc::strong_count(&self.namespace_count) } else { 1 };

@@ -43,6 +43,8 @@ impl HttpFilter for ClientRateLimitFilter {
 
     fn compile(config: &Self::Config, context: &mut CompileContext<'_>) -> Result<Self, CompileError> {
         let registry = context.scope.registry;
+
+        // A bucket holds one token for the request that the rate allows, and `burst` more.
         let tokens = config.burst.saturating_add(1);
         let refill = config.unit.duration().saturating_mul(tokens) / config.requests.max(1);
         let count_key = BucketCountKey(charged_namespace(config, context.scope));
@@ -79,8 +81,8 @@ impl HttpFilter for ClientRateLimitFilter {
     }
 }
 
-/// The namespace whose budget the buckets use. A limit that the route does not own is a zone, which serves all
-/// namespaces, so the Gateway's namespace pays for it.
+/// The namespace whose budget of buckets this limit uses. For a route's own limit, that is the route's namespace. Any
+/// other limit is a *zone*, a named limit that routes of all namespaces can share, so the Gateway's namespace pays.
 fn charged_namespace(limit: &ClientRateLimit, scope: ChainScope<'_>) -> Arc<str> {
     if scope.rule_id().is_some_and(|id| id.route == limit.owner) {
         scope.namespace()
@@ -99,7 +101,8 @@ async fn key_value(key: &LimitKey, host: &mut impl Host) -> Result<Vec<u8>, Stop
     evaluation.variables.expand(&key.value, host.request())
 }
 
-/// The address that a request counts against. `None` if the client is exempt, which an unknown client never is.
+/// The address that a request counts against. `None` if the client is exempt. A client whose address could not be
+/// determined is never exempt.
 pub(super) fn limited_client(host: &impl Host, exempt: &ClientNetworks) -> Option<IpAddr> {
     let client = host.client_address().ip().to_canonical();
     (!exempt.contains(client) || host.is_client_unknown()).then_some(client)
